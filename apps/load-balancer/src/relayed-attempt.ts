@@ -1,5 +1,5 @@
 import { CHALLENGE, type RelayedAnswer, type RelayedCall } from '@sluice/contracts'
-import { messageOf } from '@sluice/foundation'
+import { asBuffer, messageOf } from '@sluice/foundation'
 import type { RelayLink } from '@sluice/relay'
 import { isRefusal } from './answer.js'
 import type { AttemptListener, Try } from './attempt.js'
@@ -61,7 +61,7 @@ export class RelayedAttempt implements Try {
       this.#listener.failed({ kind: 'too-large', address: this.#address, reason })
       return
     }
-    const bytes = Buffer.from(body.buffer, body.byteOffset, body.length)
+    const bytes = asBuffer(body)
     if (isRefusal(status, bytes)) {
       const reason = `is stopping (HTTP error ${status})`
       this.#listener.failed({ kind: 'refused', address: this.#address, reason })

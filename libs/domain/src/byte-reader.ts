@@ -7,6 +7,9 @@ export class ByteReader {
   readonly #bytes: Uint8Array
   #at: number
   readonly #end: number
+  /** Asked for once: that takes longer than making a view. */
+  #buffer: ArrayBufferLike | undefined
+  #byteOffset = 0
 
   constructor(bytes: Uint8Array, from: number, end: number) {
     this.#bytes = bytes
@@ -37,6 +40,11 @@ export class ByteReader {
 
   /** Zigzag; refuses what a double cannot hold exactly. */
   varlong(): number {
+    // Messages of one batch were mostly sent at the same time.
+    if (this.#at < this.#end && this.#bytes[this.#at] === 0) {
+      this.#at++
+      return 0
+    }
     let low = 0
     let factor = 1
     for (let i = 0; i < 10; i++) {
@@ -69,7 +77,21 @@ export class ByteReader {
   /** A view of the next `length` bytes; null for −1. */
   view(length: number): Uint8Array | null {
     const start = this.span(length)
-    return start === -1 ? null : this.#bytes.subarray(start, start + length)
+    if (start === -1) return null
+    if (this.#buffer === undefined) {
+      this.#buffer = this.#bytes.buffer
+      this.#byteOffset = this.#bytes.byteOffset
+    }
+    return new Uint8Array(this.#buffer, this.#byteOffset + start, length)
+  }
+
+  /** Moves past a text of `length` bytes, and tells without decoding it whether it is this one. */
+  isText(length: number, ascii: string): boolean {
+    const start = this.span(length)
+    if (start === -1) throw corrupt('a header has no key')
+    if (length !== ascii.length) return false
+    for (let i = 0; i < length; i++) if (this.#bytes[start + i] !== ascii.charCodeAt(i)) return false
+    return true
   }
 
   text(length: number): string {

@@ -67,9 +67,8 @@ export function batchHeader(batch: Uint8Array, name: string): Uint8Array | null 
   reader.span(reader.varint())
   const headerCount = reader.varint()
   for (let i = 0; i < headerCount; i++) {
-    const key = reader.text(reader.varint())
-    const value = reader.view(reader.varint())
-    if (key === name) return value
+    if (reader.isText(reader.varint(), name)) return reader.view(reader.varint())
+    reader.span(reader.varint())
   }
   return null
 }

@@ -21,8 +21,6 @@ import {
   viewOf,
 } from './record-batch.js'
 
-const utf8 = new TextEncoder()
-
 /** Zigzag doubles a number: past this a double no longer holds the result, and no reader takes it. */
 const TIMESTAMP_DELTA_MAX = 2 ** 52 - 1
 
@@ -132,7 +130,7 @@ function sizeOf(record: RecordData, delta: number, index: number): SizedRecord {
   if (record.headers.length === 0) return { bodyBytes, headerKeys: NO_KEYS }
   const headerKeys: Uint8Array[] = []
   for (const header of record.headers) {
-    const key = utf8.encode(header.key)
+    const key = Buffer.from(header.key)
     headerKeys.push(key)
     bodyBytes += nullableSize(key) + nullableSize(header.value)
   }

@@ -86,19 +86,32 @@ export function decodeCompactCursors(bytes: Uint8Array): readonly CursorOperatio
 function readOperation(bytes: Uint8Array, reader: VarintReader): CursorOperation {
   const op = reader.byte()
   const consumerId = reader.number()
-  const ids = { consumerId, requestId: readRequestId(bytes, reader.skip(REQUEST_ID_BYTES)) }
+  const requestId = readRequestId(bytes, reader.skip(REQUEST_ID_BYTES))
   switch (op) {
     case Op.GRANT:
-      return { kind: 'grant', ...ids, from: reader.number(), to: reader.number(), holder: reader.number() }
+      return {
+        kind: 'grant',
+        consumerId,
+        requestId,
+        from: reader.number(),
+        to: reader.number(),
+        holder: reader.number(),
+      }
     case Op.SET:
     case Op.SET_FORWARD:
-      return { kind: 'set', ...ids, offset: reader.number(), forwardOnly: op === Op.SET_FORWARD }
+      return {
+        kind: 'set',
+        consumerId,
+        requestId,
+        offset: reader.number(),
+        forwardOnly: op === Op.SET_FORWARD,
+      }
     case Op.HOLD:
-      return { kind: 'hold', ...ids, holder: reader.number() }
+      return { kind: 'hold', consumerId, requestId, holder: reader.number() }
     case Op.RELEASE:
     case Op.RELEASE_EARLIER: {
       const [from, holder] = [reader.number(), reader.number()]
-      return { kind: 'release', ...ids, from, holder, orEarlier: op === Op.RELEASE_EARLIER }
+      return { kind: 'release', consumerId, requestId, from, holder, orEarlier: op === Op.RELEASE_EARLIER }
     }
     default:
       throw new BrokerError('CORRUPT_BATCH', `cursor operation of unknown kind ${op}`)

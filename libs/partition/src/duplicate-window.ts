@@ -67,7 +67,7 @@ export class DuplicateWindow {
     writeRequestId(idBytes, 0, id)
     const place = this.#placeOf(this.#count++)
     this.#ages[this.#ages.length - 1]!++
-    this.#ids.set(idWords, place * WORDS)
+    for (let word = 0; word < WORDS; word++) this.#ids[place * WORDS + word] = idWords[word]!
     this.#known[place * 2] = known.kind === 'fenced' ? FENCED_OFFSET : known.baseOffset
     this.#known[place * 2 + 1] = known.kind === 'fenced' ? 0 : known.at
     // An id that came again counts from now: its older place is no longer found.
@@ -132,7 +132,7 @@ export class DuplicateWindow {
   #forgetOldest(): void {
     invariant(this.#count > 0, 'there is an id to forget')
     const place = this.#first
-    idWords.set(this.#ids.subarray(place * WORDS, (place + 1) * WORDS))
+    for (let word = 0; word < WORDS; word++) idWords[word] = this.#ids[place * WORDS + word]!
     const slot = this.#slotOf()
     // It may have come again since.
     if (this.#slots[slot] === place + 1) this.#free(slot)

@@ -14,10 +14,15 @@ export function writeRequestId(into: Uint8Array, at: number, hex: string): void 
     into[at + i] = (DIGITS[hex.charCodeAt(i * 2)]! << 4) | DIGITS[hex.charCodeAt(i * 2 + 1)]!
 }
 
-const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'))
+const CODES = Uint8Array.from('0123456789abcdef', (digit) => digit.charCodeAt(0))
+const codes = Array.from({ length: REQUEST_ID_BYTES * 2 }, () => 0)
 
+/** Makes the string in one step: V8 keeps one that was added up as a chain of parts, which is slow to compare. */
 export function readRequestId(from: Uint8Array, at: number): string {
-  let hex = ''
-  for (let i = 0; i < REQUEST_ID_BYTES; i++) hex += HEX[from[at + i]!]!
-  return hex
+  for (let i = 0; i < REQUEST_ID_BYTES; i++) {
+    const byte = from[at + i]!
+    codes[i * 2] = CODES[byte >> 4]!
+    codes[i * 2 + 1] = CODES[byte & 0xf]!
+  }
+  return String.fromCharCode(...codes)
 }

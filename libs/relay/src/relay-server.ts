@@ -110,7 +110,9 @@ export class RelayServer {
       const answer = this.#answer(decodeRelayedCall(payload), connection)
       const number = ++this.#lastAnswer
       this.#answering.set(number, answer)
-      return answer.finally(() => this.#answering.delete(number))
+      const forget = (): void => void this.#answering.delete(number)
+      answer.then(forget, forget)
+      return answer
     }
     if (method !== RelayMethod.UNDELIVERED) throw new Error(`this version has no relayed request ${method}`)
     this.#options.undelivered(payload)

@@ -103,9 +103,14 @@ export class Connection {
     const frames = this.#queue
     this.#queue = []
     this.#queuedBytes = 0
+    const chunks = packFrames(frames, this.#version)
+    if (chunks.length === 1) {
+      this.#socket.write(chunks[0])
+      return
+    }
     // One write to the network, whatever it is made of.
     this.#socket.cork()
-    for (const chunk of packFrames(frames, this.#version)) this.#socket.write(chunk)
+    for (const chunk of chunks) this.#socket.write(chunk)
     this.#socket.uncork()
   }
 

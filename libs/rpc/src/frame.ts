@@ -54,7 +54,7 @@ export function packFrames(frames: readonly Frame[], version: number): readonly 
     chunks.push(slab.subarray(start, at), frame.payload)
     start = at
   }
-  if (start < at) chunks.push(slab.subarray(start, at))
+  if (start < at) chunks.push(start === 0 ? slab : slab.subarray(start))
   return chunks
 }
 
@@ -63,16 +63,20 @@ function isCopied(payload: Uint8Array): boolean {
 }
 
 /** Writes a frame at `at`, a large payload excepted; returns the position behind it. */
-function writeFrame(into: Uint8Array, at: number, frame: Frame, version: number): number {
-  const view = new DataView(into.buffer, into.byteOffset, into.byteLength)
-  view.setUint32(at, HEADER_BYTES + frame.payload.length, true)
-  view.setUint8(at + 4, frame.kind)
-  view.setUint8(at + 5, versionByte(version))
-  view.setUint16(at + 6, frame.method, true)
-  view.setUint32(at + 8, frame.id, true)
+function writeFrame(into: Buffer, at: number, frame: Frame, version: number): number {
+  into.writeUInt32LE(HEADER_BYTES + frame.payload.length, at)
+  into[at + 4] = frame.kind
+  into[at + 5] = versionByte(version)
+  into.writeUInt16LE(frame.method, at + 6)
+  into.writeUInt32LE(frame.id, at + 8)
   if (!isCopied(frame.payload)) return at + LENGTH_BYTES + HEADER_BYTES
   into.set(frame.payload, at + LENGTH_BYTES + HEADER_BYTES)
   return at + frameSizeBytes(frame.payload)
+}
+
+/** Making a DataView would take longer than reading a whole header. */
+function u32At(bytes: Uint8Array, at: number): number {
+  return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0
 }
 
 function versionByte(version: number): number {
@@ -104,9 +108,8 @@ export class FrameParser {
   /** At the start of a frame: hands out every frame that is whole in the chunk, keeps the rest. */
   #begin(chunk: Uint8Array, start: number): number {
     let at = start
-    const view = new DataView(chunk.buffer, chunk.byteOffset, chunk.byteLength)
     while (chunk.length - at >= LENGTH_BYTES) {
-      const end = at + LENGTH_BYTES + this.#checkedLength(view.getUint32(at, true))
+      const end = at + LENGTH_BYTES + this.#checkedLength(u32At(chunk, at))
       if (end > chunk.length) break
       this.#hand(chunk, at, end)
       at = end
@@ -118,10 +121,7 @@ export class FrameParser {
   #keep(chunk: Uint8Array, at: number): void {
     const rest = chunk.length - at
     let size = LENGTH_BYTES
-    if (rest >= LENGTH_BYTES) {
-      const view = new DataView(chunk.buffer, chunk.byteOffset, chunk.byteLength)
-      size += this.#checkedLength(view.getUint32(at, true))
-    }
+    if (rest >= LENGTH_BYTES) size += this.#checkedLength(u32At(chunk, at))
     this.#partial = unwrittenBytes(size)
     this.#partial.set(chunk.subarray(at))
     this.#filled = rest
@@ -134,7 +134,7 @@ export class FrameParser {
     this.#filled += taken
     if (this.#filled < this.#partial.length) return at + taken
     if (this.#partial.length === LENGTH_BYTES) {
-      const length = this.#checkedLength(new DataView(this.#partial.buffer).getUint32(0, true))
+      const length = this.#checkedLength(u32At(this.#partial, 0))
       const whole = unwrittenBytes(LENGTH_BYTES + length)
       whole.set(this.#partial)
       this.#partial = whole
@@ -169,15 +169,14 @@ export class FrameParser {
   }
 
   #hand(bytes: Uint8Array, start: number, end: number): void {
-    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
-    this.#checkVersion(view.getUint8(start + 5))
-    const kind = view.getUint8(start + 4)
+    this.#checkVersion(bytes[start + 5]!)
+    const kind = bytes[start + 4]!
     if (kind < 1 || kind > KIND_MAX)
       throw new RpcError('PROTOCOL', `a frame of unknown kind ${kind}`, { outcome: 'unknown' })
     this.#onFrame({
       kind: kind as FrameKind,
-      method: view.getUint16(start + 6, true),
-      id: view.getUint32(start + 8, true),
+      method: bytes[start + 6]! | (bytes[start + 7]! << 8),
+      id: u32At(bytes, start + 8),
       payload: bytes.subarray(start + LENGTH_BYTES + HEADER_BYTES, end),
     })
   }

@@ -1,7 +1,7 @@
 import { parse as parseQuery } from 'node:querystring'
 import type { RelayedAnswer, RelayedCall } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { systemClock } from '@sluice/foundation'
+import { asBuffer, systemClock } from '@sluice/foundation'
 import type { RelayedCaller, RelayHandler } from '@sluice/relay'
 import { failureAnswer, type FailureParts, loggedIds, notJson, toFailure } from './http-failures.js'
 import { parseJsonBody } from './json-body.js'
@@ -75,7 +75,7 @@ function secondsSince(startedMs: number): number {
 const JSON_TYPE = /^application\/json\s*(;|$)/i
 
 function inputOf({ isQuery, body, contentType }: RelayedCall): unknown {
-  const bytes = Buffer.from(body.buffer, body.byteOffset, body.length)
+  const bytes = asBuffer(body)
   if (isQuery) return parseQuery(bytes.toString())
   if (bytes.length > 0 && !JSON_TYPE.test(contentType)) throw notJson()
   return parseJsonBody(bytes, { 'content-type': contentType })

@@ -1,14 +1,15 @@
 import { BrokerError } from '@sluice/domain'
+import { asBuffer } from '@sluice/foundation'
 
 /** Reads fields in order, little endian; whatever does not fit is INVALID_REQUEST. */
 export class BinaryReader {
   readonly #bytes: Uint8Array
-  readonly #view: DataView
+  readonly #buffer: Buffer
   #at = 0
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes
-    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+    this.#buffer = asBuffer(bytes)
   }
 
   get remaining(): number {
@@ -16,16 +17,16 @@ export class BinaryReader {
   }
 
   u8(): number {
-    return this.#view.getUint8(this.#move(1))
+    return this.#buffer[this.#move(1)]!
   }
 
   u32(): number {
-    return this.#view.getUint32(this.#move(4), true)
+    return this.#buffer.readUInt32LE(this.#move(4))
   }
 
   /** A non-negative safe integer, carried as f64: offsets, positions, milliseconds. */
   natural(): number {
-    const value = this.#view.getFloat64(this.#move(8), true)
+    const value = this.#buffer.readDoubleLE(this.#move(8))
     if (!Number.isSafeInteger(value) || value < 0) throw malformed(`${value} is no position`)
     return value
   }
@@ -42,8 +43,12 @@ export class BinaryReader {
 
   /** 16 bytes as 32 hex digits. */
   requestId(): string {
-    const bytes = this.bytes(16)
-    return Buffer.from(bytes.buffer, bytes.byteOffset, 16).toString('hex')
+    return this.#buffer.toString('hex', this.#move(16), this.#at)
+  }
+
+  /** UTF-8 behind its length, a u32. */
+  text(): string {
+    return this.#buffer.toString('utf8', this.#move(this.u32()), this.#at)
   }
 
   end(): void {
@@ -60,32 +65,34 @@ export class BinaryReader {
 
 /** Writes fields in order into a buffer of exactly `size` bytes. */
 export class BinaryWriter {
-  readonly bytes: Uint8Array
-  readonly #view: DataView
+  readonly bytes: Buffer
   #at = 0
 
   constructor(size: number) {
     // Every byte is written, so none needs to be cleared first.
-    const { buffer, byteOffset } = Buffer.allocUnsafe(size)
-    this.bytes = new Uint8Array(buffer, byteOffset, size)
-    this.#view = new DataView(buffer, byteOffset, size)
+    this.bytes = Buffer.allocUnsafe(size)
   }
 
   u8(value: number): this {
-    this.#view.setUint8(this.#at, value)
-    this.#at += 1
+    this.#at = this.bytes.writeUInt8(value & 0xff, this.#at)
     return this
   }
 
   u32(value: number): this {
-    this.#view.setUint32(this.#at, value, true)
-    this.#at += 4
+    this.#at = this.bytes.writeUInt32LE(value >>> 0, this.#at)
     return this
   }
 
   natural(value: number): this {
-    this.#view.setFloat64(this.#at, value, true)
-    this.#at += 8
+    this.#at = this.bytes.writeDoubleLE(value, this.#at)
+    return this
+  }
+
+  /** UTF-8 behind its length, a u32. */
+  text(value: string): this {
+    const length = value === '' ? 0 : this.bytes.write(value, this.#at + 4)
+    this.u32(length)
+    this.#at += length
     return this
   }
 
@@ -97,10 +104,11 @@ export class BinaryWriter {
 
   /** 32 hex digits as 16 bytes. */
   requestId(hex: string): this {
-    const bytes = Buffer.from(hex, 'hex')
     // What is not a hex digit ends the bytes.
-    if (hex.length !== 32 || bytes.length !== 16) throw malformed('a request id is 32 hex digits')
-    return this.raw(bytes)
+    if (hex.length !== 32 || this.bytes.write(hex, this.#at, 'hex') !== 16)
+      throw malformed('a request id is 32 hex digits')
+    this.#at += 16
+    return this
   }
 }
 
@@ -108,16 +116,14 @@ function malformed(why: string): BrokerError {
   return new BrokerError('INVALID_REQUEST', `a call between processes is malformed: ${why}`)
 }
 
-const encoder = new TextEncoder()
-
 export function encodeJson(value: unknown): Uint8Array {
-  return encoder.encode(JSON.stringify(value))
+  return value === undefined ? new Uint8Array(0) : Buffer.from(JSON.stringify(value))
 }
 
 /** @throws BrokerError INVALID_REQUEST */
 export function decodeJson(bytes: Uint8Array): unknown {
   try {
-    return JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString()) as unknown
+    return JSON.parse(asBuffer(bytes).toString()) as unknown
   } catch {
     throw malformed('it is not JSON')
   }

@@ -52,9 +52,7 @@ const HEADERS = 2
 const NO_HEADERS: readonly string[] = []
 
 export function encodeRelayedCall(call: RelayedCall): Uint8Array {
-  const path = Buffer.from(call.path)
-  const contentType = Buffer.from(call.contentType)
-  const authorization = Buffer.from(call.authorization)
+  const { path, contentType, authorization } = call
   const hasOwnLogId = call.logId !== call.requestId
   const flags =
     (call.isRetry ? RETRY : 0) |
@@ -63,20 +61,13 @@ export function encodeRelayedCall(call: RelayedCall): Uint8Array {
     (call.isQuery ? QUERY : 0) |
     (hasOwnLogId ? OWN_LOG_ID : 0)
   const idBytes = hasOwnLogId ? 32 : 16
-  const texts = path.length + contentType.length + authorization.length
+  const texts = Buffer.byteLength(path) + Buffer.byteLength(contentType) + Buffer.byteLength(authorization)
   const writer = new BinaryWriter(idBytes + 8 + 1 + 12 + texts + call.body.length)
     .requestId(call.requestId)
     .natural(call.tryNumber)
     .u8(flags)
   if (hasOwnLogId) writer.requestId(call.logId)
-  return writer
-    .u32(path.length)
-    .raw(path)
-    .u32(contentType.length)
-    .raw(contentType)
-    .u32(authorization.length)
-    .raw(authorization)
-    .raw(call.body).bytes
+  return writer.text(path).text(contentType).text(authorization).raw(call.body).bytes
 }
 
 /** @throws BrokerError INVALID_REQUEST */
@@ -93,9 +84,9 @@ export function decodeRelayedCall(bytes: Uint8Array): RelayedCall {
     isClientsId: (flags & CLIENTS_ID) !== 0,
     wantsProblem: (flags & WANTS_PROBLEM) !== 0,
     isQuery: (flags & QUERY) !== 0,
-    path: textOf(reader.bytes(reader.u32())),
-    contentType: textOf(reader.bytes(reader.u32())),
-    authorization: textOf(reader.bytes(reader.u32())),
+    path: reader.text(),
+    contentType: reader.text(),
+    authorization: reader.text(),
     body: reader.rest(),
   }
 }
@@ -120,12 +111,8 @@ export function decodeRelayedAnswer(bytes: Uint8Array): RelayedAnswer {
   return {
     status,
     isProblem: (flags & PROBLEM) !== 0,
-    headers: (flags & HEADERS) === 0 ? NO_HEADERS : textOf(reader.bytes(reader.u32())).split('\n'),
+    headers: (flags & HEADERS) === 0 ? NO_HEADERS : reader.text().split('\n'),
     receipt: reader.bytes(reader.u32()),
     body: reader.rest(),
   }
-}
-
-function textOf(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString()
 }

@@ -80,3 +80,33 @@ test('offsets and timestamps of every size come out as they are', () => {
     { seed: 7, numRuns: 300 },
   )
 })
+
+test('every byte is found at every place of a text', () => {
+  for (let byte = 0; byte < 256; byte++)
+    for (let at = 0; at < 11; at++) {
+      const value = Buffer.from(' !#[]~a !#]')
+      value[at] = byte
+      const json = new MessageJson()
+      json.add('a.1', record({ value }))
+      expect(read(json)).toMatchObject([
+        byte < 0x80 ? { message: value.toString() } : { message_base64: value.toString('base64') },
+      ])
+    }
+})
+
+test('an answer encloses its messages, wherever their buffer ends', () => {
+  for (const character of ['x', '"', '\u0001', 'ä'])
+    for (let length = 0; length < 1100; length++) {
+      const message = character.repeat(length)
+      const [list, single] = [new MessageJson(), new MessageJson()]
+      for (const json of [list, list, single]) json.add('a.1', record({ value: Buffer.from(message) }))
+      const fields = { partition: 'a.1', offset: 7, timestamp: 1_700_000_000_000, message }
+      expect(list.finishList('{"all":[', '],"z":"ü"}').toString()).toBe(
+        JSON.stringify({ all: [fields, fields], z: 'ü' }),
+      )
+      expect(single.finishFields('{"a":1,', ',"z":2}').toString()).toBe(
+        JSON.stringify({ a: 1, ...fields, z: 2 }),
+      )
+    }
+  expect(new MessageJson().finishList('[', ']').toString()).toBe('[]')
+})

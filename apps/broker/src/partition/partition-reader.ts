@@ -51,8 +51,11 @@ export interface Found {
   readonly missing: number | undefined
 }
 
-/** Batches are cut down to the messages asked for when less than this part of them is. */
-const SLICE_BELOW = 0.5
+/**
+ * Batches are cut down to the messages asked for when less than this part of them is. Encoding a message anew costs about as
+ * much as sending ten that are not wanted.
+ */
+const SLICE_BELOW = 0.1
 /** One answer is read in parts of this size. */
 const PART_BYTES = 2 * 1024 * 1024
 /** How many pages a reader waits for at most to get as much as it asked for. */

@@ -10,16 +10,13 @@ export function consumeAnswer(
   request: ConsumeRequest,
   { messages, skipped, isPaused, heldMs }: Consumed,
 ): Buffer {
-  const { bytes, count } = messages
+  const { count } = messages
   const lost = skipped.size === 0 ? '' : `,"skipped":${JSON.stringify(Object.fromEntries(skipped))}`
   if (request.messagesMax !== undefined)
-    return Buffer.concat([
-      Buffer.from(`{"status":"success","count":${count},"messages":[`),
-      bytes,
-      Buffer.from(
-        `]${lost}${heldMs === undefined ? '' : ',"held":true'}${isPaused ? ',"paused":true' : ''}}`,
-      ),
-    ])
+    return messages.finishList(
+      `{"status":"success","count":${count},"messages":[`,
+      `]${lost}${heldMs === undefined ? '' : ',"held":true'}${isPaused ? ',"paused":true' : ''}}`,
+    )
   if (count === 0)
     throw new BrokerError(
       'NO_MESSAGES',
@@ -30,5 +27,5 @@ export function consumeAnswer(
           : `the next message for consumer ${request.consumerId} waits ${heldMs} ms for earlier ones: ask with wait_ms`,
     )
   // The fields of the message stand beside the status.
-  return Buffer.concat([Buffer.from('{"status":"success",'), bytes.subarray(1, -1), Buffer.from(`${lost}}`)])
+  return messages.finishFields('{"status":"success",', `${lost}}`)
 }

@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer'
+import { asBuffer, invariant } from '@sluice/foundation'
 import { clockOffsetOf, OWN_HEADER_PREFIX, type StoredRecord } from '@sluice/domain'
 
 const QUOTE = 0x22
@@ -14,11 +15,16 @@ const ESCAPES: readonly (Uint8Array | undefined)[] = Array.from({ length: 256 },
 const IS_ESCAPED = Uint8Array.from(ESCAPES, (escape) => (escape === undefined ? 0 : 1))
 const ESCAPE_BYTES_MAX = 6
 const FIRST_BYTES = 1024
+/** Room ahead of the first message, for what an answer begins with. */
+const HEAD_BYTES = 64
+/** Room that is expected behind the last one. */
+const TAIL_BYTES = 256
 const ZERO = 0x30
 const INT32_MAX = 0x7fff_ffff
 /** 1 for the bytes that are not ASCII, or need an escape. */
 const IS_SPECIAL = IS_ESCAPED.map((isEscaped, byte) => (byte < 0x80 ? isEscaped : 1))
-const FIELD_HEADS = { message: Buffer.from(',"message":"'), key: Buffer.from(',"key":"') }
+const MESSAGE_HEAD = Buffer.from(',"message":"')
+const KEY_HEAD = Buffer.from(',"key":"')
 const NOTHING: Uint8Array = new Uint8Array(0)
 
 /**
@@ -27,7 +33,8 @@ const NOTHING: Uint8Array = new Uint8Array(0)
  */
 export class MessageJson {
   #bytes = Buffer.allocUnsafe(FIRST_BYTES)
-  #length = 0
+  #words: DataView | undefined
+  #length = HEAD_BYTES
   /** Where each message ends. */
   readonly #ends: number[] = []
   #partition = ''
@@ -42,23 +49,37 @@ export class MessageJson {
   }
 
   get sizeBytes(): number {
-    return this.#length
+    return this.#length - HEAD_BYTES
   }
 
   /** The messages as JSON objects, with commas between them. A view that is good until the next `add`. */
   get bytes(): Buffer {
-    return this.#bytes.subarray(0, this.#length)
+    return this.#bytes.subarray(HEAD_BYTES, this.#length)
   }
 
   /** Each message by itself. Views that are good until the next `add`. */
   get each(): readonly Buffer[] {
     // There is a comma between two.
-    return this.#ends.map((end, i) => this.#bytes.subarray(i === 0 ? 0 : this.#ends[i - 1]! + 1, end))
+    return this.#ends.map((end, i) =>
+      this.#bytes.subarray(i === 0 ? HEAD_BYTES : this.#ends[i - 1]! + 1, end),
+    )
   }
 
-  /** Makes room for records of so many bytes at once, and for the guess that precedes each text. */
+  /** The messages between two texts, without a copy of them. Nothing else may be asked afterwards. */
+  finishList(head: string, tail: string): Buffer {
+    return this.#enclose(head, HEAD_BYTES, tail)
+  }
+
+  /** The same for the fields of the only message, without their braces. */
+  finishFields(head: string, tail: string): Buffer {
+    invariant(this.count === 1, 'there is one message')
+    this.#length--
+    return this.#enclose(head, HEAD_BYTES + 1, tail)
+  }
+
+  /** Makes room for records of so many bytes at once. */
   expect(sizeBytes: number): void {
-    this.#reserve(sizeBytes + FIRST_BYTES)
+    this.#reserve(sizeBytes + TAIL_BYTES)
   }
 
   /**
@@ -89,6 +110,14 @@ export class MessageJson {
     this.#ends.push(this.#length)
   }
 
+  #enclose(head: string, from: number, tail: string): Buffer {
+    const start = from - Buffer.byteLength(head)
+    invariant(start >= 0, 'the head of an answer fits ahead of its messages')
+    this.#text(tail)
+    this.#bytes.write(head, start)
+    return this.#bytes.subarray(start, this.#length)
+  }
+
   #headers(headers: StoredRecord['headers']): void {
     const shown = headers.filter(({ key }) => !key.startsWith(OWN_HEADER_PREFIX))
     if (shown.length === 0) return
@@ -97,44 +126,46 @@ export class MessageJson {
   }
 
   #bytesField(name: 'message' | 'key', value: Uint8Array): void {
-    const plainBytes = countPlainBytes(value)
-    if (plainBytes < value.length && !isUtf8(value)) {
-      const base64 = Buffer.from(value.buffer, value.byteOffset, value.length).toString('base64')
-      this.#text(`,"${name}_base64":"${base64}"`)
-      return
+    const fieldAt = this.#length
+    this.#raw(name === 'message' ? MESSAGE_HEAD : KEY_HEAD)
+    const valueAt = this.#length
+    this.#raw(value)
+    this.#words ??= new DataView(this.#bytes.buffer, this.#bytes.byteOffset, this.#bytes.length)
+    const plainBytes = plainUntil(this.#words, valueAt, this.#length) - valueAt
+    if (plainBytes < value.length) {
+      if (isUtf8(value)) {
+        this.#length = valueAt + plainBytes
+        this.#escape(value, plainBytes)
+      } else {
+        this.#length = fieldAt
+        this.#text(`,"${name}_base64":"${asBuffer(value).toString('base64')}`)
+      }
     }
-    this.#raw(FIELD_HEADS[name])
-    this.#string(value, plainBytes)
     this.#byte(QUOTE)
   }
 
-  /** UTF-8 text inside the quotes of a JSON string; its first `plainBytes` need no escape. */
-  #string(value: Uint8Array, plainBytes: number): void {
-    this.#reserve(value.length)
-    let copied = 0
-    const { length } = value
-    for (let at = plainBytes; at < length; at++) {
+  /** Writes UTF-8 text from a byte on, as the inside of a JSON string. There is room for it without its escapes. */
+  #escape(value: Uint8Array, from: number): void {
+    let bytes = this.#bytes
+    let end = this.#length
+    for (let at = from; at < value.length; at++) {
       const byte = value[at]!
-      if (IS_ESCAPED[byte] === 0) continue
-      const escape = ESCAPES[byte]!
-      this.#copy(value, copied, at)
-      copied = at + 1
-      this.#reserve(ESCAPE_BYTES_MAX + value.length - copied)
-      this.#bytes.set(escape, this.#length)
-      this.#length += escape.length
+      if (IS_ESCAPED[byte] === 0) {
+        bytes[end++] = byte
+        continue
+      }
+      this.#length = end
+      this.#reserve(ESCAPE_BYTES_MAX + value.length - at)
+      bytes = this.#bytes
+      for (const escaped of ESCAPES[byte]!) bytes[end++] = escaped
     }
-    this.#copy(value, copied, value.length)
-  }
-
-  #copy(value: Uint8Array, from: number, to: number): void {
-    if (from === to) return
-    this.#bytes.set(from === 0 && to === value.length ? value : value.subarray(from, to), this.#length)
-    this.#length += to - from
+    this.#length = end
   }
 
   #raw(bytes: Uint8Array): void {
     this.#reserve(bytes.length)
-    this.#copy(bytes, 0, bytes.length)
+    this.#bytes.set(bytes, this.#length)
+    this.#length += bytes.length
   }
 
   /** Writes the digits of a number without making a string of them. */
@@ -165,15 +196,23 @@ export class MessageJson {
     const needed = this.#length + count
     if (needed <= this.#bytes.length) return
     const larger = Buffer.allocUnsafe(Math.max(needed, this.#bytes.length * 2))
-    larger.set(this.bytes)
+    larger.set(this.bytes, HEAD_BYTES)
     this.#bytes = larger
+    this.#words = undefined
   }
 }
 
-/** Counts the bytes at the beginning that are ASCII and need no escape. */
-function countPlainBytes(value: Uint8Array): number {
-  const { length } = value
-  let count = 0
-  while (count < length && IS_SPECIAL[value[count]!] === 0) count++
-  return count
+/** The first byte of [from, to) that is not ASCII or needs an escape; `to` when there is none. */
+function plainUntil(view: DataView, from: number, to: number): number {
+  let at = from
+  for (; at + 4 <= to; at += 4) {
+    // Four bytes at once: a byte that is less than what is subtracted from it gets its highest bit set.
+    const word = view.getInt32(at, true)
+    const control = word - 0x2020_2020
+    const quote = (word ^ 0x2222_2222) - 0x0101_0101
+    const backslash = (word ^ 0x5c5c_5c5c) - 0x0101_0101
+    if (((word | control | quote | backslash) & 0x8080_8080) !== 0) break
+  }
+  while (at < to && IS_SPECIAL[view.getUint8(at)] === 0) at++
+  return at
 }

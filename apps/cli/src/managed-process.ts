@@ -1,7 +1,7 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { type Clock, type Deferred, deferred, delay, messageOf } from '@sluice/foundation'
 import { LineSplitter } from './line-splitter.js'
-import { ALLOCATOR, nodeArguments } from './memory-settings.js'
+import { ALLOCATOR, nodeArguments } from './process-settings.js'
 import type { ProcessPlan } from './process-plan.js'
 import { readiness } from './readiness.js'
 import { RestartDelay } from './restart-delay.js'

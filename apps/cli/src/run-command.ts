@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs'
 import { constants } from 'node:os'
 import { type Command, Option } from 'commander'
 import { loadEnvFile } from './env-file.js'
-import { ALLOCATOR, nodeArguments } from './memory-settings.js'
+import { ALLOCATOR, nodeArguments } from './process-settings.js'
 import { installedScripts } from './scripts.js'
 
 interface RunContext {

@@ -1,0 +1,13 @@
+import { spawnSync } from 'node:child_process'
+import { expect, test } from '@jest/globals'
+import { nodeArguments } from '../src/process-settings.js'
+
+test.each(['broker', 'write-manager'])('this Node starts with the arguments of a %s', (kind) => {
+  const started = spawnSync(process.execPath, [...nodeArguments(kind), '--eval', ''], { encoding: 'utf8' })
+  expect(started).toMatchObject({ status: 0, stderr: '' })
+})
+
+test('only Node 20 gets the argument that later ones refuse', () => {
+  expect(nodeArguments('broker', '11.3.244.8-node.30').join(' ')).toContain('--interrupt-budget')
+  expect(nodeArguments('broker', '12.4.254.21-node.27').join(' ')).not.toContain('--interrupt-budget')
+})

@@ -1,6 +1,5 @@
 import { setMaxListeners } from 'node:events'
 import { BrokerError } from '@sluice/domain'
-import { delay } from '@sluice/foundation'
 import { RpcError } from '@sluice/rpc'
 import type { Logger } from 'pino'
 
@@ -27,7 +26,7 @@ export class BackgroundTasks {
   constructor(tasks: readonly BackgroundTask[], logger: Logger) {
     this.#tasks = tasks
     this.#logger = logger
-    // Each task listens to it while it waits.
+    // Each task listens to it.
     setMaxListeners(0, this.#stopped.signal)
   }
 
@@ -44,11 +43,20 @@ export class BackgroundTasks {
   async #repeat(task: BackgroundTask): Promise<void> {
     const { signal } = this.#stopped
     if (task.beginsAtOnce === true && !signal.aborted) await this.#round(task)
-    for (;;) {
-      await delay(task.everyMs, signal).catch(() => undefined)
-      if (signal.aborted) return
-      await this.#round(task)
+    // One timer and one listener serve all rounds: making them takes longer than most rounds do.
+    let wake = (): void => undefined
+    const timer = setTimeout(() => wake(), task.everyMs)
+    signal.addEventListener('abort', () => wake())
+    while (!this.#isStopped()) {
+      timer.refresh()
+      await new Promise<void>((resolve) => (wake = resolve))
+      if (!this.#isStopped()) await this.#round(task)
     }
+    clearTimeout(timer)
+  }
+
+  #isStopped(): boolean {
+    return this.#stopped.signal.aborted
   }
 
   async #round(task: BackgroundTask): Promise<void> {

@@ -1,7 +1,7 @@
 import { BrokerError } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import { hasRetention, type TopicSettings } from '@sluice/metadata'
-import { type ArrivalBounds, ArrivalMarks } from '@sluice/partition'
+import { ArrivalMarks } from '@sluice/partition'
 import type { RetentionLimits } from '@sluice/persistence'
 import type { Logger } from 'pino'
 import type { PartitionReplica } from '../partition/partition-replica.js'
@@ -34,8 +34,8 @@ export class Retention {
     for (const replica of [...this.#parts.replicas()]) {
       if (signal.aborted) return
       const settings = this.#parts.settingsOf(replica.info.topic)
-      const arrivals = this.#markEnd(replica, settings)
-      if (replica.isLeading && hasRetention(settings)) await this.#trim(replica, settings, arrivals)
+      const marks = this.#markEnd(replica, settings)
+      if (replica.isLeading && hasRetention(settings)) await this.#trim(replica, settings, marks)
     }
     if (!signal.aborted) await this.#tidy()
   }
@@ -50,9 +50,10 @@ export class Retention {
     }
   }
 
-  async #trim(replica: PartitionReplica, settings: TopicSettings, arrivals: ArrivalBounds): Promise<void> {
+  async #trim(replica: PartitionReplica, settings: TopicSettings, marks: ArrivalMarks): Promise<void> {
     const { startOf, clock, logger } = this.#parts
     try {
+      const arrivals = marks.bounds(clock.monotonic(), ageMsOf(settings))
       const limits = { ...limitsOf(settings, clock.now()), arrivals }
       const start = await startOf(replica.info.groupId, limits)
       const before = replica.logStart
@@ -70,14 +71,16 @@ export class Retention {
   }
 
   /** Followers note it as well: one of them may lead tomorrow. */
-  #markEnd(replica: PartitionReplica, { retentionMs }: TopicSettings): ArrivalBounds {
-    const marks = this.#marks.get(replica) ?? new ArrivalMarks()
-    this.#marks.set(replica, marks)
-    const now = this.#parts.clock.monotonic()
-    const ageMs = retentionMs ?? Number.POSITIVE_INFINITY
-    marks.note(replica.nextOffset, now, ageMs)
-    return marks.bounds(now, ageMs)
+  #markEnd(replica: PartitionReplica, settings: TopicSettings): ArrivalMarks {
+    let marks = this.#marks.get(replica)
+    if (marks === undefined) this.#marks.set(replica, (marks = new ArrivalMarks()))
+    marks.note(replica.nextOffset, this.#parts.clock.monotonic(), ageMsOf(settings))
+    return marks
   }
+}
+
+function ageMsOf({ retentionMs }: TopicSettings): number {
+  return retentionMs ?? Number.POSITIVE_INFINITY
 }
 
 function limitsOf(settings: TopicSettings, now: number): RetentionLimits {

@@ -75,7 +75,12 @@ export class Purger {
 
   #firstNeeded(): number {
     let first = this.#options.currentSegmentSeq()
-    for (const log of this.#options.groups()) first = Math.min(first, log.firstSegmentSeq ?? first)
+    const oldest = this.#options.store.firstSeq ?? first
+    for (const log of this.#options.groups()) {
+      // Nothing can be removed then, whatever the other groups need.
+      if (first <= oldest) break
+      first = Math.min(first, log.firstSegmentSeq ?? first)
+    }
     return first
   }
 

@@ -1,5 +1,6 @@
 import { networkReason } from '@sluice/foundation'
 import { Pool } from 'undici'
+import { postJson } from '../post-json.js'
 import type { ReaderGroup, Reading } from './reading.js'
 
 const CALL_TIMEOUT_MS = 30_000
@@ -40,15 +41,10 @@ async function readOn(
     })
     const calledAt = performance.now()
     try {
-      const response = await pool.request({
-        method: 'POST',
-        path: '/consumer/consume',
-        headers: { 'content-type': 'application/json' },
-        body,
-      })
-      const answer = await response.body.text()
+      const answer = await postJson(pool, '/consumer/consume', body)
       reading.took(performance.now() - calledAt)
-      reading.answered(group, consumer, response.statusCode, answer)
+      // These answers are ASCII.
+      reading.answered(group, consumer, answer.status, answer.body.toString('latin1'))
     } catch (error) {
       reading.took(performance.now() - calledAt)
       reading.failed(networkReason(error))

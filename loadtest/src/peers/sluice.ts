@@ -2,6 +2,7 @@ import { LocalCluster } from '@sluice/e2e'
 import { BUILD_VERSION, type Closers } from '@sluice/foundation'
 import { Client } from 'undici'
 import { Api } from '../api.js'
+import { postJson } from '../post-json.js'
 import { MESSAGE, PREFETCH, type Producer, type Reader, type RunningSystem, type System } from './system.js'
 
 export const sluice: System = {
@@ -58,9 +59,7 @@ function readerOf(client: Client, topic: string, consumerId: number): Reader {
 }
 
 async function post(client: Client, path: string, body: string): Promise<unknown> {
-  const headers = { 'content-type': 'application/json' }
-  const answer = await client.request({ method: 'POST', path, headers, body })
-  const content = await answer.body.json()
-  if (answer.statusCode !== 200) throw new Error(`${path} answered ${answer.statusCode}`)
-  return content
+  const answer = await postJson(client, path, body)
+  if (answer.status !== 200) throw new Error(`${path} answered ${answer.status}`)
+  return JSON.parse(answer.body.toString())
 }

@@ -14,6 +14,7 @@ import {
 } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { CLI } from '../cli-program.js'
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 /** Made by `scripts/pack-build.js`. */
@@ -37,9 +38,9 @@ export function scriptOf(build: Build, app: App): string {
   return path.join(build.root, 'apps', app, 'dist/main.js')
 }
 
-/** What the sources here compile to. */
+/** What the sources here compile to: the programs beside the command line that tests run. */
 export function currentBuild(): Build {
-  return buildAt(ROOT)
+  return { ...buildAt(ROOT), root: path.resolve(CLI, '../../../..') }
 }
 
 /** The version before, which clusters are upgraded from. */

@@ -397,7 +397,8 @@ test('all who made the cluster are lost for good, and those who were added later
         const api = new Api(port)
         const { partitions: held, metadata } = await api.must('GET', '/status').finally(() => api.close())
         if ((metadata as { applied: number }).applied === 0) return false
-        const whole = (held as { end: number }[]).filter(({ end }) => end === 3)
+        // A broker that is killed knows afterwards that an entry was committed only if its database has it.
+        const whole = (held as { materialised: number }[]).filter(({ materialised }) => materialised === 3)
         if (whole.length !== partitions.filter(({ replicas }) => replicas.includes(4 + i)).length)
           return false
       }

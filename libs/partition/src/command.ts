@@ -21,7 +21,7 @@ import { readRequestId, REQUEST_ID_BYTES as ID_BYTES, writeRequestId } from './r
  *     compact : 9 | one record batch, in the place of all that have its offsets
  *     close   : 16 | nothing
  *
- * Little endian. Each kind has the feature level that it came with: see `entry-level.ts`. Many cursor operations share an entry, so that readers cost per turn, not per call.
+ * Little endian. Each kind has the feature level that it came with: see `entry-level.ts`.
  */
 export type PartitionCommand =
   | { readonly kind: 'append'; readonly batch: Uint8Array }
@@ -142,6 +142,10 @@ export function decodePartitionCommand(bytes: Uint8Array): PartitionCommand {
   if (bytes[0] === APPEND) return { kind: 'append', batch: batchOf(bytes) }
   if (bytes[0] === COMPACT) return { kind: 'compact', batch: batchOf(bytes) }
   if (bytes[0] === CLOSE && bytes.length === 1) return { kind: 'close' }
+  if (bytes[0] === COMPACT_CURSORS) return { kind: 'cursors', operations: decodeCompactCursors(bytes) }
+  if (bytes[0] === RETURN) return { kind: 'cursors', operations: [decodeReturn(bytes)] }
+  if (bytes[0] === LEASE) return { kind: 'cursors', operations: [decodeLease(bytes)] }
+  // The frequent kinds come first: a view of a small array makes V8 move its bytes out of the heap.
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   if (bytes[0] === TRIM && bytes.length === TRIM_BYTES)
     return { kind: 'trim', logStart: position(view.getFloat64(1, true)) }
@@ -150,9 +154,6 @@ export function decodePartitionCommand(bytes: Uint8Array): PartitionCommand {
     for (let at = 1; at < bytes.length; at += ID_BYTES) ids.push(readRequestId(bytes, at))
     return { kind: 'fence', ids }
   }
-  if (bytes[0] === COMPACT_CURSORS) return { kind: 'cursors', operations: decodeCompactCursors(bytes) }
-  if (bytes[0] === RETURN) return { kind: 'cursors', operations: [decodeReturn(bytes)] }
-  if (bytes[0] === LEASE) return { kind: 'cursors', operations: [decodeLease(bytes)] }
   const hasHolders = bytes[0] === CURSORS
   if ((!hasHolders && bytes[0] !== CURSORS_WITHOUT_HOLDER) || bytes.length < CURSORS_HEADER_BYTES)
     throw unreadable(bytes[0]!)

@@ -1,5 +1,6 @@
 import { unreachable } from '@sluice/foundation'
 import type { CursorOperation, LeasedMessages } from './cursor-operation.js'
+import { IndexedCursor } from './indexed-cursor.js'
 import { lease, setAside, settle, unlease } from './leases.js'
 import type { CursorGrant, CursorRow } from './rows.js'
 
@@ -46,7 +47,7 @@ export interface Unread {
 
 /** What an earlier request with this id was given, and has. */
 export function grantOf(row: CursorRow | undefined, requestId: string): CursorGrant | undefined {
-  if (row === undefined) return undefined
+  if (row === undefined || (row instanceof IndexedCursor && !row.mayHave(requestId))) return undefined
   // Ids of one process differ at their ends, and nearly every call looks for one that is not here.
   const end = requestId.charCodeAt(requestId.length - 1)
   for (const grant of row.grants) {
@@ -57,7 +58,7 @@ export function grantOf(row: CursorRow | undefined, requestId: string): CursorGr
 }
 
 function hasReleased(row: CursorRow | undefined): boolean {
-  if (row === undefined) return false
+  if (row === undefined || row instanceof IndexedCursor) return false
   for (const grant of row.grants) if (grant.released === true) return true
   return false
 }
@@ -144,11 +145,19 @@ function give(row: CursorRow, operation: Operation<'grant'>, logStart: number): 
   const { from: start, until, skipped } = unreadOf(row, logStart)
   if (from !== start || to > until) return nothing(row, from)
   const given = skipped === 0 ? { requestId, from, to, holder } : { requestId, from, to, holder, skipped }
-  const rest = hasReleased(row) ? withoutGiven(row.grants, to) : row.grants
+  if (!hasReleased(row)) {
+    const forgotten = row.grants.length < REMEMBERED_GRANTS_MAX ? undefined : row.grants[0]
+    return delivered(IndexedCursor.of(row).advance(given, forgotten === undefined ? 0 : 1), given, forgotten)
+  }
   const cursor = until === Number.POSITIVE_INFINITY ? to : row.cursor
-  const { grants, forgotten } = remember(rest, given)
-  const outcome = changed({ consumerId: row.consumerId, cursor, grants }, given)
-  return forgotten === undefined ? outcome : { row: outcome.row, changed: true, from, to, skipped, forgotten }
+  const { grants, forgotten } = remember(withoutGiven(row.grants, to), given)
+  return delivered({ consumerId: row.consumerId, cursor, grants }, given, forgotten)
+}
+
+function delivered(row: CursorRow, given: Given, forgotten: CursorGrant | undefined): CursorOutcome {
+  if (forgotten === undefined) return changed(row, given)
+  const { from, to, skipped = 0 } = given
+  return { row, changed: true, from, to, skipped, forgotten }
 }
 
 /** What is released goes from the front: it is given now, or was deleted. */

@@ -157,23 +157,25 @@ export class DuplicateWindow {
   }
 
   #shrink(): void {
+    if (this.#capacity === 0) return
     if (this.#count === 0) this.#resize(0)
     else if (this.#capacity > CAPACITY_MIN && this.#count <= this.#capacity / 4)
       this.#resize(this.#capacity / 2)
   }
 
   #resize(capacity: number): void {
-    const [ids, known] = [this.#ids, this.#known]
-    const places = Array.from({ length: this.#count }, (_, nth) => this.#placeOf(nth))
+    const [ids, known, first, mask] = [this.#ids, this.#known, this.#first, this.#capacity - 1]
     this.#capacity = capacity
     this.#ids = new Uint32Array(capacity * WORDS)
     this.#known = new Float64Array(capacity * 2)
     this.#slots = new Int32Array(capacity * 2)
     this.#first = 0
-    for (const [place, from] of places.entries()) {
-      idWords.set(ids.subarray(from * WORDS, (from + 1) * WORDS))
-      this.#ids.set(idWords, place * WORDS)
-      this.#known.set(known.subarray(from * 2, (from + 1) * 2), place * 2)
+    for (let place = 0; place < this.#count; place++) {
+      const from = (first + place) & mask
+      for (let word = 0; word < WORDS; word++)
+        this.#ids[place * WORDS + word] = idWords[word] = ids[from * WORDS + word]!
+      this.#known[place * 2] = known[from * 2]!
+      this.#known[place * 2 + 1] = known[from * 2 + 1]!
       this.#slots[this.#slotOf()] = place + 1
     }
   }

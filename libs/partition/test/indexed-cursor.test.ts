@@ -1,0 +1,69 @@
+import { expect, test } from '@jest/globals'
+import fc from 'fast-check'
+import type { CursorOperation } from '../src/cursor-operation.js'
+import { blankCursor, grantOf, moveCursor, unreadOf } from '../src/cursor.js'
+import type { CursorRow } from '../src/rows.js'
+
+const CONSUMER = 7
+
+/** Ids whose numbers differ by a multiple of 50 end alike, so they have the same hash. */
+const idOf = (n: number): string => n.toString(16).padStart(16, '0') + String(n % 50).padStart(16, '0')
+
+function grant(row: CursorRow, n: number, logStart = 0): CursorOperation {
+  const { from } = unreadOf(row, logStart)
+  return { kind: 'grant', consumerId: CONSUMER, requestId: idOf(n), from, to: from + 1, holder: 1 }
+}
+
+function afterGrants(count: number): CursorRow {
+  let row = blankCursor(CONSUMER)
+  for (let n = 0; n < count; n++) row = moveCursor(row, grant(row, n), 0).row
+  return row
+}
+
+const asStored = <T>(value: T): T => JSON.parse(JSON.stringify(value)) as T
+
+test('a consumer that reads on remembers its newest 64 deliveries, also those whose ids end alike', () => {
+  const row = afterGrants(100)
+  for (let n = 0; n < 200; n++) expect(grantOf(row, idOf(n))?.from).toBe(n >= 36 && n < 100 ? n : undefined)
+  expect(moveCursor(row, grant(row, 100), 0).forgotten).toMatchObject({ requestId: idOf(36) })
+})
+
+test('a row is stored without its hashes, and a move leaves the row before it as it was', () => {
+  const row = afterGrants(64)
+  const stored = asStored(row)
+  expect(Object.keys(stored)).toEqual(['consumerId', 'cursor', 'grants'])
+  moveCursor(row, grant(row, 64), 0)
+  expect(asStored(row)).toEqual(stored)
+  expect([grantOf(row, idOf(0))?.from, grantOf(row, idOf(64))]).toEqual([0, undefined])
+})
+
+test('a replica that restarts before every operation decides the same as one that never does', () => {
+  const step = fc.record({
+    kind: fc.constantFrom('new', 'new', 'new', 'new', 'repeat', 'release', 'hold', 'seek', 'trim'),
+    back: fc.nat(80),
+  })
+  fc.assert(
+    fc.property(fc.nat(70), fc.array(step, { maxLength: 150, size: 'max' }), (before, steps) => {
+      let row = afterGrants(before)
+      let next = before
+      let logStart = 0
+      for (const { kind, back } of steps) {
+        const earlier = Math.max(next - 1 - back, 0)
+        const call = { consumerId: CONSUMER, requestId: idOf(earlier) }
+        if (kind === 'trim') logStart = Math.max(logStart, row.cursor - back + 3)
+        const operation: CursorOperation =
+          kind === 'release'
+            ? { kind, ...call, from: 0, holder: 2, orEarlier: true }
+            : kind === 'hold'
+              ? { kind, ...call, holder: 2 }
+              : kind === 'seek'
+                ? { kind: 'set', ...call, requestId: idOf(next++), offset: back, forwardOnly: false }
+                : grant(row, kind === 'repeat' ? earlier : next++, logStart)
+        const outcome = moveCursor(row, operation, logStart)
+        expect(JSON.stringify(outcome)).toBe(JSON.stringify(moveCursor(asStored(row), operation, logStart)))
+        row = outcome.row
+      }
+    }),
+    { seed: 12, numRuns: 60 },
+  )
+})

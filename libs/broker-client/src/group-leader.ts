@@ -137,10 +137,12 @@ export class GroupLeader {
         }
       }
       let timer = setTimeout(() => void watch(0), SILENT_MS)
-      void answer.then(resolve, reject).finally(() => {
+      const stopWatching = (): void => {
         isOver = true
         clearTimeout(timer)
-      })
+      }
+      answer.then(resolve, reject)
+      answer.then(stopWatching, stopWatching)
     })
   }
 

@@ -9,13 +9,21 @@ interface Pending {
   sent: boolean
 }
 
+/** Requests are swept no more often than this, so a time-out may be that late. Milliseconds. */
 const SWEEP_MS = 25
+/** Node fires a timer at once that is set for longer. */
+const TIMER_MS_MAX = 2 ** 31 - 1
 
-/** Requests that await their answers, or a connection to be sent on; one timer for all of them. */
+/**
+ * Requests that await their answers, or a connection to be sent on. One timer serves all of them. It is set for the earliest
+ * deadline and left alone when a request is answered, so neither a quick request nor one that waits for long wakes the process.
+ */
 export class PendingRequests {
   readonly #byId = new TurnoverMap<number, Pending>()
   #nextId = 1
   #sweeper: NodeJS.Timeout | undefined
+  /** When the timer fires, on the clock of the deadlines; infinite when it is not set. */
+  #sweepAt = Number.POSITIVE_INFINITY
 
   get size(): number {
     return this.#byId.size
@@ -29,10 +37,11 @@ export class PendingRequests {
     while (this.#byId.has(this.#nextId)) this.#nextId = (this.#nextId + 1) >>> 0
     const id = this.#nextId
     this.#nextId = (this.#nextId + 1) >>> 0
+    const deadline = performance.now() + timeoutMs
     const answer = new Promise<Uint8Array>((resolve, reject) => {
-      this.#byId.set(id, { deadline: performance.now() + timeoutMs, resolve, reject, sent })
+      this.#byId.set(id, { deadline, resolve, reject, sent })
     })
-    this.#sweeper ??= setInterval(() => this.#sweep(), SWEEP_MS)
+    if (deadline + SWEEP_MS < this.#sweepAt) this.#setSweeper(deadline)
     return { id, answer }
   }
 
@@ -45,42 +54,45 @@ export class PendingRequests {
 
   /** An answer nobody waits for any more is dropped. */
   resolve(id: number, payload: Uint8Array): void {
-    this.#take(id)?.resolve(payload)
+    this.#byId.delete(id)?.resolve(payload)
   }
 
   reject(id: number, error: Error): void {
-    this.#take(id)?.reject(error)
+    this.#byId.delete(id)?.reject(error)
   }
 
   /** Rejects all of them, each with the error for what may have become of it. */
   rejectAll(errorOf: (outcome: 'no' | 'unknown') => Error): void {
     const pending = [...this.#byId.values()]
     this.#byId.clear()
-    this.#rest()
+    this.#clearSweeper()
     for (const request of pending) request.reject(errorOf(request.sent ? 'unknown' : 'no'))
   }
 
-  #take(id: number): Pending | undefined {
-    const pending = this.#byId.delete(id)
-    this.#rest()
-    return pending
-  }
-
   #sweep(): void {
+    this.#clearSweeper()
     const now = performance.now()
-    for (const [id, request] of this.#byId)
-      if (request.deadline <= now)
-        this.reject(
-          id,
-          request.sent
-            ? new RpcError('TIMEOUT', 'no answer in time', { outcome: 'unknown' })
-            : new RpcError('CONNECT_FAILED', 'no connection in time', { outcome: 'no' }),
-        )
+    let earliest = Number.POSITIVE_INFINITY
+    for (const [id, { deadline, sent }] of this.#byId) {
+      if (deadline > now) earliest = Math.min(earliest, deadline)
+      else if (sent) this.reject(id, new RpcError('TIMEOUT', 'no answer in time', { outcome: 'unknown' }))
+      else this.reject(id, new RpcError('CONNECT_FAILED', 'no connection in time', { outcome: 'no' }))
+    }
+    if (earliest < Number.POSITIVE_INFINITY) this.#setSweeper(earliest)
   }
 
-  #rest(): void {
-    if (this.#byId.size > 0) return
-    clearInterval(this.#sweeper)
+  /** The timer keeps no process alive: the socket of a request that waits does. */
+  #setSweeper(deadline: number): void {
+    clearTimeout(this.#sweeper)
+    const now = performance.now()
+    const waitMs = Math.min(Math.max(Math.ceil(deadline - now), SWEEP_MS), TIMER_MS_MAX)
+    this.#sweepAt = now + waitMs
+    this.#sweeper = setTimeout(() => this.#sweep(), waitMs).unref()
+  }
+
+  #clearSweeper(): void {
+    clearTimeout(this.#sweeper)
     this.#sweeper = undefined
+    this.#sweepAt = Number.POSITIVE_INFINITY
   }
 }

@@ -1,0 +1,65 @@
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
+import { PendingRequests } from '../src/pending-requests.js'
+
+const ANSWER = Uint8Array.of(1)
+
+let pending: PendingRequests
+let outcomes: string[]
+
+beforeEach(() => {
+  jest.useFakeTimers()
+  pending = new PendingRequests()
+  outcomes = []
+})
+afterEach(() => {
+  jest.useRealTimers()
+})
+
+function ask(name: string, timeoutMs: number, sent = true): number {
+  const { id, answer } = pending.add(timeoutMs, { sent })
+  answer.then(
+    () => outcomes.push(`${name} answered`),
+    (error: unknown) => outcomes.push(`${name} ${(error as { code: string }).code}`),
+  )
+  return id
+}
+
+async function after(ms: number): Promise<readonly string[]> {
+  await jest.advanceTimersByTimeAsync(ms)
+  return outcomes.splice(0)
+}
+
+test('each request ends at its own deadline, in whichever order they were made', async () => {
+  ask('long', 5000)
+  ask('short', 100)
+  ask('unsent', 1000, false)
+  expect(await after(99)).toEqual([])
+  expect(await after(26)).toEqual(['short TIMEOUT'])
+  expect(await after(874)).toEqual([])
+  expect(await after(26)).toEqual(['unsent CONNECT_FAILED'])
+  expect(await after(4000)).toEqual(['long TIMEOUT'])
+  expect([pending.size, jest.getTimerCount()]).toEqual([0, 0])
+})
+
+test('a request still ends in time when the one for which the timer was set is answered', async () => {
+  pending.resolve(ask('first', 100), ANSWER)
+  ask('second', 300)
+  expect(await after(299)).toEqual(['first answered'])
+  expect(await after(26)).toEqual(['second TIMEOUT'])
+})
+
+test('a request that waits for long wakes the process at its deadline, and not before', async () => {
+  const began = performance.now()
+  ask('patient', 30_000)
+  await jest.advanceTimersToNextTimerAsync()
+  expect([performance.now() - began, outcomes]).toEqual([30_000, ['patient TIMEOUT']])
+})
+
+test('a request without a limit waits until its connection ends, and no timer is left then', async () => {
+  ask('endless', Number.POSITIVE_INFINITY)
+  ask('very long', 2 ** 32)
+  expect(await after(60_000)).toEqual([])
+  pending.rejectAll((outcome) => Object.assign(new Error('closed'), { code: outcome }))
+  expect(await after(0)).toEqual(['endless unknown', 'very long unknown'])
+  expect(jest.getTimerCount()).toBe(0)
+})

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
-import { ManualClock } from '@sluice/foundation/testing'
+import { eventually, ManualClock } from '@sluice/foundation/testing'
 import type { TopicSettings } from '@sluice/metadata'
 import type { RetentionLimits } from '@sluice/persistence'
 import { pino } from 'pino'
@@ -59,4 +59,23 @@ test('a database that cannot be asked deletes nothing, and room is given back al
   settings = { retentionBytes: 1 }
   await retention(() => Promise.reject(new Error('down'))).enforce(signal)
   expect([one.replica.logStart, tidied]).toEqual([0, 1])
+})
+
+test('messages that a snapshot has put in the place of older ones do not count as old', async () => {
+  const other = await SingleReplica.start()
+  try {
+    const rounds = retention(() => Promise.resolve(0))
+    settings = { retentionMs: 1000 }
+    await rounds.enforce(signal)
+    clock.advance(2000)
+    await rounds.enforce(signal)
+    expect(asked.at(-1)?.arrivals?.olderBefore).toBe(3)
+    await other.replica.produce(batchOf(['d', 'e', 'f', 'g']))
+    await eventually(() => expect([one.replica.flushedOffset, other.replica.flushedOffset]).toEqual([3, 4]))
+    await one.replica.restore(await other.replica.openSnapshot())
+    await rounds.enforce(signal)
+    expect(asked.map(({ arrivals }) => arrivals?.olderBefore)).toEqual([0, 3, 0])
+  } finally {
+    await other.destroy()
+  }
 })

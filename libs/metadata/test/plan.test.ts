@@ -1,4 +1,4 @@
-import { describe, expect, test } from '@jest/globals'
+import { describe, expect, jest, test } from '@jest/globals'
 import {
   type BalancePlan,
   DEFAULT_SETTINGS,
@@ -144,6 +144,15 @@ describe('a partition that was made while a broker was dead', () => {
     expect(cluster.plan.state).toBe('done')
     expect(made().replicas.toSorted()).toEqual([1, 2, 3])
     expect(cluster.lead()).toEqual([])
+  })
+
+  test('is not looked for again while nothing happens but reports of activity', () => {
+    const cluster = new Cluster()
+    expect(cluster.lead()).toEqual([])
+    const topics = jest.spyOn(cluster.state, 'topics')
+    cluster.seen(1, 2, 3)
+    expect(cluster.lead()).toEqual([])
+    expect(topics).not.toHaveBeenCalled()
   })
 
   test('waits for the feature level: the version before does not know the reason', () => {

@@ -136,6 +136,7 @@ export class PartitionReplica implements StateMachine {
   readonly #appendClock: AppendClock
   readonly #replication = new DelayedReplication()
   #restoring: Promise<void> = Promise.resolve()
+  #restoreCount = 0
   #group: RaftGroup | undefined
   #leader = 0
   #role: Role = Role.FOLLOWER
@@ -516,6 +517,11 @@ export class PartitionReplica implements StateMachine {
     return restoring
   }
 
+  /** How often a snapshot has taken the place of this replica's state. */
+  get restoreCount(): number {
+    return this.#restoreCount
+  }
+
   /** Resolves when no snapshot is being put into the database. */
   restored(): Promise<void> {
     return this.#restoring
@@ -525,6 +531,7 @@ export class PartitionReplica implements StateMachine {
     const { meta }: { readonly meta: SnapshotMeta } = source
     const state = await this.#owner.exclusively(this, () => this.#snapshots.restore(this.info, source))
     invariant(state.appliedIndex === meta.index, 'a snapshot is of the index that it says')
+    this.#restoreCount++
     this.#state.close()
     this.#state = new PartitionState(state, this.#limits.duplicates)
     this.#recent.close()

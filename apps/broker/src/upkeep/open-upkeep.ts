@@ -1,4 +1,4 @@
-import type { MetadataState, TopicSettings } from '@sluice/metadata'
+import { hasRetention, type MetadataState, type TopicSettings } from '@sluice/metadata'
 import {
   appliedChecksum,
   BatchSlices,
@@ -10,12 +10,14 @@ import {
 } from '@sluice/persistence'
 import type { RangeCalls } from '../copying/range-calls.js'
 import type { MemberParts } from '../member-parts.js'
+import { GroupSweep } from '../partition/group-sweep.js'
 import type { Partitions } from '../partition/open-partitions.js'
 import type { PartitionReplica } from '../partition/partition-replica.js'
 import { DatabaseWatch } from './database-watch.js'
 import { DepartedConsumers } from './departed-consumers.js'
 import { ReplicaCheck } from './replica-check.js'
 import { ReplicaCheckRounds } from './replica-check-rounds.js'
+import { ReplicasBySetting } from './replicas-by-setting.js'
 import { Retention } from './retention.js'
 import { TopicCompaction } from './topic-compaction.js'
 
@@ -61,8 +63,18 @@ export function openUpkeep(needs: Needs): Upkeep {
   const slices = new BatchSlices()
   const settingsOf = (topic: string): TopicSettings =>
     needs.metadata.source.state.topic(topic)?.settings ?? {}
+  const retained = new ReplicasBySetting(partitions.replicas, hasRetention)
+  const compacted = new ReplicasBySetting(
+    partitions.replicas,
+    ({ retentionByKey }) => retentionByKey === true,
+  )
+  // Every round has the replicas with a retention. The others have their ends noted in turn, since they may get one later.
+  const retentionSweep = new GroupSweep({
+    groups: () => partitions.replicas.values(),
+    awakeGroups: () => retained.of(needs.metadata.source.state),
+  })
   const retention = new Retention({
-    replicas,
+    replicas: () => retentionSweep.nextRound(),
     settingsOf,
     startOf: (groupId, limits) => retentionStart(database, groupId, limits),
     tidy: () => slices.tidy(database),
@@ -74,7 +86,9 @@ export function openUpkeep(needs: Needs): Upkeep {
     databaseWatch: openDatabaseWatch(needs),
     retention,
     compaction: new TopicCompaction({
-      ...{ replicas, settingsOf, clock },
+      replicas: () => compacted.of(needs.metadata.source.state),
+      settingsOf,
+      clock,
       readBatches: (groupId, offset, bytesMax) => needs.batches.read(groupId, offset, bytesMax),
       logger: logger.child({ part: 'compaction' }),
     }),

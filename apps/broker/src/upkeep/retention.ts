@@ -7,6 +7,7 @@ import type { Logger } from 'pino'
 import type { PartitionReplica } from '../partition/partition-replica.js'
 
 export interface RetentionParts {
+  /** The replicas for one round: all whose topics have a retention, and any others. */
   readonly replicas: () => Iterable<PartitionReplica>
   readonly settingsOf: (topic: string) => TopicSettings
   /** Where the partition's log may start, by what the database has of it. */
@@ -23,13 +24,16 @@ export interface RetentionParts {
  */
 export class Retention {
   readonly #parts: RetentionParts
-  readonly #marks = new WeakMap<PartitionReplica, ArrivalMarks>()
+  readonly #marks = new WeakMap<
+    PartitionReplica,
+    { readonly marks: ArrivalMarks; readonly restoreCount: number }
+  >()
 
   constructor(parts: RetentionParts) {
     this.#parts = parts
   }
 
-  /** Looks at every partition once; ends early when the signal is aborted. */
+  /** Looks at the partitions of one round; ends early when the signal is aborted. */
   async enforce(signal: AbortSignal): Promise<void> {
     for (const replica of [...this.#parts.replicas()]) {
       if (signal.aborted) return
@@ -72,8 +76,12 @@ export class Retention {
 
   /** Followers note it as well: one of them may lead tomorrow. */
   #markEnd(replica: PartitionReplica, settings: TopicSettings): ArrivalMarks {
-    let marks = this.#marks.get(replica)
-    if (marks === undefined) this.#marks.set(replica, (marks = new ArrivalMarks()))
+    const { restoreCount } = replica
+    let known = this.#marks.get(replica)
+    // A snapshot may have put younger messages at the offsets that were marked.
+    if (known?.restoreCount !== restoreCount)
+      this.#marks.set(replica, (known = { marks: new ArrivalMarks(), restoreCount }))
+    const { marks } = known
     marks.note(replica.nextOffset, this.#parts.clock.monotonic(), ageMsOf(settings))
     return marks
   }

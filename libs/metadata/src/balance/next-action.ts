@@ -14,8 +14,8 @@ export const MOVES_AT_ONCE = 4
 export const MOVE_TIMEOUT_MS = 120_000
 /** Before the next try, when a plan could not do all that it was to do. */
 const RETRY_MS = 10_000
-/** The version at which a state lacked no replica, so that an idle leader does not look at every partition again. */
-const completeAt = new WeakMap<MetadataState, number>()
+/** The topics and brokers with which a state lacked no replica, so that an idle leader does not look at every partition again. */
+const completeWith = new WeakMap<MetadataState, string>()
 
 /** What the leader of the metadata knows beside the metadata. */
 export interface LeaderView {
@@ -123,8 +123,9 @@ function startOf(
  */
 function lacksReplicas(state: MetadataState): boolean {
   if (state.settings.featureLevel < MISSING_REPLICAS_LEVEL) return false
-  if (completeAt.get(state) === state.version) return false
   const takers = state.brokers().flatMap((broker) => (mayTake(state, broker) ? [broker.id] : []))
+  const looked = `${state.topicsVersion} ${takers.join()}`
+  if (completeWith.get(state) === looked) return false
   const lacks = state
     .topics()
     .some(({ replicationFactor, partitions }) =>
@@ -135,7 +136,7 @@ function lacksReplicas(state: MetadataState): boolean {
           takers.some((id) => ![...replicas, ...departing, ...departed].includes(id)),
       ),
     )
-  if (!lacks) completeAt.set(state, state.version)
+  if (!lacks) completeWith.set(state, looked)
   return lacks
 }
 

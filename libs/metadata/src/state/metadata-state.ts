@@ -61,16 +61,26 @@ const NO_CHANGES: MetadataChanges = {
 /** The cluster as its log makes it: the same commands give the same state everywhere. Look-ups cost O(1). */
 export class MetadataState {
   #version: number
+  #topicsVersion: number
   readonly #tables: ClusterTables
 
   constructor(version = 0, tables = new ClusterTables()) {
     this.#version = version
+    this.#topicsVersion = version
     this.#tables = tables
   }
 
   /** Raft index of the last command applied. */
   get version(): number {
     return this.#version
+  }
+
+  /**
+   * No topic or partition has changed since this version. Reports of activity move `version` every second and leave this
+   * one, so an idle cluster need not look through its topics again.
+   */
+  get topicsVersion(): number {
+    return this.#topicsVersion
   }
 
   /** Empty before the first command. */
@@ -244,6 +254,7 @@ export class MetadataState {
   ): { readonly result: MetadataResult; readonly changes: MetadataChanges } {
     invariant(index > this.#version, `command ${index} comes after ${this.#version}`)
     this.#version = index
+    if (command.kind !== 'activity') this.#topicsVersion = index
     const { result, changes } = this.#carryOut(command)
     return { result, changes: { ...NO_CHANGES, ...changes } }
   }

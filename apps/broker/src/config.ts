@@ -120,7 +120,7 @@ export function readBrokerConfig(env: NodeJS.ProcessEnv): BrokerConfig {
     heldBytesMax: reader.integer('BROKER_UNMATERIALISED_MEMORY_BYTES', {
       min: 0,
       max: 64 * 1024 * MIB,
-      fallback: 64 * MIB,
+      fallback: 32 * MIB,
     }),
     unflushedBytesMax: reader.integer('BROKER_UNMATERIALISED_BYTES', {
       min: MIB,

@@ -1,9 +1,10 @@
 /**
  * Settings of the GNU C library; others ignore them. By default it keeps ever larger blocks that were freed, and a broker that
- * is written to at full speed takes a sixth more memory than it uses. It also keeps freed memory apart for each thread.
+ * is written to at full speed takes a sixth more memory than it uses. It also keeps freed memory apart for each thread. The
+ * threshold lies below the size of the largest messages, whose freed copies would else leave holes in the heap.
  */
 export const ALLOCATOR = {
-  MALLOC_MMAP_THRESHOLD_: '1048576',
+  MALLOC_MMAP_THRESHOLD_: '524288',
   MALLOC_TRIM_THRESHOLD_: '8388608',
   MALLOC_ARENA_MAX: '2',
 }

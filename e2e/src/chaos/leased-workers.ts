@@ -118,8 +118,9 @@ export class LeasedWorkers {
     const good = others.filter((one) => !returned.includes(one))
     await this.#settle('extended', slow, {}, giveUp)
     await this.#settle('returned', failing, { delay_ms: 0, error: 'cannot be done' }, giveUp)
-    await this.#settle('returned', returned, { delay_ms: REST_MS }, giveUp)
     await this.#settle('acknowledged', good, {}, giveUp)
+    // These are given back last, so they show whether an acknowledgement took more than its own messages.
+    await this.#settle('returned', returned, { delay_ms: REST_MS }, giveUp)
   }
 
   async #settle(

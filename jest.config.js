@@ -5,10 +5,11 @@ export default {
   modulePathIgnorePatterns: ['/dist/', '/.sluice/'],
   globalSetup: '<rootDir>/scripts/jest-global-setup.js',
   globalTeardown: '<rootDir>/scripts/jest-global-teardown.js',
+  testEnvironment: '<rootDir>/scripts/jest-environment.js',
   maxWorkers: 2,
   // The limit ends a test that hangs. Tests that crash the log at every step take half a minute beside a cluster.
   testTimeout: 180_000,
-  setupFilesAfterEnv: ['<rootDir>/scripts/jest-limits.js'],
+  setupFilesAfterEnv: ['<rootDir>/scripts/jest-limits.js', '<rootDir>/scripts/jest-stalls.js'],
   moduleNameMapper: {
     '^(\\.{1,2}/.*)\\.js$': '$1',
     '^@sluice/([^/]+)/testing$': '<rootDir>/libs/$1/src/testing/index.ts',

@@ -12,8 +12,8 @@ export interface LoopResult {
 }
 
 /**
- * Callers that each make a call as soon as their last one is answered, until the time is over. A call that a caller
- * answers with `false` was its last one: nothing is left to do.
+ * Callers that each make a call as soon as their last one is answered, until the time is over. Each makes at least
+ * one. A call that a caller answers with `false` was its last one: nothing is left to do.
  */
 export async function closedLoop(
   { inFlight, seconds }: { readonly inFlight: number; readonly seconds: number },
@@ -24,7 +24,8 @@ export async function closedLoop(
   const beganAt = performance.now()
   const endsAt = beganAt + seconds * 1000
   const callAgain = async (caller: number): Promise<void> => {
-    for (let calledAt = performance.now(); calledAt < endsAt; calledAt = performance.now())
+    let calledAt = performance.now()
+    do {
       try {
         if ((await call(caller)) === false) return
         latencies.push(performance.now() - calledAt)
@@ -32,6 +33,8 @@ export async function closedLoop(
         const reason = messageOf(error)
         failures[reason] = (failures[reason] ?? 0) + 1
       }
+      calledAt = performance.now()
+    } while (calledAt < endsAt)
   }
   await Promise.all(Array.from({ length: inFlight }, (_, caller) => callAgain(caller)))
   const sorted = Float64Array.from(latencies).sort()

@@ -4,15 +4,23 @@ import { closedLoop } from '../src/closed-loop.js'
 test('a loop keeps as many calls in flight as it was told, and counts those that succeed', async () => {
   let open = 0
   let openMost = 0
-  const result = await closedLoop({ inFlight: 4, seconds: 0.1 }, async () => {
+  let left = 20
+  const result = await closedLoop({ inFlight: 4, seconds: 600 }, async () => {
+    if (left-- <= 0) return false
     openMost = Math.max(openMost, ++open)
     await new Promise((resolve) => setImmediate(resolve))
     open--
+    return true
   })
   expect(openMost).toBe(4)
-  expect(result.calls).toBeGreaterThan(4)
+  expect(result.calls).toBe(20)
   expect(result.failures).toEqual({})
   expect(result.p99Ms).toBeGreaterThanOrEqual(result.p50Ms)
+})
+
+test('every caller makes a call, however short the time is', async () => {
+  const result = await closedLoop({ inFlight: 3, seconds: 0 }, () => Promise.resolve())
+  expect(result.calls).toBe(3)
 })
 
 test('a loop counts failures by reason, and goes on after them', async () => {

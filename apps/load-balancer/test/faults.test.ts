@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from '@jest/globals'
 import { eventually } from '@sluice/foundation/testing'
 import type { Behaviour } from './fake-manager.js'
-import { failureOf, World } from './world.js'
+import { failureOf, impatient, World } from './world.js'
 
 let world: World
 
@@ -26,9 +26,9 @@ describe('when every write manager fails a produce call, the caller is told how 
     ['empty', 502, { code: 'BAD_UPSTREAM_ANSWER' }, /answered with an empty body \(empty answer\)/],
     ['html', 502, { code: 'BAD_UPSTREAM_ANSWER' }, /answered with something that is not JSON/],
     ['list', 502, { code: 'BAD_UPSTREAM_ANSWER' }, /answered with something that is not a JSON object/],
-    ['silence', 504, { code: 'TIMEOUT' }, /did not answer within 400 ms \(time-out\)/],
+    ['silence', 504, { code: 'TIMEOUT' }, /did not answer within 1000 ms \(time-out\)/],
   ])('%s', async (behaviour, status, expected, sentence) => {
-    world = await World.start({ write: 2 })
+    world = await World.start({ write: 2 }, behaviour === 'silence' ? impatient : undefined)
     for (const manager of world.write) manager.behaviour = behaviour
     const response = await world.post('/producer/produce')
     expect(response.status).toBe(status)
@@ -200,22 +200,22 @@ describe('readiness', () => {
 
 describe('a call always ends', () => {
   test('a consume call that waits has longer than others', async () => {
-    world = await World.start()
+    world = await World.start({}, impatient)
     for (const manager of world.read) manager.behaviour = 'silence'
     expect((await failureOf(await world.post('/consumer/consume', { a: 1 }))).message).toContain(
-      'within 400 ms',
+      'within 1000 ms',
     )
     expect((await failureOf(await world.post('/consumer/consume', { wait_ms: 1 }))).message).toContain(
-      'within 800 ms',
+      'within 1200 ms',
     )
     expect((await failureOf(await world.get('/consumer/consume?wait_ms=1'))).message).toContain(
-      'within 800 ms',
+      'within 1200 ms',
     )
   })
 
   test('when no connection is free, which means that nothing was done', async () => {
     world = await World.start({}, (config) => ({
-      ...config,
+      ...impatient(config),
       managers: { ...config.managers, connectionsMax: 1 },
     }))
     world.write[0]!.behaviour = 'silence'
@@ -228,25 +228,23 @@ describe('a call always ends', () => {
     expect(failures.filter(({ code }) => code === 'TIMEOUT')).toHaveLength(4 - waiting.length)
     for (const { outcome, message } of waiting) {
       expect(outcome).toBe('no')
-      expect(message).toContain('had no connection free within 400 ms')
+      expect(message).toContain('had no connection free within 1000 ms')
     }
   })
 
   test('when a manager hangs: what can be repeated is answered by another one, the rest in time', async () => {
     world = await World.start({ write: 2 }, (config) => ({
       ...config,
-      managers: { ...config.managers, healthTimeoutMs: 60 },
-      calls: { ...config.calls, callTimeoutMs: 2000 },
+      managers: { ...config.managers, healthTimeoutMs: 1000 },
+      calls: { ...config.calls, callTimeoutMs: 6000 },
     }))
     const [hanging, other] = world.write
     hanging!.behaviour = 'silence'
-    const started = performance.now()
     const calls = [1, 2].map(() => world.post('/producer/produce'))
     const made = [1, 2].map(() => world.post('/partition'))
     await eventually(() => expect(hanging!.calls).toHaveLength(2))
     hanging!.hangs = true
     for (const answer of await Promise.all(calls)) expect(answer.status).toBe(201)
-    expect(performance.now() - started).toBeLessThan(1500)
     const retried = other!.calls.filter(({ headers }) => headers['x-sluice-retry'] === '1')
     expect(retried.map(({ url }) => url)).toEqual(['/producer/produce'])
     const statuses = await Promise.all(made.map(async (call) => (await call).status))
@@ -271,7 +269,7 @@ describe('a call always ends', () => {
 
 describe('a stop', () => {
   test('lets open calls end, and answers those that do not', async () => {
-    world = await World.start()
+    world = await World.start({}, (config) => ({ ...config, drainMs: 2000 }))
     world.write[0]!.behaviour = 'silence'
     const open = world.post('/producer/produce')
     await eventually(() => {

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { request } from 'node:http'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
-import { failureOf, World } from './world.js'
+import { failureOf, impatient, World } from './world.js'
 
 let world: World
 
@@ -177,7 +177,7 @@ describe('limits', () => {
 
   test('more bodies than may be in memory are refused, and their room is given back', async () => {
     await world.stop()
-    world = await World.start({}, (config) => ({ ...config, bodiesBytesMax: 100_000 }))
+    world = await World.start({}, (config) => ({ ...impatient(config), bodiesBytesMax: 100_000 }))
     const body = 'x'.repeat(70_000)
     world.write[0]!.behaviour = 'silence'
     const first = world.post('/producer/produce', body)
@@ -191,7 +191,10 @@ describe('limits', () => {
 
   test('more calls than may be open are refused', async () => {
     await world.stop()
-    world = await World.start({}, (config) => ({ ...config, calls: { ...config.calls, callsMax: 1 } }))
+    world = await World.start({}, (config) => ({
+      ...config,
+      calls: { ...impatient(config).calls, callsMax: 1 },
+    }))
     world.write[0]!.behaviour = 'silence'
     const first = world.post('/producer/produce')
     const response = await untilOverloaded(() => world.post('/topics'))

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { type AddressInfo, connect } from 'node:net'
-import { systemClock } from '@sluice/foundation'
+import { endedWithin, systemClock } from '@sluice/foundation'
 import { EventStream, eventually } from '@sluice/foundation/testing'
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import { pino } from 'pino'
@@ -60,7 +60,7 @@ beforeEach(async () => {
     LOAD_BALANCER_WRITE_MANAGERS: addresses[0],
     LOAD_BALANCER_READ_MANAGERS: addresses.join(','),
     LOAD_BALANCER_HEALTH_INTERVAL_MS: '30',
-    LOAD_BALANCER_DRAIN_MS: '5000',
+    LOAD_BALANCER_DRAIN_MS: '60000',
   })
   balancer = await startLoadBalancer(config, pino({ level: 'silent' }), systemClock)
   await eventually(async () => {
@@ -114,10 +114,11 @@ test('a manager that is gone is passed over, and a refusal is passed on', async 
 
 test('a stop does not wait for streams', async () => {
   const stream = await open()
-  const began = performance.now()
-  await balancer.stop()
+  // Half of the time for which the stop would wait.
+  const stopped = balancer.stop().then(() => 'stopped')
+  await endedWithin([stopped], 30_000)
+  expect(await Promise.race([stopped, Promise.resolve('waits')])).toBe('stopped')
   expect(await stream.next()).toBeUndefined()
-  expect(performance.now() - began).toBeLessThan(4000)
 })
 
 const openWebSocket = (consumer = 1): WebSocket =>

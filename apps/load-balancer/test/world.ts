@@ -43,8 +43,7 @@ export class World {
       LOAD_BALANCER_WRITE_MANAGERS: world.write.map(({ address }) => address).join(','),
       LOAD_BALANCER_READ_MANAGERS: world.read.map(({ address }) => address).join(','),
       LOAD_BALANCER_HEALTH_INTERVAL_MS: '30',
-      LOAD_BALANCER_CALL_TIMEOUT_MS: '400',
-      LOAD_BALANCER_WAIT_TIMEOUT_MS: '800',
+      LOAD_BALANCER_HEALTH_TIMEOUT_MS: '10000',
       LOAD_BALANCER_DRAIN_MS: '300',
     })
     world.#balancer = await startLoadBalancer(change(config), pino({ level: 'silent' }), systemClock)
@@ -91,4 +90,9 @@ export class World {
 
 export async function failureOf(response: Response): Promise<Failure> {
   return (await response.json()) as Failure
+}
+
+/** For tests that wait until the time of a call is up. All others keep the usual limits, which a busy machine meets. */
+export function impatient(config: LoadBalancerConfig): LoadBalancerConfig {
+  return { ...config, calls: { ...config.calls, callTimeoutMs: 1000, waitTimeoutMs: 1200 } }
 }

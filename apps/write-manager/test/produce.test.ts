@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
-import { decodeJson, RpcMethod } from '@sluice/contracts'
+import { decodeJson, decodeProduceCall, RpcMethod } from '@sluice/contracts'
 import { BrokerError, clockOffsetOf } from '@sluice/domain'
 import { eventually } from '@sluice/foundation/testing'
 import { partitionIndexOfKey } from '../src/produce/murmur2.js'
@@ -8,10 +8,16 @@ import { type Running, runWriteManager } from './running-write-manager.js'
 let running: Running
 
 beforeEach(async () => {
-  running = await runWriteManager({ SLUICE_PRODUCE_TIMEOUT_MS: '600' })
+  running = await runWriteManager()
 })
 
 afterEach(() => running.stop())
+
+/** For tests that wait until the time of a call is up. */
+async function restartImpatient(): Promise<void> {
+  await running.stop()
+  running = await runWriteManager({ SLUICE_PRODUCE_TIMEOUT_MS: '1500' })
+}
 
 function values(topic: string, partition = 1): string[] {
   return running.cluster
@@ -116,14 +122,17 @@ describe('POST /producer/produce, one message', () => {
   })
 
   test('a partition without a leader is left out for messages that may go anywhere', async () => {
+    await restartImpatient()
     await running.call('POST', '/topics', { topic_name: 'A', partitions: 2 })
     const producer = await running.register('A')
     running.cluster.moveLeader(running.cluster.groupOf('A', 1), 99)
     const message = { producer_id: producer, topic_name: 'A', message: 'm' }
-    const failed = await running.call('POST', '/producer/produce', { ...message, partition: 1 })
-    expect(failed).toMatchObject({
-      status: 503,
-      body: { code: 'NO_QUORUM', outcome: 'no', component: 'broker' },
+    // A try that is on its way when the time is up leaves the outcome unknown.
+    await eventually(async () => {
+      expect(await running.call('POST', '/producer/produce', { ...message, partition: 1 })).toMatchObject({
+        status: 503,
+        body: { code: 'NO_QUORUM', outcome: 'no', component: 'broker' },
+      })
     })
     for (let i = 0; i < 3; i++)
       expect((await running.call('POST', '/producer/produce', message)).body).toMatchObject({
@@ -132,6 +141,7 @@ describe('POST /producer/produce, one message', () => {
   })
 
   test('an answer that never comes: TIMEOUT with outcome unknown, and later messages are stored behind it', async () => {
+    await restartImpatient()
     const producer = await running.register('A')
     const message = { producer_id: producer, topic_name: 'A', message: 'm' }
     running.cluster.script = async (call, next) => {
@@ -214,7 +224,14 @@ describe('POST /producer/produce, a list', () => {
   test('when one partition fails the call fails, and says what is stored', async () => {
     await running.call('POST', '/topics', { topic_name: 'A', partitions: 2 })
     const producer = await running.register('A')
-    running.cluster.moveLeader(running.cluster.groupOf('A', 2), 99)
+    running.cluster.script = ({ method, payload }, next) => {
+      if (
+        method === RpcMethod.PRODUCE &&
+        decodeProduceCall(payload).groupId === running.cluster.groupOf('A', 2)
+      )
+        throw new BrokerError('OVERLOADED', 'its disk is full', { component: 'broker', outcome: 'no' })
+      return next()
+    }
     const answer = await running.call('POST', '/producer/produce', {
       producer_id: producer,
       topic_name: 'A',
@@ -224,7 +241,7 @@ describe('POST /producer/produce, a list', () => {
         { message: 'c', partition: 1 },
       ],
     })
-    expect(answer).toMatchObject({ status: 503, body: { code: 'NO_QUORUM', outcome: 'unknown' } })
+    expect(answer).toMatchObject({ status: 503, body: { code: 'OVERLOADED', outcome: 'unknown' } })
     expect(answer.body['message']).toContain('2 of 3 messages are certainly stored')
     expect(answer.body['message']).toContain('messages[0,2] stored in A.1 from offset 0')
     expect(answer.body['message']).toContain('messages[1] not stored in A.2')

@@ -13,9 +13,9 @@ let second: Running
 let producer: number
 
 beforeEach(async () => {
-  first = await runWriteManager({ SLUICE_PRODUCE_TIMEOUT_MS: '600', WRITE_MANAGER_ID: 'write-manager-1' })
+  first = await runWriteManager({ SLUICE_PRODUCE_TIMEOUT_MS: '2000', WRITE_MANAGER_ID: 'write-manager-1' })
   second = await runWriteManager(
-    { SLUICE_PRODUCE_TIMEOUT_MS: '600', WRITE_MANAGER_ID: 'write-manager-2' },
+    { SLUICE_PRODUCE_TIMEOUT_MS: '2000', WRITE_MANAGER_ID: 'write-manager-2' },
     first.cluster,
   )
   const hourAgo = Date.now() - 3_600_000

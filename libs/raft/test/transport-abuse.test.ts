@@ -38,10 +38,10 @@ function framesOf(client: RawClient): Frame[] {
   return frames
 }
 
-/** Node 1, which knows a node 9 that is not there. */
 /** The peer that says nothing is not taken for gone, however long the machine takes. */
 const PATIENT = { timings: { silentMs: 120_000 } }
 
+/** Node 1, which knows a node 9 that is not there. */
 async function lonelyNode(options: ConstructorParameters<typeof TestNode>[1] = {}): Promise<TestNode> {
   const node = network.node(1, options)
   await node.start()
@@ -114,14 +114,14 @@ describe('the handshake', () => {
   })
 
   test('who sends a byte now and then is cut off in time, and others are served meanwhile', async () => {
-    const node = await lonelyNode({ timings: { handshakeTimeoutMs: 150 } })
+    const node = await lonelyNode({ timings: { ...PATIENT.timings, handshakeTimeoutMs: 3000 } })
     const hello = wire(helloFrame())
     const slow = await Promise.all([1, 2, 3].map(() => network.socket(node.port)))
     let at = 0
     const drip = setInterval(() => {
       for (const { socket } of slow) if (!socket.destroyed) socket.write(hello.subarray(at, at + 1))
       at++
-    }, 10)
+    }, 300)
     network.defer(() => clearInterval(drip))
     await introducedClient(node)
     await eventually(() => expect(slow.map(({ closed }) => closed)).toEqual([true, true, true]))

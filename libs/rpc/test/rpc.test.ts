@@ -174,10 +174,12 @@ describe('what can go wrong', () => {
         method === 1 ? new Promise((resolve) => (answerLate = resolve)) : payload,
     })
     const client = link(port)
+    await client.request(2, bytes('connects'), TIME)
     await expect(client.request(1, bytes(''), { timeoutMs: 60 })).rejects.toMatchObject({
       code: 'TIMEOUT',
       outcome: 'unknown',
     })
+    await eventually(() => expect(answerLate).toBeDefined())
     answerLate!(bytes('late'))
     expect(text(await client.request(2, bytes('next'), TIME))).toBe('next')
   })

@@ -27,11 +27,17 @@ async function follow(offMs: number, tell?: (change: SkewChange) => Promise<void
   return sync
 }
 
+/** How far a clock is from the time of this machine plus `offMs`, however long it takes to read both. */
+function errorOf(clock: { now(): number }, offMs: number): number {
+  const [before, shown, after] = [Date.now(), clock.now() - offMs, Date.now()]
+  return Math.max(before - shown, shown - after, 0)
+}
+
 test.each([2000, -2000])('a clock that is off by %i ms is corrected to within 20 ms', async (offMs) => {
   const { clock, report } = await follow(offMs)
   // No answer says more about a clock than half of its way: on a busy machine that may be long.
   const errorMsMax = Math.max(20, report.roundTripMs! / 2 + 1)
-  expect(Math.abs(clock.now() - (Date.now() + offMs))).toBeLessThanOrEqual(errorMsMax)
+  expect(errorOf(clock, offMs)).toBeLessThanOrEqual(errorMsMax)
   expect(report).toMatchObject({ isCompared: true, failure: null, lastSuccess: expect.any(Number) })
 })
 
@@ -49,7 +55,7 @@ test('a clock past the limit is told of until somebody has heard it', async () =
 
 test('a clock that is half an hour off is left as it is, and said to be wrong', async () => {
   const { clock, report } = await follow(1_800_000)
-  expect(Math.abs(clock.now() - Date.now())).toBeLessThan(20)
+  expect(errorOf(clock, 0)).toBeLessThan(20)
   expect(report).toMatchObject({ lastSuccess: null, failure: expect.stringContaining('1800 s apart') })
 })
 

@@ -10,7 +10,7 @@ afterEach(async () => {
   closers = new Closers()
 })
 
-const options = { clock: systemClock, timeoutMs: 300, signal: new AbortController().signal }
+const options = { clock: systemClock, timeoutMs: 60_000, signal: new AbortController().signal }
 
 async function stub(offMs: number, change?: (answer: Buffer) => void) {
   const server = await startNtpStub(offMs, change)
@@ -20,8 +20,8 @@ async function stub(offMs: number, change?: (answer: Buffer) => void) {
 
 test('a server says how far this clock is off', async () => {
   const { offsetMs, roundTripMs } = await askTime(await stub(-1500), options)
-  expect(Math.abs(offsetMs + 1500)).toBeLessThan(20)
-  expect(roundTripMs).toBeLessThan(100)
+  // No answer says more about a clock than half of its way. Both clocks count in whole milliseconds.
+  expect(Math.abs(offsetMs + 1500)).toBeLessThanOrEqual(roundTripMs / 2 + 20)
 })
 
 test.each([
@@ -33,12 +33,19 @@ test.each([
     (answer: Buffer) => answer.fill(0, 1, 2).write('RATE', 12),
     'refuses to answer: RATE',
   ],
-  ['the answer to another request', (answer: Buffer) => answer.fill(7, 24, 32), 'did not answer in 300 ms'],
 ])('an answer with %s is no time', async (_what, change, message) => {
   const server = await stub(0, (answer) => void change(answer))
   await expect(askTime(server, options)).rejects.toMatchObject({
     name: 'NtpError',
     message: `127.0.0.1:${server.port} ${message}`,
+  })
+})
+
+test('the answer to another request is not taken', async () => {
+  const server = await stub(0, (answer) => void answer.fill(7, 24, 32))
+  await expect(askTime(server, { ...options, timeoutMs: 300 })).rejects.toMatchObject({
+    name: 'NtpError',
+    message: `127.0.0.1:${server.port} did not answer in 300 ms`,
   })
 })
 

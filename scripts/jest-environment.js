@@ -1,0 +1,20 @@
+import { runInContext } from 'node:vm'
+import { TestEnvironment } from 'jest-environment-node'
+
+/** Those of the language that hot loops use, and that neither tests nor fake timers replace. */
+const GLOBALS = [
+  ...['Array', 'ArrayBuffer', 'BigInt', 'Boolean', 'Buffer', 'DataView', 'Error', 'JSON', 'Map', 'Math'],
+  ...['Number', 'Object', 'Promise', 'Reflect', 'Set', 'String', 'Symbol'],
+  ...['Float64Array', 'Int32Array', 'Uint8Array', 'Uint16Array', 'Uint32Array'],
+]
+
+/**
+ * Jest runs tests in a context where every use of a global, such as `Math`, is a call into Node's C++ code. Declared as constants
+ * they cost nothing.
+ */
+export default class Environment extends TestEnvironment {
+  constructor(config, context) {
+    super(config, context)
+    runInContext(`const { ${GLOBALS.join(', ')} } = globalThis`, this.context)
+  }
+}

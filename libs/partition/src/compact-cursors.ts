@@ -12,16 +12,18 @@ import { VARINT_BYTES_MAX, VarintReader, writeVarint } from './varint.js'
  *     return  : 7 | consumer | request 16 bytes | from | to
  *
  * Every number is a varint: a grant takes 26 to 45 bytes where the wide form takes 45, and every call of a
- * consumer is an entry on the disks of all replicas.
+ * consumer is an operation on the disks of all replicas.
  */
 export const COMPACT_CURSORS = 6
 export const RETURN = 7
 
 const Op = { GRANT: 1, SET: 2, SET_FORWARD: 3, HOLD: 4, RELEASE: 5, RELEASE_EARLIER: 6 } as const
 const OPERATION_BYTES_MAX = 1 + REQUEST_ID_BYTES + 4 * VARINT_BYTES_MAX
+/** The kind, and a count of 1. */
+const SINGLE_HEADER_BYTES = 2
 
 export function encodeCompactCursors(operations: readonly FirstCursorOperation[]): Uint8Array {
-  const bytes = new Uint8Array(1 + VARINT_BYTES_MAX + operations.length * OPERATION_BYTES_MAX)
+  const bytes = new Uint8Array(compactCursorsBytesMax(operations.length))
   bytes[0] = COMPACT_CURSORS
   let at = writeVarint(bytes, 1, operations.length)
   for (const operation of operations) {
@@ -33,6 +35,22 @@ export function encodeCompactCursors(operations: readonly FirstCursorOperation[]
     for (const number of numbers) at = writeVarint(bytes, at, number)
   }
   // Cut to size: the log keeps what it is given, and with a view all that lies behind it.
+  return bytes.slice(0, at)
+}
+
+/** The most bytes that an entry with so many operations takes. */
+export function compactCursorsBytesMax(count: number): number {
+  return 1 + VARINT_BYTES_MAX + count * OPERATION_BYTES_MAX
+}
+
+/** One entry with the operations of several, in their order. @param entries each with one operation */
+export function joinCompactCursors(entries: readonly Uint8Array[]): Uint8Array {
+  if (entries.length === 1) return entries[0]!
+  const bytes = new Uint8Array(compactCursorsBytesMax(entries.length))
+  bytes[0] = COMPACT_CURSORS
+  let at = writeVarint(bytes, 1, entries.length)
+  for (const entry of entries)
+    for (let i = SINGLE_HEADER_BYTES; i < entry.length; i++) bytes[at++] = entry[i]!
   return bytes.slice(0, at)
 }
 

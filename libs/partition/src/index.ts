@@ -12,7 +12,12 @@ export {
   type PartitionCommand,
 } from './command.js'
 export { arrivalOf, BatchCompactor } from './compaction.js'
-export { encodeCompactCursors, encodeReturn } from './compact-cursors.js'
+export {
+  compactCursorsBytesMax,
+  encodeCompactCursors,
+  encodeReturn,
+  joinCompactCursors,
+} from './compact-cursors.js'
 export { isBlank, type Unread } from './cursor.js'
 export type {
   CursorOperation,

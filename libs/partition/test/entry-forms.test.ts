@@ -4,6 +4,7 @@ import { BUILD_VERSION } from '@sluice/foundation'
 import {
   checkEntryLevel,
   COMPACT_CURSORS_LEVEL,
+  compactCursorsBytesMax,
   COMPACTION_LEVEL,
   type FirstCursorOperation,
   decodePartitionCommand,
@@ -16,6 +17,7 @@ import {
   encodeReturn,
   encodeTrim,
   encodeFence,
+  joinCompactCursors,
   LEASE_LEVEL,
   type LeaseOperation,
   type PartitionCommand,
@@ -292,4 +294,18 @@ describe('compact cursor operations', () => {
     const [compact, wide] = [encodeCompactCursors([usual]).length, encodeCursors([usual]).length]
     expect(compact).toBeLessThanOrEqual((wide * 2) / 3)
   })
+})
+
+test('entries of single operations, joined, are the entry of all of them', () => {
+  fc.assert(
+    fc.property(
+      fc.array(fc.constantFrom(...OPERATIONS), { minLength: 1, maxLength: 300, size: 'max' }),
+      (operations) => {
+        const joined = joinCompactCursors(operations.map((operation) => encodeCompactCursors([operation])))
+        expect(Buffer.compare(joined, encodeCompactCursors(operations))).toBe(0)
+        expect(joined.length).toBeLessThanOrEqual(compactCursorsBytesMax(operations.length))
+      },
+    ),
+    { seed: 12, numRuns: 50 },
+  )
 })

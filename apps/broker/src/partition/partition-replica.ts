@@ -13,20 +13,13 @@ import {
 import { type Clock, invariant } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import {
-  type Applied,
   type AppliedBatch,
   batchOf,
-  checkEntryLevel,
-  COMPACT_CURSORS_LEVEL,
   type CursorOperation,
   type DuplicateBudget,
   encodeAppend,
   encodeClose,
   encodeCompacted,
-  encodeCompactCursors,
-  encodeCursors,
-  encodeLease,
-  encodeReturn,
   encodeTrim,
   encodeFence,
   LeaderProjection,
@@ -62,7 +55,7 @@ import type { LeaderCounts, TopicTraffic } from './leader-counts.js'
 import { countLeased } from './leased-count.js'
 import { withBytes } from './logged-batches.js'
 import { type PageCache, PartitionPages } from './page-cache.js'
-import { PendingProposals } from './pending-proposals.js'
+import { PartitionProposals } from './partition-proposals.js'
 
 export interface ReplicaLimits {
   /** Bytes of batches that wait for the database, over all replicas of the broker. */
@@ -131,7 +124,7 @@ export class PartitionReplica implements StateMachine {
   readonly #snapshots: ReplicaSnapshots
   readonly #limits: ReplicaLimits
   readonly #owner: ReplicaOwner
-  readonly #pending = new PendingProposals<Applied>()
+  readonly #proposals: PartitionProposals
   readonly #waiters = new EndWaiters()
   readonly #appendClock: AppendClock
   readonly #replication = new DelayedReplication()
@@ -161,6 +154,7 @@ export class PartitionReplica implements StateMachine {
     this.#info = parts.info
     this.#state = new PartitionState(parts.snapshot, parts.limits.duplicates)
     this.#limits = parts.limits
+    this.#proposals = new PartitionProposals(this, parts.limits.featureLevel)
     this.#appendClock = new AppendClock(parts.limits.clock)
     this.#recent = new RecentBatches(parts.limits.recent)
     this.#pages = new PartitionPages(parts.limits.pages)
@@ -258,13 +252,13 @@ export class PartitionReplica implements StateMachine {
       this.#traffic = this.#limits.counts.of(this.info.topic)
     }
     this.#projection = undefined
-    this.#pending.leadershipLost(leader)
-    if (role !== Role.LEADER) this.#waiters.refuse(this.#notLeader())
+    this.#proposals.leadershipLost(leader)
+    if (role !== Role.LEADER) this.#waiters.refuse(this.notLeader())
   }
 
   /** @throws BrokerError NOT_LEADER unless this replica leads and knows everything its log holds */
   projection(): LeaderProjection {
-    if (this.#projection === undefined) throw this.#notLeader()
+    if (this.#projection === undefined) throw this.notLeader()
     return this.#projection
   }
 
@@ -309,7 +303,7 @@ export class PartitionReplica implements StateMachine {
     stampBatch(batchOf(command), toOffset(plan.baseOffset), this.#term)
     stampAppendTime(batchOf(command), this.appendTime)
     const isEarly = acks === 'leader' && this.#limits.earlyAnswers.hasRoomFor(command.length)
-    const { index, decided } = this.#propose(command, { mayWait: isEarly })
+    const { index, decided } = this.#proposals.propose(command, { mayWait: isEarly })
     projection.appended(index, header, plan.baseOffset, entries)
     if (isEarly) {
       this.#replication.soon(this.group)
@@ -333,7 +327,7 @@ export class PartitionReplica implements StateMachine {
     const unknown = ids.filter((_id, i) => known[i] === undefined)
     const last = known.reduce((max, one) => Math.max(max, one?.index ?? 0), 0)
     if (unknown.length > 0) {
-      const { index, decided } = this.#propose(encodeFence(unknown))
+      const { index, decided } = this.#proposals.propose(encodeFence(unknown))
       projection.fenced(index, unknown)
       await decided
     } else await this.appliedTo(last)
@@ -354,7 +348,7 @@ export class PartitionReplica implements StateMachine {
   async closeForGood(): Promise<void> {
     const projection = this.projection()
     if (projection.isClosed) return this.barrier()
-    const { decided } = this.#propose(encodeClose())
+    const { decided } = this.#proposals.propose(encodeClose())
     projection.closed()
     await decided
   }
@@ -367,11 +361,11 @@ export class PartitionReplica implements StateMachine {
   /** Moves a cursor; resolves with what the request was given, once that is committed. */
   async moveCursor(operation: CursorOperation): Promise<MoveOutcome> {
     const projection = this.projection()
-    const { index, decided } = this.#propose(this.#cursorEntry(operation))
+    const { index, place, decided } = this.#proposals.move(operation)
     projection.moved(index, [operation])
     const applied = await decided
     invariant(applied.kind === 'cursors', 'a cursor operation is applied as one')
-    return applied.outcomes[0]!
+    return applied.outcomes[place]!
   }
 
   /**
@@ -381,7 +375,7 @@ export class PartitionReplica implements StateMachine {
   async trim(logStart: number): Promise<void> {
     const projection = this.projection()
     if (logStart <= projection.logStart) return
-    const { index, decided } = this.#propose(encodeTrim(logStart))
+    const { index, decided } = this.#proposals.propose(encodeTrim(logStart))
     projection.trimmed(index, logStart)
     await decided
   }
@@ -392,8 +386,8 @@ export class PartitionReplica implements StateMachine {
    * @throws BrokerError NOT_LEADER, OVERLOADED
    */
   async compact(batch: Uint8Array, projection: LeaderProjection): Promise<void> {
-    if (this.projection() !== projection) throw this.#notLeader()
-    const { index, decided } = this.#propose(encodeCompacted(batch))
+    if (this.projection() !== projection) throw this.notLeader()
+    const { index, decided } = this.#proposals.propose(encodeCompacted(batch))
     this.#compactedIndex = index
     await decided
   }
@@ -456,7 +450,7 @@ export class PartitionReplica implements StateMachine {
     return new Promise((resolve, reject) => {
       this.group.readIndex((outcome) => {
         if (outcome.kind === 'ready') resolve()
-        else reject(this.#notLeader())
+        else reject(this.notLeader())
       })
     })
   }
@@ -549,8 +543,8 @@ export class PartitionReplica implements StateMachine {
     this.#state.close()
     this.#recent.close()
     this.#pages.close()
-    this.#pending.leadershipLost(0)
-    this.#waiters.refuse(this.#notLeader())
+    this.#proposals.leadershipLost(0)
+    this.#waiters.refuse(this.notLeader())
   }
 
   #applyEntry(entry: Entry): void {
@@ -562,7 +556,7 @@ export class PartitionReplica implements StateMachine {
       else if (applied.kind === 'cursors')
         for (const { kind, consumerId } of applied.operations)
           if (FREES_MESSAGES.has(kind)) this.#waiters.settled(consumerId)
-      this.#pending.applied(entry.index, entry.term, applied)
+      this.#proposals.applied(entry, applied)
       return
     }
     const configuration = entry.kind === EntryKind.CONFIGURATION ? entry.data : undefined
@@ -578,42 +572,6 @@ export class PartitionReplica implements StateMachine {
     if (this.#role !== Role.LEADER || this.#traffic === undefined) return
     this.#traffic.publishedMessages += batch.lastOffset - batch.baseOffset + 1
     this.#traffic.publishedBytes += batch.sizeBytes
-  }
-
-  #cursorEntry(operation: CursorOperation): Uint8Array {
-    switch (operation.kind) {
-      case 'return':
-        return encodeReturn(operation)
-      case 'lease':
-      case 'set-aside':
-      case 'forget':
-      case 'acknowledge':
-      case 'extend':
-        return encodeLease(operation)
-      default: {
-        const isCompact = this.#limits.featureLevel() >= COMPACT_CURSORS_LEVEL
-        return isCompact ? encodeCompactCursors([operation]) : encodeCursors([operation])
-      }
-    }
-  }
-
-  #propose(
-    command: Uint8Array,
-    options?: { readonly mayWait: boolean },
-  ): { readonly index: number; readonly decided: Promise<Applied> } {
-    checkEntryLevel(command, this.#limits.featureLevel())
-    const outcome = this.group.propose([command], options)
-    switch (outcome.kind) {
-      case 'accepted':
-        return { index: outcome.firstIndex, decided: this.#pending.wait(outcome.firstIndex, outcome.term) }
-      case 'overloaded':
-        throw new BrokerError('OVERLOADED', `${this.info.name} has too much on its way to its replicas`, {
-          component: 'broker',
-        })
-      case 'transferring':
-      case 'not-leader':
-        throw this.#notLeader()
-    }
   }
 
   #repeated(
@@ -641,7 +599,8 @@ export class PartitionReplica implements StateMachine {
     return { baseOffset, endOffset, duplicate, durability }
   }
 
-  #notLeader(): BrokerError {
+  /** What a call is refused with that only the leader can serve. */
+  notLeader(): BrokerError {
     const known = this.#leader > 0 ? { leaderId: this.#leader } : {}
     return new BrokerError('NOT_LEADER', `this broker does not lead ${this.info.name}`, {
       component: 'broker',

@@ -19,6 +19,7 @@ import {
   type ProposeResult,
 } from './leader.js'
 import { BLANK, BY_TRANSFER } from './message.js'
+import { RaftLog } from './raft-log.js'
 import { answerRecovery, Recovery } from './recovery.js'
 import { NodeState } from './node-state.js'
 import type { PeerProgress } from './progress.js'
@@ -203,6 +204,12 @@ export class RaftCore {
     if (this.#leader === undefined) return { kind: 'not-leader', leader: this.#state.leader }
     this.wake()
     return this.#leader.propose(proposals, options)
+  }
+
+  /** What a proposal of one command of this size would be answered now. Nothing changes. */
+  admit(sizeBytes: number): ProposeResult {
+    if (this.#leader === undefined) return { kind: 'not-leader', leader: this.#state.leader }
+    return this.#leader.admit(RaftLog.proposalCostBytes(sizeBytes))
   }
 
   /** Sends the entries that were allowed to wait, if this node leads. */

@@ -140,14 +140,22 @@ export class Leader {
     if (this.#replication.release()) this.#needsFlush = true
   }
 
-  propose(proposals: readonly Proposal[], { mayWait }: ProposeOptions = { mayWait: false }): ProposeResult {
+  /** What a proposal would be answered now whose entries cost so many bytes. Nothing changes. */
+  admit(bytes: number): ProposeResult {
     if (this.#transferee !== undefined) return { kind: 'transferring' }
     const { log, term, limits } = this.#state
-    let bytes = 0
-    for (const { data } of proposals) bytes += RaftLog.proposalCostBytes(data)
     const uncommitted = this.#uncommittedBytes
     if (uncommitted > 0 && uncommitted + bytes > limits.uncommittedBytesMax) return { kind: 'overloaded' }
-    const firstIndex = log.lastIndex + 1
+    return { kind: 'accepted', firstIndex: log.lastIndex + 1, term }
+  }
+
+  propose(proposals: readonly Proposal[], { mayWait }: ProposeOptions = { mayWait: false }): ProposeResult {
+    let bytes = 0
+    for (const { data } of proposals) bytes += RaftLog.proposalCostBytes(data.length)
+    const outcome = this.admit(bytes)
+    if (outcome.kind !== 'accepted') return outcome
+    const { log } = this.#state
+    const { firstIndex, term } = outcome
     for (const { kind, data } of proposals) log.appendOwn(term, kind, data)
     this.#uncommittedBytes += bytes
     if (mayWait) this.#replication.hold(firstIndex)
@@ -155,7 +163,7 @@ export class Leader {
       this.#replication.release()
       this.#needsFlush = true
     }
-    return { kind: 'accepted', firstIndex, term }
+    return outcome
   }
 
   /**

@@ -98,8 +98,8 @@ export class RaftLog {
     return size + ENTRY_OVERHEAD_BYTES
   }
 
-  static proposalCostBytes(data: Uint8Array): number {
-    return data.length + ENTRY_OVERHEAD_BYTES
+  static proposalCostBytes(sizeBytes: number): number {
+    return sizeBytes + ENTRY_OVERHEAD_BYTES
   }
 
   /**

@@ -44,6 +44,12 @@ export interface Completion {
   readonly messages: RaftMessage[]
 }
 
+interface Reservation {
+  readonly index: LogIndex
+  readonly bytesMax: number
+  readonly complete: () => Uint8Array
+}
+
 /** Of the thousands of groups that wait for nothing; never written to. */
 const NONE: never[] = []
 
@@ -63,6 +69,8 @@ export class RaftGroup {
   #reads: WaitingReads | undefined
   /** Made for the first `onPersisted` of a leadership, and dropped with it. */
   #writes: WaitingWrites | undefined
+  /** The entry that was accepted and is not in the log yet. */
+  #reservation: Reservation | undefined
 
   #output: RaftOutput | undefined
   /** Writes that are not durable yet. */
@@ -114,7 +122,7 @@ export class RaftGroup {
 
   /** Something was decided that the next turn hands out. */
   get hasOutput(): boolean {
-    return this.#core.hasOutput()
+    return this.#reservation !== undefined || this.#core.hasOutput()
   }
 
   /** Some of what it handed to the log is not durable yet. */
@@ -178,7 +186,21 @@ export class RaftGroup {
   propose(commands: readonly Uint8Array[], options?: ProposeOptions): ProposeResult {
     if (this.#closed) return { kind: 'not-leader', leader: 0 }
     const proposals = commands.map((data) => ({ kind: EntryKind.COMMAND, data }))
-    const outcome = this.#core.propose(proposals, options)
+    const outcome = this.#completed().propose(proposals, options)
+    this.#host.markDirty(this)
+    return outcome
+  }
+
+  /**
+   * Accepts a command whose bytes come later, so that the calls of one turn can share an entry. Accepted, it has its index
+   * as after `propose`.
+   * @param complete gives at most `bytesMax` bytes, and neither throws nor calls the group. It is called once, before
+   * anything else changes the group and in the next turn at the latest; never when the group is closed before.
+   */
+  reserve(bytesMax: number, complete: () => Uint8Array): ProposeResult {
+    if (this.#closed) return { kind: 'not-leader', leader: 0 }
+    const outcome = this.#completed().admit(bytesMax)
+    if (outcome.kind === 'accepted') this.#reservation = { index: outcome.firstIndex, bytesMax, complete }
     this.#host.markDirty(this)
     return outcome
   }
@@ -186,7 +208,7 @@ export class RaftGroup {
   /** Sends the entries that were allowed to wait, if this node leads. */
   replicate(): void {
     if (this.#closed) return
-    this.#core.replicate()
+    this.#completed().replicate()
     if (this.#core.hasOutput()) this.#host.markDirty(this)
   }
 
@@ -211,7 +233,7 @@ export class RaftGroup {
    */
   changeConfiguration(change: ConfigurationChange): ConfigurationResult {
     if (this.#closed) return { kind: 'not-leader', leader: 0 }
-    const outcome = this.#core.changeConfiguration(change)
+    const outcome = this.#completed().changeConfiguration(change)
     this.#host.markDirty(this)
     return outcome
   }
@@ -219,8 +241,8 @@ export class RaftGroup {
   /** UNSAFE: see `RaftCore.forceConfiguration`. An election follows; done when somebody leads. */
   forceConfiguration(forced: ForcedConfiguration): ForceResult {
     if (this.#closed) return { kind: 'invalid', reason: 'the group is closed' }
-    const outcome = this.#core.forceConfiguration(forced)
-    if (outcome.kind === 'forced') this.#core.campaign()
+    const outcome = this.#completed().forceConfiguration(forced)
+    if (outcome.kind === 'forced') this.#completed().campaign()
     this.#host.markDirty(this)
     return outcome
   }
@@ -237,20 +259,20 @@ export class RaftGroup {
   }
 
   transferLeadership(to: NodeId): boolean {
-    const started = !this.#closed && this.#core.transferLeadership(to)
+    const started = !this.#closed && this.#completed().transferLeadership(to)
     this.#host.markDirty(this)
     return started
   }
 
   campaign(): void {
     if (this.#closed) return
-    this.#core.campaign()
+    this.#completed().campaign()
     this.#host.markDirty(this)
   }
 
   /** Ends a recovery for which there is no reason: see `RaftCore.beginAnew`. */
   beginAnew(): void {
-    this.#core.beginAnew()
+    this.#completed().beginAnew()
     this.#isRecovering = false
     this.#host.markDirty(this)
   }
@@ -258,6 +280,7 @@ export class RaftGroup {
   /** Closes the group to everything and answers what waits. */
   close(): void {
     this.#closed = true
+    this.#reservation = undefined
     this.#applier.close()
     this.#reads?.close()
     this.#writes = undefined
@@ -274,33 +297,33 @@ export class RaftGroup {
   }
 
   tick(): void {
-    this.#core.tick()
+    this.#completed().tick()
     if (this.#core.hasOutput()) this.#host.markDirty(this)
   }
 
   wake(): void {
-    this.#core.wake()
+    this.#completed().wake()
     this.#host.markDirty(this)
   }
 
   receive(message: RaftMessage, entries: readonly Entry[]): void {
     if (this.#closed) return
-    this.#core.step(message, entries)
+    this.#completed().step(message, entries)
     this.#host.markDirty(this)
   }
 
   unreachable(peer: NodeId): void {
-    this.#core.unreachable(peer)
+    this.#completed().unreachable(peer)
     if (this.#core.hasOutput()) this.#host.markDirty(this)
   }
 
   reachable(peer: NodeId): void {
-    this.#core.reachable(peer)
+    this.#completed().reachable(peer)
   }
 
   snapshotFailed(peer: NodeId): void {
     if (this.#closed) return
-    this.#core.snapshotFailed(peer)
+    this.#completed().snapshotFailed(peer)
     this.#host.markDirty(this)
   }
 
@@ -314,7 +337,7 @@ export class RaftGroup {
     if (this.#closed) return
     // What the machine did not take, the log must not follow: a leader may have become none meanwhile.
     if (!isNews && meta.index > this.#core.commit) return
-    this.#core.restoreSnapshot(meta)
+    this.#completed().restoreSnapshot(meta)
     this.#applier.resume()
     this.#host.markDirty(this)
   }
@@ -324,7 +347,7 @@ export class RaftGroup {
    * happens until the log has the writes, so that the core is not called before its log is current.
    */
   collect(writes: LogWrite[], completions: Completion[]): void {
-    if (this.#closed || !this.#core.hasOutput()) return
+    if (this.#closed || !this.#completed().hasOutput()) return
     const output = this.#core.take()
     this.#output = output
     if (this.#isRecovering && !this.#core.isRecovering) {
@@ -376,7 +399,7 @@ export class RaftGroup {
     invariant(first === completion, 'the log completes writes in the order it got them')
     if (this.#outstanding.length === 0) this.#outstanding = NONE
     if (this.#closed) return
-    this.#core.persisted(completion.persistId)
+    this.#completed().persisted(completion.persistId)
     for (const message of completion.messages) this.#sender.send(message)
     this.#dropStaleWrites()
     this.#writes?.persistedTo(this.#core.durableIndex)
@@ -386,9 +409,24 @@ export class RaftGroup {
   /** The state machine has everything up to `index`. */
   appliedTo(index: LogIndex): void {
     if (this.#closed) return
-    this.#core.appliedTo(index)
+    this.#completed().appliedTo(index)
     this.#reads?.appliedTo(index)
     if (this.#core.hasOutput()) this.#host.markDirty(this)
+  }
+
+  /** The core, with the reserved entry in its log. Every call that may append an entry or end the leadership asks for it. */
+  #completed(): RaftCore {
+    const reservation = this.#reservation
+    if (reservation === undefined) return this.#core
+    this.#reservation = undefined
+    const data = reservation.complete()
+    invariant(data.length <= reservation.bytesMax, 'a command takes no more bytes than were reserved')
+    const outcome = this.#core.propose([{ kind: EntryKind.COMMAND, data }])
+    invariant(
+      outcome.kind === 'accepted' && outcome.firstIndex === reservation.index,
+      'a reserved entry gets its index',
+    )
+    return this.#core
   }
 
   /** A node that does not lead any more in their term may have other entries in their place. */

@@ -135,13 +135,17 @@ export class SimReplica implements ObservedReplica {
     checks.settled(this)
   }
 
-  /** All of them in one proposal. */
+  /** All of them in one proposal. Every other single call reserves its entry, so that faults strike both ways. */
   propose(calls: readonly Call[], sizeBytes: number): void {
     const { tag } = this.incarnation
     const commands = calls.map(({ serial, kind, key, expected }) =>
       encodeCommand({ serial, key, expected, tag, isSwap: kind === 'swap' }, sizeBytes),
     )
-    const outcome = this.group.propose(commands)
+    const reserved = calls.length === 1 && calls[0]!.serial % 2 === 0 ? commands[0] : undefined
+    const outcome =
+      reserved === undefined
+        ? this.group.propose(commands)
+        : this.group.reserve(reserved.length, () => reserved)
     if (outcome.kind !== 'accepted') {
       for (const call of calls) this.#answer(call, 'refused')
       return

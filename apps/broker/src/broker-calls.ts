@@ -3,25 +3,26 @@ import {
   decodeArrivalsCall,
   decodeAwaitCall,
   decodeAwaitLeaseCall,
-  decodeResolveKeysCall,
   decodeFetchCall,
   decodeHeldCall,
+  decodeIsEmptyCall,
   decodeJson,
   decodeLeaseCall,
-  decodeMemberCall,
   decodeLeaseChosenCall,
+  decodeMemberCall,
   decodeOffsetsCall,
   decodeProduceCall,
   decodeReadCall,
   decodeReleaseCall,
+  decodeResolveKeysCall,
   decodeSeekCall,
   decodeSettleCall,
   decodeTimeOffsetCall,
   decodeTrimCall,
   encodeArrivalsAnswer,
-  encodeResolveKeysAnswer,
   encodeFetchAnswer,
   encodeHeldRanges,
+  encodeIsEmptyAnswer,
   encodeJson,
   encodeLeaseAnswer,
   encodeOffsetsAnswer,
@@ -29,6 +30,7 @@ import {
   encodePositionAnswer,
   encodeProduceAnswer,
   encodeRanges,
+  encodeResolveKeysAnswer,
   type LeaseAnswer,
   parseMetadataFollowCall,
   type PositionAnswer,
@@ -95,6 +97,8 @@ export class BrokerCalls {
         return this.#fetch(payload)
       case RpcMethod.READ:
         return this.#read(payload)
+      case RpcMethod.IS_EMPTY:
+        return this.#isEmpty(payload)
       case RpcMethod.OFFSETS:
         return encodeOffsetsAnswer(await this.#position(payload))
       case RpcMethod.POSITION:
@@ -249,6 +253,13 @@ export class BrokerCalls {
     const count = answer.parts.reduce((sum, { from, to }) => sum + to - from, 0)
     this.#parts.replicas.get(groupId)?.wasRead(count)
     return encodeLeaseAnswer(answer)
+  }
+
+  async #isEmpty(payload: Uint8Array): Promise<Uint8Array> {
+    const call = decodeIsEmptyCall(payload)
+    const { groupId, isLeased } = call
+    const partition = isLeased ? this.#leases(groupId) : this.#parts.fetches.of(this.#replica(groupId))
+    return encodeIsEmptyAnswer(await partition.isEmpty(call))
   }
 
   async #settle(payload: Uint8Array): Promise<Uint8Array> {

@@ -60,6 +60,16 @@ describe('messages under lease', () => {
       messages: messages.map(([call, from]) => ({ requestId: id(call), from, to: from + 1 })),
     })
 
+  test('leave the partition empty until their lease is over', async () => {
+    const isEmpty = async () => (await partition.leases.isEmpty({ consumerId: CONSUMER })).isEmpty
+    await produce('a')
+    expect(await isEmpty()).toBe(false)
+    expect(await take(1)).toEqual(['a'])
+    expect(await isEmpty()).toBe(true)
+    partition.clock.advance(LEASE_MS)
+    expect(await isEmpty()).toBe(false)
+  })
+
   test('are shared out, come again when the lease is over, and never once they are acknowledged', async () => {
     await produce('a', 'b', 'c')
     expect(await Promise.all([take(1), take(2), take(3), take(4)])).toEqual([['a'], ['b'], ['c'], []])

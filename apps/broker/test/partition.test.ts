@@ -11,6 +11,7 @@ import {
 import { SeededRandom } from '@sluice/foundation'
 import { WalRangeError } from '@sluice/raft'
 import { eventually } from '@sluice/foundation/testing'
+import { MOVES_PER_ENTRY_MAX } from '../src/partition/partition-proposals.js'
 import { PartitionReader } from '../src/partition/partition-reader.js'
 import { batchOf, LIMITS, requestId, SingleReplica } from './single-replica.js'
 
@@ -50,6 +51,61 @@ test('a producer that does not wait for a majority gets the same offsets, and is
   const last = await one.replica.produce(batchOf(['c'], { sequence: 2 }))
   expect(last).toMatchObject({ baseOffset: 2, duplicate: false, durability: 'quorum' })
   expect(valuesOf(await one.fetches.fetch(request({ messagesMax: 10 })))).toEqual(['a', 'b', 'c'])
+})
+
+describe('deliveries of one turn', () => {
+  const numbers = (count: number): string[] => Array.from({ length: count }, (_, i) => String(i))
+
+  test('share entries, and each reader gets its own message, also after a restart', async () => {
+    one = await SingleReplica.start()
+    const texts = numbers(MOVES_PER_ENTRY_MAX + 10)
+    await one.replica.produce(batchOf([...texts, 'next']))
+    const indexBefore = one.replica.appliedIndex
+    const calls = [...texts.map(() => request()), request({ consumerId: 2, messagesMax: 2 })]
+    const answers = await Promise.all(calls.map((call) => one.fetches.fetch(call)))
+    expect(answers.map(valuesOf)).toEqual([...texts.map((text) => [text]), ['0', '1']])
+    expect(one.replica.appliedIndex).toBe(indexBefore + 2)
+    await one.close()
+    await one.open()
+    expect(valuesOf(await one.fetches.fetch(calls.at(-2)!))).toEqual([texts.at(-1)])
+    expect(valuesOf(await one.fetches.fetch(request()))).toEqual(['next'])
+  })
+
+  test('keep their places before and behind a deletion', async () => {
+    one = await SingleReplica.start()
+    await one.replica.produce(batchOf(numbers(5)))
+    const [before, , behind] = await Promise.all([
+      one.fetches.fetch(request()),
+      one.replica.trim(3),
+      one.fetches.fetch(request()),
+    ])
+    expect([valuesOf(before), valuesOf(behind), behind.skipped]).toEqual([['0'], ['3'], 2])
+  })
+})
+
+describe('whether a partition is empty for a consumer', () => {
+  const ask = (skipDeleted = true) => one.fetches.isEmpty({ consumerId: 1, skipDeleted })
+
+  test('is answered without taking a message, and counts what is on its way', async () => {
+    one = await SingleReplica.start()
+    await one.replica.produce(batchOf(['a']))
+    expect(await ask()).toEqual({ isEmpty: false, end: 1 })
+    const call = request()
+    const fetched = one.fetches.fetch(call)
+    expect(await ask()).toEqual({ isEmpty: true, end: 1 })
+    expect(one.replica.countUnread(1)).toBe(0)
+    expect(valuesOf(await fetched)).toEqual(['a'])
+    const released = one.fetches.release({ ...call, from: 0, orEarlier: false })
+    expect(await ask()).toMatchObject({ isEmpty: false })
+    await released
+  })
+
+  test('is denied to a consumer that must hear of deleted messages', async () => {
+    one = await SingleReplica.start()
+    await one.replica.produce(batchOf(['a']))
+    await one.replica.trim(1)
+    expect([await ask(true), await ask(false)]).toMatchObject([{ isEmpty: true }, { isEmpty: false }])
+  })
 })
 
 describe('append times', () => {

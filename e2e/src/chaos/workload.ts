@@ -8,15 +8,18 @@ import { LeasedWorkers } from './leased-workers.js'
 import { ProducerLane } from './producer-lane.js'
 import { Registrar } from './registrar.js'
 
-/** The last one is quiet and has one partition: only there a consumer is often told that nothing is left. */
+/**
+ * With five partitions, read managers skip those that say they are empty. The last topic is quiet and has one partition: only
+ * there a consumer is often told that nothing is left.
+ */
 const TOPICS = [
   { topic: 'orders', partitions: 2, lanes: 4, paceMs: 20 },
   { topic: 'events', partitions: 2, lanes: 4, paceMs: 20 },
-  { topic: 'audit', partitions: 2, lanes: 4, paceMs: 20 },
+  { topic: 'audit', partitions: 5, lanes: 4, paceMs: 20 },
   { topic: 'alarms', partitions: 1, lanes: 1, paceMs: 250 },
 ] as const
 /** For workers that share it. Its messages have several keys a lane, since those of one key come one by one. */
-const WORK = { topic: 'work', partitions: 2, lanes: 2, paceMs: 100, keys: 5, leaseMs: 3000 } as const
+const WORK = { topic: 'work', partitions: 5, lanes: 2, paceMs: 100, keys: 5, leaseMs: 3000 } as const
 /** By count: an age would be at odds with clocks that jump. */
 const KEPT = { topic: 'trail', partitions: 1, lanes: 3, paceMs: 40, messages: 300 } as const
 /** Slower than the topic grows: what deletes messages overtakes it again and again. */

@@ -2,9 +2,9 @@ import {
   type ArrivalsAnswer,
   type ArrivalsRequest,
   decodeArrivalsAnswer,
-  decodeResolveKeysAnswer,
   decodeFetchAnswer,
   decodeHeldRanges,
+  decodeIsEmptyAnswer,
   decodeJson,
   decodeLeaseAnswer,
   decodeOffsetsAnswer,
@@ -12,19 +12,21 @@ import {
   decodePositionAnswer,
   decodeProduceAnswer,
   decodeRanges,
+  decodeResolveKeysAnswer,
   encodeArrivalsCall,
   encodeAwaitCall,
   encodeAwaitLeaseCall,
-  encodeResolveKeysCall,
   encodeFetchCall,
   encodeHeldCall,
+  encodeIsEmptyCall,
   encodeLeaseCall,
-  encodeMemberCall,
   encodeLeaseChosenCall,
+  encodeMemberCall,
   encodeOffsetsCall,
   encodeProduceCall,
   encodeReadCall,
   encodeReleaseCall,
+  encodeResolveKeysCall,
   encodeSeekCall,
   encodeSettleCall,
   encodeTimeOffsetCall,
@@ -34,6 +36,8 @@ import {
   type FetchRequest,
   type HeldRange,
   type HeldRequest,
+  type IsEmptyAnswer,
+  type IsEmptyRequest,
   type LeaseAnswer,
   type LeaseChosenRequest,
   type LeasedRange,
@@ -152,6 +156,18 @@ export class PartitionClient {
       kind: 'question',
     })
     return decodeFetchAnswer(answer)
+  }
+
+  /** Whether a consumer would be given nothing. @throws BrokerError UNSUPPORTED_VERSION from a broker of version 0.2.0 */
+  async isEmpty(groupId: GroupId, request: IsEmptyRequest, { timeoutMs }: CallTime): Promise<IsEmptyAnswer> {
+    const answer = await this.#leader(groupId).call({
+      method: RpcMethod.IS_EMPTY,
+      payload: encodeIsEmptyCall({ groupId, ...request }),
+      timeoutMs,
+      repeatable: true,
+      kind: 'question',
+    })
+    return decodeIsEmptyAnswer(answer)
   }
 
   /** The next messages from an offset on; none when the partition has none yet. No consumer is moved. */

@@ -172,6 +172,15 @@ export { toTimestamp } from './timestamp.js'
 export { type AlterTopicRequest, parseAlterTopic, type TopicChangeRequest } from './topic-change.js'
 export { type AwaitLeaseCall, decodeAwaitLeaseCall, encodeAwaitLeaseCall } from './calls/await-lease.js'
 export {
+  decodeIsEmptyAnswer,
+  decodeIsEmptyCall,
+  encodeIsEmptyAnswer,
+  encodeIsEmptyCall,
+  type IsEmptyAnswer,
+  type IsEmptyCall,
+  type IsEmptyRequest,
+} from './calls/is-empty.js'
+export {
   decodeLeaseAnswer,
   decodeLeaseCall,
   type DeliveryHistory,

@@ -160,6 +160,16 @@ describe('calls survive the wire', () => {
       contracts.encodeAwaitLeaseCall,
       contracts.decodeAwaitLeaseCall,
     )
+    roundTrip(
+      fc.record({ groupId: u32, consumerId: u32, isLeased: fc.boolean(), skipDeleted: fc.boolean() }),
+      contracts.encodeIsEmptyCall,
+      contracts.decodeIsEmptyCall,
+    )
+    roundTrip(
+      fc.record({ isEmpty: fc.boolean(), end: natural }),
+      contracts.encodeIsEmptyAnswer,
+      contracts.decodeIsEmptyAnswer,
+    )
     const member = fc.record({
       ...{ groupId: u32, consumerId: u32, silenceMs: u32, had: fc.array(u32, { maxLength: 4 }) },
       member: fc.string({ unit: 'grapheme' }),
@@ -215,6 +225,8 @@ test('random bytes are refused with INVALID_REQUEST or read, never anything else
     contracts.decodeSettleCall,
     contracts.decodeRanges,
     contracts.decodeAwaitLeaseCall,
+    contracts.decodeIsEmptyCall,
+    contracts.decodeIsEmptyAnswer,
     contracts.decodeTrimCall,
     contracts.decodeJson,
   ]

@@ -7,6 +7,7 @@ const MEASURED = [
   'PRODUCE',
   'PRODUCE_TO_LEADER',
   'FETCH',
+  'IS_EMPTY',
   'READ',
   'LEASE',
   'LEASE_CHOSEN',

@@ -2,6 +2,8 @@ import { randomBytes } from 'node:crypto'
 import type {
   FetchAnswer,
   FetchRequest,
+  IsEmptyAnswer,
+  IsEmptyRequest,
   PositionAnswer,
   ReadRequest,
   ReleaseRequest,
@@ -65,6 +67,14 @@ export class PartitionFetches {
     if (request.lookupOnly) return this.#lookUp(request)
     if (!request.autoAck) return this.#browse(request)
     return this.#deliver(request)
+  }
+
+  /** Whether a fetch would give the consumer nothing, and tell it of no loss. */
+  async isEmpty({ consumerId, skipDeleted }: Omit<IsEmptyRequest, 'isLeased'>): Promise<IsEmptyAnswer> {
+    const { from, skipped } = this.#replica.projection().unread(consumerId)
+    const mayBeEmpty = from >= this.#replica.nextOffset && (skipped === 0 || skipDeleted)
+    const empty = mayBeEmpty ? await this.#confirmEmpty(consumerId) : undefined
+    return { isEmpty: empty !== undefined, end: empty?.end ?? this.#replica.nextOffset }
   }
 
   /**

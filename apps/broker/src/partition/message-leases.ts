@@ -2,9 +2,11 @@ import type {
   AwaitLeaseCall,
   HeldRange,
   HeldRequest,
+  IsEmptyAnswer,
+  IsEmptyRequest,
   LeaseAnswer,
-  LeaseRequest,
   LeasedRange,
+  LeaseRequest,
   SettleCall,
   Settlement,
 } from '@sluice/contracts'
@@ -63,6 +65,13 @@ export class MessageLeases {
       await leased.committed()
     }
     return leased.answer()
+  }
+
+  /** Whether no message is free for the consumer. */
+  async isEmpty({ consumerId }: Pick<IsEmptyRequest, 'consumerId'>): Promise<IsEmptyAnswer> {
+    const { from } = this.#replica.projection().leasable(consumerId, this.#replica.appendTime)
+    const isEmpty = from >= this.#replica.nextOffset && (await this.#confirmEmpty(consumerId))
+    return { isEmpty, end: this.#replica.nextOffset }
   }
 
   /** @returns messages that the calls do not have any more, and that are not done */
@@ -132,7 +141,7 @@ export class MessageLeases {
       }
       const { from, until, earlier, skipped } = projection.leasable(consumerId, now)
       if (from >= this.#replica.nextOffset) {
-        if (leased.count > 0 || (await this.#isEmpty(consumerId))) return
+        if (leased.count > 0 || (await this.#confirmEmpty(consumerId))) return
         continue
       }
       if (skipped > 0 && !request.skipDeleted) {
@@ -206,7 +215,7 @@ export class MessageLeases {
   }
 
   /** "Nothing is free" is said only by a leader that is known to lead still, with nothing on its way that could fail. */
-  async #isEmpty(consumerId: number): Promise<boolean> {
+  async #confirmEmpty(consumerId: number): Promise<boolean> {
     const onItsWay = this.#replica.projection().cursorIndex(consumerId)
     await this.#replica.barrier()
     await this.#replica.appliedTo(onItsWay)

@@ -5,6 +5,7 @@ import { type Clock, toError } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { CallerWatch } from './caller.js'
 import { recordsOf, sizeOfRecord } from './fetched-records.js'
+import { LookAhead } from './look-ahead.js'
 import { MessageJson } from './message-json.js'
 import { isGone, isInDoubt, tooLate } from './partition-failures.js'
 import type { Requeues } from './requeues.js'
@@ -13,7 +14,7 @@ import type { SuspectPartitions } from './suspect-partitions.js'
 
 /** What all rounds of a process share. */
 export interface FetchRoundParts {
-  readonly partitions: Pick<PartitionClient, 'fetch'>
+  readonly partitions: Pick<PartitionClient, 'fetch' | 'isEmpty'>
   readonly served: ServedPartitions
   readonly suspects: SuspectPartitions
   readonly requeues: Pick<Requeues, 'isPending' | 'returned'>
@@ -77,6 +78,7 @@ export class FetchRound {
   readonly #parts: FetchRoundParts
   readonly #request: FetchRoundRequest
   readonly #deadline: number
+  readonly #ahead: LookAhead
   #room: number
   #bytesLeft: number
   #failures: Failure[] = []
@@ -95,6 +97,10 @@ export class FetchRound {
     this.#parts = parts
     this.#request = request
     this.#deadline = parts.clock.monotonic() + parts.limits.timeoutMs
+    this.#ahead = new LookAhead(
+      (partition, timeoutMs) => this.#askEmpty(partition, timeoutMs),
+      parts.limits.partitionTimeoutMs,
+    )
     this.#room = request.messagesMax
     this.#bytesLeft = parts.limits.answerBytesMax
   }
@@ -142,18 +148,22 @@ export class FetchRound {
 
   /** Asks the partitions in order until there is enough. When none had anything, those that failed are asked again. */
   async fetch(partitions: readonly PartitionInfo[]): Promise<void> {
-    for (const partition of partitions) {
+    for (const [place, partition] of partitions.entries()) {
       if (this.#isFull() || this.#isOver()) {
         // A partition that was not asked may have messages.
         if (this.messages.count === 0) this.#failures.push({ partition, error: tooLate(partition) })
         break
       }
       if (this.messages.count > 0 && this.#parts.suspects.has(partition.groupId)) continue
+      const countBefore = this.messages.count
+      const looked = this.#ahead.isEmpty(partition)
+      const isEmpty = looked !== undefined && (await looked)
       if (this.#isRequeuing(partition))
         // Messages that are on their way back come before those behind them.
         this.#failures.push({ partition, error: notSettled(partition) })
-      else await this.#ask(partition, this.#parts.limits.partitionTimeoutMs)
+      else if (!isEmpty) await this.#ask(partition, this.#parts.limits.partitionTimeoutMs)
       if (this.#refusal !== undefined) return
+      if (this.messages.count === countBefore) this.#ahead.lookBehind(partitions, place)
     }
     const failed = this.#failures
     if (this.messages.count > 0 || failed.length === 0) return
@@ -179,6 +189,18 @@ export class FetchRound {
       if (isGone(error)) this.#inDoubt.delete(partition.groupId)
       else this.#failed(partition, error)
     }
+  }
+
+  /** The answer is worth nothing where messages are on their way back, or an earlier try may have been given some. */
+  async #askEmpty(partition: PartitionInfo, timeoutMs: number): Promise<boolean> {
+    const { groupId } = partition
+    const { partitions, suspects } = this.#parts
+    if (suspects.has(groupId) || this.#notLookedUp.has(groupId) || this.#isRequeuing(partition)) return false
+    const { consumerId, skipDeleted } = this.#request
+    const request = { consumerId, skipDeleted, isLeased: false }
+    const { isEmpty, end } = await partitions.isEmpty(groupId, request, { timeoutMs })
+    if (isEmpty) this.cursors.set(groupId, end)
+    return isEmpty
   }
 
   /** A partition that may have given messages is asked again before the others, or those messages would be late. */

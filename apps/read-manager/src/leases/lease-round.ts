@@ -6,6 +6,7 @@ import type { PartitionInfo } from '@sluice/metadata'
 import type { CallerWatch } from '../consume/caller.js'
 import { recordsIn, sizeOfRecord } from '../consume/fetched-records.js'
 import { GivenMessages } from '../consume/given-messages.js'
+import { LookAhead } from '../consume/look-ahead.js'
 import { MessageJson } from '../consume/message-json.js'
 import { isGone, isInDoubt, tooLate } from '../consume/partition-failures.js'
 import type { ServedPartitions } from '../consume/served-partitions.js'
@@ -14,7 +15,7 @@ import type { DeadLetter } from './dead-letters.js'
 
 /** What all rounds of a process share. */
 export interface LeaseRoundParts {
-  readonly partitions: Pick<PartitionClient, 'lease'>
+  readonly partitions: Pick<PartitionClient, 'lease' | 'isEmpty'>
   readonly served: ServedPartitions
   readonly suspects: SuspectPartitions
   readonly clock: Clock
@@ -54,10 +55,13 @@ export class LeaseRound {
   readonly #parts: LeaseRoundParts
   readonly #request: LeaseRoundRequest
   readonly #deadline: number
+  readonly #ahead: LookAhead
   readonly #ackIdSuffix: string
   readonly #given = new Set<number>()
   /** Groups that may have given messages in answers that were lost. */
   readonly #inDoubt = new Set<number>()
+  /** Groups that may still keep messages for an earlier try. */
+  readonly #notTakenBack = new Set<number>()
   #failures: { readonly partition: PartitionInfo; readonly error: Error }[] = []
   #bytesLeft: number
   /** A message waits for a reader that has no others. The next call begins nearer to it, so that it does not wait for ever. */
@@ -68,6 +72,10 @@ export class LeaseRound {
     this.#request = request
     this.given = new GivenMessages(request.terms)
     this.#deadline = parts.clock.monotonic() + parts.limits.timeoutMs
+    this.#ahead = new LookAhead(
+      (partition, timeoutMs) => this.#askEmpty(partition, timeoutMs),
+      parts.limits.partitionTimeoutMs,
+    )
     this.#bytesLeft = parts.limits.answerBytesMax
     this.#ackIdSuffix = ackIdSuffix(request.requestId)
   }
@@ -90,17 +98,25 @@ export class LeaseRound {
   /** Takes back what an earlier try of the call was given, so that others need not wait for the end of its leases. */
   async takeBack(partitions: readonly PartitionInfo[]): Promise<void> {
     const timeoutMs = this.#parts.limits.partitionTimeoutMs
-    await Promise.allSettled(
-      partitions.map((partition) => this.#lease(partition, { lookupOnly: true, timeoutMs })),
+    await Promise.all(
+      partitions.map((partition) =>
+        this.#lease(partition, { lookupOnly: true, timeoutMs }).catch(() =>
+          this.#notTakenBack.add(partition.groupId),
+        ),
+      ),
     )
   }
 
   /** Asks the partitions in order until there is enough. When none had anything, those that failed are asked again. */
   async fetch(partitions: readonly PartitionInfo[]): Promise<void> {
-    for (const partition of partitions) {
+    for (const [place, partition] of partitions.entries()) {
       if (this.#isFull()) return
       if (this.messages.count > 0 && this.#parts.suspects.has(partition.groupId)) continue
-      await this.#ask(partition, this.#parts.limits.partitionTimeoutMs)
+      const countBefore = this.messages.count
+      const looked = this.#ahead.isEmpty(partition)
+      const isEmpty = looked !== undefined && (await looked)
+      if (!isEmpty) await this.#ask(partition, this.#parts.limits.partitionTimeoutMs)
+      if (this.messages.count === countBefore && !this.#isOver()) this.#ahead.lookBehind(partitions, place)
     }
     const failed = this.#failures
     if (this.messages.count > 0 || failed.length === 0) return
@@ -128,6 +144,18 @@ export class LeaseRound {
       this.#failures.push({ partition, error: toError(thrown) })
       if (!this.#request.caller.gone) suspects.failed(groupId)
     }
+  }
+
+  async #askEmpty({ groupId }: PartitionInfo, timeoutMs: number): Promise<boolean> {
+    const { partitions, suspects } = this.#parts
+    if (suspects.has(groupId) || this.#notTakenBack.has(groupId)) return false
+    const { consumerId, skipDeleted } = this.#request
+    const answer = await partitions.isEmpty(
+      groupId,
+      { consumerId, skipDeleted, isLeased: true },
+      { timeoutMs },
+    )
+    return answer.isEmpty
   }
 
   async #lease(

@@ -2,22 +2,23 @@ import {
   type AwaitLeaseCall,
   decodeAwaitCall,
   decodeAwaitLeaseCall,
-  decodeResolveKeysCall,
   decodeFetchCall,
   decodeHeldCall,
+  decodeIsEmptyCall,
   decodeLeaseCall,
   decodeMemberCall,
   decodeOffsetsCall,
   decodeProduceCall,
   decodeReadCall,
   decodeReleaseCall,
+  decodeResolveKeysCall,
   decodeSeekCall,
   decodeSettleCall,
   decodeTimeOffsetCall,
   decodeTrimCall,
-  encodeResolveKeysAnswer,
   encodeFetchAnswer,
   encodeHeldRanges,
+  encodeIsEmptyAnswer,
   encodeJson,
   encodeLeaseAnswer,
   encodeOffsetsAnswer,
@@ -25,10 +26,12 @@ import {
   encodePositionAnswer,
   encodeProduceAnswer,
   encodeRanges,
+  encodeResolveKeysAnswer,
   type FetchAnswer,
   type FetchCall,
   type HeldCall,
   type HeldRange,
+  type IsEmptyCall,
   type LeaseAnswer,
   type LeaseCall,
   type LeasedPart,
@@ -115,6 +118,8 @@ export class FakePartition {
         return encodeFetchAnswer(this.#fetch(decodeFetchCall(payload)))
       case RpcMethod.READ:
         return encodeFetchAnswer(this.#read(decodeReadCall(payload)))
+      case RpcMethod.IS_EMPTY:
+        return encodeIsEmptyAnswer({ isEmpty: this.#isEmpty(decodeIsEmptyCall(payload)), end: this.end })
       case RpcMethod.OFFSETS:
         return encodeOffsetsAnswer(this.#position(decodeOffsetsCall(payload)))
       case RpcMethod.POSITION:
@@ -160,6 +165,12 @@ export class FakePartition {
     if (silenceMs === 0) this.#members.leave(sign.member)
     const partitions = this.#siblings()
     return encodeJson(silenceMs === 0 ? [] : this.#members.show({ ...sign, silenceMs }, partitions, times))
+  }
+
+  #isEmpty({ consumerId, isLeased, skipDeleted }: IsEmptyCall): boolean {
+    if (isLeased) return this.#state.leasable(consumerId, Date.now() + this.aheadMs).from >= this.end
+    const { from, skipped } = this.#state.unread(consumerId)
+    return from >= this.end && (skipped === 0 || skipDeleted)
   }
 
   #position({ consumerId }: { readonly consumerId: number }): PositionAnswer {

@@ -27,6 +27,8 @@ export const RpcMethod = {
   /** A member of a group shows itself, and is told which partitions it reads. */
   MEMBER: 17,
   MEMBERS: 18,
+  /** Whether FETCH or LEASE would give a consumer nothing; it takes nothing. */
+  IS_EMPTY: 19,
   NODE_INFO: 20,
   NODE_JOIN: 21,
   ACTIVITY: 22,

@@ -1,0 +1,89 @@
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
+import { decodeIsEmptyCall, RpcMethod } from '@sluice/contracts'
+import { BrokerError } from '@sluice/domain'
+import { eventually } from '@sluice/foundation/testing'
+import type { PartitionInfo } from '@sluice/metadata'
+import { LookAhead } from '../src/consume/look-ahead.js'
+import { publish, type Running, runReadManager } from './running-read-manager.js'
+
+test('the looks of a round grow, and leave the last few partitions out', async () => {
+  const sizesOfLooks = async (count: number): Promise<number[]> => {
+    const partitions = Array.from({ length: count }, (_, groupId) => ({ groupId }) as PartitionInfo)
+    let asked = 0
+    const ahead = new LookAhead(() => Promise.resolve(++asked > 0), 1000)
+    const sizes: number[] = []
+    for (const [place, partition] of partitions.entries()) {
+      await ahead.isEmpty(partition)
+      ahead.lookBehind(partitions, place)
+      if (asked > 0) sizes.push(asked)
+      asked = 0
+    }
+    return sizes
+  }
+  expect(await sizesOfLooks(3)).toEqual([])
+  expect(await sizesOfLooks(7)).toEqual([4])
+  expect(await sizesOfLooks(200)).toEqual([4, 16, 64, 64, 51])
+})
+
+describe.each(['auto', 'manual', 'each'])('a consumer of 32 partitions with "ack": "%s"', (ack) => {
+  const TAKES = ack === 'each' ? RpcMethod.LEASE : RpcMethod.FETCH
+  let running: Running
+  let consumer: number
+
+  beforeEach(async () => {
+    running = await runReadManager()
+    await running.createTopic('A', 32)
+    consumer = await running.register('A', { ack })
+  })
+
+  afterEach(() => running.stop())
+
+  const store = (partition: number) => publish(running.cluster, { topic: 'A', partition }, [`m${partition}`])
+
+  async function consume(more: Record<string, unknown> = {}): Promise<unknown[]> {
+    const { body } = await running.consume(consumer, 'A', { max_messages: 10, ...more })
+    return (body['messages'] as { message: unknown }[]).map(({ message }) => message)
+  }
+
+  test('gets the messages between empty partitions, in their turn', async () => {
+    for (const partition of [30, 3, 17]) await store(partition)
+    expect(await consume()).toEqual(['m3', 'm17', 'm30'])
+  })
+
+  test('asks only the first partition for messages when all are empty', async () => {
+    // A partition whose answer is late on a busy machine is asked as well.
+    await eventually(async () => {
+      const callsBefore = running.cluster.callsOf(TAKES).length
+      expect(await consume()).toEqual([])
+      expect(running.cluster.callsOf(TAKES)).toHaveLength(callsBefore + 1)
+    })
+  })
+
+  test('is woken by a message in a partition that was only looked at', async () => {
+    const consumed = consume({ wait_ms: 30_000 })
+    const waits = ack === 'each' ? RpcMethod.AWAIT_LEASE : RpcMethod.AWAIT
+    await eventually(() => expect(running.cluster.callsOf(waits).length).toBeGreaterThanOrEqual(32))
+    await store(20)
+    expect(await consumed).toEqual(['m20'])
+  })
+
+  test('is served by brokers of the released version, which do not know the question', async () => {
+    running.cluster.script = ({ method }, next) => {
+      if (method !== RpcMethod.IS_EMPTY) return next()
+      throw new BrokerError('UNSUPPORTED_VERSION', `this version has no call ${method}`, { outcome: 'no' })
+    }
+    await store(25)
+    expect(await consume()).toEqual(['m25'])
+  })
+
+  test('is not told that nothing is left while one partition fails', async () => {
+    const broken = running.cluster.groupOf('A', 9)
+    running.cluster.script = ({ method, payload }, next) => {
+      const isAsked = method === RpcMethod.IS_EMPTY || method === TAKES
+      // Both calls begin with the group.
+      if (!isAsked || decodeIsEmptyCall(payload.subarray(0, 10)).groupId !== broken) return next()
+      throw new BrokerError('OVERLOADED', 'it has too much to do', { component: 'broker', outcome: 'no' })
+    }
+    expect((await running.consume(consumer, 'A')).body).toMatchObject({ code: 'OVERLOADED' })
+  })
+})

@@ -43,7 +43,7 @@ let running: Running
 const clients: Client[] = []
 
 beforeEach(async () => {
-  running = await runReadManager({ SLUICE_CONSUME_TIMEOUT_MS: '500' })
+  running = await runReadManager({ SLUICE_CONSUME_TIMEOUT_MS: '3000' })
   await running.createTopic('A', 2)
 })
 

@@ -1,3 +1,4 @@
+import { EventEmitter, once } from 'node:events'
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterEach, expect, test } from '@jest/globals'
 import { type Message, Sluice } from '../src/index.js'
@@ -48,24 +49,29 @@ test('a member that stops still tries a message for the last time, instead of ha
 })
 
 test('leases are prolonged while messages are worked on, and a handler is told when one was lost', async () => {
+  const extensions = new EventEmitter()
+  // The first lease would be over by the fourth call.
+  const prolonged = once(extensions, '4')
+  let count = 0
   stub = await StubCluster.start(
-    given([leased(0), leased(1)], ({ path }) =>
-      path === '/consumer/extend' ? failure('LEASE_EXPIRED', { ack_ids: ['id-1'] }) : {},
-    ),
+    given([leased(0), leased(1)], ({ path }) => {
+      if (path !== '/consumer/extend') return {}
+      extensions.emit(String(++count))
+      return failure('LEASE_EXPIRED', { ack_ids: ['id-1'] })
+    }),
   )
   const errors: unknown[] = []
   const stop = new AbortController()
   const options = {
-    leaseMs: 1000,
+    leaseMs: 3000,
     concurrency: 2,
     signal: stop.signal,
     onError: (error: unknown) => errors.push(error),
   }
-  const working = new Sluice(stub.url).work('t', options, () => delay(1500))
-  await delay(1600)
+  const working = new Sluice(stub.url).work('t', options, () => prolonged)
+  await prolonged
   stop.abort()
   await working
-  expect(stub.of('/consumer/extend').length).toBeGreaterThanOrEqual(3)
   expect(idsOf(stub.of('/consumer/ack'))).toEqual(['id-0'])
   expect(errors).toEqual([expect.objectContaining({ code: 'LEASE_EXPIRED' })])
 })

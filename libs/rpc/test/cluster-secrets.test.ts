@@ -56,7 +56,6 @@ async function serve(secrets: string | undefined, options: Partial<RpcServerOpti
     },
     encodeError: () => ({}),
     onUntrusted: (peer) => void strangers.push(peer),
-    limits: { connectTimeoutMs: 300 },
     ...options,
   })
   rpc.attach(server)
@@ -126,7 +125,7 @@ describe('two processes with a cluster secret', () => {
   })
 
   test('a caller that sends no proof is cut off', async () => {
-    const { port, calls } = await serve(OLD)
+    const { port, calls } = await serve(OLD, { limits: { connectTimeoutMs: 300 } })
     const socket = await hello(port, { 'x-sluice-nonce': 'aa'.repeat(16) })
     await new Promise((resolve) => socket.once('close', resolve))
     expect(calls).toEqual([])

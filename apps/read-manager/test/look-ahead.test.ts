@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
-import { decodeIsEmptyCall, RpcMethod } from '@sluice/contracts'
+import { decodeFetchCall, decodeIsEmptyCall, decodeLeaseCall, RpcMethod } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { eventually } from '@sluice/foundation/testing'
 import type { PartitionInfo } from '@sluice/metadata'
@@ -27,6 +27,7 @@ test('the looks of a round grow, and leave the last few partitions out', async (
 
 describe.each(['auto', 'manual', 'each'])('a consumer of 32 partitions with "ack": "%s"', (ack) => {
   const TAKES = ack === 'each' ? RpcMethod.LEASE : RpcMethod.FETCH
+  const decodeTaking = ack === 'each' ? decodeLeaseCall : decodeFetchCall
   let running: Running
   let consumer: number
 
@@ -76,12 +77,28 @@ describe.each(['auto', 'manual', 'each'])('a consumer of 32 partitions with "ack
     expect(await consume()).toEqual(['m25'])
   })
 
+  test('gets its message again with a repeated call, although the partition failed to look it up', async () => {
+    const call = async (headers: Record<string, string>) => {
+      const body = { consumer_id: consumer, topic_name: 'A' }
+      return (
+        await running.call('POST', '/consumer/consume', body, { 'x-request-id': 'ab'.repeat(16), ...headers })
+      ).body
+    }
+    await store(20)
+    expect(await call({ 'x-sluice-try': '1' })).toMatchObject({ message: 'm20' })
+    running.cluster.script = ({ method, payload }, next) => {
+      const taking = method === TAKES ? decodeTaking(payload) : undefined
+      if (taking?.lookupOnly !== true || taking.groupId !== running.cluster.groupOf('A', 20)) return next()
+      throw new BrokerError('OVERLOADED', 'it has too much to do', { component: 'broker', outcome: 'no' })
+    }
+    expect(await call({ 'x-sluice-try': '2', 'x-sluice-retry': '1' })).toMatchObject({ message: 'm20' })
+  })
+
   test('is not told that nothing is left while one partition fails', async () => {
     const broken = running.cluster.groupOf('A', 9)
     running.cluster.script = ({ method, payload }, next) => {
-      const isAsked = method === RpcMethod.IS_EMPTY || method === TAKES
-      // Both calls begin with the group.
-      if (!isAsked || decodeIsEmptyCall(payload.subarray(0, 10)).groupId !== broken) return next()
+      if (method !== RpcMethod.IS_EMPTY && method !== TAKES) return next()
+      if ((method === TAKES ? decodeTaking : decodeIsEmptyCall)(payload).groupId !== broken) return next()
       throw new BrokerError('OVERLOADED', 'it has too much to do', { component: 'broker', outcome: 'no' })
     }
     expect((await running.consume(consumer, 'A')).body).toMatchObject({ code: 'OVERLOADED' })

@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events'
 import { delay, TurnoverList } from '@sluice/foundation'
 
 /** Asks a partition's leader for its end; it answers when the end is past `offset`, or after `waitMs`. */
@@ -35,6 +36,8 @@ export class EndWatch {
 
   constructor(awaitEnd: AwaitEnd) {
     this.#awaitEnd = awaitEnd
+    // Every open question listens to it.
+    setMaxListeners(0, this.#closing.signal)
   }
 
   /** Calls `wake` once there are messages at `offset` or after it; the result ends the waiting. */

@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events'
 import { delay } from '@sluice/foundation'
 
 /** Asks a partition's leader whether the consumer can be given a message; it answers once it can, or after `waitMs`. */
@@ -24,6 +25,8 @@ export class LeaseWatch {
 
   constructor(awaitLease: AwaitLease) {
     this.#awaitLease = awaitLease
+    // Every open question listens to it.
+    setMaxListeners(0, this.#closing.signal)
   }
 
   /**

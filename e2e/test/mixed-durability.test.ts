@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from '@jest/globals'
 import { Api } from '../src/api.js'
-import { currentBuild, previousBuild } from '../src/mixed/build.js'
+import { currentBuild, releasedBuild } from '../src/mixed/build.js'
 import { MixedCluster } from '../src/mixed/mixed-cluster.js'
 
 const PARTITIONS = 6
@@ -12,8 +12,8 @@ afterEach(async () => {
   cluster = undefined
 })
 
-test('beside brokers of the released version a producer that would wait for the leader only waits for the majority', async () => {
-  cluster = await MixedCluster.start(previousBuild(), process.env['SLUICE_TEST_POSTGRES_URL'] ?? '')
+test('beside brokers of version 0.2.0 `acks: leader` waits for the majority, and commands of later levels are rejected', async () => {
+  cluster = await MixedCluster.start(releasedBuild('0.2.0'), process.env['SLUICE_TEST_POSTGRES_URL'] ?? '')
   const topic_name = 'orders'
   await cluster.api.must('POST', '/topics', { name: topic_name, partitions: PARTITIONS })
   const producer_id = await cluster.api.registerProducer(topic_name)
@@ -28,6 +28,11 @@ test('beside brokers of the released version a producer that would wait for the 
         ...{ partition: `orders.${partition}`, durability: 'quorum' },
       })
     }
+    // A cluster from before access control may keep its public address, and the new processes know that.
+    expect(await api.must('GET', '/access')).toEqual({ openness: 'older' })
+    // A command that 0.2.0 does not know never reaches its log, where it would stop the broker.
+    const unknown = await api.post('/producer/deregister', { producer_id, topic_name })
+    expect(unknown.body).toMatchObject({ code: 'UNSUPPORTED_VERSION', outcome: 'no' })
   } finally {
     api.close()
   }

@@ -1,8 +1,16 @@
 import { rmSync } from 'node:fs'
 import { afterEach, expect, test } from '@jest/globals'
+import { FEATURES } from '@sluice/metadata'
 import { Api } from '../src/api.js'
 import { until } from '../src/index.js'
-import { type Build, currentBuild, LATER_LEVEL, laterBuild, previousBuild } from '../src/mixed/build.js'
+import {
+  type Build,
+  currentBuild,
+  LATER_LEVEL,
+  laterBuild,
+  releasedBuild,
+  RELEASES,
+} from '../src/mixed/build.js'
 import { fingerprint } from '../src/mixed/fingerprint.js'
 import { MixedCluster } from '../src/mixed/mixed-cluster.js'
 import { MixedLoad } from '../src/mixed/mixed-load.js'
@@ -10,8 +18,9 @@ import { MixedLoad } from '../src/mixed/mixed-load.js'
 const TOPIC = 'orders'
 const PARTITIONS = 6
 const POSTGRES_URL = process.env['SLUICE_TEST_POSTGRES_URL'] ?? ''
-const OLD_LEVEL = 3
-const NEW_LEVEL = 4
+const PREVIOUS = RELEASES.at(-1)!
+const OLD_LEVEL = PREVIOUS.featureLevel
+const NEW_LEVEL = FEATURES.max
 
 let cluster: MixedCluster | undefined
 let load: MixedLoad | undefined
@@ -76,7 +85,7 @@ async function everyCall({ api }: MixedCluster, name: string): Promise<void> {
 }
 
 test('a cluster is upgraded one process after the other under load, one broker goes back, and nothing is lost, doubled or reordered', async () => {
-  const [previous, current] = [previousBuild(), currentBuild()]
+  const [previous, current] = [releasedBuild(PREVIOUS.version), currentBuild()]
   expect(previous.version).not.toBe(current.version)
   const running = await MixedCluster.start(previous, POSTGRES_URL)
   cluster = running
@@ -109,18 +118,9 @@ test('a cluster is upgraded one process after the other under load, one broker g
   await running.replace(running.broker(2), current)
   await movesOn(busy, await ledBy(running, busy, previous, current))
   await everyCall(running, 'two-of-three')
-  // It may go on at a public address as before, and every process of the new version knows that.
-  const askManager = new Api(writeManagerA!.plan.port)
-  expect(await askManager.must('GET', '/access')).toEqual({ openness: 'older' })
-  askManager.close()
   const early = await api.raw('PATCH', '/settings', JSON.stringify({ feature_level: NEW_LEVEL }))
   expect(early.body).toMatchObject({ code: 'UNSUPPORTED_VERSION', field: 'feature_level', outcome: 'no' })
   expect(early.body['message']).toContain('broker 3')
-  const newManager = new Api(writeManagerA!.plan.port)
-  const unknown = await newManager.post('/producer/deregister', { producer_id, topic_name: 'once' })
-  newManager.close()
-  expect(unknown.body).toMatchObject({ code: 'UNSUPPORTED_VERSION', outcome: 'no' })
-  // The broker that does not know the command has not met it in the log: there it would stop.
   await movesOn(busy, await ledBy(running, busy, previous, current))
 
   // One goes back, on a log and a database that the new version wrote to, and leads again.
@@ -194,31 +194,35 @@ test('a cluster is upgraded one process after the other under load, one broker g
     )
 }, 400_000)
 
-test('what the released version stored opens whole in a version that comes two later, at a level that was never raised', async () => {
-  const [released, later] = [previousBuild(), laterBuild()]
-  try {
-    const running = await MixedCluster.start(released, POSTGRES_URL)
-    cluster = running
-    const { api } = running
-    await api.must('POST', '/topics', { name: TOPIC, partitions: PARTITIONS })
-    const busy = await MixedLoad.start(api, TOPIC)
-    load = busy
-    await movesOn(busy, await ledBy(running, busy, released))
+test.each(RELEASES)(
+  'what version $version stored opens whole in a much later version, at a level that was never raised',
+  async ({ version, featureLevel }) => {
+    const [released, later] = [releasedBuild(version), laterBuild()]
+    try {
+      const running = await MixedCluster.start(released, POSTGRES_URL)
+      cluster = running
+      const { api } = running
+      await api.must('POST', '/topics', { name: TOPIC, partitions: PARTITIONS })
+      const busy = await MixedLoad.start(api, TOPIC)
+      load = busy
+      await movesOn(busy, await ledBy(running, busy, released))
 
-    await Promise.all(running.processes().map((process) => process.stop()))
-    await Promise.all(running.processes().map((process) => process.start(later)))
-    await movesOn(busy, await ledBy(running, busy, later))
-    expect((await api.get('/settings')).body['feature_level']).toBe(OLD_LEVEL)
-    await everyCall(running, 'never-raised')
+      await Promise.all(running.processes().map((process) => process.stop()))
+      await Promise.all(running.processes().map((process) => process.start(later)))
+      await movesOn(busy, await ledBy(running, busy, later))
+      expect((await api.get('/settings')).body['feature_level']).toBe(featureLevel)
+      await everyCall(running, 'never-raised')
 
-    const raised = await api.raw('PATCH', '/settings', JSON.stringify({ feature_level: LATER_LEVEL }))
-    expect(raised.body).toMatchObject({ status: 'success', feature_level: LATER_LEVEL })
-    await movesOn(busy, await ledBy(running, busy, later))
-    expect(await busy.finish()).toEqual([])
-    expect(busy.delivered).toEqual([busy.acknowledged, busy.acknowledged])
-  } finally {
-    await cluster?.destroy()
-    cluster = undefined
-    rmSync(later.root, { recursive: true, force: true })
-  }
-}, 400_000)
+      const raised = await api.raw('PATCH', '/settings', JSON.stringify({ feature_level: LATER_LEVEL }))
+      expect(raised.body).toMatchObject({ status: 'success', feature_level: LATER_LEVEL })
+      await movesOn(busy, await ledBy(running, busy, later))
+      expect(await busy.finish()).toEqual([])
+      expect(busy.delivered).toEqual([busy.acknowledged, busy.acknowledged])
+    } finally {
+      await cluster?.destroy()
+      cluster = undefined
+      rmSync(later.root, { recursive: true, force: true })
+    }
+  },
+  400_000,
+)

@@ -17,10 +17,16 @@ import { fileURLToPath } from 'node:url'
 import { CLI } from '../cli-program.js'
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
-/** Made by `scripts/pack-build.js`. */
-const PREVIOUS = path.join(ROOT, 'e2e/fixtures/sluice-0.2.0.tgz')
 /** Below node_modules, so that its code finds the dependencies. */
 const UNPACKED = path.join(ROOT, 'node_modules/.cache/sluice-builds')
+
+/** Every release, oldest first. `scripts/pack-build.js` archives each in `e2e/fixtures`. */
+export const RELEASES = [
+  { version: '0.2.0', featureLevel: 3 },
+  { version: '0.3.0', featureLevel: 4 },
+] as const
+
+export type Release = (typeof RELEASES)[number]
 
 const LATER_VERSION = '0.99.0'
 /** The feature level that `laterBuild` has reached. */
@@ -43,11 +49,12 @@ export function currentBuild(): Build {
   return { ...buildAt(ROOT), root: path.resolve(CLI, '../../../..') }
 }
 
-/** The version before, which clusters are upgraded from. */
-export function previousBuild(): Build {
-  const hash = createHash('sha256').update(readFileSync(PREVIOUS)).digest('hex').slice(0, 16)
+/** Unpacks the archived build of a release, unless an earlier test has. */
+export function releasedBuild(version: Release['version']): Build {
+  const archive = path.join(ROOT, `e2e/fixtures/sluice-${version}.tgz`)
+  const hash = createHash('sha256').update(readFileSync(archive)).digest('hex').slice(0, 16)
   const root = path.join(UNPACKED, hash)
-  if (!existsSync(root)) unpack(root)
+  if (!existsSync(root)) unpack(archive, root)
   return buildAt(root)
 }
 
@@ -85,10 +92,10 @@ function buildAt(root: string): Build {
 }
 
 /** Whole or not at all, also when two test runs do it at once. */
-function unpack(root: string): void {
+function unpack(archive: string, root: string): void {
   mkdirSync(UNPACKED, { recursive: true })
   const draft = mkdtempSync(path.join(UNPACKED, 'draft-'))
-  execFileSync('tar', ['-xzf', PREVIOUS, '-C', draft])
+  execFileSync('tar', ['-xzf', archive, '-C', draft])
   linkPackages(draft)
   try {
     renameSync(draft, root)

@@ -32,7 +32,7 @@ interface Manifest {
 }
 
 /** Packages that programs outside this repository install: the others are built into the processes. */
-const PUBLISHED = ['libs/foundation', 'libs/raft']
+const PUBLISHED = ['libs/client', 'libs/foundation', 'libs/raft']
 
 /**
  * What users and their programs hold on to in a built checkout, a line for each thing: routes with their parameters and
@@ -159,7 +159,8 @@ function commandLine(name: string, args: readonly string[]): string[] {
 /** The names that a package's doors give away. */
 function exported(root: string, folder: string): string[] {
   const { name } = JSON.parse(read(root, `${folder}/package.json`)) as Manifest
-  return ['', '/testing'].flatMap((door) =>
+  const doors = ['', '/testing'].filter((door) => existsSync(join(root, `${folder}/src${door}/index.ts`)))
+  return doors.flatMap((door) =>
     [...read(root, `${folder}/src${door}/index.ts`).matchAll(/^export (?:type )?\{([^}]*)\}/gm)]
       .flatMap(([, list]) => list!.split(','))
       .map((entry) => entry.trim().replace(/^type |.* as /g, ''))

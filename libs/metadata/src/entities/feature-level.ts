@@ -9,7 +9,7 @@ export interface FeatureRange {
  * every broker can do it and an operator has raised the level, so that until then a broker can go back to the
  * version before. The lowest never rises: a cluster whose level was never raised runs every later version.
  */
-export const FEATURES: FeatureRange = { min: 2, max: 4 }
+export const FEATURES: FeatureRange = { min: 2, max: 5 }
 
 /** From here on snapshots of partitions may come without their batches, which brokers get from each other. */
 export const HEAD_SNAPSHOTS_LEVEL = 3

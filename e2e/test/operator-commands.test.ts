@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process'
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import os from 'node:os'
 import path from 'node:path'
@@ -160,12 +160,9 @@ test('a view shows leaders and what groups have left; a message says why it came
 
 test('the doctor finds a wrong password, a port in use and a low limit of open files', async () => {
   expect(await diagnose()).toEqual([])
-  const hba = path.join(cluster.dataDirectory, 'postgres', 'pg_hba.conf')
-  await writeFile(hba, `host all guarded 127.0.0.1/32 scram-sha-256\n${await readFile(hba, 'utf8')}`)
-  await inDatabase(cluster.postgresUrl, async (client) => {
-    await client.query("CREATE ROLE guarded LOGIN PASSWORD 'right'")
-    await client.query('SELECT pg_reload_conf()')
-  })
+  await inDatabase(cluster.postgresUrl, (client) =>
+    client.query("CREATE ROLE guarded LOGIN PASSWORD 'right'"),
+  )
   const url = new URL(cluster.postgresUrl)
   url.username = 'guarded'
   const findingsWith = async (password: string): Promise<readonly Finding[]> => {
@@ -173,11 +170,7 @@ test('the doctor finds a wrong password, a port in use and a low limit of open f
     await writeFile(path.join(directory, '.env'), `SLUICE_DATABASE_URLS=${url.href}\n`)
     return diagnose()
   }
-  await until(
-    async () => (await findingsWith('wrong')).some(({ code }) => code === 'database-login'),
-    LIMIT_MS,
-    () => 'the wrong password is not found',
-  )
+  expect(await findingsWith('wrong')).toMatchObject([{ code: 'database-login' }])
   expect(await findingsWith('right')).toEqual([])
   await rm(path.join(directory, '.env'))
 

@@ -1,5 +1,10 @@
 import { type Clock, delay, messageOf } from '@sluice/foundation'
-import { type PostgresServer, PostgresStartError, startPostgres } from '@sluice/postgres'
+import {
+  type PostgresOptions,
+  type PostgresServer,
+  PostgresStartError,
+  startPostgres,
+} from '@sluice/postgres'
 import { type DatabaseServer, ensureDatabase } from './database-server.js'
 import { RestartDelay } from './restart-delay.js'
 import type { Terminal } from './terminal.js'
@@ -21,14 +26,16 @@ export class EmbeddedPostgres implements DatabaseServer {
   readonly #options: EmbeddedPostgresOptions
   readonly #stopping = new AbortController()
   readonly #keeping: Promise<void>
-  /** Fixed at the first start: the brokers have it in their settings. */
+  /** Fixed at the first start: the brokers have both in their settings. */
   readonly #port: number
+  readonly #password: string
   #server: PostgresServer | undefined
 
   private constructor(options: EmbeddedPostgresOptions, server: PostgresServer) {
     this.#options = options
     this.#server = server
     this.#port = server.port
+    this.#password = server.password
     this.url = server.url('postgres')
     this.#keeping = this.#keep(server)
   }
@@ -89,7 +96,7 @@ export class EmbeddedPostgres implements DatabaseServer {
 
   async #relaunch(): Promise<PostgresServer | undefined> {
     try {
-      const server = await launch(this.#options, this.#port)
+      const server = await launch(this.#options, { port: this.#port, password: this.#password })
       if (this.#isStopping()) {
         await server.stop()
         return undefined
@@ -107,20 +114,23 @@ export class EmbeddedPostgres implements DatabaseServer {
 async function launchOnUsualPort(options: EmbeddedPostgresOptions): Promise<PostgresServer> {
   if (options.port === undefined) return launch(options)
   try {
-    return await launch(options, options.port)
+    return await launch(options, { port: options.port })
   } catch (error) {
     if (error instanceof PostgresStartError && error.reason === 'PORT_TAKEN') return launch(options)
     throw error
   }
 }
 
-function launch(options: EmbeddedPostgresOptions, port?: number): Promise<PostgresServer> {
+function launch(
+  options: EmbeddedPostgresOptions,
+  fixed: Pick<PostgresOptions, 'port' | 'password'> = {},
+): Promise<PostgresServer> {
   const { dataDirectory, logFile, terminal } = options
   return startPostgres({
     dataDirectory,
     logFile,
     durable: true,
     onLog: (line) => terminal.notice(line),
-    ...(port === undefined ? {} : { port }),
+    ...fixed,
   })
 }

@@ -8,7 +8,9 @@ import { basename, dirname, join } from 'node:path'
  */
 export async function writeDurably(path: string, content: string, mode = 0o600): Promise<void> {
   const draft = join(dirname(path), `.${basename(path)}.draft`)
-  const handle = await open(draft, 'w', mode)
+  // An existing draft would keep its permissions, and a link in its place would be followed.
+  await rm(draft, { force: true })
+  const handle = await open(draft, 'wx', mode)
   try {
     await handle.writeFile(content)
     await handle.sync()

@@ -20,30 +20,19 @@ import {
   symlinkSync,
 } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
+import {
+  type ServerSetup,
+  setSuperuserPassword,
+  SUPERUSER,
+  writeAuthenticationFiles,
+} from './authentication.js'
 import type { Binaries } from './binaries.js'
+import { dataPlace } from './data-place.js'
 import { CHILD_ENVIRONMENT } from './environment.js'
 import { storeOutsideHome } from './outside-store.js'
 import { processToken, tokenIsAlive } from './process-token.js'
 import { canEnter, type ServerUser } from './server-user.js'
 import { PostgresStartError } from './start-error.js'
-
-/** Name of the only user of a cluster of databases that we make. */
-export const SUPERUSER = 'sluice'
-
-/** How a server process finds its data: its working directory, and the `-D` argument. */
-export interface DataPlace {
-  readonly cwd: string
-  readonly argument: string
-}
-
-/**
- * A directory above that is closed to the user does not matter on Linux: the process is born inside the
- * data directory, and `/proc/self/cwd` leads there without a walk from the root.
- */
-export function dataPlace(directory: string, user: ServerUser | undefined): DataPlace {
-  const direct = process.platform !== 'linux' || user === undefined || canEnter(user, dirname(directory))
-  return direct ? { cwd: '/', argument: directory } : { cwd: directory, argument: '/proc/self/cwd' }
-}
 
 /**
  * Where the data really is: the path asked for, or what its link names. For a user that cannot reach
@@ -92,10 +81,7 @@ export function resolveDataDirectory(
  *
  * @throws PostgresStartError DATA_DIRECTORY
  */
-export async function prepareDataDirectory(
-  directory: string,
-  setup: { readonly binaries: Binaries; readonly user: ServerUser | undefined; readonly durable: boolean },
-): Promise<void> {
+export async function prepareDataDirectory(directory: string, setup: ServerSetup): Promise<void> {
   sweepUnfinished(directory)
   if (!existsSync(directory) || isEmptyDirectory(directory)) await initialise(directory, setup)
   checkWhole(directory, setup.binaries, setup.user)
@@ -103,14 +89,8 @@ export async function prepareDataDirectory(
 
 let initCount = 0
 
-async function initialise(
-  directory: string,
-  {
-    binaries,
-    user,
-    durable,
-  }: { readonly binaries: Binaries; readonly user: ServerUser | undefined; readonly durable: boolean },
-): Promise<void> {
+async function initialise(directory: string, setup: ServerSetup): Promise<void> {
+  const { binaries, user, durable } = setup
   initCount += 1
   const unfinished = `${directory}.init.${processToken(process.pid)}.${initCount}`
   rmSync(unfinished, { recursive: true, force: true })
@@ -118,6 +98,7 @@ async function initialise(
   if (user !== undefined) chownSync(unfinished, user.uid, user.gid)
   try {
     await runInitdb(unfinished, binaries, user, durable)
+    await setSuperuserPassword(unfinished, await writeAuthenticationFiles(unfinished, user), setup)
     try {
       // An empty directory gives way; a filled one is another starter's, who was quicker.
       renameSync(unfinished, directory)
@@ -141,7 +122,14 @@ async function runInitdb(
   const child = spawn(
     binaries.initdb,
     [
-      ...['-D', argument, '-U', SUPERUSER, '-A', 'trust', '-E', 'UTF8', '--locale=C', '--data-checksums'],
+      '-D',
+      argument,
+      `--username=${SUPERUSER}`,
+      '--auth-host=scram-sha-256',
+      '--auth-local=reject',
+      '--encoding=UTF8',
+      '--locale=C',
+      '--data-checksums',
       '--no-instructions',
       ...(durable ? [] : ['--no-sync']),
     ],

@@ -1,15 +1,11 @@
 import { mkdirSync } from 'node:fs'
-import { dirname, resolve } from 'node:path'
+import { dirname, join, resolve } from 'node:path'
 import { delay, messageOf, processState } from '@sluice/foundation'
 import pg from 'pg'
-import { type Binaries, findBinaries } from './binaries.js'
-import {
-  dataPlace,
-  prepareDataDirectory,
-  resolveDataDirectory,
-  storedMajor,
-  SUPERUSER,
-} from './data-directory.js'
+import { PASSWORD_FILE, setSuperuserPassword, SUPERUSER, writeAuthenticationFiles } from './authentication.js'
+import { findBinaries } from './binaries.js'
+import { prepareDataDirectory, resolveDataDirectory, storedMajor } from './data-directory.js'
+import { dataPlace } from './data-place.js'
 import { directoryHolder, removeStalePidFile } from './pid-file.js'
 import { tokenIsAlive } from './process-token.js'
 import {
@@ -29,6 +25,8 @@ export interface PostgresOptions {
   readonly dataDirectory: string
   /** On 127.0.0.1; a free one when left out. */
   readonly port?: number
+  /** The `password` of an earlier run, which clients still use. By default the one in the data directory, or a new one. */
+  readonly password?: string
   /** False gives up safety after a crash for speed: for data that is thrown away. */
   readonly durable: boolean
   /** What the server says; `<dataDirectory>.log` when left out. */
@@ -50,7 +48,7 @@ const CONNECT_TIMEOUT_MS = 15_000
 const CREATE_TIMEOUT_MS = 120_000
 
 /**
- * Starts a PostgreSQL server that listens on the loopback address and trusts who connects there. It
+ * Starts a PostgreSQL server that listens on the loopback address and requires a password (SCRAM). It
  * ends with this process, however that ends, where the system can see to it; else the next start ends it.
  *
  * @throws PostgresStartError
@@ -71,6 +69,8 @@ export class PostgresServer {
   readonly host = HOST
   readonly port: number
   readonly pid: number
+  /** The superuser's password. */
+  readonly password: string
   /** Where the data really is. */
   readonly dataDirectory: string
   /** Resolves when the process ended, by `stop` or by itself. */
@@ -78,17 +78,18 @@ export class PostgresServer {
   readonly #running: RunningServer
   #stopping: Promise<void> | undefined
 
-  constructor(running: RunningServer, { port, dataDirectory }: Launch) {
+  constructor(running: RunningServer, { port, dataDirectory, password }: Launch) {
     this.#running = running
     this.port = port
     this.pid = running.pid
+    this.password = password
     this.dataDirectory = dataDirectory
     this.exited = running.exited
   }
 
-  /** The address of a database of this server, which need not exist. */
+  /** The connection string of a database, which need not exist. It contains the password. */
   url(database: string): string {
-    return `postgres://${SUPERUSER}@${this.host}:${this.port}/${encodeURIComponent(database)}`
+    return `postgres://${SUPERUSER}:${this.password}@${this.host}:${this.port}/${encodeURIComponent(database)}`
   }
 
   /** Creates the database unless it exists. @returns its address */
@@ -114,30 +115,29 @@ export class PostgresServer {
 
   /** Ends connections and the server; everything is on disk when this resolves. May be called twice. */
   stop(): Promise<void> {
-    this.#stopping ??= this.#stop()
+    this.#stopping ??= stopServer(this.#running)
     return this.#stopping
   }
+}
 
-  async #stop(): Promise<void> {
-    const { child, exited } = this.#running
-    // Fast, then immediate (recovers at the next start), then whatever ends it.
-    for (const [signal, limitMs] of [
-      ['SIGINT', FAST_STOP_MS],
-      ['SIGQUIT', IMMEDIATE_STOP_MS],
-      ['SIGKILL', IMMEDIATE_STOP_MS],
-    ] as const) {
-      child.kill(signal)
-      const waited = new AbortController()
-      const ended = await Promise.race([
-        exited.then(() => true),
-        delay(limitMs, waited.signal).then(
-          () => false,
-          () => true,
-        ),
-      ])
-      waited.abort()
-      if (ended) return
-    }
+async function stopServer({ child, exited }: RunningServer): Promise<void> {
+  // Fast, then immediate (recovers at the next start), then whatever ends it.
+  for (const [signal, limitMs] of [
+    ['SIGINT', FAST_STOP_MS],
+    ['SIGQUIT', IMMEDIATE_STOP_MS],
+    ['SIGKILL', IMMEDIATE_STOP_MS],
+  ] as const) {
+    child.kill(signal)
+    const waited = new AbortController()
+    const ended = await Promise.race([
+      exited.then(() => true),
+      delay(limitMs, waited.signal).then(
+        () => false,
+        () => true,
+      ),
+    ])
+    waited.abort()
+    if (ended) return
   }
 }
 
@@ -156,21 +156,37 @@ async function start(options: PostgresOptions): Promise<PostgresServer> {
   })
   await prepareDataDirectory(dataDirectory, { binaries, user, durable: options.durable })
   mkdirSync(dirname(logFile), { recursive: true })
-  return launchOn(options.port, { binaries, user, dataDirectory, logFile, durable: options.durable })
+  return launchOn(options, { binaries, user, dataDirectory, logFile, durable: options.durable })
 }
 
 async function launchOn(
-  wantedPort: number | undefined,
-  settings: Omit<Launch, 'port'> & { readonly binaries: Binaries },
+  { port: wantedPort, password: wantedPassword, onLog }: PostgresOptions,
+  settings: Omit<Launch, 'port' | 'password'>,
 ): Promise<PostgresServer> {
-  const { dataDirectory, logFile } = settings
+  const { dataDirectory, logFile, user } = settings
   const deadline = performance.now() + LEFTOVER_LIMIT_MS
   let portAttempts = 0
+  let isPasswordSet = false
   for (;;) {
     await awaitFree(dataDirectory, deadline)
-    const launched: Launch = { ...settings, port: wantedPort ?? (await freePort()) }
+    const password = await writeAuthenticationFiles(dataDirectory, user, wantedPassword)
+    const launched: Launch = { ...settings, password, port: wantedPort ?? (await freePort()) }
     const outcome = await launchServer(launched)
-    if (outcome.kind === 'running') return new PostgresServer(outcome, launched)
+    if (outcome.kind === 'running') {
+      if (outcome.acceptsPassword) return new PostgresServer(outcome, launched)
+      // The file is the truth, and the server follows it. So a start that crashes at any step is completed by the next one.
+      await stopServer(outcome)
+      const passwordFile = join(dataDirectory, PASSWORD_FILE)
+      if (isPasswordSet)
+        throw new PostgresStartError(
+          'FAILED',
+          `PostgreSQL rejects the password in ${passwordFile} (log: ${logFile})`,
+        )
+      await setSuperuserPassword(dataDirectory, password, settings)
+      isPasswordSet = true
+      onLog?.(`PostgreSQL now requires the password in ${passwordFile}`)
+      continue
+    }
     const { complaint } = outcome
     if (/Address already in use/i.test(complaint)) {
       if (wantedPort !== undefined)

@@ -2,17 +2,17 @@ import type { ChildProcess } from 'node:child_process'
 import { createServer } from 'node:net'
 import { delay } from '@sluice/foundation'
 import pg from 'pg'
-import type { Binaries } from './binaries.js'
-import { dataPlace, SUPERUSER } from './data-directory.js'
+import { type ServerSetup, SUPERUSER } from './authentication.js'
+import { dataPlace } from './data-place.js'
 import { launch } from './launcher.js'
 import { ServerLog } from './log-file.js'
 import { serverIsReady, STARTER_SETTING } from './pid-file.js'
 import { processToken } from './process-token.js'
-import type { ServerUser } from './server-user.js'
 import { serverSettings } from './settings.js'
 
 export const HOST = '127.0.0.1'
 const READY_POLL_MS = 15
+const INVALID_PASSWORD = '28P01'
 /** A server that recovers after a crash reports every 10 s how far it is; one that is silent for so long hangs. */
 const SILENCE_LIMIT_MS = 120_000
 
@@ -22,13 +22,11 @@ export interface ServerExit {
   readonly signal: NodeJS.Signals | null
 }
 
-export interface Launch {
-  readonly binaries: Binaries
-  readonly user: ServerUser | undefined
+export interface Launch extends ServerSetup {
   readonly dataDirectory: string
   readonly logFile: string
   readonly port: number
-  readonly durable: boolean
+  readonly password: string
 }
 
 /** A launch that ended before the server took connections. */
@@ -43,6 +41,8 @@ export interface RunningServer {
   readonly child: ChildProcess
   readonly pid: number
   readonly exited: Promise<ServerExit>
+  /** False when the server rejects the password of the launch. */
+  readonly acceptsPassword: boolean
 }
 
 /** Starts the server once and waits until it takes connections, or ends. */
@@ -50,9 +50,10 @@ export async function launchServer(launched: Launch): Promise<RunningServer | Fa
   const log = new ServerLog(launched.logFile)
   const token = processToken(process.pid)
   const { cwd, argument } = dataPlace(launched.dataDirectory, launched.user)
+  const settings = serverSettings({ durable: launched.durable, starter: token, directory: argument })
   const child = launch(
     launched.binaries.postgres,
-    ['-D', argument, '-p', String(launched.port), ...serverSettings(launched.durable, token)],
+    ['-D', argument, '-p', String(launched.port), ...settings],
     { cwd, user: launched.user, stdio: ['ignore', log.descriptor, log.descriptor] },
   )
   let exit: ServerExit | undefined
@@ -64,8 +65,10 @@ export async function launchServer(launched: Launch): Promise<RunningServer | Fa
   try {
     let heard = { size: log.size, at: performance.now() }
     while (exit === undefined && performance.now() - heard.at < SILENCE_LIMIT_MS) {
-      if (child.pid !== undefined && (await answers(launched, token, child.pid)))
-        return { kind: 'running', child, pid: child.pid, exited }
+      const { pid } = child
+      const login = pid === undefined ? 'not-ready' : await tryLogin(launched, token, pid)
+      if (pid !== undefined && login !== 'not-ready')
+        return { kind: 'running', child, pid, exited, acceptsPassword: login === 'accepted' }
       await Promise.race([delay(READY_POLL_MS), exited])
       if (log.size !== heard.size) heard = { size: log.size, at: performance.now() }
     }
@@ -95,14 +98,19 @@ export function freePort(): Promise<number> {
   })
 }
 
-/** True when the server on the port is this one, and not another that took the port first. */
-async function answers({ port, dataDirectory }: Launch, token: string, pid: number): Promise<boolean> {
+/** A login counts as accepted only if the server on the port is this one, and not another that took the port first. */
+async function tryLogin(
+  { port, dataDirectory, password }: Launch,
+  token: string,
+  pid: number,
+): Promise<'accepted' | 'rejected' | 'not-ready'> {
   // Before that another program may have the port, and leave a client waiting.
-  if (!serverIsReady(dataDirectory, pid)) return false
+  if (!serverIsReady(dataDirectory, pid)) return 'not-ready'
   const client = new pg.Client({
     host: HOST,
     port,
     user: SUPERUSER,
+    password,
     database: 'postgres',
     connectionTimeoutMillis: 5000,
     query_timeout: 5000,
@@ -114,9 +122,9 @@ async function answers({ port, dataDirectory }: Launch, token: string, pid: numb
       `SELECT current_setting($1, true) AS starter, split_part(pg_read_file('postmaster.pid'), E'\\n', 1) AS postmaster`,
       [STARTER_SETTING],
     )
-    return rows[0]?.starter === token && Number(rows[0].postmaster) === pid
-  } catch {
-    return false
+    return rows[0]?.starter === token && Number(rows[0].postmaster) === pid ? 'accepted' : 'not-ready'
+  } catch (error) {
+    return error instanceof pg.DatabaseError && error.code === INVALID_PASSWORD ? 'rejected' : 'not-ready'
   } finally {
     await client.end().catch(ignore)
   }

@@ -1,5 +1,8 @@
 import { STARTER_SETTING } from './pid-file.js'
 
+/** Name of the file in the data directory that says how clients authenticate. */
+export const HBA_FILE = 'sluice_hba.conf'
+
 /** Without these a crash may lose or ruin data: for tests. */
 const CARELESS = { fsync: 'off', synchronous_commit: 'off', full_page_writes: 'off' }
 
@@ -7,10 +10,20 @@ const CARELESS = { fsync: 'off', synchronous_commit: 'off', full_page_writes: 'o
  * Command line settings. The log tells of warnings and of what ends the server; statements and values
  * stay out of it, since they hold messages.
  */
-export function serverSettings(durable: boolean, starter: string): string[] {
+export function serverSettings({
+  durable,
+  starter,
+  directory,
+}: {
+  readonly durable: boolean
+  readonly starter: string
+  /** The data directory, as the server process finds it. */
+  readonly directory: string
+}): string[] {
   const settings: Readonly<Record<string, string>> = {
     listen_addresses: '127.0.0.1',
     unix_socket_directories: '',
+    hba_file: `${directory}/${HBA_FILE}`,
     [STARTER_SETTING]: starter,
     max_connections: '100',
     // A query of the view of all messages locks every table of batches, of 256 MiB each: enough for 2 TiB.

@@ -7,6 +7,7 @@ import {
   mkdtempSync,
   readFileSync,
   rmSync,
+  statSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
@@ -108,7 +109,7 @@ describe('a server of our own', () => {
     await first.createDatabase('it "is" ours')
     await first.createDatabase('it "is" ours')
     await query(first, 'CREATE TABLE kept AS SELECT 42 AS answer', 'it "is" ours')
-    expect(first.url('postgres')).toBe(`postgres://sluice@127.0.0.1:${first.port}/postgres`)
+    expect(first.url('postgres')).toBe(`postgres://sluice:${first.password}@127.0.0.1:${first.port}/postgres`)
     expect(
       await query(
         first,
@@ -155,6 +156,79 @@ describe('a server of our own', () => {
     const next = await start()
     expect(isAlive(pid)).toBe(false)
     expect(next.pid).not.toBe(pid)
+  })
+})
+
+describe('authentication', () => {
+  const fileOf = (name: string): string => path.join(dataDirectory, name)
+  const TRUST = 'host all all 127.0.0.1/32 trust\n'
+
+  async function expectPasswordRequired(server: PostgresServer): Promise<void> {
+    const withPassword = (password: string) => ({
+      url: () => `postgres://sluice:${password}@127.0.0.1:${server.port}/postgres`,
+    })
+    await expect(query(withPassword(''), 'SELECT 1')).rejects.toThrow(/SASL|password/)
+    await expect(query(withPassword('wrong'), 'SELECT 1')).rejects.toThrow('password authentication failed')
+    expect(await query(server, 'SELECT DISTINCT auth_method FROM pg_hba_file_rules')).toEqual([
+      { auth_method: 'scram-sha-256' },
+    ])
+  }
+
+  /** Leaves the data directory as versions up to 0.3.0 did: no password, and every local user is trusted. */
+  async function stopAsOldVersion(server: PostgresServer): Promise<void> {
+    await query(server, 'ALTER ROLE sluice PASSWORD NULL')
+    await server.stop()
+    for (const name of ['sluice.password', 'sluice_hba.conf']) rmSync(fileOf(name))
+    writeFileSync(fileOf('pg_hba.conf'), TRUST)
+  }
+
+  test('a new server requires a random password, which other users cannot read', async () => {
+    const server = await start()
+    await expectPasswordRequired(server)
+    expect(readFileSync(fileOf('pg_hba.conf'), 'utf8')).not.toMatch(/^[^#]*trust$/m)
+    expect(readFileSync(fileOf('sluice.password'), 'utf8')).toBe(`${server.password}\n`)
+    expect(statSync(fileOf('sluice.password')).mode & 0o777).toBe(0o600)
+    const commandLine = readFileSync(fileOf('postmaster.opts'), 'utf8')
+    expect(commandLine + readFileSync(`${dataDirectory}.log`, 'utf8')).not.toContain(server.password)
+    expect(server.password).not.toBe(new URL(process.env['SLUICE_TEST_POSTGRES_URL']!).password)
+    await server.stop()
+    expect((await start()).password).toBe(server.password)
+  })
+
+  test('the directory of an old version gets a password, wherever an earlier attempt crashed', async () => {
+    const leftByCrash: readonly Readonly<Record<string, string>>[] = [
+      {},
+      { '.sluice.password.draft': 'ab' },
+      { 'sluice.password': `${'ab'.repeat(32)}\n`, '.sluice_hba.conf.draft': 'host' },
+      { 'sluice.password': '', 'sluice_hba.conf': TRUST },
+    ]
+    let server = await start()
+    await query(server, 'CREATE TABLE kept AS SELECT 42 AS answer')
+    for (const files of leftByCrash) {
+      await stopAsOldVersion(server)
+      for (const [name, content] of Object.entries(files))
+        writeFileSync(fileOf(name), content, { mode: 0o644 })
+      const notices: string[] = []
+      server = await start({ onLog: (line) => notices.push(line) })
+      await expectPasswordRequired(server)
+      expect(server.password).toMatch(/^[0-9a-f]{64}$/)
+      expect(await query(server, 'SELECT answer FROM kept')).toEqual([{ answer: 42 }])
+      expect(notices).toContainEqual(expect.stringMatching(/requires the password in .*sluice\.password$/))
+      if (!('sluice.password' in files)) expect(statSync(fileOf('sluice.password')).mode & 0o777).toBe(0o600)
+      // The old version reads this file, and cannot log in with a password.
+      expect(readFileSync(fileOf('pg_hba.conf'), 'utf8')).toBe(TRUST)
+    }
+  })
+
+  test('removing the password file changes the password, unless the caller keeps the old one', async () => {
+    const first = await start()
+    await first.stop()
+    rmSync(fileOf('sluice.password'))
+    const second = await start({ port: first.port })
+    await expect(query(first, 'SELECT 1')).rejects.toThrow('password authentication failed')
+    await second.stop()
+    await start({ port: first.port, password: first.password })
+    expect(await query(first, 'SELECT 1 AS one')).toEqual([{ one: 1 }])
   })
 })
 

@@ -1,8 +1,7 @@
-import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { chmodSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
-import { eventually } from '@sluice/foundation/testing'
 import { type PostgresServer, type ReaderRoleError, SqlReader, startPostgres } from '@sluice/postgres'
 import pg from 'pg'
 
@@ -20,16 +19,7 @@ beforeAll(async () => {
   const dataDirectory = path.join(folder, 'data')
   server = await startPostgres({ dataDirectory, durable: false })
   superuser = new URL(server.url('postgres')).username
-  // Only the superuser does without a password.
-  writeFileSync(
-    path.join(dataDirectory, 'pg_hba.conf'),
-    `host all ${superuser} 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 scram-sha-256\n`,
-  )
-  await asAdministrator('postgres', "CREATE ROLE owner LOGIN PASSWORD 'owns'; SELECT pg_reload_conf()")
-  await eventually(async () => {
-    const client = new pg.Client({ connectionString: urlOf('postgres', 'owner', 'wrong') })
-    await expect(client.connect()).rejects.toThrow(/password authentication failed/)
-  })
+  await asAdministrator('postgres', "CREATE ROLE owner LOGIN PASSWORD 'owns'")
 }, 60_000)
 
 afterAll(async () => {
@@ -46,7 +36,7 @@ function urlOf(database: string, user: string, password: string): string {
 }
 
 async function asAdministrator(database: string, text: string): Promise<void> {
-  const client = new pg.Client({ connectionString: urlOf(database, superuser, '') })
+  const client = new pg.Client({ connectionString: server.url(database) })
   await client.connect()
   await client.query(text).finally(() => client.end())
 }
@@ -65,7 +55,7 @@ async function readerOf(database: string, user: string, password: string): Promi
 }
 
 test('the first rows come as text, long values are cut, and a comment at the end does no harm', async () => {
-  const reader = await readerOf('one', superuser, '')
+  const reader = await readerOf('one', superuser, server.password)
   expect(await reader.read('SELECT id, name, NULL AS id FROM topics ORDER BY 1 DESC -- all', LIMITS)).toEqual(
     {
       columns: ['id', 'name', 'id'],
@@ -92,9 +82,18 @@ test.each([
   ["SELECT set_config('statement_timeout', '0', false), pg_sleep(60)", /statement timeout/],
 ])('%s is refused', async (query, reason) => {
   const reader = new SqlReader({
-    ...{ url: urlOf('one', superuser, ''), password: PASSWORD, tables: ['topics'], timeoutMs: 1000 },
+    url: server.url('one'),
+    password: PASSWORD,
+    tables: ['topics'],
+    timeoutMs: 1000,
   })
   await expect(reader.read(query, LIMITS)).rejects.toThrow(reason)
+})
+
+test('the reader has its own role also when the query of the URL names the user and the password', async () => {
+  const url = `${urlOf('one', '', '')}?user=${superuser}&password=${server.password}`
+  const reader = new SqlReader({ url, password: PASSWORD, tables: ['topics'], timeoutMs: 1000 })
+  expect(await reader.read('SELECT current_user', LIMITS)).toMatchObject({ rows: [['sluice_reader_one']] })
 })
 
 test('where the owner may not make roles, an administrator runs a statement that tells no password', async () => {

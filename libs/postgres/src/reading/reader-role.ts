@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import pg from 'pg'
-import { scramVerifier } from './scram-verifier.js'
+import { scramVerifier } from '../scram-verifier.js'
 
 /** Of the names of PostgreSQL. */
 const NAME_BYTES_MAX = 63

@@ -58,6 +58,8 @@ export class SqlReader {
     const address = new URL(url)
     address.username = encodeURIComponent(role)
     address.password = password
+    // These parameters would override the role and its password.
+    for (const name of ['user', 'password']) address.searchParams.delete(name)
     const client = clientOf(address.href, timeoutMs)
     try {
       await client.connect()

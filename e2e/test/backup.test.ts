@@ -5,6 +5,7 @@ import path from 'node:path'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import type { Answer } from '../src/api.js'
 import { type Ended, sluice } from '../src/command.js'
+import { inDatabase } from '../src/in-database.js'
 import { LocalCluster, until } from '../src/local-cluster.js'
 import { commandsOf, examplesOf } from './documented-code.js'
 
@@ -140,6 +141,8 @@ test('a backup under load brings every message and every position back after the
     60_000,
     () => 'nothing is published',
   )
+  // The first query creates the role of the console, with a password of its own.
+  await must('POST', '/broker/1/sql', { query: 'SELECT 1' })
   const backup = path.join(folder, 'backup')
   const made = await documented('sluice backup', backup)
   const report = /^Backed up .* MB to .*; the brokers stood still for \d+ ms\.\n$/
@@ -204,6 +207,24 @@ test('a backup under load brings every message and every position back after the
   const audit = await must('GET', '/audit-events?kind=recovery-begun')
   expect(JSON.stringify(audit)).toMatch(/restored from the backup of 20/)
 }, 300_000)
+
+test('only `sluice database-url` shows a database password: no backup, log or status has one', async () => {
+  const run = (...args: string[]): Promise<Ended> =>
+    sluice(args, folder, cluster.env as Record<string, string>)
+  const url = (await run('database-url', '--broker', '2')).output.trim()
+  const { rows } = await inDatabase(url, (client) => client.query('SELECT current_database() AS name'))
+  expect(rows).toEqual([{ name: 'sluice_broker_2' }])
+  await must('POST', '/broker/1/sql', { query: 'SELECT 1' })
+
+  const status = (await run('status')).output
+  expect(status).toContain('postgres://sluice:***@127.0.0.1')
+  const logs = path.join(cluster.dataDirectory, 'logs')
+  const logged = (await readdir(logs)).map((name) => readFileSync(path.join(logs, name), 'utf8'))
+  expect([status, ...logged].filter((text) => text.includes(new URL(url).password))).toEqual([])
+  const backup = path.join(folder, 'backup')
+  expect(readFileSync(path.join(backup, 'cluster.json'), 'utf8')).not.toMatch(/:\w+@/)
+  expect((await readdir(backup, { recursive: true })).filter((name) => name.includes('password'))).toEqual([])
+})
 
 test('a backup that is damaged or not whole is refused, and nothing is restored', async () => {
   const whole = path.join(folder, 'backup')

@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { decodeText, messageOf } from '@sluice/foundation'
+import { redactedUrl } from './database-url.js'
 
 const PROCESS_KINDS = [
   'supervisor',
@@ -66,8 +67,20 @@ export function writeClusterFile(path: string, state: ClusterState): void {
   mkdirSync(dirname(path), { recursive: true })
   const draft = `${path}.${process.pid}.tmp`
   // The PostgreSQL address may carry a password.
-  writeFileSync(draft, `${JSON.stringify(state, null, 2)}\n`, { mode: 0o600, flush: true })
+  writeFileSync(draft, textOf(state), { mode: 0o600, flush: true })
   renameSync(draft, path)
+}
+
+/** The text of a state file without database passwords. The next start writes the real connection strings again. */
+export function redactedClusterFile(state: ClusterState): string {
+  const processes = state.processes.map((entry) =>
+    entry.database === undefined ? entry : { ...entry, database: redactedUrl(entry.database) },
+  )
+  return textOf({ ...state, postgresUrl: null, processes })
+}
+
+function textOf(state: ClusterState): string {
+  return `${JSON.stringify(state, null, 2)}\n`
 }
 
 function parseClusterState(value: unknown): ClusterState {

@@ -24,7 +24,7 @@ import { makeSecretFile } from './secret-file.js'
 import { type ClusterSettings, readSettings, type SettingsFlags } from './settings.js'
 import { runCluster, type StartParts } from './start-command.js'
 import { explainFailure } from './failure-text.js'
-import { runSql } from './sql-command.js'
+import { findDatabase, runSql } from './sql-command.js'
 import { describeStatus } from './status-command.js'
 import { stopCluster } from './stop-command.js'
 import { stopSignals } from './stop-signals.js'
@@ -177,6 +177,18 @@ program
       })
     },
   )
+
+program
+  .command('database-url')
+  .description("prints the connection string of a broker's database, including its password")
+  .option('--broker <number>', 'the broker whose database it is (the first)', parseCount)
+  .option('--data-dir <path>', 'data directory of the cluster (SLUICE_DATA_DIR, ./.sluice)')
+  .action(async (flags: SettingsFlags & { readonly broker?: number }) => {
+    await guarded(() => {
+      const { dataDirectory } = readSettings(process.env, flags)
+      terminal.plain(findDatabase({ dataDirectory, brokerId: flags.broker }).database)
+    }, notes)
+  })
 
 program
   .command('verify')

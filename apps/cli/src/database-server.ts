@@ -1,5 +1,6 @@
 import { networkReason } from '@sluice/foundation'
 import pg from 'pg'
+import { databaseUrl, redactedUrl } from './database-url.js'
 
 /** Where the brokers' databases are. */
 export interface DatabaseServer {
@@ -57,27 +58,13 @@ export async function ensureDatabase(serverUrl: string, name: string): Promise<s
     if (found.rowCount === 0) await createDatabase(client, name)
   } catch (cause) {
     throw new Error(
-      `database ${name} cannot be created on ${withoutPassword(serverUrl)}: ${networkReason(cause)}`,
+      `database ${name} cannot be created on ${redactedUrl(serverUrl)}: ${networkReason(cause)}`,
       { cause },
     )
   } finally {
     await client.end().catch(() => undefined)
   }
   return databaseUrl(serverUrl, name)
-}
-
-/** The address of another database of the same server. */
-function databaseUrl(serverUrl: string, name: string): string {
-  const url = new URL(serverUrl)
-  url.pathname = `/${encodeURIComponent(name)}`
-  return url.href
-}
-
-/** For messages and logs. */
-export function withoutPassword(address: string): string {
-  const url = new URL(address)
-  if (url.password !== '') url.password = '***'
-  return url.href
 }
 
 async function createDatabase(client: pg.Client, name: string): Promise<void> {

@@ -4,7 +4,7 @@ import pg from 'pg'
 import { type BrokerDatabase, brokerDatabases } from './broker-databases.js'
 import { readClusterFile } from './cluster-file.js'
 import { dataPaths } from './data-paths.js'
-import { withoutPassword } from './database-server.js'
+import { redactedUrl } from './database-url.js'
 import { table } from './text-table.js'
 
 export interface SqlOptions {
@@ -44,7 +44,7 @@ export async function runSql(options: SqlOptions): Promise<readonly string[]> {
   try {
     await client.connect()
   } catch (cause) {
-    const address = withoutPassword(broker.database)
+    const address = redactedUrl(broker.database)
     throw new SqlError(
       `the database of ${broker.name}, ${address}, does not answer (${networkReason(cause)}): does the cluster run?`,
       { cause },
@@ -68,7 +68,11 @@ export async function runSql(options: SqlOptions): Promise<readonly string[]> {
   }
 }
 
-function findDatabase({ dataDirectory, brokerId }: SqlOptions): BrokerDatabase {
+/** @throws SqlError when the data directory has no such broker */
+export function findDatabase({
+  dataDirectory,
+  brokerId,
+}: Pick<SqlOptions, 'dataDirectory' | 'brokerId'>): BrokerDatabase {
   if (readClusterFile(dataPaths(dataDirectory).clusterFile) === undefined)
     throw new SqlError(`no cluster has been started in ${dataDirectory}`)
   const brokers = brokerDatabases(dataDirectory)

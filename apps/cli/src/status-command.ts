@@ -4,7 +4,7 @@ import { httpAddress } from './address.js'
 import { type ProcessEntry, readClusterFile } from './cluster-file.js'
 import { INTERNAL_HOST } from './cluster-plan.js'
 import { dataPaths } from './data-paths.js'
-import { withoutPassword } from './database-server.js'
+import { redactedUrl, withCredentialsOf } from './database-url.js'
 import { stillRuns } from './leftovers.js'
 import { table } from './text-table.js'
 
@@ -30,7 +30,7 @@ export function describeStatus(dataDirectory: string): {
     entry.pid === null ? '-' : String(entry.pid),
     entry.port === null ? '-' : String(entry.port),
     alive ? 'alive' : 'not running',
-    entry.database === undefined ? '' : withoutPassword(entry.database),
+    entry.database === undefined ? '' : redactedUrl(entry.database),
   ])
   return {
     lines: [
@@ -43,10 +43,17 @@ export function describeStatus(dataDirectory: string): {
 
 /** Brokers that `sluice broker` runs keep a state file of their own. */
 export function extraBrokers(dataDirectory: string): ProcessEntry[] {
+  const serverUrl = readClusterFile(dataPaths(dataDirectory).clusterFile)?.postgresUrl ?? null
   return readdirSync(dataDirectory)
     .filter((name) => name.startsWith('broker-extra-'))
     .flatMap((name) => readClusterFile(join(dataDirectory, name, 'cluster.json'))?.processes ?? [])
     .filter(({ kind }) => kind === 'broker')
+    .map((entry) =>
+      // The server's password may have been set or changed since this broker last ran.
+      entry.database === undefined || serverUrl === null
+        ? entry
+        : { ...entry, database: withCredentialsOf(serverUrl, entry.database) },
+    )
 }
 
 /** Where the brokers of a data directory answer, those that run. */

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { createWriteStream } from 'node:fs'
-import { mkdir, open, readdir } from 'node:fs/promises'
-import { join } from 'node:path'
+import { mkdir, open, readdir, writeFile } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { BUILD_VERSION, delay, makeDirectoryDurably } from '@sluice/foundation'
 import { type DatabaseShape, DatabaseView, type TableCopy } from '@sluice/persistence'
@@ -23,8 +23,8 @@ export interface BackupOptions {
   readonly target: string
   readonly clusterId: string
   readonly brokers: readonly BackupSource[]
-  /** Files beside those of the brokers, by the name that they have in the backup. */
-  readonly files: ReadonlyMap<string, string>
+  /** Contents of further files, by their path in the backup. */
+  readonly files: ReadonlyMap<string, Uint8Array>
   /** Processes that start brokers. */
   readonly supervisors: readonly number[]
   readonly now: () => number
@@ -65,13 +65,10 @@ export async function backUp(options: BackupOptions): Promise<BackupResult> {
     const { held, pausedMs, at } = await holdAll(options, sources)
     const files: BackupFile[] = []
     try {
-      for (const [name, from] of options.files) {
-        const handle = await open(from)
-        try {
-          files.push(await settled(target, name, await copyWithoutZeros(handle, join(target, name))))
-        } finally {
-          await handle.close()
-        }
+      for (const [name, content] of options.files) {
+        await mkdir(dirname(join(target, name)), { recursive: true, mode: 0o700 })
+        await writeFile(join(target, name), content, { flag: 'wx', mode: 0o600 })
+        files.push(await settled(target, name, content.length))
       }
       for (const source of held) files.push(...(await copyBroker(target, source)))
     } finally {

@@ -7,6 +7,8 @@ const CHUNK_BYTES = 1024 * 1024
 const ZEROS = Buffer.alloc(CHUNK_BYTES)
 /** Locks, drafts, room that the log keeps for itself, and segments that are not in use yet. */
 const LEFT_OUT = /^\.|\.lock|\.tmp$|^wal-reserve$/
+/** Files that hold a database password. A restored broker writes them again. */
+const WITH_PASSWORD = /\.password$|^cluster\.json$/
 const SEGMENT = /\.seg$/
 /** The log writes to its newest segment, and says at the end of the one before that there is a newer one. */
 const SEGMENTS_IN_USE = 2
@@ -38,7 +40,10 @@ export async function openBrokerFiles(directory: string): Promise<readonly OpenF
 
 async function namesIn(directory: string): Promise<readonly string[]> {
   const entries = await readdir(directory, { withFileTypes: true })
-  return entries.flatMap((entry) => (entry.isFile() && !LEFT_OUT.test(entry.name) ? [entry.name] : []))
+  return entries
+    .filter((entry) => entry.isFile())
+    .map(({ name }) => name)
+    .filter((name) => !LEFT_OUT.test(name) && !WITH_PASSWORD.test(name))
 }
 
 /**

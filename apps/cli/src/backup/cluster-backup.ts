@@ -1,10 +1,16 @@
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Clock } from '@sluice/foundation'
-import { type ClusterState, type ProcessEntry, readClusterFile } from '../cluster-file.js'
+import {
+  type ClusterState,
+  type ProcessEntry,
+  readClusterFile,
+  redactedClusterFile,
+} from '../cluster-file.js'
 import { DataLock } from '../data-lock.js'
 import { type DataPaths, dataPaths } from '../data-paths.js'
 import type { DatabaseServer } from '../database-server.js'
+import { databaseName, databaseUrl } from '../database-url.js'
 import { leftovers } from '../leftovers.js'
 import { extraBrokers } from '../status-command.js'
 import { backUp, type BackupResult, type BackupSource } from './backup.js'
@@ -18,8 +24,8 @@ export interface ClusterBackupOptions {
   readonly clock: Clock
 }
 
-/** What a cluster has in its data directory beside brokers, logs and PostgreSQL. */
-const CLUSTER_FILES = ['cluster.json', 'given-up.json', 'admin.key']
+/** Files of the data directory that are copied unchanged. */
+const CLUSTER_FILES = ['given-up.json', 'admin.key']
 
 /** Backs up all brokers of a data directory, whether the cluster runs or not. */
 export async function backUpCluster(options: ClusterBackupOptions): Promise<BackupResult> {
@@ -60,12 +66,11 @@ function run(
     return { name, directory: join(dataDirectory, name), database: addressOn(server, database) }
   })
   const supervised = [dataDirectory, ...brokers.map(({ directory }) => directory)]
-  const files = CLUSTER_FILES.map((name) => [name, join(dataDirectory, name)] as const)
   return backUp({
     target,
     clusterId: state.clusterId,
     brokers,
-    files: new Map(files.filter(([, path]) => existsSync(path))),
+    files: clusterFiles(dataDirectory, brokers),
     supervisors: supervised
       .flatMap((directory) => DataLock.holder(dataPaths(directory).lock) ?? [])
       // The lock of a cluster that does not run is ours.
@@ -74,14 +79,27 @@ function run(
   })
 }
 
+/** The contents of the files that describe the cluster, by their path in the backup. */
+function clusterFiles(dataDirectory: string, brokers: readonly BackupSource[]): Map<string, Uint8Array> {
+  const files = new Map<string, Uint8Array>()
+  for (const name of CLUSTER_FILES) {
+    const path = join(dataDirectory, name)
+    if (existsSync(path)) files.set(name, readFileSync(path))
+  }
+  // A broker that `sluice broker` runs has a state file of its own.
+  for (const name of ['cluster.json', ...brokers.map((broker) => `${broker.name}/cluster.json`)]) {
+    const state = readClusterFile(join(dataDirectory, name))
+    if (state !== undefined) files.set(name, Buffer.from(redactedClusterFile(state)))
+  }
+  return files
+}
+
 function brokersOf(dataDirectory: string, state: ClusterState): readonly ProcessEntry[] {
   return [...state.processes.filter(({ kind }) => kind === 'broker'), ...extraBrokers(dataDirectory)]
 }
 
-/** Our own server has another port than the last time. */
+/** The embedded server has another port than the last time, and may have another password. */
 function addressOn(server: DatabaseServer | undefined, database: string): string {
   if (typeof server?.port !== 'number') return database
-  const url = new URL(database)
-  url.port = String(server.port)
-  return url.href
+  return databaseUrl(server.url, databaseName(database))
 }

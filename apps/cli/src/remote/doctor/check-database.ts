@@ -1,6 +1,6 @@
 import { networkReason } from '@sluice/foundation'
 import pg from 'pg'
-import { withoutPassword } from '../../database-server.js'
+import { redactedUrl } from '../../database-url.js'
 import { counted } from '../amount-text.js'
 import type { BrokerReport } from './broker-report.js'
 import type { CheckResult, Finding } from './finding.js'
@@ -48,7 +48,7 @@ function serverOf(url: string): string {
 }
 
 async function checkServer(url: string): Promise<readonly Finding[]> {
-  const subject = withoutPassword(url)
+  const subject = redactedUrl(url)
   const client = new pg.Client({
     connectionString: url,
     application_name: 'sluice doctor',

@@ -1,0 +1,44 @@
+/** Query parameters of a connection string that hold a secret, such as `password`, `sslpassword` and `oauth_client_secret`. */
+const SECRET_PARAMETER = /pass(?!file)|pwd|secret|token|scram_.*_key/i
+const MASK = '***'
+
+/** The connection string of another database on the same server. */
+export function databaseUrl(serverUrl: string, name: string): string {
+  const url = new URL(serverUrl)
+  url.pathname = `/${encodeURIComponent(name)}`
+  return url.href
+}
+
+export function databaseName(connectionString: string): string {
+  return decodeURIComponent(new URL(connectionString).pathname.slice(1))
+}
+
+/** Gives a connection string the credentials of `serverUrl`, if both name the same server. */
+export function withCredentialsOf(serverUrl: string, connectionString: string): string {
+  const isSameServer = URL.parse(connectionString)?.host === new URL(serverUrl).host
+  return isSameServer ? databaseUrl(serverUrl, databaseName(connectionString)) : connectionString
+}
+
+/** The connection string with its secrets masked, for output, logs and backups. */
+export function redactedUrl(connectionString: string): string {
+  const url = URL.parse(connectionString)
+  if (url === null) return '(not a URL)'
+  const parameters = url.search.slice(1).split('&')
+  const names = parameters.map((parameter) => [...new URLSearchParams(parameter).keys()].join())
+  const secretAt = names.findIndex((name) => SECRET_PARAMETER.test(name))
+  const afterHost = [url.pathname, ...(secretAt < 0 ? parameters : parameters.slice(0, secretAt)), url.hash]
+  if (afterHost.some(mayHoldPassword)) return `${url.protocol}//${MASK}`
+  if (url.password !== '') url.password = MASK
+  // An unescaped `&` or `#` in a secret parameter makes its remainder look like further parameters, or like a fragment.
+  if (secretAt >= 0) url.search = [...parameters.slice(0, secretAt), `${names[secretAt]}=${MASK}`].join('&')
+  url.hash = ''
+  return url.href
+}
+
+/**
+ * An unescaped `/`, `?` or `#` in a password ends the host early, so that the rest of the password follows it. A wrong separator
+ * makes `password=` part of the path or of another parameter.
+ */
+function mayHoldPassword(part: string): boolean {
+  return (part.includes('@') && !part.startsWith('user=')) || /password=/i.test(part)
+}

@@ -68,21 +68,76 @@ async function stateNow(): Promise<unknown> {
   })
 }
 
-test('no operation of the OpenAPI document is carried out without a key, or with the wrong scope', async () => {
+/** The load balancer, which relays produce and consume requests, and the own port of one manager of each kind. */
+function everyPort(): readonly (readonly [string, Api])[] {
+  return (['load-balancer', 'write-manager', 'read-manager'] as const).map((name) => [
+    name,
+    new Api(cluster.processes().find(({ kind }) => kind === name)!.port),
+  ])
+}
+
+test('no request is carried out without a key or with the wrong scopes, on any port and however its fields are passed', async () => {
   await call('POST', '/topics', { body: { topic: 'guarded' }, key: adminKey })
   const calls = guardedCalls('guarded')
   const wrongKeys = new Map<string, string>()
-  for (const { wrongScope } of calls)
-    if (!wrongKeys.has(wrongScope)) wrongKeys.set(wrongScope, (await keyFor(wrongScope)).key)
+  for (const { wrongScopes } of calls)
+    if (!wrongKeys.has(wrongScopes.join()))
+      wrongKeys.set(wrongScopes.join(), (await keyFor(...wrongScopes)).key)
   const before = await stateNow()
-  for (const { method, url, body, wrongScope } of calls) {
-    const more = body === undefined ? {} : { body }
-    const without = await call(method, url, more)
-    expect([method, url, without.status, without.body['code']]).toEqual([method, url, 401, 'UNAUTHENTICATED'])
-    const wrong = await call(method, url, { ...more, key: wrongKeys.get(wrongScope)! })
-    expect([method, url, wrong.status, wrong.body['code']]).toEqual([method, url, 403, 'FORBIDDEN'])
+  const ports = everyPort()
+  const unexpected: string[] = []
+  for (const { method, url: plainUrl, wrongScopes, variants } of calls) {
+    let servingCount = 0
+    for (const [name, api] of ports) {
+      if ((await call(method, plainUrl, { api })).body['code'] === 'ROUTE_NOT_FOUND') continue
+      servingCount++
+      const key = wrongKeys.get(wrongScopes.join())!
+      const check = async ({ url, body, mayBeInvalid }: (typeof variants)[number]): Promise<void> => {
+        const request = { api, ...(body === undefined ? {} : { body }) }
+        const without = (await call(method, url, request)).body['code']
+        const wrong = (await call(method, url, { ...request, key })).body['code']
+        const isRejected = wrong === 'FORBIDDEN' || (mayBeInvalid && wrong === 'INVALID_REQUEST')
+        if (without !== 'UNAUTHENTICATED' || !isRejected)
+          unexpected.push(`${name}: ${method} ${url} ${JSON.stringify([body, without, wrong])}`)
+      }
+      await Promise.all(variants.map(check))
+    }
+    // The load balancer and one kind of manager; only `/time` has no manager.
+    expect([method, plainUrl, servingCount]).toEqual([method, plainUrl, plainUrl === '/time' ? 1 : 2])
   }
+  for (const [, api] of ports) api.close()
+  expect(unexpected).toEqual([])
   expect(await stateNow()).toEqual(before)
+}, 120_000)
+
+test('a method that a path does not have is rejected on every port, even with a key that allows everything', async () => {
+  const calls = guardedCalls('guarded')
+  const ports = everyPort()
+  for (const template of new Set(calls.map((one) => one.template))) {
+    const own = calls.filter((one) => one.template === template)
+    const others = ['GET', 'POST', 'PUT', 'PATCH', 'DELETE', 'OPTIONS'].filter((method) =>
+      own.every((one) => one.method !== method),
+    )
+    const { url } = own[0]!
+    for (const method of others)
+      for (const [name, api] of ports) {
+        const { code } = (await call(method, url, { api, key: adminKey })).body
+        const rejected = expect.stringMatching(/^(METHOD_NOT_ALLOWED|ROUTE_NOT_FOUND)$/)
+        expect([name, method, url, code]).toEqual([name, method, url, rejected])
+      }
+  }
+  for (const [, api] of ports) api.close()
+})
+
+test('fields in the query need the scope of the route, like those in a body', async () => {
+  const topic = 'by-query'
+  const { body } = await call('POST', '/producer/register', { body: { topic }, key: adminKey })
+  const url = `/producer/produce?producer_id=${String(body['producer_id'])}&topic=${topic}&message=`
+  const [viewer, publisher] = [await keyFor('view'), await keyFor(`publish:${topic}`)]
+  expect((await call('POST', `${url}viewer`, { key: viewer.key })).status).toBe(403)
+  expect((await call('POST', `${url}publisher`, { key: publisher.key })).status).toBe(200)
+  const stored = await call('GET', `/topics/${topic}/messages`, { key: adminKey })
+  expect(stored.body['messages']).toMatchObject([{ message: 'publisher' }])
 })
 
 test('managers ask for keys at their own addresses as well, and probes need none', async () => {

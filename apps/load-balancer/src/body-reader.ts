@@ -1,9 +1,11 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Transform } from 'node:stream'
 import { createBrotliDecompress, createGunzip, createInflate } from 'node:zlib'
+import { authorizationOf } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { BodyBudget } from './body-budget.js'
 import { type BodyDone, BodyUpload, SMALL_BODY_BYTES, tooLarge } from './body-upload.js'
+import type { ClientAccess } from './client-access.js'
 
 const UNPACKERS: ReadonlyMap<string, () => Transform> = new Map<string, () => Transform>([
   ['gzip', createGunzip],
@@ -12,28 +14,49 @@ const UNPACKERS: ReadonlyMap<string, () => Transform> = new Map<string, () => Tr
   ['br', createBrotliDecompress],
 ])
 
+interface BodyReaderParts {
+  readonly bodyBytesMax: number
+  readonly bodiesBytesMax: number
+  readonly access: Pick<ClientAccess, 'authenticate'>
+}
+
 /**
- * Reads the bodies of calls whole, and unpacks them. A body counts with what has arrived of it, not with what its client
- * announces.
+ * Reads request bodies whole, and decompresses them. A body counts against the budget with the bytes that have arrived, not with
+ * those that its client announces. A body that is compressed or may be large is read only after its client is authenticated.
  */
 export class BodyReader {
   readonly #bodyBytesMax: number
   readonly #budget: BodyBudget
+  readonly #access: BodyReaderParts['access']
 
-  constructor(limits: { readonly bodyBytesMax: number; readonly bodiesBytesMax: number }) {
-    this.#bodyBytesMax = limits.bodyBytesMax
-    this.#budget = new BodyBudget(limits.bodiesBytesMax)
+  constructor({ bodyBytesMax, bodiesBytesMax, access }: BodyReaderParts) {
+    this.#bodyBytesMax = bodyBytesMax
+    this.#budget = new BodyBudget(bodiesBytesMax)
+    this.#access = access
   }
 
   read(request: IncomingMessage, response: ServerResponse, done: BodyDone): void {
-    const announcedBytes = Number(request.headers['content-length'] ?? 0)
+    const announcedBytes = announcedBytesOf(request)
     const isChunked = request.headers['transfer-encoding'] !== undefined
     if (announcedBytes === 0 && !isChunked) {
       done(undefined, null)
       return
     }
+    const isCheap = !isChunked && announcedBytes <= SMALL_BODY_BYTES && encodingOf(request) === 'identity'
+    const authenticating = isCheap ? undefined : this.#access.authenticate(authorizationOf(request.headers))
+    if (authenticating === undefined) this.#upload(request, response, done)
+    else
+      authenticating.then(
+        () => {
+          if (!request.socket.destroyed) this.#upload(request, response, done)
+        },
+        (error: unknown) => done(error as BrokerError, null),
+      )
+  }
+
+  #upload(request: IncomingMessage, response: ServerResponse, done: BodyDone): void {
     const encoding = encodingOf(request)
-    const refusal = this.#refusal(announcedBytes, encoding)
+    const refusal = this.#refusal(announcedBytesOf(request), encoding)
     if (refusal !== undefined) {
       done(refusal, null)
       return
@@ -61,6 +84,10 @@ export class BodyReader {
     if (announcedBytes > this.#bodyBytesMax) return tooLarge(this.#bodyBytesMax)
     return announcedBytes > SMALL_BODY_BYTES ? this.#budget.refusal(announcedBytes) : undefined
   }
+}
+
+function announcedBytesOf({ headers }: IncomingMessage): number {
+  return Number(headers['content-length'] ?? 0)
 }
 
 function encodingOf({ headers }: IncomingMessage): string {

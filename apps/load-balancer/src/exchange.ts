@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { CHALLENGE } from '@sluice/contracts'
 import type { BrokerError } from '@sluice/domain'
 import { failureAnswer, wantsProblem } from '@sluice/service'
 
@@ -27,6 +28,7 @@ export function answerFailure(
     'content-type': contentType,
     'content-length': Buffer.byteLength(body),
     'x-request-id': id,
+    ...(status === 401 ? { 'www-authenticate': CHALLENGE } : {}),
     ...(closes ? { connection: 'close' } : {}),
   })
   response.end(body)

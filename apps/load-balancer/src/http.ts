@@ -7,6 +7,7 @@ import { checkOrigin, createHttpService, type Metrics, responseOn } from '@sluic
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { Logger } from 'pino'
 import { BodyReader } from './body-reader.js'
+import type { ClientAccess } from './client-access.js'
 import { answerFailure, type Exchange } from './exchange.js'
 import type { Forwarder } from './forwarder.js'
 import type { ManagerGroup } from './manager-group.js'
@@ -16,7 +17,6 @@ import { type RouteMethod, ROUTES, type RouteRule } from './routes.js'
 import { scrapeTargets } from './scrape-targets.js'
 import type { StreamForwarder } from './stream-forwarder.js'
 import { serveWithoutUpgrade } from './upgrade.js'
-import type { ViewPermission } from './view-permission.js'
 
 export interface HttpParts {
   readonly logger: Logger
@@ -27,7 +27,7 @@ export interface HttpParts {
   readonly readManagers: ManagerGroup
   /** The answer of GET /time. */
   readonly clocks: (authorization: string | undefined) => Promise<object>
-  readonly viewPermission: ViewPermission
+  readonly access: ClientAccess
   readonly requestIds: RequestIds
   readonly bodyBytesMax: number
   readonly bodiesBytesMax: number
@@ -54,15 +54,13 @@ export function buildHttp(parts: HttpParts): FastifyInstance {
   app.setChildLoggerFactory((own) => own)
   app.server.setTimeout(parts.idleTimeoutMs)
   refuseWhileStopping(app, parts.stopping)
-  guardMetrics(app, parts.viewPermission)
+  guardMetrics(app, parts.access)
   app.get('/metrics/targets', ({ headers }) => scrapeTargets(headers, parts))
   servePages(app)
-  app.get('/', async ({ headers }) =>
-    describe(parts, await parts.viewPermission.has(authorizationOf(headers))),
-  )
+  app.get('/', async ({ headers }) => describe(parts, await parts.access.mayView(authorizationOf(headers))))
   app.get('/time', { schema: SCHEMAS.time }, async ({ headers }) => {
     const authorization = authorizationOf(headers)
-    await parts.viewPermission.check(authorization)
+    await parts.access.checkView(authorization)
     return parts.clocks(authorization)
   })
   const answer = answering(parts)
@@ -183,13 +181,13 @@ function serveWebSockets(app: FastifyInstance, parts: HttpParts): void {
 }
 
 /** Metrics name managers and say how much is published. */
-function guardMetrics(app: FastifyInstance, permission: ViewPermission): void {
+function guardMetrics(app: FastifyInstance, access: ClientAccess): void {
   app.addHook('onRequest', (request, _reply, done) => {
     if (request.routeOptions.url?.startsWith('/metrics') !== true) {
       done()
       return
     }
-    permission.checkForMetrics(authorizationOf(request.headers)).then(() => done(), done)
+    access.checkMetrics(authorizationOf(request.headers)).then(() => done(), done)
   })
 }
 

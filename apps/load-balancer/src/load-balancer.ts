@@ -13,6 +13,7 @@ import {
 import type { Logger } from 'pino'
 import { gzipWhereTaken, identity } from './answer-encoding.js'
 import { CallIdentities } from './call-identity.js'
+import { ClientAccess } from './client-access.js'
 import { describeClocks } from './clocks.js'
 import type { LoadBalancerConfig } from './config.js'
 import { Forwarder } from './forwarder.js'
@@ -24,7 +25,6 @@ import type { ManagerAddress } from './address.js'
 import { RequestIds } from './request-id.js'
 import { StreamForwarder } from './stream-forwarder.js'
 import { Undelivered } from './undelivered.js'
-import { ViewPermission } from './view-permission.js'
 
 export interface LoadBalancer extends Service {
   /** The port it listens on. */
@@ -91,6 +91,7 @@ export async function startLoadBalancer(
       tracing,
     })
     describeLoad(metrics, { forwarder, streams, managers: [writeManagers, readManagers] })
+    const access = new ClientAccess([...writeManagers.managers, ...readManagers.managers], clock)
     const app = buildHttp({
       logger,
       metrics,
@@ -100,7 +101,7 @@ export async function startLoadBalancer(
       readManagers,
       clocks: (authorization) =>
         describeClocks({ clock, report: () => time.report, writeManagers, readManagers, authorization }),
-      viewPermission: new ViewPermission([...writeManagers.managers, ...readManagers.managers]),
+      access,
       requestIds,
       bodyBytesMax: config.bodyBytesMax,
       bodiesBytesMax: config.bodiesBytesMax,

@@ -94,7 +94,7 @@ export class Manager {
   #up = false
   #reason = 'not checked yet'
   #slowChecks = 0
-  #hasAccessControl = false
+  #hasAccessControl: boolean | undefined
   readonly #waiting = new TurnoverMap<number, Waiting>()
 
   constructor(
@@ -157,8 +157,8 @@ export class Manager {
     return this.#up
   }
 
-  /** As it last said when it was ready. */
-  get hasAccessControl(): boolean {
+  /** What the manager reported when it was last ready; `undefined` if it has never been ready. */
+  get hasAccessControl(): boolean | undefined {
     return this.#hasAccessControl
   }
 
@@ -213,8 +213,12 @@ export class Manager {
    * @param authorization of the client that wants to know
    * @throws BrokerError when it refuses the client; Error when it does not answer, or with a failure
    */
-  async ask(path: string, authorization: string | undefined): Promise<unknown> {
-    const signal = AbortSignal.timeout(this.#limits.healthTimeoutMs)
+  async ask(
+    path: string,
+    authorization: string | undefined,
+    timeoutMs = this.#limits.healthTimeoutMs,
+  ): Promise<unknown> {
+    const signal = AbortSignal.timeout(timeoutMs)
     const { statusCode, body } = await this.#questions.request({
       method: 'GET',
       path,

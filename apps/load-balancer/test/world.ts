@@ -25,9 +25,9 @@ export class World {
     this.read = read
   }
 
-  /** Resolves once every manager is known to be up. */
+  /** Resolves once every manager is known to be up, unless they start as not `ready`. */
   static async start(
-    counts: { readonly write?: number; readonly read?: number } = {},
+    counts: { readonly write?: number; readonly read?: number; readonly ready?: boolean } = {},
     change: (config: LoadBalancerConfig) => LoadBalancerConfig = (config) => config,
   ): Promise<World> {
     const managers = (kind: string, count: number): Promise<FakeManager[]> =>
@@ -38,6 +38,8 @@ export class World {
       await managers('write', counts.write ?? 1),
       await managers('read', counts.read ?? 2),
     )
+    const { ready = true } = counts
+    for (const manager of [...world.write, ...world.read]) manager.ready = ready
     const config = readLoadBalancerConfig({
       LOAD_BALANCER_PORT: '0',
       LOAD_BALANCER_WRITE_MANAGERS: world.write.map(({ address }) => address).join(','),
@@ -47,7 +49,7 @@ export class World {
       LOAD_BALANCER_DRAIN_MS: '300',
     })
     world.#balancer = await startLoadBalancer(change(config), pino({ level: 'silent' }), systemClock)
-    await world.untilUp((up) => up.every(Boolean))
+    if (ready) await world.untilUp((up) => up.every(Boolean))
     return world
   }
 

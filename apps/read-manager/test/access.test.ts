@@ -27,13 +27,13 @@ test('every operation asks for a key, and for its scope; a refused call changes 
   )
   expect(here.length).toBeGreaterThan(15)
   const before = running.cluster.metadata.version
-  const keys = new Map(here.map(({ wrongScope }) => [wrongScope, keyFor(wrongScope)]))
+  const keys = new Map(here.map(({ wrongScopes }) => [wrongScopes, keyFor(...wrongScopes)]))
   const after = running.cluster.metadata.version
   expect(after).toBeGreaterThan(before)
-  for (const { method, url, body, wrongScope } of here) {
+  for (const { method, url, body, wrongScopes } of here) {
     const without = await running.call(method, url, body)
     expect([method, url, without]).toMatchObject([method, url, { status: 401, body: { outcome: 'no' } }])
-    const { status, body: answer } = await running.call(method, url, body, keys.get(wrongScope))
+    const { status, body: answer } = await running.call(method, url, body, keys.get(wrongScopes))
     expect([method, url, status, answer['code']]).toEqual([method, url, 403, 'FORBIDDEN'])
   }
   expect(running.cluster.metadata.version).toBe(after)

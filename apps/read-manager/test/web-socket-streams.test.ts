@@ -188,3 +188,12 @@ test('a frame that is too large ends the connection, and so does the end of the 
   await running.manager.stop()
   expect(await left).toBe(1001)
 })
+
+test('a deeply nested command is rejected, and the stream continues', async () => {
+  const client = new Client(`consumer_id=${await running.register('A', { ack: 'each' })}`)
+  await client.next()
+  const nested = '['.repeat(100_000) + ']'.repeat(100_000)
+  expect(await client.ask(`{"ack":${nested}}`)).toMatchObject({ code: 'INVALID_REQUEST', outcome: 'no' })
+  await publish(running.cluster, { topic: 'A' }, ['a'])
+  expect(await client.next()).toMatchObject({ message: 'a' })
+})

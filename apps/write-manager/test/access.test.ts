@@ -32,13 +32,13 @@ test('every operation asks for a key, and for its scope; a refused call changes 
   )
   expect(here.length).toBeGreaterThan(20)
   const wrong = new Map<string, Record<string, string>>()
-  for (const { wrongScope } of here)
-    if (!wrong.has(wrongScope)) wrong.set(wrongScope, await keyFor(wrongScope))
+  for (const { wrongScopes } of here)
+    if (!wrong.has(wrongScopes.join())) wrong.set(wrongScopes.join(), await keyFor(...wrongScopes))
   const before = running.cluster.callsOf(RpcMethod.META_PROPOSE).length
-  for (const { method, url, body, wrongScope } of here) {
+  for (const { method, url, body, wrongScopes } of here) {
     const without = await running.call(method, url, body)
     expect([method, url, without]).toMatchObject([method, url, { status: 401, body: { outcome: 'no' } }])
-    const { status, body: answer } = await running.call(method, url, body, wrong.get(wrongScope))
+    const { status, body: answer } = await running.call(method, url, body, wrong.get(wrongScopes.join()))
     expect([method, url, status, answer['code']]).toEqual([method, url, 403, 'FORBIDDEN'])
   }
   expect(running.cluster.callsOf(RpcMethod.META_PROPOSE)).toHaveLength(before)

@@ -123,7 +123,8 @@ function unauthenticated(message: string): BrokerError {
   return new BrokerError('UNAUTHENTICATED', message, { outcome: 'no' })
 }
 
-function isForTopic(need: Need): boolean {
+/** True for a scope that depends on the topic that a request names. */
+export function isForTopic(need: Need): boolean {
   return need.endsWith('{topic}')
 }
 

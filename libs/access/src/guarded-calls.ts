@@ -1,6 +1,7 @@
-import { authorizationOf, ManagerHeader, needsAt, type RelayedCall } from '@sluice/contracts'
+import { authorizationOf, ManagerHeader, needsAt, type RelayedCall, relayedMethodOf } from '@sluice/contracts'
+import type { Authorize } from '@sluice/service'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import type { AccessControl } from './access-control.js'
+import { type AccessControl, isForTopic } from './access-control.js'
 import type { Caller } from './caller.js'
 
 const callers = new WeakMap<object, Caller>()
@@ -16,19 +17,20 @@ const UNCOUNTED: ReadonlySet<string | undefined> = new Set(['/clock', '/broker-c
 /** Asks every call over HTTP for a key before its body is read, and whether the key allows it before it is carried out. */
 export function guardHttp(app: FastifyInstance, access: AccessControl): void {
   app.addHook('onRequest', async (request, reply) => {
-    if (needsOf(request).length === 0) {
+    const needs = needsOf(request)
+    if (needs.length === 0) {
       if (access.isOn) void reply.header(ManagerHeader.ACCESS_CONTROL, 'on')
       return
     }
     const caller = await access.identify(authorizationOf(request.headers))
     if (caller === undefined) return
     callers.set(request.raw, caller)
-    if (UNCOUNTED.has(request.routeOptions.url)) return
-    const admission = access.admit(caller)
-    if (admission === undefined) return
-    const { headers, refusal } = admission
+    const admission = UNCOUNTED.has(request.routeOptions.url) ? undefined : access.admit(caller)
+    const headers = admission?.headers ?? []
     for (let i = 0; i < headers.length; i += 2) void reply.header(headers[i]!, headers[i + 1]!)
-    if (refusal !== undefined) throw refusal
+    if (admission?.refusal !== undefined) throw admission.refusal
+    // Only the topic can be in the body. Any other scope is checked without reading it.
+    if (!needs.some(isForTopic)) access.check(caller, needs, [])
   })
   app.addHook('preHandler', (request, _reply, done) => {
     const caller = callerOf(request)
@@ -45,24 +47,25 @@ function needsOf({ method, routeOptions }: FastifyRequest): ReturnType<typeof ne
 }
 
 /**
- * The same for a call that a load balancer relays.
- * @param input its fields
- * @param answerHeaders gets the headers that its answer is to have, whatever becomes of it; names and values in turn
+ * Authenticates a relayed request and applies the rate limit of its key, before its body is parsed.
+ * @param answerHeaders receives the headers that the response has whatever its outcome; names and values in turn
+ * @returns the scope check, which needs the parsed fields
  */
-export function checkRelayedCall(
+export function admitRelayedCall(
   access: AccessControl,
   call: RelayedCall,
-  input: unknown,
   answerHeaders: string[],
-): void | Promise<void> {
-  const check = (caller: Caller | undefined): void => {
-    if (caller === undefined) return
+): Authorize | Promise<Authorize> {
+  const needs = needsAt(relayedMethodOf(call), call.path)
+  const admit = (caller: Caller | undefined): Authorize => {
+    if (caller === undefined) return allowAll
     const admission = access.admit(caller)
     if (admission !== undefined) answerHeaders.push(...admission.headers)
     if (admission?.refusal !== undefined) throw admission.refusal
-    access.check(caller, needsAt(call.isQuery ? 'GET' : 'POST', call.path), [input])
+    return (input) => access.check(caller, needs, [input])
   }
   const caller = access.identify(call.authorization === '' ? undefined : call.authorization)
-  if (caller instanceof Promise) return caller.then(check)
-  check(caller)
+  return caller instanceof Promise ? caller.then(admit) : admit(caller)
 }
+
+const allowAll: Authorize = () => undefined

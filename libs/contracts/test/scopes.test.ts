@@ -24,8 +24,16 @@ test.each([
 test('paths beside the API are open only where they are named, and HEAD is GET', () => {
   expect(needsAt('GET', '/health/ready')).toEqual([])
   expect(needsAt('GET', '/metrics')).toEqual(['view'])
-  expect(needsAt('POST', '/whatever')).toEqual(['admin:*'])
   expect(needsAt('HEAD', '/consumer/consume')).toEqual(['consume:{topic}'])
+})
+
+test.each([
+  ['GET', '/whatever'],
+  ['POST', '/whatever'],
+  ['GET', '/producer/produce'],
+  ['POST', '/health/ready'],
+])('%s %s has no access rule, and is denied', (method, path) => {
+  expect(() => needsAt(method, path)).toThrow(expect.objectContaining({ code: 'FORBIDDEN' }))
 })
 
 test('a password that the browser adds counts only for pages of the cluster itself', () => {

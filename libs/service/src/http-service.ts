@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
-import { readCallFacts } from '@sluice/contracts'
+import { OPEN_PATHS, readCallFacts } from '@sluice/contracts'
 import { BrokerError, type Component } from '@sluice/domain'
-import Fastify, { LogController, type FastifyInstance, type FastifyRequest } from 'fastify'
+import Fastify, { LogController, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { Logger } from 'pino'
 import { fail, failConnection, type LoggedIds, loggedIds, toFailure } from './http-failures.js'
 import { parseJsonBody } from './json-body.js'
@@ -56,24 +56,12 @@ export function createHttpService(options: HttpServiceOptions): FastifyInstance 
   app.addHttpMethod('GET', { hasBody: true, overrideExisting: true })
   parseBodies(app)
   app.setErrorHandler((error, request, reply) => {
-    const failure = toFailure(error, idsOf(request), options)
+    const bodyLimitBytes = request.routeOptions.bodyLimit
+    const failure = toFailure(error, idsOf(request), { component, logger, bodyLimitBytes })
     options.metrics.calls.of(request.method, request.routeOptions.url).failedWith(failure.code)
     return fail(failure, request, reply, component)
   })
-  app.setNotFoundHandler((request, reply) => {
-    const methods = allowedMethods(app, request)
-    if (methods.length > 0) {
-      void reply.header('allow', methods.join(', '))
-      const message = `${request.method} is not for ${pathOf(request)}; ${methods.join(', ')} is`
-      return fail(new BrokerError('METHOD_NOT_ALLOWED', message), request, reply, component)
-    }
-    return fail(
-      new BrokerError('ROUTE_NOT_FOUND', `there is nothing at ${pathOf(request)}`),
-      request,
-      reply,
-      component,
-    )
-  })
+  rejectUnknownRoutes(app, component)
   app.get('/health/live', { logLevel: 'silent' }, () => ({ status: 'success', component, message: 'alive' }))
   app.get('/health/ready', { logLevel: 'silent' }, async (request, reply) => {
     const ready = await options.ready(request)
@@ -82,6 +70,27 @@ export function createHttpService(options: HttpServiceOptions): FastifyInstance 
   })
   serveMetrics(app, options.metrics)
   return app
+}
+
+/** Responds with 404 or 405 before the body is read: no key is asked for on a route that does not exist. */
+function rejectUnknownRoutes(app: FastifyInstance, component: Component): void {
+  const reject = (request: FastifyRequest, reply: FastifyReply): void => {
+    const allow = allowedMethods(app, request).join(', ')
+    if (allow !== '') void reply.header('allow', allow)
+    const error =
+      allow === ''
+        ? new BrokerError('ROUTE_NOT_FOUND', `there is nothing at ${pathOf(request)}`)
+        : new BrokerError(
+            'METHOD_NOT_ALLOWED',
+            `${request.method} is not for ${pathOf(request)}; ${allow} is`,
+          )
+    void fail(error, request, reply, component)
+  }
+  app.setNotFoundHandler(reject)
+  app.addHook('preParsing', (request, reply, payload, done) => {
+    if (request.is404) reject(request, reply)
+    else done(null, payload)
+  })
 }
 
 const REAP_MS = 20
@@ -111,8 +120,14 @@ function refuseWhileClosing(app: FastifyInstance, component: Component): void {
   })
 }
 
+/** Routes that need no key take no fields either. Some clients send `{}` with every request. */
+const OPEN_BODY_BYTES_MAX = 1024
+
 /** JSON only; a body that is none is MALFORMED_JSON, an empty one is no body. */
 function parseBodies(app: FastifyInstance): void {
+  app.addHook('onRoute', (route) => {
+    if (OPEN_PATHS.has(route.url)) route.bodyLimit = OPEN_BODY_BYTES_MAX
+  })
   app.removeAllContentTypeParsers()
   app.addContentTypeParser('application/json', { parseAs: 'buffer' }, (request, bytes, done) => {
     done(null, parseJsonBody(bytes as Buffer, request.headers))

@@ -2,6 +2,7 @@ import { isAscii, isUtf8 } from 'node:buffer'
 import { BrokerError } from '@sluice/domain'
 import { messageOf } from '@sluice/foundation'
 import { parse } from 'secure-json-parse'
+import { checkJsonStructure } from './json-structure.js'
 
 /** The headers of a request that say how its body is written. */
 export interface BodyHeaders {
@@ -16,6 +17,7 @@ export interface BodyHeaders {
 export function parseJsonBody(bytes: Buffer, headers: BodyHeaders): unknown {
   if (bytes.length === 0) return undefined
   const text = jsonText(bytes, headers)
+  checkJsonStructure(text)
   const body = parsed(text)
   refuseHalfCharacters(text, body)
   return body
@@ -87,7 +89,7 @@ interface Place {
   readonly parent: Place | undefined
 }
 
-/** The first text with half a character, found without recursion: clients choose how deep a body is. */
+/** Finds the first string with half a character. */
 function halfCharacterIn(body: unknown): Place | undefined {
   const places: Place[] = [{ value: body, name: '', parent: undefined }]
   for (let place = places.pop(); place !== undefined; place = places.pop()) {

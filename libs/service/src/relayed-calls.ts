@@ -1,5 +1,5 @@
 import { parse as parseQuery } from 'node:querystring'
-import type { RelayedAnswer, RelayedCall } from '@sluice/contracts'
+import { type RelayedAnswer, type RelayedCall, relayedMethodOf } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { asBuffer, systemClock } from '@sluice/foundation'
 import type { RelayedCaller, RelayHandler } from '@sluice/relay'
@@ -26,29 +26,33 @@ export type RelayedRoute = (
 
 const NO_RECEIPT = new Uint8Array(0)
 
+/** Throws unless the client may send a request with these fields. */
+export type Authorize = (input: unknown) => void
+
 /**
- * Throws when the call may not be carried out; a promise where that takes a while. What it adds to `answerHeaders`, names and values in
- * turn, comes with the answer in any case.
+ * Authenticates a request before its body is parsed, and throws to reject it. The response has the headers that this adds to
+ * `answerHeaders`, names and values in turn, whatever its outcome.
  */
-type RelayedCheck = (call: RelayedCall, input: unknown, answerHeaders: string[]) => void | Promise<void>
+type Admit = (call: RelayedCall, answerHeaders: string[]) => Authorize | Promise<Authorize>
 
 /** Answers relayed calls exactly as the HTTP service answers the same calls. */
 export function relayedCalls(
   routes: ReadonlyMap<string, RelayedRoute>,
   parts: FailureParts & { readonly metrics: Metrics; readonly tracing?: Tracing | undefined },
-  check: RelayedCheck,
+  admit: Admit,
 ): RelayHandler {
   const handle: RelayHandler = async (call, caller) => {
     const startedMs = systemClock.monotonic()
     const headers: string[] = []
-    const counts = parts.metrics.calls.of(call.isQuery ? 'GET' : 'POST', call.path)
+    const counts = parts.metrics.calls.of(relayedMethodOf(call), call.path)
     try {
       const route = routes.get(call.path)
       if (route === undefined)
         throw new BrokerError('ROUTE_NOT_FOUND', `there is nothing at ${call.path}`, { outcome: 'no' })
+      const admitted = admit(call, headers)
+      const authorize = admitted instanceof Promise ? await admitted : admitted
       const input = inputOf(call)
-      const checking = check(call, input, headers)
-      if (checking !== undefined) await checking
+      authorize(input)
       const { body, receipt = NO_RECEIPT } = await route(input, call, caller)
       counts.answered(200, secondsSince(startedMs))
       return { status: 200, isProblem: false, headers, receipt, body }

@@ -7,7 +7,7 @@ const app = createHttpService({
   component: 'write-manager',
   logger,
   metrics: new Metrics({ component: 'write-manager', logger }),
-  bodyLimitBytes: 100_000,
+  bodyLimitBytes: 1_000_000,
   ready: () => true,
 })
 app.post('/echo', (request) => ({ got: request.body ?? null }))
@@ -59,9 +59,8 @@ describe('text that would be stored as other text is refused', () => {
     expect(await echo(text)).toMatchObject({ status: 400, body: { code: 'INVALID_REQUEST', field } })
   })
 
-  test('half a character however deep', async () => {
-    const deep = `${'['.repeat(40_000)}"\\ud83d"${']'.repeat(40_000)}`
-    expect(await echo(deep)).toMatchObject({ status: 400, body: { code: 'INVALID_REQUEST' } })
+  test('half a character in a nested value', async () => {
+    expect(await echo('[[["\\ud83d"]]]')).toMatchObject({ status: 400, body: { field: '[0][0][0]' } })
   })
 
   test('a packed body', async () => {
@@ -101,4 +100,53 @@ describe('text is taken as it was written', () => {
       { seed: 7, numRuns: 200 },
     )
   })
+})
+
+describe('structure is limited before parsing', () => {
+  const nested = (depth: number, inner = '1'): string => '['.repeat(depth) + inner + ']'.repeat(depth)
+  const tooDeep = {
+    status: 400,
+    body: { code: 'INVALID_REQUEST', message: expect.stringContaining('nested') },
+  }
+
+  test.each([
+    ['arrays', nested(20_000)],
+    ['objects', `${'{"a":'.repeat(65)}1${'}'.repeat(65)}`],
+    // The parser would call this one malformed.
+    ['arrays that are never closed', '['.repeat(65)],
+  ])('deeply nested %s are rejected', async (_name, text) => {
+    expect(await echo(text)).toMatchObject(tooDeep)
+  })
+
+  test('no string hides nesting, and no string counts as nesting', async () => {
+    const awkward = fc.string({
+      unit: fc.constantFrom('"', '\\', '[', ']', '{', '}', 'a', 'ü'),
+      maxLength: 12,
+    })
+    await fc.assert(
+      fc.asyncProperty(awkward, async (string) => {
+        const literal = JSON.stringify(string)
+        const withDepth = (depth: number): string => `[${literal},${nested(depth - 1, literal)}]`
+        expect(await echo(withDepth(64))).toMatchObject({ status: 200 })
+        expect(await echo(withDepth(65))).toMatchObject(tooDeep)
+      }),
+      { seed: 7, numRuns: 200 },
+    )
+  })
+
+  test('the number of arrays and objects is limited too', async () => {
+    const list = (count: number): string => JSON.stringify(Array.from({ length: count }, () => ({})))
+    expect((await echo(list(99_999))).status).toBe(200)
+    expect((await echo(list(100_000))).status).toBe(400)
+  })
+})
+
+test.each([
+  ['POST', '/nowhere', 404],
+  ['POST', '/health/live', 405],
+  ['GET', '/health/live', 413],
+] as const)('%s %s needs no key, and so does not parse a large body', async (method, url, status) => {
+  const headers = { 'content-type': 'application/json' }
+  const response = await app.inject({ method, url, headers, payload: 'not JSON'.repeat(1000) })
+  expect(response.statusCode).toBe(status)
 })

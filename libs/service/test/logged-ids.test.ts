@@ -51,7 +51,7 @@ test.each([
   const handle = relayedCalls(
     new Map([['/fails', () => Promise.resolve().then(fail)]]),
     parts(),
-    () => undefined,
+    () => () => undefined,
   )
   const call = {
     ...{ path: '/fails', tryNumber: 1, contentType: 'application/json', body: new Uint8Array(0), ...sent },

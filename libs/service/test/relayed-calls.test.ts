@@ -18,10 +18,13 @@ const handle = relayedCalls(
     ['/bug', () => Promise.reject(new Error('a secret'))],
   ]),
   parts,
-  ({ authorization }, _input, answerHeaders) => {
+  ({ authorization }, answerHeaders) => {
     if (authorization !== '') answerHeaders.push('ratelimit', authorization)
     if (authorization === 'nobody') throw new BrokerError('UNAUTHENTICATED', 'who is that?')
-    return authorization === 'slow' ? Promise.reject(new BrokerError('FORBIDDEN', 'not you')) : undefined
+    const authorize = (): void => {
+      if (authorization === 'slow') throw new BrokerError('FORBIDDEN', 'not you')
+    }
+    return authorization === 'slow' ? Promise.resolve(authorize) : authorize
   },
 )
 
@@ -75,6 +78,7 @@ test.each([
     'UNSUPPORTED_MEDIA_TYPE',
   ],
   ['a body without a type', { body: Buffer.from('{}'), contentType: '' }, 415, 'UNSUPPORTED_MEDIA_TYPE'],
+  ['deep nesting', { body: Buffer.from('['.repeat(20_000) + ']'.repeat(20_000)) }, 400, 'INVALID_REQUEST'],
   ['a path that is not relayed', { path: '/topics' }, 404, 'ROUTE_NOT_FOUND'],
   ['a refusal', { path: '/refuse' }, 404, 'NO_MESSAGES'],
   ['a bug', { path: '/bug' }, 500, 'INTERNAL'],
@@ -101,4 +105,8 @@ test('what the check says comes with the answer, whatever becomes of the call', 
   expect(await headersFor({ authorization: 'nobody' })).toEqual(['ratelimit', 'nobody'])
   expect(await headersFor({ authorization: 'ann', path: '/refuse' })).toEqual(['ratelimit', 'ann'])
   expect(await headersFor({})).toEqual([])
+})
+
+test('a request is authenticated before its body is parsed', async () => {
+  expect(await ask({ authorization: 'nobody', body: Buffer.from('{') })).toMatchObject({ status: 401 })
 })

@@ -1,4 +1,4 @@
-import { type AccessControl, checkRelayedCall } from '@sluice/access'
+import { type AccessControl, admitRelayedCall } from '@sluice/access'
 import { decodeReceipt, encodeReceipt, parseConsumeRequest } from '@sluice/contracts'
 import { type RelayHandler, RelayServer, type RelayServerOptions } from '@sluice/relay'
 import { type HttpServiceOptions, relayedCalls, strangerLog } from '@sluice/service'
@@ -39,7 +39,7 @@ export function relayedConsume(
       ],
     ]),
     service,
-    (call, input, answerHeaders) => checkRelayedCall(access, call, input, answerHeaders),
+    (call, answerHeaders) => admitRelayedCall(access, call, answerHeaders),
   )
   return new RelayServer({
     nodeId,

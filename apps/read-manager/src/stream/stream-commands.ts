@@ -1,5 +1,6 @@
 import { errorBody, parseAck, parseAckMessages, parseExtend, parseNack } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
+import { checkJsonStructure } from '@sluice/service'
 import type { Logger } from 'pino'
 import type { ConsumerIdentity } from '../consumer-directory.js'
 import type { ConsumerOffsets } from '../consumer-offsets.js'
@@ -75,6 +76,7 @@ export class StreamCommands {
 
 /** @throws BrokerError MALFORMED_JSON, INVALID_REQUEST */
 function parseCommand(text: string): Fields {
+  checkJsonStructure(text)
   let command: unknown
   try {
     command = JSON.parse(text)

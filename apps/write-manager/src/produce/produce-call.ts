@@ -1,4 +1,4 @@
-import { type AccessControl, checkRelayedCall } from '@sluice/access'
+import { type AccessControl, admitRelayedCall } from '@sluice/access'
 import { encodeJson, parseProduceRequest } from '@sluice/contracts'
 import { RelayServer, type RelayServerOptions } from '@sluice/relay'
 import { type HttpServiceOptions, relayedCalls, strangerLog } from '@sluice/service'
@@ -45,7 +45,7 @@ export function relayedProduce(
       ],
     ]),
     parts.service,
-    (call, input, answerHeaders) => checkRelayedCall(parts.access, call, input, answerHeaders),
+    (call, answerHeaders) => admitRelayedCall(parts.access, call, answerHeaders),
   )
   const { nodeId, credentials, service, access } = parts
   return new RelayServer({

@@ -1,22 +1,39 @@
+import { BrokerError } from '@sluice/domain'
+import type { RelayedCall } from '../calls/relayed-call.js'
 import { OPERATIONS } from '../operations.js'
 import type { Need } from './scopes.js'
 
-/** Probes, and what the program says of itself. */
-const OPEN: ReadonlySet<string> = new Set(['/', '/access', '/health/live', '/health/ready'])
-const NOTHING: readonly Need[] = []
+/** Paths that need no key: probes, and what a process says about itself. */
+export const OPEN_PATHS: ReadonlySet<string> = new Set(['/', '/access', '/health/live', '/health/ready'])
+/** Paths of managers that are not part of the API. Load balancers and Prometheus read them. */
+const VIEW_PATHS = ['/clock', '/broker-clocks', '/metrics']
 
-const NEEDS = new Map<string, readonly Need[]>(
-  OPERATIONS.map(({ method, path, needs }) => [`${method} ${path}`, needs]),
-)
+/** Required scopes by path, then by method. */
+const NEEDS = new Map<string, Map<string, readonly Need[]>>()
+for (const { method, path, needs } of [
+  ...OPERATIONS,
+  ...[...OPEN_PATHS].map((open) => ({ method: 'GET', path: open, needs: [] })),
+  ...VIEW_PATHS.map((viewed) => ({ method: 'GET', path: viewed, needs: ['view'] as const })),
+])
+  NEEDS.set(path, (NEEDS.get(path) ?? new Map<string, readonly Need[]>()).set(method, needs))
 
 /**
- * What a call needs where there is access control: one of these, or nothing where the list is empty. Paths beside the API are for
- * those who may view, and for administrators where they change something.
+ * The scopes of which a request needs one under access control. The list is empty for a route that needs no key.
  * @param path as in the OpenAPI document, such as `/topics/{topic}`
+ * @throws BrokerError FORBIDDEN for a route without an access rule, which no key may use
  */
 export function needsAt(method: string, path: string): readonly Need[] {
-  const asked = method === 'HEAD' ? 'GET' : method
-  return (
-    NEEDS.get(`${asked} ${path}`) ?? (OPEN.has(path) ? NOTHING : asked === 'GET' ? ['view'] : ['admin:*'])
-  )
+  const needs = NEEDS.get(path)?.get(method === 'HEAD' ? 'GET' : method)
+  if (needs !== undefined) return needs
+  throw new BrokerError('FORBIDDEN', `${method} ${path} has no access rule, so no key allows it`, {
+    outcome: 'no',
+  })
+}
+
+/**
+ * The method of the route that serves a relayed request. The relay does not carry the client's method, and fields in the query do
+ * not imply GET: a path that only has a POST route is a POST wherever its fields are.
+ */
+export function relayedMethodOf({ path, isQuery }: Pick<RelayedCall, 'path' | 'isQuery'>): 'GET' | 'POST' {
+  return isQuery && NEEDS.get(path)?.has('GET') === true ? 'GET' : 'POST'
 }

@@ -1,15 +1,26 @@
 import { openApiDocument } from '../openapi.js'
+import { TOPIC_SPELLINGS_ALL } from '../request-fields.js'
 
-/** One call of an operation of the OpenAPI document. Its ids are of things that do not exist. */
+/** One request for an operation of the OpenAPI document. Its ids name things that do not exist. */
 export interface GuardedCall {
   readonly method: 'GET' | 'POST' | 'PATCH' | 'DELETE'
   /** As in the document. */
   readonly template: string
   readonly url: string
   readonly body: object | undefined
-  /** A scope that allows the call, and the same verb for another topic, or a lesser role. */
+  /** A scope that allows the request. */
   readonly scope: string
-  readonly wrongScope: string
+  /** Scopes that do not allow it, even all together: every other verb and role, and every verb for other topics. */
+  readonly wrongScopes: readonly string[]
+  /** The same operation with its fields passed in every way. None may succeed with `wrongScopes`. */
+  readonly variants: readonly Variant[]
+}
+
+interface Variant {
+  readonly url: string
+  readonly body: object | undefined
+  /** The request lacks the topic that its scope depends on, so it may be rejected as invalid instead of forbidden. */
+  readonly mayBeInvalid: boolean
 }
 
 interface Operation {
@@ -18,30 +29,75 @@ interface Operation {
 }
 
 const PARAMETERS: Readonly<Record<string, string>> = { broker_id: '77', group: 'nobody', key_id: '77' }
+/** A topic on which the wrong scopes allow everything. */
+const OWN_TOPIC = 'other.mine'
 
-/** Every operation of the document, as a client calls it that may only use other topics than `topic`. */
+/** Every operation of the document, as requests about `topic`. */
 export function guardedCalls(topic: string): readonly GuardedCall[] {
   const paths = openApiDocument('0')['paths'] as Record<string, Record<string, Operation>>
   return Object.entries(paths).flatMap(([template, operations]) =>
     Object.entries(operations).map(([method, { security, requestBody }]) => {
-      const [need] = security?.flatMap(({ key = [] }) => key) ?? []
-      if (need === undefined) throw new Error(`${method} ${template} does not say what it needs`)
+      const needs = security?.flatMap(({ key = [] }) => key) ?? []
+      const scopes = needs.map((need) => need.replace('{topic}', topic))
+      const [scope] = scopes
+      if (scope === undefined) throw new Error(`${method} ${template} does not say what it needs`)
       const path = template.replaceAll(/\{(\w+)\}/g, (_, name: string) => PARAMETERS[name] ?? topic)
-      const isForTopic = need.endsWith('{topic}') && !template.includes('{topic}')
+      const isForTopic = needs.some((need) => need.endsWith('{topic}'))
+      const hasTopicField = isForTopic && !template.includes('{topic}')
       const hasBody = requestBody !== undefined
+      const others = [
+        'view',
+        `publish:${topic}`,
+        `consume:${topic}`,
+        ...(isForTopic ? [] : [`admin:${topic}`]),
+      ]
       return {
         method: method.toUpperCase() as GuardedCall['method'],
         template,
-        url: isForTopic && !hasBody ? `${path}?topic_name=${topic}` : path,
-        body: hasBody ? (isForTopic ? { topic_name: topic } : {}) : undefined,
-        scope: need.replace('{topic}', topic),
-        wrongScope:
-          need === 'view'
-            ? 'admin:other.*'
-            : need === 'admin:*'
-              ? 'view'
-              : need.replace('{topic}', 'other.*'),
+        url: hasTopicField && !hasBody ? `${path}?topic_name=${topic}` : path,
+        body: hasBody ? (hasTopicField ? { topic_name: topic } : {}) : undefined,
+        scope,
+        wrongScopes: ['admin:other.*', ...others.filter((other) => !scopes.includes(other))],
+        variants: variantsOf(path, topic, { hasTopicField, hasBody }),
       }
     }),
   )
+}
+
+function variantsOf(
+  path: string,
+  topic: string,
+  { hasTopicField, hasBody }: { readonly hasTopicField: boolean; readonly hasBody: boolean },
+): readonly Variant[] {
+  // The load balancer routes a path with a trailing slash or an escape by other code than the plain one.
+  const escaped = `/%${path.charCodeAt(1).toString(16)}${path.slice(2)}`
+  const named = [
+    ...TOPIC_SPELLINGS_ALL.flatMap((field) => [
+      { url: `${path}?${field}=${topic}`, body: undefined },
+      { url: path, body: { [field]: topic } },
+    ]),
+    ...[`${path}/`, escaped].flatMap((spelt) => [
+      { url: `${spelt}?topic=${topic}`, body: undefined },
+      { url: spelt, body: { topic } },
+    ]),
+    // A topic that the key allows must not cover for the other one.
+    { url: `${path}?topic=${OWN_TOPIC}`, body: { topic } },
+    { url: `${path}?topic_name=${topic}&topic=${OWN_TOPIC}`, body: undefined },
+    { url: path, body: { topic_name: OWN_TOPIC, topic } },
+  ]
+  const unnamed = [
+    { url: path, body: undefined },
+    { url: path, body: {} },
+    { url: `${path}?topic=${topic}`, body: {} },
+    { url: `${path}?topic=${topic}&topic=${OWN_TOPIC}`, body: undefined },
+    { url: path, body: { topic: [topic] } },
+  ]
+  return [
+    // A route that documents no body may ignore one.
+    ...named.map((variant) => ({
+      ...variant,
+      mayBeInvalid: hasTopicField && !hasBody && variant.body !== undefined,
+    })),
+    ...unnamed.map((variant) => ({ ...variant, mayBeInvalid: hasTopicField })),
+  ]
 }

@@ -1,0 +1,51 @@
+import { BrokerError } from '@sluice/domain'
+
+/** No request of the API nests deeper than five levels. */
+const DEPTH_MAX = 64
+/** Arrays and objects in one text. The largest produce request has about 20,000. */
+const CONTAINERS_MAX = 100_000
+
+const QUOTE = 0x22
+const BACKSLASH = 0x5c
+const ARRAY_START = 0x5b
+const ARRAY_END = 0x5d
+const OBJECT_START = 0x7b
+const OBJECT_END = 0x7d
+
+/**
+ * Rejects JSON that is expensive to parse, or that would overflow the stack of whatever walks it later. It scans the text once and
+ * allocates nothing. Brackets inside strings do not count, and syntax errors are left to the parser.
+ * @throws BrokerError INVALID_REQUEST
+ */
+export function checkJsonStructure(text: string): void {
+  let depth = 0
+  let containerCount = 0
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at)
+    if (code === QUOTE) at = endOfString(text, at + 1)
+    else if (code === ARRAY_END || code === OBJECT_END) depth--
+    else if (code === ARRAY_START || code === OBJECT_START) {
+      if (++depth > DEPTH_MAX) throw tooComplex(`is nested more than ${DEPTH_MAX} levels deep`)
+      if (++containerCount > CONTAINERS_MAX)
+        throw tooComplex(`has more than ${CONTAINERS_MAX} arrays and objects`)
+    }
+  }
+}
+
+/** Index of the quote that closes the string whose content begins at `start`, or the length of the text if none does. */
+function endOfString(text: string, start: number): number {
+  // The native search is several times faster than the loop, unless it stops at one escaped quote after another.
+  const quote = text.indexOf('"', start)
+  if (quote === -1) return text.length
+  if (text.charCodeAt(quote - 1) !== BACKSLASH) return quote
+  for (let at = start; at < text.length; at++) {
+    const code = text.charCodeAt(at)
+    if (code === QUOTE) return at
+    if (code === BACKSLASH) at++
+  }
+  return text.length
+}
+
+function tooComplex(problem: string): BrokerError {
+  return new BrokerError('INVALID_REQUEST', `the JSON ${problem}; send a structured message as a string`)
+}

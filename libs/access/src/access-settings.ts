@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs'
 import type { EnvReader } from '@sluice/service'
 import { hashOfKey } from './key-text.js'
+import { KeyFileError } from './token-keys.js'
 import { TokenVerifier } from './token-verifier.js'
 
 /** What a manager is told about access control. */
@@ -21,12 +22,14 @@ function tokenVerifierOf(reader: EnvReader): TokenVerifier | undefined {
   if (reader.string('SLUICE_JWT_KEY_FILE', { fallback: '' }) === '') return undefined
   const audience = reader.string('SLUICE_JWT_AUDIENCE')
   try {
-    return new TokenVerifier(readFileSync(reader.path('SLUICE_JWT_KEY_FILE'), 'utf8'), audience)
-  } catch {
-    // What the file holds may be a secret, and so may be what an error says of it.
-    reader.reject(
-      'SLUICE_JWT_KEY_FILE must be a file with a secret of at least 32 characters, a public key in PEM, or a JWKS',
-    )
+    return new TokenVerifier(readFileSync(reader.path('SLUICE_JWT_KEY_FILE')), audience)
+  } catch (error) {
+    // Other errors may quote the file, which may hold a secret.
+    const reason =
+      error instanceof KeyFileError
+        ? error.message
+        : `it cannot be read (${(error as NodeJS.ErrnoException).code ?? 'unknown error'})`
+    reader.reject(`SLUICE_JWT_KEY_FILE must be a file with a public key, a JWKS or a secret: ${reason}`)
     return undefined
   }
 }

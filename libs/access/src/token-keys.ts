@@ -1,0 +1,121 @@
+import {
+  createPublicKey,
+  createSecretKey,
+  type JsonWebKey,
+  type KeyObject,
+  X509Certificate,
+} from 'node:crypto'
+import { decodeText, hasByteOrderMark } from '@sluice/foundation'
+import { createLocalJWKSet, type JSONWebKeySet, type JWTVerifyGetKey } from 'jose'
+import { hasSignsOfDer, hasSignsOfPublicKey } from './public-key-signs.js'
+
+/** What verifies tokens. Each kind of key has its own algorithms, so a public key is never the secret of HS256. */
+export interface TokenKeys {
+  readonly getKey: JWTVerifyGetKey
+  readonly algorithms: string[]
+}
+
+/** A key file cannot be used. The message says why, and quotes nothing of the file. */
+export class KeyFileError extends Error {
+  override readonly name = 'KeyFileError'
+}
+
+const SECRET_LENGTH_MIN = 32
+const RSA_BITS_MIN = 2048
+const PEM_BLOCK = /-----BEGIN ([A-Z0-9 ]+)-----([\w+/=\s\\]+)-----END \1-----/g
+
+/**
+ * Parses a key file: a JWKS, a JWK, a public key or certificate (PEM, or DER as binary, base64 or hex), or a secret. Only content
+ * without any sign of a public key is a secret.
+ *
+ * @throws KeyFileError
+ */
+export function parseTokenKeys(file: Buffer): TokenKeys {
+  const text = decodeText(file).trim()
+  const json = jsonOf(text)
+  if (json !== undefined) return keysOfJson(json)
+  const key = keyOfPem(text) ?? keyOfDer(file) ?? keyOfEncoded(text)
+  if (key !== undefined) return publicKeys(key)
+  if (text.startsWith('{')) throw new KeyFileError('it begins like JSON, but is not valid JSON')
+  if (hasSignsOfPublicKey(text) || hasSignsOfDer(file))
+    throw new KeyFileError(
+      'it looks like a public key, or a reference to one, in a form that is damaged or not supported. Save a public key as PEM or JWKS. If it is a secret, save it as {"kty":"oct","k":"<the secret in base64url>"}',
+    )
+  // Line ends within a secret are part of it.
+  const secret = hasByteOrderMark(file) && file[0] !== 0xef ? text : file.toString('utf8').trim()
+  return secretKeys(Buffer.from(secret), secret.length)
+}
+
+function jsonOf(text: string): object | undefined {
+  try {
+    const value: unknown = JSON.parse(text)
+    return typeof value === 'object' && value !== null ? value : undefined
+  } catch {
+    return undefined
+  }
+}
+
+function keysOfJson(json: object): TokenKeys {
+  const jwk = json as JsonWebKey
+  if (jwk.kty === 'oct' && typeof jwk.k === 'string') {
+    const secret = Buffer.from(jwk.k, 'base64url')
+    return secretKeys(secret, secret.length)
+  }
+  const key = attempt(() => createPublicKey({ key: jwk, format: 'jwk' }))
+  if (key !== undefined) return publicKeys(key)
+  const getKey = attempt(() => createLocalJWKSet(json as JSONWebKeySet))
+  if (getKey === undefined) throw new KeyFileError('it is JSON, but neither a JWKS nor a JWK')
+  return { getKey, algorithms: ['RS256', 'ES256'] }
+}
+
+/** Accepts text around the blocks, indentation, and line breaks that became spaces or `\n`. */
+function keyOfPem(text: string): KeyObject | undefined {
+  const blocks = [...text.matchAll(PEM_BLOCK)].map(([, label = '', body = '']) => {
+    const base64 = body.replace(/\\[nr]|[\\\s]/g, '').replace(/.{64}(?=.)/g, '$&\n')
+    return `-----BEGIN ${label}-----\n${base64}\n-----END ${label}-----\n`
+  })
+  return attempt(() => createPublicKey(blocks.join('')))
+}
+
+function keyOfDer(key: Buffer): KeyObject | undefined {
+  return (
+    attempt(() => createPublicKey({ key, format: 'der', type: 'spki' })) ??
+    attempt(() => new X509Certificate(key).publicKey) ??
+    // Random bytes can pass for PKCS #1, which is just two integers.
+    (hasSignsOfDer(key) ? attempt(() => createPublicKey({ key, format: 'der', type: 'pkcs1' })) : undefined)
+  )
+}
+
+/** DER in base64, as Keycloak shows it, or in hex; or PEM in base64, as a Kubernetes secret holds it. */
+function keyOfEncoded(text: string): KeyObject | undefined {
+  const compact = text.replace(/[\s:"']/g, '')
+  const bytes = Buffer.from(compact, /^[0-9a-f]+$/i.test(compact) ? 'hex' : 'base64')
+  return keyOfDer(bytes) ?? keyOfPem(decodeText(bytes))
+}
+
+function publicKeys(key: KeyObject): TokenKeys {
+  const { modulusLength = 0, namedCurve } = key.asymmetricKeyDetails ?? {}
+  const getKey = (): KeyObject => key
+  if (key.asymmetricKeyType === 'rsa' && modulusLength >= RSA_BITS_MIN)
+    return { getKey, algorithms: ['RS256'] }
+  if (namedCurve === 'prime256v1') return { getKey, algorithms: ['ES256'] }
+  throw new KeyFileError(
+    `its public key fits neither RS256 (RSA of at least ${RSA_BITS_MIN} bits) nor ES256 (the curve P-256)`,
+  )
+}
+
+function secretKeys(secret: Buffer, length: number): TokenKeys {
+  if (length < SECRET_LENGTH_MIN)
+    throw new KeyFileError(`it is too short: a secret has at least ${SECRET_LENGTH_MIN} characters`)
+  const key = createSecretKey(secret)
+  return { getKey: () => key, algorithms: ['HS256'] }
+}
+
+/** Parsers throw for content of another format, and their messages may quote it. */
+function attempt<T>(parse: () => T): T | undefined {
+  try {
+    return parse()
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,112 @@
+import {
+  createHash,
+  createPrivateKey,
+  generateKeyPairSync,
+  type KeyObject,
+  X509Certificate,
+} from 'node:crypto'
+import { expect, test } from '@jest/globals'
+import { SignJWT } from 'jose'
+import { generate } from 'selfsigned'
+import { TokenVerifier } from '../src/token-verifier.js'
+
+const made = await generate([{ name: 'commonName', value: 'idp' }], { keySize: 2048, algorithm: 'sha256' })
+const certificate = new X509Certificate(made.cert)
+const rsa = { publicKey: certificate.publicKey, privateKey: createPrivateKey(made.private) }
+const ec = generateKeyPairSync('ec', { namedCurve: 'P-256' })
+
+const derOf = (key: KeyObject): Buffer => key.export({ type: 'spki', format: 'der' })
+const pemOf = (key: KeyObject): string => String(key.export({ type: 'spki', format: 'pem' }))
+const base64Of = (content: string | Buffer): string => Buffer.from(content).toString('base64')
+const pem = pemOf(rsa.publicKey)
+const base64 = base64Of(derOf(rsa.publicKey))
+const jwk = rsa.publicKey.export({ format: 'jwk' })
+const jwks = JSON.stringify({ keys: [{ ...jwk, kid: 'one' }] })
+
+async function accepts(file: string | Buffer, alg: string, key: KeyObject | Buffer): Promise<boolean> {
+  const token = await new SignJWT({ aud: 'sluice', exp: 2 }).setProtectedHeader({ alg, kid: 'one' }).sign(key)
+  return (await new TokenVerifier(file, 'sluice').callerOf(token, 0)) !== undefined
+}
+
+test.each<[string, string | Buffer]>([
+  ['PEM after a line of text', `subject=CN = idp\n${pem}`],
+  ['PEM with a BOM and CRLF', `\uFEFF${pem.replaceAll('\n', '\r\n')}`],
+  ['PEM in UTF-16', Buffer.from(`\uFEFF${pem}`, 'utf16le')],
+  ['PEM in UTF-16 without a BOM', Buffer.from(pem, 'utf16le').swap16()],
+  ['PEM on one line', pem.replaceAll('\n', ' ')],
+  ['PEM as a quoted setting', `KEY=${JSON.stringify(pem)}`],
+  ['PEM indented in YAML', `key: |\n${pem.replace(/^/gm, '  ')}`],
+  ['PEM in base64', base64Of(pem)],
+  ['a certificate after its attributes', `Bag Attributes\n${made.cert}`],
+  ['a certificate in base64', base64Of(certificate.raw)],
+  ['a certificate in DER', certificate.raw],
+  ['DER', derOf(rsa.publicKey)],
+  ['base64', base64],
+  ['base64 in lines', base64.replace(/.{64}/g, '$&\r\n')],
+  ['base64url in quotes', `"${derOf(rsa.publicKey).toString('base64url')}"`],
+  ['hex', derOf(rsa.publicKey).toString('hex')],
+  ['PKCS #1 in base64', base64Of(rsa.publicKey.export({ type: 'pkcs1', format: 'der' }))],
+  ['a JWK', JSON.stringify(jwk)],
+  ['a JWKS in UTF-16', Buffer.from(`\uFEFF${jwks}`, 'utf16le')],
+])('a public key saved as %s verifies tokens, and is no secret', async (_form, file) => {
+  expect(await accepts(file, 'RS256', rsa.privateKey)).toBe(true)
+  expect(await accepts(file, 'HS256', Buffer.from(file.toString().trim()))).toBe(false)
+  expect(await accepts(file, 'ES256', ec.privateKey)).toBe(false)
+})
+
+test('an elliptic-curve key in base64 verifies tokens', async () => {
+  expect(await accepts(base64Of(derOf(ec.publicKey)), 'ES256', ec.privateKey)).toBe(true)
+})
+
+const sshKey = base64Of(Buffer.concat([Buffer.from('\0\0\0\x07ssh-rsa'), Buffer.from(jwk.n!, 'base64url')]))
+
+test.each<[string, string | Buffer]>([
+  ['PEM that is cut off', pem.slice(0, 200)],
+  ['PEM without its beginning', pem.slice(200)],
+  ['base64 that is cut off', base64.slice(0, 100)],
+  ['base64 after a label', `public_key: ${base64}`],
+  ['base64 twice', base64Of(base64)],
+  ['DER that is cut off', derOf(rsa.publicKey).subarray(0, 200)],
+  ['an OpenSSH key', `ssh-rsa ${sshKey} me@idp`],
+  ['the base64 of an OpenSSH key', sshKey],
+  ['XML', `<RSAKeyValue><Modulus>${jwk.n!}</Modulus></RSAKeyValue>`],
+  ['the modulus alone', jwk.n!],
+  ['a curve point', derOf(ec.publicKey).subarray(-65).toString('base64url')],
+  ['a list of JWKs', JSON.stringify([jwk])],
+  ['a JWKS after HTTP headers', `HTTP/1.1 200 OK\n\n${jwks}`],
+  ['a JWKS that is cut off', jwks.slice(0, 100)],
+  ['a JWKS in base64', base64Of(jwks)],
+  ['a JWK in YAML', `kty: RSA\nn: ${jwk.n!}\ne: AQAB`],
+  ['the URL of a JWKS', 'https://127.0.0.1/realms/shop/protocol/openid-connect/certs'],
+  ['the path of a key', '/etc/sluice/identity-provider/public-key.pem'],
+  ['an Ed25519 key', base64Of(derOf(generateKeyPairSync('ed25519').publicKey))],
+  ['a short RSA key', pemOf(generateKeyPairSync('rsa', { modulusLength: 1024 }).publicKey)],
+  ['an empty file', ''],
+])('%s is rejected', (_form, file) => {
+  expect(() => new TokenVerifier(file, 'sluice')).toThrow(expect.objectContaining({ name: 'KeyFileError' }))
+})
+
+test('secrets keep their bytes, whatever their length and encoding', async () => {
+  const secrets = [
+    'correct horse battery staple, zwölf Äpfel',
+    'our.very.long.and.secret.signing.key',
+    `${'a'.repeat(32)}\r\n${'b'.repeat(32)}`,
+  ]
+  for (let seed = 0; seed < 200; seed++) {
+    const outputLength = [24, 32, 48, 64, 65, 128][seed % 6]!
+    const bytes = createHash('shake256', { outputLength }).update(String(seed)).digest()
+    secrets.push(bytes.toString('hex'), bytes.toString('base64'), bytes.toString('base64url'))
+  }
+  for (const secret of secrets) expect(await accepts(`${secret}\n`, 'HS256', Buffer.from(secret))).toBe(true)
+  const [phrase = ''] = secrets
+  for (const encoding of ['utf8', 'utf16le'] as const)
+    expect(await accepts(Buffer.from(`\uFEFF${phrase}\r\n`, encoding), 'HS256', Buffer.from(phrase))).toBe(
+      true,
+    )
+})
+
+test('a secret that looks like a public key can be declared as a JWK', async () => {
+  const secret = Buffer.from('ssh-rsa is how this passphrase happens to begin')
+  const file = JSON.stringify({ kty: 'oct', k: secret.toString('base64url') })
+  expect(await accepts(file, 'HS256', secret)).toBe(true)
+})

@@ -10,7 +10,11 @@ export interface CertificateFiles {
 }
 
 /** Makes an authority of its own and a certificate, as files in a directory. */
-export async function makeCertificate(directory: string, name: string): Promise<CertificateFiles> {
+export async function makeCertificate(
+  directory: string,
+  name: string,
+  validity: { readonly notBeforeDate?: Date; readonly notAfterDate?: Date } = {},
+): Promise<CertificateFiles> {
   const authority = await generate([{ name: 'commonName', value: `authority of ${name}` }], {
     keyType: 'ec',
     algorithm: 'sha256',
@@ -22,6 +26,7 @@ export async function makeCertificate(directory: string, name: string): Promise<
   const made = await generate([{ name: 'commonName', value: name }], {
     keyType: 'ec',
     algorithm: 'sha256',
+    ...validity,
     ca: { cert: authority.cert, key: authority.private },
     extensions: [{ name: 'subjectAltName', altNames: [{ type: 7, ip: '127.0.0.1' }] }],
   })

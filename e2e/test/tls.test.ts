@@ -1,4 +1,5 @@
-import { copyFile, mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { generateKeyPairSync, randomUUID } from 'node:crypto'
+import { copyFile, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import os from 'node:os'
 import path from 'node:path'
 import { connect, type TLSSocket } from 'node:tls'
@@ -31,13 +32,57 @@ const settingsOf = ({ cert, key, ca }: CertificateFiles): Record<string, string>
   SLUICE_TLS_CA_FILE: ca,
 })
 
+async function fileWith(content: string | Buffer): Promise<string> {
+  const file = path.join(directory, `${randomUUID()}.pem`)
+  await writeFile(file, content)
+  return file
+}
+
+/** The files of a good certificate with one of them spoiled, and what the error says. */
+async function malformedFiles(
+  good: CertificateFiles,
+): Promise<readonly (readonly [CertificateFiles, RegExp])[]> {
+  const empty = await fileWith('')
+  const authority = await readFile(good.ca, 'utf8')
+  const { privateKey } = generateKeyPairSync('ed25519')
+  const foreignKey = await fileWith(privateKey.export({ type: 'pkcs8', format: 'pem' }))
+  return [
+    [{ ...good, cert: empty }, /contains no certificate/],
+    [{ ...good, cert: await fileWith('half a file') }, /contains no certificate/],
+    [{ ...good, key: empty }, /contains no unencrypted private key/],
+    [{ ...good, key: foreignKey }, /does not match the certificate/],
+    [{ ...good, ca: empty }, /contains no certificate/],
+    [{ ...good, ca: good.key }, /contains no certificate/],
+    [
+      { ...good, ca: await fileWith(`${authority}\n${authority.slice(0, 200)}`) },
+      /certificate 2 of .* is damaged/,
+    ],
+  ]
+}
+
+test('no process starts with malformed files, and no client with a malformed CA file', async () => {
+  for (const [wrong, reason] of await malformedFiles(own)) {
+    const reader = new EnvReader(settingsOf(wrong))
+    readCredentials(reader)
+    expect(() => reader.finish()).toThrow(reason)
+    if (wrong.ca !== own.ca)
+      expect(() => new Sluice('https://127.0.0.1:1', { caFile: wrong.ca })).toThrow(reason)
+  }
+  const command = ['topic', 'list', '--url', 'https://127.0.0.1:1', '--ca-file', await fileWith('')]
+  expect(await sluice(command, directory)).toMatchObject({
+    code: 1,
+    output: expect.stringContaining('contains no certificate'),
+  })
+})
+
 test('a certificate that is renewed on disk is taken; one that cannot be used changes nothing, with a warning', async () => {
   const files = {
     cert: path.join(directory, 'now-cert.pem'),
     key: path.join(directory, 'now-key.pem'),
-    ca: own.ca,
+    ca: path.join(directory, 'now-ca.pem'),
   }
-  const use = async ({ cert, key }: CertificateFiles): Promise<void> => {
+  const use = async ({ cert, key, ca }: CertificateFiles): Promise<void> => {
+    await copyFile(ca, files.ca)
     await copyFile(cert, files.cert)
     await copyFile(key, files.key)
   }
@@ -70,10 +115,32 @@ test('a certificate that is renewed on disk is taken; one that cannot be used ch
     tls!.look(logger)
     expect(await shown()).toBe('other')
     expect(lines.join()).toContain('the certificate was renewed')
-    await writeFile(files.cert, 'half a file')
-    tls!.look(logger)
-    expect(await shown()).toBe('other')
-    expect(lines.join()).toContain('the one before stays')
+    const rejected = [
+      ...(await malformedFiles(other)),
+      [{ ...own, ca: other.ca }, /not issued by a CA in the CA file/],
+      [
+        await makeCertificate(directory, 'expired', {
+          notBeforeDate: new Date(0),
+          notAfterDate: new Date(1000),
+        }),
+        /expired on/,
+      ],
+      [
+        await makeCertificate(directory, 'early', {
+          notBeforeDate: new Date('2048-01-01'),
+          notAfterDate: new Date('2049-01-01'),
+        }),
+        /not valid before/,
+      ],
+    ] as const
+    for (const [wrong, reason] of rejected) {
+      await use(wrong)
+      lines.length = 0
+      tls!.look(logger)
+      expect(lines).toEqual([expect.stringContaining('the one before stays')])
+      expect(lines[0]).toMatch(reason)
+      expect(await shown()).toBe('other')
+    }
   } finally {
     await app.close()
   }
@@ -90,7 +157,8 @@ describe('a cluster with certificates', () => {
 
   test('serves clients that know its authority, and no client trusts it that knows another', async () => {
     const address = `https://127.0.0.1:${cluster.port}`
-    const client = new Sluice(address, { caFile: own.ca })
+    const savedOnWindows = Buffer.from(`\uFEFF${await readFile(own.ca, 'utf8')}`, 'utf16le')
+    const client = new Sluice(address, { caFile: await fileWith(savedOnWindows) })
     const distrustful = new Sluice(address, { caFile: other.ca, timeoutMs: 1000 })
     try {
       expect(await client.publish('orders', 'secretly')).toMatchObject({ offset: 0 })

@@ -1,6 +1,7 @@
 import { type AccessSettings, readAccessSettings } from '@sluice/access'
 import type { ClusterSettings } from '@sluice/metadata'
 import { CRASH_SAFETY_SETTINGS, type CrashSafetySetting } from '@sluice/persistence'
+import { checkRootCertificate } from '@sluice/postgres'
 import {
   type PublicAccess,
   checkLogLevel,
@@ -85,7 +86,10 @@ export function readBrokerConfig(env: NodeJS.ProcessEnv): BrokerConfig {
     port: reader.integer('BROKER_PORT', { min: 0, max: 65_535, fallback: 7001 }),
     advertisedHost: reader.string('BROKER_ADVERTISED_HOST', { fallback: host }),
     dataDirectory: reader.path('BROKER_DATA_DIR'),
-    databaseUrl: reader.string('BROKER_DATABASE_URL'),
+    databaseUrl: reader.parse('BROKER_DATABASE_URL', (url) => {
+      checkRootCertificate(url)
+      return url
+    }),
     databasePoolMax: reader.integer('BROKER_DATABASE_POOL_MAX', { min: 2, max: 100, fallback: 6 }),
     databaseMayBeOff: reader.parse('BROKER_DATABASE_MAY_BE_OFF', parseCrashSafetySettings, []),
     clusterId: reader.string('SLUICE_CLUSTER_ID', { fallback: '' }),

@@ -1,4 +1,5 @@
 import { networkReason } from '@sluice/foundation'
+import { checkRootCertificate } from '@sluice/postgres'
 import pg from 'pg'
 import { databaseUrl, redactedUrl } from './database-url.js'
 
@@ -43,6 +44,7 @@ export class ExistingServers implements DatabaseServer {
 
 /** Creates a database on a server unless it is there, and gives its address. */
 export async function ensureDatabase(serverUrl: string, name: string): Promise<string> {
+  checkRootCertificate(serverUrl)
   const client = new pg.Client({
     connectionString: serverUrl,
     application_name: 'sluice',

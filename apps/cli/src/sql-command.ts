@@ -1,5 +1,5 @@
 import { networkReason } from '@sluice/foundation'
-import { readRows } from '@sluice/postgres'
+import { checkRootCertificate, readRows } from '@sluice/postgres'
 import pg from 'pg'
 import { type BrokerDatabase, brokerDatabases } from './broker-databases.js'
 import { readClusterFile } from './cluster-file.js'
@@ -29,6 +29,7 @@ class SqlError extends Error {
 export async function runSql(options: SqlOptions): Promise<readonly string[]> {
   const { query, rowsMax } = options
   const broker = findDatabase(options)
+  checkRootCertificate(broker.database)
   const client = new pg.Client({
     connectionString: broker.database,
     application_name: 'sluice sql',

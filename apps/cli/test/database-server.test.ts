@@ -44,6 +44,12 @@ describe('a database on an existing server', () => {
     for (const what of ['b', 'c', 'd']) await ask(server, `DROP DATABASE ${name(what)}`)
   })
 
+  test('is not contacted when its CA file is empty', async () => {
+    await expect(ensureDatabase(`${server}?sslrootcert=/dev/null`, 'broker')).rejects.toThrow(
+      'the sslrootcert file /dev/null contains no certificate',
+    )
+  })
+
   test('that cannot be reached is named without its password', async () => {
     const failure = ensureDatabase('postgres://me:secret@127.0.0.1:1/x', 'broker')
     await expect(failure).rejects.toThrow(

@@ -26,3 +26,10 @@ test('the key is that of the options, else the address has name and password, el
   expect(await ask(withPassword)).toBe(`Basic ${Buffer.from('me:secret').toString('base64')}`)
   expect(await ask(withPassword, 'mine')).toBe('Bearer mine')
 })
+
+test('an address that is rejected is quoted without its key', () => {
+  expect(() => new Sluice('htp://me:hunter2@127.0.0.1:1')).toThrow(
+    '"htp://***@127.0.0.1:1" is not an address',
+  )
+  expect(() => new Sluice('me:hunter2@127.0.0.1:1')).toThrow('"***@127.0.0.1:1" is not an address')
+})

@@ -2,6 +2,7 @@ export { type PostgresOptions, PostgresServer, startPostgres } from './postgres-
 export { type ReadLimits, readRows, type SqlRows } from './reading/read-rows.js'
 export { ReaderRoleError } from './reading/reader-role.js'
 export { SqlReader } from './reading/sql-reader.js'
+export { checkRootCertificate } from './root-certificate.js'
 export type { ServerExit } from './server-process.js'
 export { PostgresStartError, type PostgresStartReason } from './start-error.js'
 export { startTemporaryPostgres, type TemporaryServer } from './temporary-server.js'

@@ -330,6 +330,22 @@ describe('TLS', () => {
     await eventually(() => expect(idle.closed).toBe(true))
   })
 
+  test('an empty CA, certificate or key, and a key of another certificate, are rejected before any connection', async () => {
+    const address = { host: LOCALHOST, port: 1 }
+    for (const wrong of [
+      { ca: '' },
+      { ca: new Uint8Array() },
+      { cert: '' },
+      { key: '' },
+      { key: stranger.key },
+    ]) {
+      const tls = { ...good, ...wrong }
+      const option = `tls.${Object.keys(wrong).join()}`
+      expect(() => network.node(1, { tls })).toThrow(option)
+      await expect(UtilityConnection.open({ address, tls })).rejects.toThrow(option)
+    }
+  })
+
   test('administrators show a certificate too', async () => {
     const node = network.node(1, { tls: good })
     await node.start()

@@ -1,8 +1,10 @@
+import type { X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { createSecureContext, type SecureContext } from 'node:tls'
-import { messageOf } from '@sluice/foundation'
+import { checkPrivateKey, decodeText, messageOf, parseCertificates, systemClock } from '@sluice/foundation'
 import type { RpcTls } from '@sluice/rpc'
 import type { Logger } from 'pino'
+import { trustProblem } from './certificate-trust.js'
 import type { EnvReader } from './env-reader.js'
 
 /** What the files of a certificate hold: PEM. */
@@ -16,6 +18,14 @@ interface CertificateTexts {
 /** Their paths. */
 type CertificateFiles = CertificateTexts
 
+/** Files that were validated. */
+interface LoadedCertificate {
+  readonly texts: CertificateTexts
+  readonly context: SecureContext
+  readonly chain: readonly X509Certificate[]
+  readonly authorities: readonly X509Certificate[] | undefined
+}
+
 /** How often the files are looked at. Milliseconds. */
 const LOOK_MS = 60_000
 
@@ -25,15 +35,13 @@ export class Certificates implements RpcTls {
   readonly takesPlain: boolean
   readonly #files: CertificateFiles
   readonly #listeners: (() => void)[] = []
-  #texts: CertificateTexts
-  #context: SecureContext
+  #current: LoadedCertificate
 
-  /** @throws Error when a file cannot be read, or key and certificate do not fit */
+  /** @throws Error when a file is unreadable, empty or damaged, or the key does not match the certificate */
   constructor(files: CertificateFiles, takesPlain: boolean) {
     this.#files = files
     this.takesPlain = takesPlain
-    this.#texts = readAll(files)
-    this.#context = createSecureContext(this.#texts)
+    this.#current = load(files, readAll(files))
   }
 
   get isMutual(): boolean {
@@ -41,11 +49,11 @@ export class Certificates implements RpcTls {
   }
 
   get texts(): CertificateTexts {
-    return this.#texts
+    return this.#current.texts
   }
 
   get context(): SecureContext {
-    return this.#context
+    return this.#current.context
   }
 
   /** Calls `listener` whenever the files hold something else that can be used. */
@@ -55,6 +63,9 @@ export class Certificates implements RpcTls {
 
   /** Looks at the files from now on. @returns ends that */
   watch(logger: Logger, everyMs = LOOK_MS): () => void {
+    const reason = problemOf(this.#current)
+    if (reason !== undefined)
+      logger.warn({ file: this.#files.cert, reason }, 'peers may reject the certificate')
     const timer = setInterval(() => this.look(logger), everyMs)
     timer.unref()
     return () => clearInterval(timer)
@@ -64,11 +75,19 @@ export class Certificates implements RpcTls {
   look(logger: Logger): void {
     try {
       const texts = readAll(this.#files)
-      if (JSON.stringify(texts) === JSON.stringify(this.#texts)) return
-      this.#context = createSecureContext(texts)
-      this.#texts = texts
+      if (JSON.stringify(texts) === JSON.stringify(this.texts)) return
+      const next = load(this.#files, texts)
+      const problem = problemOf(next)
+      // A certificate that works is never given up for one that does not. One that does not work is always replaced.
+      if (problem !== undefined && problemOf(this.#current) === undefined) throw new Error(problem)
+      this.#current = next
       for (const listener of this.#listeners) listener()
-      logger.info({ file: this.#files.cert }, 'the certificate was renewed')
+      if (problem === undefined) logger.info({ file: this.#files.cert }, 'the certificate was renewed')
+      else
+        logger.warn(
+          { file: this.#files.cert, reason: problem },
+          'the certificate was replaced, but peers may reject it',
+        )
     } catch (error) {
       logger.warn(
         { file: this.#files.cert, reason: messageOf(error) },
@@ -111,12 +130,24 @@ export function readCertificates(
   try {
     return new Certificates({ cert, key, ca }, takesPlain)
   } catch (error) {
-    reader.reject(`${names.cert}: ${messageOf(error)}`)
+    const settings = [names.cert, names.key, ...(ca === undefined ? [] : [names.ca])]
+    reader.reject(`${settings.join(', ')}: ${messageOf(error)}`)
     return undefined
   }
 }
 
 function readAll({ cert, key, ca }: CertificateFiles): CertificateTexts {
-  const read = (file: string): string => readFileSync(file, 'utf8')
+  const read = (file: string): string => decodeText(readFileSync(file))
   return { cert: read(cert), key: read(key), ca: ca === undefined ? undefined : read(ca) }
+}
+
+function load(files: CertificateFiles, texts: CertificateTexts): LoadedCertificate {
+  const chain = parseCertificates(texts.cert, files.cert)
+  checkPrivateKey(chain[0]!, texts.key, files.key)
+  const authorities = files.ca === undefined ? undefined : parseCertificates(texts.ca ?? '', files.ca)
+  return { texts, context: createSecureContext(texts), chain, authorities }
+}
+
+function problemOf({ chain, authorities }: LoadedCertificate): string | undefined {
+  return trustProblem(chain, authorities, systemClock.now())
 }

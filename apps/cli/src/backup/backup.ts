@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { BUILD_VERSION, delay, makeDirectoryDurably } from '@sluice/foundation'
 import { type DatabaseShape, DatabaseView, type TableCopy } from '@sluice/persistence'
+import { checkRootCertificate } from '@sluice/postgres'
 import { copyWithoutZeros, openBrokerFiles, type OpenFile } from './broker-files.js'
 import { logHolder } from './log-holder.js'
 import { BackupError, type BackupFile, digestOfFile, type Manifest, writeManifest } from './manifest.js'
@@ -57,6 +58,7 @@ interface HeldSource extends OpenSource {
  */
 export async function backUp(options: BackupOptions): Promise<BackupResult> {
   const { target, clusterId } = options
+  for (const { database } of options.brokers) checkRootCertificate(database)
   await prepare(target)
   const sources: OpenSource[] = []
   try {

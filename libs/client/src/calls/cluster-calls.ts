@@ -1,11 +1,11 @@
 import { randomBytes } from 'node:crypto'
-import { readFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import { Agent } from 'undici'
 import { SluiceError } from '../sluice-error.js'
 import { AddressWatch } from './address-watch.js'
 import { attempt } from './attempt.js'
 import { backOffMs } from './back-off.js'
+import { readCaFile } from './ca-file.js'
 import type { Answer, Attempt } from './call.js'
 import type { ClusterAddress } from './cluster-address.js'
 
@@ -36,7 +36,7 @@ export class ClusterCalls {
 
   /**
    * @param addresses at least one; the first that serves is used
-   * @throws Error when the file of certificates cannot be read
+   * @throws Error when the CA file cannot be read or has no usable certificate
    */
   constructor(
     addresses: readonly ClusterAddress[],
@@ -50,7 +50,7 @@ export class ClusterCalls {
   ) {
     this.#addresses = addresses
     this.#onRetry = onRetry
-    const ca = caFile === undefined ? {} : { ca: readFileSync(caFile, 'utf8') }
+    const ca = caFile === undefined ? {} : { ca: readCaFile(caFile) }
     const connect = { timeout: CONNECT_MS, ...ca }
     this.#dispatcher = new Agent({ connect })
     this.#watches = addresses.map(({ base }) => new AddressWatch(base, connect))

@@ -1,5 +1,7 @@
 import tls from 'node:tls'
+import { checkPrivateKey, messageOf, parseCertificates } from '@sluice/foundation'
 import type { Refusal } from './refusal.js'
+import { TransportError } from './transport-error.js'
 
 /** Both ends show a certificate of one of the authorities (mutual TLS 1.3). PEM. */
 export interface TransportTls {
@@ -9,6 +11,19 @@ export interface TransportTls {
   readonly key: string | Uint8Array
   /** Whether a node's certificate must name the host of its address (subject alternative name). Default false. */
   readonly checkAddress?: boolean
+}
+
+/** @throws TransportError INVALID_OPTION when a part is empty or damaged, or the key does not match the certificate */
+export function checkTls(material: TransportTls | undefined): void {
+  if (material === undefined) return
+  const textOf = (pem: string | Uint8Array): string => Buffer.from(pem).toString()
+  try {
+    parseCertificates(textOf(material.ca), 'the option tls.ca')
+    const [certificate] = parseCertificates(textOf(material.cert), 'the option tls.cert')
+    checkPrivateKey(certificate!, textOf(material.key), 'the option tls.key')
+  } catch (error) {
+    throw new TransportError('INVALID_OPTION', messageOf(error))
+  }
 }
 
 /** What both `tls.connect` and `tls.createServer` are given. */

@@ -3,7 +3,7 @@ import { ADDRESS_BYTES_MAX, CLUSTER_ID_BYTES, isZero, type PeerHello, UUID_BYTES
 import type { AddressFamily, LookupFunction } from './name-cache.js'
 import type { QueueBounds } from './priority-queues.js'
 import type { Refusal } from './refusal.js'
-import type { TransportTls } from './tls.js'
+import { checkTls, type TransportTls } from './tls.js'
 import { TransportError } from './transport-error.js'
 
 /** Milliseconds, if not said otherwise. */
@@ -124,6 +124,7 @@ export function checkOptions(
   check(role !== 'admin', 'role', 'is node or observer; administrators open a utility connection')
   check(role === 'node' || options.listen === undefined, 'listen', 'is for nodes only')
   checkSecret(options.secret)
+  checkTls(options.tls)
   checkBounds(bounds)
 }
 

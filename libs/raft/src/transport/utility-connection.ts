@@ -6,7 +6,7 @@ import { dial } from './dial.js'
 import { CLUSTER_ID_BYTES, type PeerHello, UUID_BYTES } from './hello.js'
 import { type AddressFamily, type LookupFunction, NameCache, systemLookup } from './name-cache.js'
 import { OpenSockets } from './open-sockets.js'
-import type { TransportTls } from './tls.js'
+import { checkTls, type TransportTls } from './tls.js'
 import { TransportError } from './transport-error.js'
 import {
   checkAddress,
@@ -52,6 +52,7 @@ export class UtilityConnection {
     checkAddress(address)
     checkIdentity(identity)
     checkSecret(secret)
+    checkTls(options.tls)
     const timings = { ...DEFAULT_TRANSPORT_TIMINGS, ...options.timings }
     const clock = options.clock ?? systemClock
     const sockets = new OpenSockets()

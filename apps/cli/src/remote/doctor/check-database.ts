@@ -1,4 +1,5 @@
 import { networkReason } from '@sluice/foundation'
+import { checkRootCertificate } from '@sluice/postgres'
 import pg from 'pg'
 import { redactedUrl } from '../../database-url.js'
 import { counted } from '../amount-text.js'
@@ -49,6 +50,11 @@ function serverOf(url: string): string {
 
 async function checkServer(url: string): Promise<readonly Finding[]> {
   const subject = redactedUrl(url)
+  try {
+    checkRootCertificate(url)
+  } catch (error) {
+    return [refusal(subject, error)]
+  }
   const client = new pg.Client({
     connectionString: url,
     application_name: 'sluice doctor',

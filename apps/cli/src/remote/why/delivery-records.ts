@@ -1,3 +1,4 @@
+import { checkRootCertificate } from '@sluice/postgres'
 import pg from 'pg'
 import type { BrokerDatabase } from '../../broker-databases.js'
 
@@ -78,6 +79,7 @@ export async function deliveryRecords(
 }
 
 async function readRecord(database: string, topic: string, number: number): Promise<Found | undefined> {
+  checkRootCertificate(database)
   const client = new pg.Client({
     connectionString: database,
     application_name: 'sluice why',

@@ -1,0 +1,24 @@
+import { X509Certificate } from 'node:crypto'
+import { readFileSync } from 'node:fs'
+
+const CERTIFICATE_BEGIN = /(?=-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----)/
+
+/**
+ * Reads the certificates of a CA file. Node would trust the public roots in place of an empty one.
+ * @returns at least one certificate, in PEM
+ * @throws Error when the file cannot be read, has no certificate, or has a damaged one
+ */
+export function readCaFile(path: string): string[] {
+  // PEM is ASCII, so dropping zero bytes decodes UTF-16 too.
+  const text = readFileSync(path, 'latin1').replaceAll('\0', '')
+  const blocks = `\n${text}`.split(CERTIFICATE_BEGIN).slice(1)
+  if (blocks.length === 0) throw new Error(`the CA file ${path} contains no certificate in PEM format`)
+  for (const [index, block] of blocks.entries()) {
+    try {
+      new X509Certificate(block)
+    } catch (cause) {
+      throw new Error(`certificate ${index + 1} of the CA file ${path} is damaged or incomplete`, { cause })
+    }
+  }
+  return blocks
+}

@@ -58,7 +58,24 @@ export default tseslint.config(
     rules: {
       'jest/no-disabled-tests': 'error',
       'jest/no-focused-tests': 'error',
-      'jest/expect-expect': 'off',
+      // Each name is a helper that ends in `expect`. Helpers that only wait, or only set up, do not belong here.
+      'jest/expect-expect': [
+        'error',
+        {
+          assertFunctionNames: [
+            'expect',
+            'expectBroken',
+            'expectDelivered',
+            'expectRefusal',
+            'behavesLike',
+            'checkStays',
+            'checkSurvivors',
+            'pair.check',
+            'roundTrip',
+            'load.drain',
+          ],
+        },
+      ],
       'jest/no-standalone-expect': 'off',
       'jest/no-conditional-expect': 'off',
       '@typescript-eslint/no-unsafe-assignment': 'off',

@@ -6,6 +6,7 @@ import path from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import type { RecoveryView } from '@sluice/contracts'
 import { SeededRandom } from '@sluice/foundation'
+import { eventually } from '@sluice/foundation/testing'
 import { BrokerLog } from '../src/chaos/broker-log.js'
 import { LinkProxy } from '../src/chaos/link-proxy.js'
 import { mutate, mutatedSources } from '../src/chaos/mutant.js'
@@ -197,7 +198,7 @@ describe('the proxy between brokers', () => {
 
   test('carries bytes both ways', async () => {
     socket.write('ping')
-    await arrives('ping')
+    await eventually(() => expect(received).toBe('ping'))
   })
 
   test.each([

@@ -35,15 +35,17 @@ test.each(SEEDS)('seed %i: every kind comes, some alone and some together, with 
 })
 
 test.each(SEEDS)('seed %i: damage to a log or a full disk never meets another fault of brokers', (seed) => {
-  for (const { faults } of plan(seed)) {
-    const families = faults.map(({ kind }) => factsOf(kind).family)
-    if (!families.some((family) => family === 'log' || family === 'disk')) continue
-    expect(families.filter((family) => family !== 'manager')).toHaveLength(1)
-  }
+  const damaging = plan(seed)
+    .map(({ faults }) => faults.map(({ kind }) => factsOf(kind).family))
+    .filter((families) => families.includes('log') || families.includes('disk'))
+  expect(damaging.length).toBeGreaterThan(0)
+  for (const families of damaging) expect(families.filter((family) => family !== 'manager')).toHaveLength(1)
 })
 
 test('a log is damaged on one broker only, which is away long enough for the others to elect', () => {
-  for (const { faults, holdMs } of plan(3, parseFaultKinds('log'))) {
+  const episodes = plan(3, parseFaultKinds('log'))
+  expect(episodes.length).toBeGreaterThan(0)
+  for (const { faults, holdMs } of episodes) {
     expect(faults[0]!.targets).toHaveLength(1)
     expect(holdMs).toBeGreaterThanOrEqual(6000)
   }

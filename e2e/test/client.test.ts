@@ -147,11 +147,12 @@ test('a consumer without a group leaves nothing behind', async () => {
   }
   await sluice.publish('once', 'hello')
   const before = await countConsumers()
-  for await (const message of sluice.subscribe('once')) {
-    expect(await countConsumers()).toBe(before + 1)
-    expect(message.text).toBe('hello')
+  let first: unknown
+  for await (const { text } of sluice.subscribe('once')) {
+    first = { text, consumers: await countConsumers() }
     break
   }
+  expect(first).toEqual({ text: 'hello', consumers: before + 1 })
   await until(
     async () => (await countConsumers()) === before,
     10_000,

@@ -81,11 +81,13 @@ test('messages of the client library belong to the traces that their headers nam
   })
   await sluice.publish('orders', 'm')
   await sluice.close()
+  const commits = () => collector.spans.filter(({ name }) => name === 'commit')
   await until(
-    () => collector.spans.some(({ name, traceId }) => name === 'commit' && traceId === TRACE),
+    () => commits().length > 0,
     20_000,
     () => `these came: ${JSON.stringify(collector.spans)}`,
   )
+  expect(commits().map(({ traceId }) => traceId)).toEqual([TRACE])
 }, 90_000)
 
 test('a collector that never answers holds up no call, and no stop', async () => {

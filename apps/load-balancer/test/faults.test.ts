@@ -110,7 +110,9 @@ describe('another manager is asked', () => {
     const id = 'ab'.repeat(16)
     for (let count = 0; count < 2; count += 1)
       await world.post('/producer/produce', {}, { headers: { 'idempotency-key': id } })
-    for (const { headers } of world.write.flatMap(({ calls }) => calls))
+    const calls = world.write.flatMap(({ calls }) => calls)
+    expect(calls.length).toBeGreaterThanOrEqual(2)
+    for (const { headers } of calls)
       expect(headers).toMatchObject({
         'x-request-id': id,
         'x-sluice-retry': '1',

@@ -46,12 +46,15 @@ describe('commands', () => {
   })
 
   test('random bytes are a command or nothing', () => {
-    fc.assert(
-      fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
-        const command = decodeCommand(bytes)
-        if (command !== undefined)
-          expect(encodeCommand(command.kind, command.id, command.body)).toEqual(bytes)
-      }),
-    )
+    const noise = fc
+      .sample(fc.tuple(fc.nat(3), fc.uint8Array({ maxLength: 40, size: 'max' })), { seed: 1, numRuns: 500 })
+      .map(([kind, rest]) => Uint8Array.of(kind, ...rest))
+    const accepted = noise.filter((bytes) => decodeCommand(bytes) !== undefined)
+    expect(accepted.length).toBeGreaterThan(0)
+    expect(accepted.length).toBeLessThan(noise.length / 2)
+    for (const bytes of accepted) {
+      const { kind, id, body } = decodeCommand(bytes)!
+      expect(encodeCommand(kind, id, body)).toEqual(bytes)
+    }
   })
 })

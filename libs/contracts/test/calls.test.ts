@@ -1,5 +1,6 @@
 import { describe, expect, test } from '@jest/globals'
 import * as contracts from '@sluice/contracts'
+import { thrownErrors } from '@sluice/foundation/testing'
 import fc from 'fast-check'
 
 const u32 = fc.integer({ min: 0, max: 2 ** 32 - 1 })
@@ -230,16 +231,10 @@ test('random bytes are refused with INVALID_REQUEST or read, never anything else
     contracts.decodeTrimCall,
     contracts.decodeJson,
   ]
-  fc.assert(
-    fc.property(fc.uint8Array({ maxLength: 120 }), (noise) => {
-      for (const decode of decoders) {
-        try {
-          decode(noise)
-        } catch (error) {
-          expect(error).toMatchObject({ code: 'INVALID_REQUEST' })
-        }
-      }
-    }),
-    { numRuns: 500 },
-  )
+  const noise = fc.sample(fc.uint8Array({ maxLength: 120, size: 'max' }), { seed: 1, numRuns: 500 })
+  for (const decode of decoders) {
+    const errors = thrownErrors<Uint8Array>(noise, decode)
+    expect([decode.name, errors.length]).not.toEqual([decode.name, 0])
+    for (const error of errors) expect(error).toMatchObject({ code: 'INVALID_REQUEST' })
+  }
 })

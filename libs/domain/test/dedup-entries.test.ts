@@ -10,6 +10,7 @@ import {
   verifyRecordBatch,
   withDedupEntries,
 } from '@sluice/domain'
+import { thrownErrors } from '@sluice/foundation/testing'
 import fc from 'fast-check'
 
 const record = (value: string): RecordData => ({
@@ -40,13 +41,8 @@ test('dedup entries that are damaged, or not within the records, are a typed err
   const packed = packedDedupEntries(encodeRecordBatch({ records: withDedupEntries([record('a')], entries) }))!
   expect(() => decodeDedupEntries(packed, 1)).toThrow('not within its records')
   expect(decodeDedupEntries(packed, 3)).toEqual(entries)
-  fc.assert(
-    fc.property(fc.uint8Array({ maxLength: 80 }), (bytes) => {
-      try {
-        decodeDedupEntries(bytes, 10)
-      } catch (error) {
-        expect(error).toMatchObject({ code: 'CORRUPT_BATCH' })
-      }
-    }),
-  )
+  const noise = fc.sample(fc.uint8Array({ maxLength: 80, size: 'max' }), { seed: 1, numRuns: 100 })
+  const errors = thrownErrors(noise, (bytes) => decodeDedupEntries(bytes, 10))
+  expect(errors.length).toBeGreaterThan(noise.length / 2)
+  for (const error of errors) expect(error).toMatchObject({ code: 'CORRUPT_BATCH' })
 })

@@ -10,6 +10,7 @@ import {
   toOffset,
   verifyRecordBatch,
 } from '@sluice/domain'
+import { thrownErrors } from '@sluice/foundation/testing'
 import fc from 'fast-check'
 
 const text = (value: string): Uint8Array => new TextEncoder().encode(value)
@@ -138,8 +139,11 @@ test('offset and epoch are all that stamping changes', () => {
 
 test('decoding copies nothing: keys and values are views of the batch', () => {
   const bytes = hex(THREE_RECORDS)
-  for (const { key, value } of decodeRecords(bytes))
-    for (const part of [key, value]) expect(part === null || part.buffer === bytes.buffer).toBe(true)
+  const parts = decodeRecords(bytes)
+    .flatMap(({ key, value }) => [key, value])
+    .filter((part) => part !== null)
+  expect(parts.length).toBeGreaterThan(2)
+  for (const part of parts) expect(part.buffer).toBe(bytes.buffer)
 })
 
 function outcomeOf(call: () => unknown): string {
@@ -173,30 +177,26 @@ describe('damage', () => {
   })
 
   test('random bytes give CORRUPT_BATCH and nothing else', () => {
-    const mostly = fc.tuple(fc.uint8Array({ minLength: 61, maxLength: 300 }), fc.nat(), fc.nat(255))
-    fc.assert(
-      fc.property(mostly, ([noise]) => {
-        const bytes = noise.slice()
-        // A right header, so that the records' own lengths are what is tried.
-        const view = new DataView(bytes.buffer)
-        view.setBigInt64(0, 0n)
-        view.setInt32(8, bytes.length - 12)
-        view.setInt8(16, 2)
-        view.setInt16(21, 0)
-        view.setInt32(23, 2)
-        view.setBigInt64(27, 0n)
-        view.setBigInt64(35, 0n)
-        view.setInt32(57, 3)
-        for (const decode of [decodeRecords, recordPositions]) {
-          try {
-            decode(bytes)
-          } catch (error) {
-            expect(error).toMatchObject({ code: 'CORRUPT_BATCH' })
-          }
-        }
-      }),
-      { numRuns: 2000 },
-    )
+    const noises = fc.sample(fc.uint8Array({ minLength: 61, maxLength: 300 }), { seed: 1, numRuns: 2000 })
+    const batches = noises.map((noise) => {
+      const bytes = noise.slice()
+      // A right header, so that the records' own lengths are what is tried.
+      const view = new DataView(bytes.buffer)
+      view.setBigInt64(0, 0n)
+      view.setInt32(8, bytes.length - 12)
+      view.setInt8(16, 2)
+      view.setInt16(21, 0)
+      view.setInt32(23, 2)
+      view.setBigInt64(27, 0n)
+      view.setBigInt64(35, 0n)
+      view.setInt32(57, 3)
+      return bytes
+    })
+    for (const decode of [decodeRecords, recordPositions]) {
+      const errors = thrownErrors<Uint8Array>(batches, decode)
+      expect(errors).toHaveLength(batches.length)
+      for (const error of errors) expect(error).toMatchObject({ code: 'CORRUPT_BATCH' })
+    }
   })
 
   test('records that do not decode are refused before they are stored, though the checksum is right', () => {

@@ -15,6 +15,7 @@ import {
   RecentBudget,
   resident,
 } from '@sluice/partition'
+import { thrownErrors } from '@sluice/foundation/testing'
 import fc from 'fast-check'
 
 const text = new TextEncoder()
@@ -104,17 +105,11 @@ describe('commands', () => {
   })
 
   test('random bytes give a typed error or a command, never anything else', () => {
-    fc.assert(
-      fc.property(fc.uint8Array({ maxLength: 120 }), (bytes) => {
-        try {
-          decodePartitionCommand(bytes)
-        } catch (error) {
-          expect(error).toMatchObject({
-            code: expect.stringMatching(/^(CORRUPT_BATCH|UNSUPPORTED_VERSION)$/),
-          })
-        }
-      }),
-    )
+    const noise = fc.sample(fc.uint8Array({ maxLength: 120 }), { seed: 1, numRuns: 1000 })
+    const errors = thrownErrors(noise, decodePartitionCommand)
+    expect(errors.length).toBeGreaterThan(noise.length / 2)
+    for (const error of errors)
+      expect(error).toMatchObject({ code: expect.stringMatching(/^(CORRUPT_BATCH|UNSUPPORTED_VERSION)$/) })
   })
 })
 

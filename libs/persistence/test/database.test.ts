@@ -81,7 +81,8 @@ test('a later version whose tables this one cannot use is refused before anythin
 
 test('two processes may create it at once', async () => {
   await Promise.all([ensureDatabase(url), ensureDatabase(url), ensureDatabase(url)])
-  await open()
+  const { rows } = await sql`SELECT current_database() AS name`.execute(await open())
+  expect(rows).toEqual([{ name: NAME }])
 })
 
 test('integers of 64 bits are numbers, and one that no number holds is a bug', async () => {

@@ -72,21 +72,27 @@ describe('frames between hosts', () => {
 
   test('every flipped bit gives a message or a decode error, never anything else', () => {
     const frame = example()
+    const seen = { rejected: 0, entries: 0 }
     for (let bit = 0; bit < frame.length * 8; bit++) {
       const flipped = Uint8Array.from(frame)
       flipped[bit >> 3]! ^= 1 << (bit & 7)
-      for (const { entries } of decoded(flipped) ?? [])
-        for (const { data } of entries) expect(data.buffer).toBe(flipped.buffer)
+      const messages = decoded(flipped)
+      if (messages === undefined) seen.rejected++
+      for (const { data } of messages?.flatMap(({ entries }) => entries) ?? []) {
+        expect(data.buffer).toBe(flipped.buffer)
+        seen.entries++
+      }
     }
+    expect(seen.rejected).toBeGreaterThan(0)
+    expect(seen.entries).toBeGreaterThan(0)
   })
 
-  test('random bytes never cost more memory than the frame has', () => {
+  test('random bytes after a valid head are rejected', () => {
     const random = new SeededRandom(5)
+    const head = example().subarray(0, HEAD_BYTES)
     for (let run = 0; run < 2000; run++) {
-      const bytes = Uint8Array.from({ length: random.below(300) }, () => random.below(256))
-      if (bytes.length > 0) bytes[0] = 3
-      for (const { entries } of decoded(bytes) ?? [])
-        expect(entries.length * 13).toBeLessThanOrEqual(bytes.length)
+      const noise = Array.from({ length: 1 + random.below(300) }, () => random.below(256))
+      expect(decoded(Uint8Array.of(...head, ...noise))).toBeUndefined()
     }
   })
 

@@ -1,4 +1,4 @@
-import { describe, test } from '@jest/globals'
+import { describe, expect, test } from '@jest/globals'
 import { BY_TRANSFER } from '../src/core/message.js'
 import { MessageKind, Role } from '../src/core/types.js'
 import { electionSafety } from '../src/testing/invariants/election-safety.js'
@@ -115,7 +115,7 @@ describe('I16, one change at a time', () => {
       configurationEntry(1, 1, joint),
       configurationEntry(2, 1, configuration([4, 5, 6])),
     ])
-    oneChangeAtATime(group()).settled?.(replica({ log }))
+    expect(() => oneChangeAtATime(group()).settled!(replica({ log }))).not.toThrow()
   })
 })
 

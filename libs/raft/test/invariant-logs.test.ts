@@ -1,4 +1,4 @@
-import { describe, test } from '@jest/globals'
+import { describe, expect, test } from '@jest/globals'
 import { CommitLedger } from '../src/testing/invariants/commit-ledger.js'
 import { committedForEver } from '../src/testing/invariants/committed-for-ever.js'
 import { committedOnQuorum } from '../src/testing/invariants/committed-on-quorum.js'
@@ -41,7 +41,7 @@ describe('I4, leader append-only', () => {
     const check = leaderAppendOnly()
     check.settled?.(leader({ log: logOf(1, 1, 1), term: 1 }))
     check.settled?.(replica({ log: logOf(1, 2), term: 2, changedFrom: 2 }))
-    check.settled?.(leader({ log: logOf(1, 2, 3), term: 3, changedFrom: 3 }))
+    expect(() => check.settled!(leader({ log: logOf(1, 2, 3), term: 3, changedFrom: 3 }))).not.toThrow()
   })
 })
 
@@ -67,7 +67,8 @@ describe('I5, log matching', () => {
   test('lets an index and a term be used again when nobody heard of them and no disk has them', () => {
     const check = logMatching()
     check.settled?.(replica({ log: MemoryLog.of([entry(1, 1, 7)]), disk: diskOf(logOf()) }))
-    check.settled?.(replica({ log: MemoryLog.of([entry(1, 1, 8)]), disk: diskOf(logOf()) }))
+    const reused = replica({ log: MemoryLog.of([entry(1, 1, 8)]), disk: diskOf(logOf()) })
+    expect(() => check.settled!(reused)).not.toThrow()
   })
 
   test('finds terms that decrease within a log', () => {

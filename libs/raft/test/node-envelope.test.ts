@@ -1,4 +1,5 @@
 import { describe, expect, test } from '@jest/globals'
+import { thrownErrors } from '@sluice/foundation/testing'
 import fc from 'fast-check'
 import type { RaftGroupId } from '../src/core/types.js'
 import {
@@ -68,15 +69,10 @@ describe('forwarded commands', () => {
   })
 
   test('random bytes give their own error only', () => {
-    fc.assert(
-      fc.property(fc.uint8Array({ maxLength: 100 }), (bytes) => {
-        try {
-          decodeForwarded(bytes)
-        } catch (error) {
-          expect(error).toBeInstanceOf(EnvelopeError)
-        }
-      }),
-    )
+    const noise = fc.sample(fc.uint8Array({ maxLength: 100, size: 'max' }), { seed: 1, numRuns: 1000 })
+    const errors = thrownErrors(noise, decodeForwarded)
+    expect(errors).toHaveLength(noise.length)
+    for (const error of errors) expect(error).toBeInstanceOf(EnvelopeError)
   })
 })
 

@@ -65,6 +65,13 @@ class Losses {
     if (kind !== 'stop') await this.#start(name)
   }
 
+  async writeUntilAcknowledged(): Promise<void> {
+    await eventually(async () => {
+      await this.#write(this.#names[0]!)
+      expect(this.acknowledged).not.toEqual([])
+    })
+  }
+
   /** Everybody runs, is reached, and has what it lost. */
   async heal(): Promise<void> {
     this.#network.heal()
@@ -158,9 +165,12 @@ describe('whatever order nodes are lost in, a minority at a time', () => {
       root = await mkdtemp(join(tmpdir(), 'raft-losses-'))
       losses = new Losses(new SeededRandom(seed), root, count)
       await losses.heal()
+      // The steps may draw no write, or only writes that fail.
+      await losses.writeUntilAcknowledged()
       for (let i = 0; i < STEPS; i++) await losses.step()
       await losses.heal()
       const all = await losses.texts()
+      expect(all).toHaveLength(count)
       for (const texts of all) {
         expect(texts).toEqual(all[0])
         expect({

@@ -1,5 +1,6 @@
 import { getEventListeners } from 'node:events'
 import { describe, expect, jest, test } from '@jest/globals'
+import { thrownErrors } from '@sluice/foundation/testing'
 import fc from 'fast-check'
 import { CommandFailedError } from '../src/node/errors.js'
 import { applyContext } from '../src/objects/apply-context.js'
@@ -526,16 +527,11 @@ describe('bytes', () => {
   })
 
   test('random ones give decode errors, or values, and nothing else', () => {
-    fc.assert(
-      fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
-        for (const decode of [decodeValue, decodeCommand])
-          try {
-            decode(bytes)
-          } catch (error) {
-            expect(error).toBeInstanceOf(ReplicatedDecodeError)
-          }
-      }),
-      { numRuns: 2000 },
-    )
+    const noise = fc.sample(fc.uint8Array({ maxLength: 60 }), { seed: 1, numRuns: 2000 })
+    for (const decode of [decodeValue, decodeCommand]) {
+      const errors = thrownErrors<Uint8Array>(noise, decode)
+      expect(errors.length).toBeGreaterThan(noise.length / 2)
+      for (const error of errors) expect(error).toBeInstanceOf(ReplicatedDecodeError)
+    }
   })
 })

@@ -44,8 +44,13 @@ describe('safety', () => {
           hardState: { term: 1, vote: 0, commit: 1 },
         }))
         cluster.isolate(1)
-        const driver = cluster.elect(candidate)
-        if (driver.core.role === Role.LEADER) expect(holders).toContain(candidate)
+        // A holder gets all four votes. Any other candidate gets at most two, its own included.
+        const isElected = cluster.elect(candidate).core.role === Role.LEADER
+        expect({ holders, candidate, isElected }).toEqual({
+          holders,
+          candidate,
+          isElected: holders.includes(candidate),
+        })
       }
     }
   })

@@ -466,7 +466,7 @@ describe('the throttle', () => {
         for (const { frame } of network.log)
           if (frame.kind === SnapshotFrameKind.CHUNK)
             bytes.set(frame.group, (bytes.get(frame.group) ?? 0) + frame.data.length)
-        expect([...bytes.values()].every((sum) => sum > 60_000)).toBe(true)
+        expect([...bytes.values()].map((sum) => sum > 60_000)).toEqual([true, true, true])
       }
       expect(ticks).toBeLessThan(40)
     }

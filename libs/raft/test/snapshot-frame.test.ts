@@ -127,6 +127,7 @@ describe('a snapshot frame', () => {
 
   test('of random bytes, also with a head and a checksum that are right, is refused or bounded by them', () => {
     const random = new SeededRandom(11)
+    let accepted = 0
     for (let round = 0; round < 20_000; round++) {
       const size = random.below(160)
       const bytes = Buffer.from(Uint8Array.from({ length: size }, () => random.below(256)))
@@ -139,9 +140,11 @@ describe('a snapshot frame', () => {
         if (size >= 28 && random.below(2) === 0) bytes.writeDoubleLE(random.below(1000), 20)
         return bytes
       })
-      if (!isRefused(frame))
-        expect(encodeSnapshotFrame(decodeSnapshotFrame(frame))).toEqual(Uint8Array.from(frame))
+      if (isRefused(frame)) continue
+      accepted++
+      expect(encodeSnapshotFrame(decodeSnapshotFrame(frame))).toEqual(Uint8Array.from(frame))
     }
+    expect(accepted).toBeGreaterThan(0)
   })
 })
 

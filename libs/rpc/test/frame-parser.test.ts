@@ -52,17 +52,42 @@ describe('a stream of frames', () => {
     expect(got).toEqual(frames)
   })
 
-  test('of random bytes is refused with PROTOCOL and never takes more than a frame', () => {
+  test('is rejected with PROTOCOL at a length out of range or an unknown kind, after the frames before it', () => {
+    const frameBytesMax = 68
+    // The length alone is enough: the parser must not wait for the bytes that it announces.
+    const wrongLength = fc
+      .oneof(
+        fc.nat(7),
+        fc.constant(frameBytesMax + 1),
+        fc.integer({ min: frameBytesMax + 1, max: 2 ** 32 - 1 }),
+      )
+      .map((length) => {
+        const bytes = Buffer.alloc(4)
+        bytes.writeUInt32LE(length)
+        return bytes
+      })
+    const wrongKind = fc
+      .tuple(frameArbitrary, fc.oneof(fc.constant(0), fc.integer({ min: FrameKind.PONG + 1, max: 255 })))
+      .map(([frame, kind]) => encode([{ ...frame, kind: kind as FrameKind }]))
     fc.assert(
-      fc.property(fc.array(fc.uint8Array({ maxLength: 50 }), { maxLength: 10 }), (chunks) => {
-        const parser = new FrameParser(64, 2, () => undefined)
-        try {
-          for (const chunk of chunks) parser.push(chunk)
-        } catch (error) {
-          expect(error).toMatchObject({ code: 'PROTOCOL' })
-        }
-      }),
-      { numRuns: 1000 },
+      fc.property(
+        fc.array(frameArbitrary, { maxLength: 4 }),
+        fc.oneof(wrongLength, wrongKind),
+        fc.integer({ min: 1, max: 100 }),
+        (frames, wrong, chunkBytes) => {
+          const bytes = new Uint8Array([...encode(frames), ...wrong])
+          const got: Frame[] = []
+          const parser = new FrameParser(frameBytesMax, 2, (frame) =>
+            got.push({ ...frame, payload: frame.payload.slice() }),
+          )
+          expect(() => {
+            for (let at = 0; at < bytes.length; at += chunkBytes)
+              parser.push(bytes.slice(at, at + chunkBytes))
+          }).toThrow(expect.objectContaining({ code: 'PROTOCOL' }))
+          expect(got).toEqual(frames)
+        },
+      ),
+      { seed: 1, numRuns: 1000 },
     )
   })
 })

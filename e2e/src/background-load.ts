@@ -7,6 +7,8 @@ const RATE_PER_LANE = 10
 export interface LoadResult {
   /** Texts that were acknowledged, each produced once by one call. */
   readonly acknowledged: readonly string[]
+  /** The acknowledged texts whose response said `"durability": "leader"`. */
+  readonly leaderOnly: readonly string[]
   readonly failed: number
   /** The longest time that one lane went without an acknowledgement, milliseconds. */
   readonly longestGapMs: number
@@ -16,6 +18,7 @@ export interface LoadResult {
 export class BackgroundLoad {
   readonly #lanes: Promise<void>[]
   readonly #acknowledged: string[] = []
+  readonly #leaderOnly: string[] = []
   #failed = 0
   #longestGapMs = 0
   #stopping = false
@@ -45,7 +48,12 @@ export class BackgroundLoad {
   async stop(): Promise<LoadResult> {
     this.#stopping = true
     await Promise.all(this.#lanes)
-    return { acknowledged: this.#acknowledged, failed: this.#failed, longestGapMs: this.#longestGapMs }
+    return {
+      acknowledged: this.#acknowledged,
+      leaderOnly: this.#leaderOnly,
+      failed: this.#failed,
+      longestGapMs: this.#longestGapMs,
+    }
   }
 
   async #run(
@@ -68,6 +76,7 @@ export class BackgroundLoad {
         .catch(() => undefined)
       if (answer?.status === 200) {
         this.#acknowledged.push(message)
+        if (answer.body['durability'] === 'leader') this.#leaderOnly.push(message)
         this.#longestGapMs = Math.max(this.#longestGapMs, performance.now() - last)
         last = performance.now()
       } else this.#failed++

@@ -6,12 +6,18 @@ import { LocalCluster, until } from './local-cluster.js'
 export interface LossRun {
   readonly acks: 'leader' | 'quorum'
   readonly acknowledged: number
+  /** Acknowledged with `"durability": "leader"`; the others were acknowledged by a majority. */
+  readonly leaderOnly: number
   readonly lost: number
+  /** Lost although a majority had acknowledged them. */
+  readonly lostAfterQuorum: number
   readonly doubled: number
+  /** Stored before a message that the same producer had sent, and seen acknowledged, earlier. */
+  readonly reordered: number
 }
 
 /** Messages that are acknowledged before each kill, and after the last one. */
-const BETWEEN_KILLS = 100
+export const BETWEEN_KILLS = 100
 const LIMIT_MS = 60_000
 const LAST = 'the last one'
 
@@ -36,20 +42,41 @@ async function killLeaders(cluster: LocalCluster, acks: LossRun['acks'], kills: 
     cluster.kill(await cluster.leaderOf(`${topic}.1`))
     await goesOn()
   }
-  const { acknowledged } = await load.stop()
+  const { acknowledged, leaderOnly } = await load.stop()
   // Once a majority has this one, it has everything before it that is not lost.
   await api.must('POST', '/producer/produce', {
-    ...{ producer_id: producer, topic_name: topic, message: LAST },
+    producer_id: producer,
+    topic_name: topic,
+    message: LAST,
     acks: 'quorum',
   })
   const stored = await readAll(api, topic)
   const there = new Set(stored)
+  const lost = acknowledged.filter((message) => !there.has(message))
   return {
     acks,
     acknowledged: acknowledged.length,
-    lost: acknowledged.filter((message) => !there.has(message)).length,
+    leaderOnly: leaderOnly.length,
+    lost: lost.length,
+    lostAfterQuorum: lost.filter((message) => !leaderOnly.includes(message)).length,
     doubled: stored.length - there.size,
+    reordered: countReordered(acknowledged, stored),
   }
+}
+
+/** Each lane of the load sends `<lane>-<number>` and waits for the response, so its stored messages must keep that order. */
+function countReordered(acknowledged: readonly string[], stored: readonly string[]): number {
+  const offsets = new Map(stored.map((message, offset) => [message, offset]))
+  const lastOffsets = new Map<string, number>()
+  let reordered = 0
+  for (const message of acknowledged) {
+    const offset = offsets.get(message)
+    if (offset === undefined) continue
+    const lane = message.split('-')[0]!
+    if (offset < (lastOffsets.get(lane) ?? 0)) reordered++
+    lastOffsets.set(lane, offset)
+  }
+  return reordered
 }
 
 /** Kills the leader of a partition under load, for producers that wait for it alone and for those that wait for a majority. */
@@ -65,10 +92,10 @@ export async function runLeaderLoss({ kills }: { readonly kills: number }): Prom
 if (process.argv[1]?.endsWith('leader-loss.js') === true) {
   const { values } = parseArgs({ options: { kills: { type: 'string', default: '5' } } })
   const runs = await runLeaderLoss({ kills: Number(values.kills) })
-  for (const { acks, acknowledged, lost, doubled } of runs)
+  for (const { acks, acknowledged, leaderOnly, lost, doubled, reordered } of runs)
     console.log(
-      `acks ${acks}: ${acknowledged} messages acknowledged, ${lost} of them lost, ${doubled} stored twice`,
+      `acks ${acks}: ${acknowledged} messages acknowledged (${leaderOnly} by the leader only), ${lost} lost, ${doubled} stored twice, ${reordered} reordered`,
     )
-  if (runs.some(({ acks, lost, doubled }) => doubled > 0 || (acks === 'quorum' && lost > 0)))
+  if (runs.some(({ lostAfterQuorum, doubled, reordered }) => lostAfterQuorum + doubled + reordered > 0))
     process.exitCode = 1
 }

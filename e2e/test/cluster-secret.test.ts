@@ -6,6 +6,7 @@ import { RpcMethod } from '@sluice/contracts'
 import { entropy } from '@sluice/foundation'
 import { ClusterSecrets, type RpcIdentity, RpcLink } from '@sluice/rpc'
 import { Api } from '../src/api.js'
+import { BackgroundLoad, readAll } from '../src/background-load.js'
 import { launchOf, relaunch, sluice } from '../src/command.js'
 import { ExtraBroker } from '../src/extra-broker.js'
 import { type ClusterProcess, freePort, LocalCluster, until } from '../src/index.js'
@@ -214,30 +215,39 @@ test('a secret comes, and is replaced, one process after the other, while messag
   const build = currentBuild()
   const cluster = await MixedCluster.start(build, POSTGRES_URL)
   try {
-    const { api } = cluster
-    const topic_name = 'orders'
-    await api.must('POST', '/topics', { topic_name, partitions: 3 })
-    const producer_id = await api.registerProducer(topic_name)
-    const consumer_id = await api.registerConsumer(topic_name)
+    const { api, brokers, writeManagers, readManagers, loadBalancer } = cluster
     const [first, second] = ['the-first-secret-of-all', 'the-second-secret-of-all']
-    let count = 0
-    const { brokers, writeManagers, readManagers, loadBalancer } = cluster
     const groups = [
       ...brokers.map((broker) => [broker]),
       [writeManagers[0]!, readManagers[0]!],
       [writeManagers[1]!, readManagers[1]!],
-      [loadBalancer],
     ]
-    for (const secrets of [`${first},none`, `${second},${first}`, second])
-      for (const group of groups) {
-        const settings = { SLUICE_CLUSTER_SECRET: secrets }
-        await Promise.all(group.map((process) => cluster.replace(process, build, settings)))
-        await api.must('POST', '/producer/produce', { producer_id, topic_name, message: String(count++) })
+    for (const [round, secrets] of [`${first},none`, `${second},${first}`, second].entries()) {
+      const settings = { SLUICE_CLUSTER_SECRET: secrets }
+      const topic_name = `round-${round}`
+      await api.must('POST', '/topics', { topic_name, partitions: 3 })
+      const load = new BackgroundLoad(api, topic_name, await api.registerProducer(topic_name), {
+        pauseMs: 50,
+      })
+      try {
+        for (const group of groups) {
+          await Promise.all(group.map((process) => cluster.replace(process, build, settings)))
+          const before = load.count
+          await until(
+            () => load.count > before,
+            60_000,
+            () => `nothing is acknowledged after ${group[0]!.plan.name} got the secrets ${secrets}`,
+          )
+        }
+      } finally {
+        await load.stop()
       }
-    const read = new Set<unknown>()
-    while (read.size < count)
-      read.add((await api.must('POST', '/consumer/consume', { consumer_id, topic_name }))['message'])
-    expect([...read].map(Number).sort((a, b) => a - b)).toEqual(Array.from({ length: count }, (_, i) => i))
+      const { acknowledged, failed } = await load.stop()
+      expect({ secrets, failed }).toEqual({ secrets, failed: 0 })
+      // There is one load balancer, so no request could succeed during its restart.
+      await cluster.replace(loadBalancer, build, settings)
+      expect((await readAll(api, topic_name)).sort()).toEqual([...acknowledged].sort())
+    }
     await expect(cluster.statusOf(1)).rejects.toThrow('CLUSTER_SECRET_REQUIRED')
   } finally {
     await cluster.destroy()

@@ -20,30 +20,55 @@ import { CLI } from '../src/cli-program.js'
 import { freePort, LocalCluster } from '../src/index.js'
 import { commandsOf, type Example, examplesOf, pagesOf, ROOT, textOf } from './documented-code.js'
 
-/** Commands that are not run here, and what runs them instead. */
-const RUN_ELSEWHERE: readonly (readonly [command: RegExp, where: string])[] = [
-  [/^(npm (ci|install|pack)|cd)\b/, 'e2e/test/package.test.ts'],
-  // Every test with a cluster starts it so.
-  [/^np(m|x sluice) start\b/, 'e2e/src/local-cluster.ts'],
-  [/^SLUICE_NTP_SERVERS=/, 'libs/service/test/clock-sync.test.ts'],
-  [/^curl -N\b/, 'e2e/test/streams.test.ts'],
-  [/\bsluice key\b|\bSLUICE_KEY=/, 'e2e/test/access-control.test.ts'],
-  [/^OTEL_/, 'e2e/test/tracing.test.ts'],
-  [/^SLUICE_CLUSTER_SECRET_FILE=/, 'e2e/test/cluster-secret.test.ts'],
-  [/^SLUICE_TLS_|--ca-file\b/, 'e2e/test/tls.test.ts'],
-  [/^npx sluice recover\b/, 'e2e/test/forced-recovery.test.ts'],
-  [/^sluice (backup|restore)\b/, 'e2e/test/backup.test.ts'],
-  // Nothing here runs Kubernetes: the chart is rendered and checked.
-  [/^(kubectl|helm)\b/, 'scripts/helm-check.js'],
-  [/^(useradd|sudo|sluice run)\b/, 'e2e/hosts/drill.sh'],
-  [/^node scripts\/pack-build\.js\b/, 'e2e/test/mixed-versions.test.ts'],
-  [/^node e2e\/dist\/surface\/main\.js\b/, 'e2e/test/released-surface.test.ts'],
-  // Whole checks and measurements; the last test of this file looks at what they are given.
-  [/^(npm (test|run)|\.ci\/run)\b/, '.ci/run'],
+/** Commands that another file runs, each with the code in that file that does it. */
+const RUN_ELSEWHERE: readonly (readonly [command: RegExp, file: string, code: string])[] = [
+  [/^npm ci\b/, '.ci/run', 'npm ci'],
+  [/^npm pack\b/, 'e2e/test/package.test.ts', "'npm', 'pack'"],
+  [/^(npm install|cd)\b/, 'e2e/test/package.test.ts', "'npm', 'install'"],
+  [/^np(m|x sluice) start\b/, 'e2e/test/package.test.ts', "'sluice', 'start'"],
+  [/^SLUICE_NTP_SERVERS=/, 'libs/service/test/clock-sync.test.ts', 'SLUICE_NTP_SERVERS:'],
+  [/^curl -N\b/, 'e2e/test/streams.test.ts', '/consumer/stream?'],
+  [/\bsluice key\b/, 'e2e/test/access-control.test.ts', "'key', 'create'"],
+  [/\bSLUICE_KEY=/, 'e2e/test/access-control.test.ts', 'SLUICE_KEY:'],
+  [/^OTEL_/, 'e2e/test/tracing.test.ts', 'OTEL_EXPORTER_OTLP_ENDPOINT:'],
+  [/^SLUICE_CLUSTER_SECRET_FILE=/, 'e2e/test/cluster-secret.test.ts', 'SLUICE_CLUSTER_SECRET_FILE:'],
+  [/^SLUICE_TLS_/, 'e2e/test/tls.test.ts', 'SLUICE_TLS_CERT_FILE:'],
+  [/--ca-file\b/, 'e2e/test/tls.test.ts', "'--ca-file'"],
+  [/^npx sluice recover plan\b/, 'e2e/test/forced-recovery.test.ts', "['recover', 'plan'"],
+  [/^npx sluice recover apply\b/, 'e2e/test/forced-recovery.test.ts', "documented('recover apply'"],
+  [/^sluice backup\b/, 'e2e/test/backup.test.ts', "documented('sluice backup'"],
+  [/^sluice restore\b/, 'e2e/test/backup.test.ts', "documented('sluice restore /'"],
+  [/^sluice run\b/, 'e2e/test/single-processes.test.ts', "'run', name, '--settings'"],
+  [/^useradd\b/, 'e2e/hosts/drill.sh', 'useradd --system sluice'],
+  [/^sudo -u postgres createuser\b/, 'e2e/hosts/drill.sh', 'createuser sluice'],
+  [
+    /^sudo -u postgres createdb\b/,
+    'e2e/hosts/drill.sh',
+    'createdb --owner sluice --encoding UTF8 --locale C',
+  ],
+]
+
+/** Commands that no test runs. */
+const NOT_RUN: readonly RegExp[] = [
+  // They need Kubernetes or a Docker engine. The chart is rendered by `npm run helm:check`.
+  /^(kubectl|helm|docker)\b/,
+  // They are run by hand once for each release; tests read the files that they write.
+  /^node (scripts\/pack-build|e2e\/dist\/surface\/main)\.js\b/,
+  // Whole test runs and measurements. The last test of this file checks their names and options.
+  /^(npm (test|run)|\.ci\/run)\b/,
 ]
 const LANGUAGES_RUN = ['sh', 'js', 'sql', 'console']
 
-const isRunHere = (command: string): boolean => !RUN_ELSEWHERE.some(([pattern]) => pattern.test(command))
+const isRunHere = (command: string): boolean =>
+  ![...RUN_ELSEWHERE.map(([pattern]) => pattern), ...NOT_RUN].some((pattern) => pattern.test(command))
+
+/** The shell commands in the code blocks of all pages. */
+function allCommands(): readonly string[] {
+  return pagesOf()
+    .flatMap(examplesOf)
+    .filter(({ language }) => ['sh', 'console'].includes(language))
+    .flatMap(commandsOf)
+}
 
 /** What the page has to run here. */
 function runnableOf(page: string): readonly Example[] {
@@ -54,11 +79,18 @@ function runnableOf(page: string): readonly Example[] {
   )
 }
 
+interface Output {
+  readonly stdout: string
+  readonly stderr: string
+  /** The exit code of a command that failed, or `null` if a signal ended it. */
+  readonly code?: number | null
+}
+
 let cluster: LocalCluster
 let folder: string
 
 /** Runs something as a person would who has the package in the folder. */
-function run(command: string, ...args: readonly string[]): Promise<{ stdout: string; stderr: string }> {
+function run(command: string, ...args: readonly string[]): Promise<Output> {
   const env = {
     ...process.env,
     PATH: `${folder}/bin:${process.env['PATH']}`,
@@ -109,7 +141,7 @@ describe('the examples of', () => {
       await api.must('POST', '/topics', { topic: 'orders.dead' })
       let said = `{"producer_id":${producer}}`
       const runCommand = async (command: string): Promise<void> => {
-        said += (await run('sh', '-c', command)).stdout
+        said += (await run('bash', '-e', '-o', 'pipefail', '-c', command)).stdout
         // The API says in its answer what went wrong.
         const [, failure] = /"status":"failure".*?"message":"(.*?)"/.exec(said) ?? []
         expect({ command, failure }).toEqual({ command, failure: undefined })
@@ -151,9 +183,28 @@ async function runProgram(text: string): Promise<void> {
   await run('env', ...program, process.execPath, 'example.mjs')
 }
 
-test('what is not run here is run elsewhere, and every command is in a block that says what it is', () => {
-  for (const [, where] of RUN_ELSEWHERE)
-    expect([where, existsSync(path.join(ROOT, where))]).toEqual([where, true])
+test.each(RUN_ELSEWHERE)('the documented command %s is run by %s', (pattern, file, code) => {
+  expect(allCommands()).toContainEqual(expect.stringMatching(pattern))
+  expect(textOf(file)).toContain(code)
+})
+
+test('the `sluice` commands that are not run here have only subcommands and options that exist', async () => {
+  const commands = allCommands()
+    .filter((command) => !isRunHere(command))
+    .flatMap(
+      (command) =>
+        /(?:^|\s)sluice ([a-z][^#>|\n]*)/.exec(command.replace(/^(sudo|kubectl|helm) [^]*/, ''))?.[1] ?? [],
+    )
+  expect(commands.length).toBeGreaterThan(5)
+  // The parser rejects the first option that it does not know, before the command does anything.
+  const errors = await twoAtATime(commands, async (command) => {
+    const { stderr } = await outputOf(`"${process.execPath}" "${CLI}" ${command} --no-such-option`)
+    return [command, stderr.split('\n')[0]]
+  })
+  expect(errors).toEqual(commands.map((command) => [command, "error: unknown option '--no-such-option'"]))
+})
+
+test('every command is in a block that names its language', () => {
   const unnamed = pagesOf().flatMap((page) =>
     examplesOf(page)
       .filter(
@@ -167,17 +218,22 @@ test('what is not run here is run elsewhere, and every command is in a block tha
 test('the commands in the tables of the command line take what they are given there', async () => {
   const commands = ['docs/command-line.md', 'docs/command-line-operators.md'].flatMap(inlineCommandsOf)
   expect(commands.length).toBeGreaterThan(10)
-  const { url, close } = await refusingCluster()
-  const directory = mkdtempSync(path.join(tmpdir(), 'sluice-examples-'))
-  const env = { ...process.env, SLUICE_URL: url, SLUICE_DATA_DIR: directory }
-  const misused = await twoAtATime(commands, async (command) => {
+  const problems = await twoAtATime(commands, async (command) => {
+    const { url, requestCount, close } = await rejectingCluster()
+    const directory = mkdtempSync(path.join(tmpdir(), 'sluice-examples-'))
+    const env = { ...process.env, SLUICE_URL: url, SLUICE_DATA_DIR: directory, XDG_STATE_HOME: directory }
     const program = command.replace('sluice', `"${process.execPath}" "${CLI}"`)
-    const said = await errorsOf(`${program} </dev/null`, env)
-    return /^error: .*/m.exec(said)?.[0]
+    const { stdout, stderr, code } = await outputOf(`${program} </dev/null`, env)
+    close()
+    rmSync(directory, { recursive: true, force: true })
+    // A command that was understood sends a request, says that its data directory has no cluster, or succeeds with output.
+    const output = stdout + stderr
+    const wasUnderstood =
+      requestCount() > 0 || output.includes(directory) || (code === undefined && stdout !== '')
+    const hasUsageErrorOrStack = /^error: |^ +at .*:\d+:\d+\)?$/m.test(output)
+    return wasUnderstood && !hasUsageErrorOrStack ? [] : [`${command}: ${output}`]
   })
-  close()
-  rmSync(directory, { recursive: true, force: true })
-  expect(misused.filter((error) => error !== undefined)).toEqual([])
+  expect(problems.flat()).toEqual([])
 })
 
 /** Commands within the text and the tables of a page. */
@@ -188,8 +244,13 @@ function inlineCommandsOf(page: string): readonly string[] {
     .filter((one) => !/…|[A-Z]{3}/.test(one))
 }
 
-/** Answers every call so that nobody calls again: a command that gets so far was understood. */
-async function refusingCluster(): Promise<{ readonly url: string; readonly close: () => void }> {
+/** Rejects every request with an error that is not retriable, and counts the requests. */
+async function rejectingCluster(): Promise<{
+  readonly url: string
+  readonly requestCount: () => number
+  readonly close: () => void
+}> {
+  let requestCount = 0
   const refusal = {
     status: 'failure',
     code: 'ROUTE_NOT_FOUND',
@@ -198,6 +259,7 @@ async function refusingCluster(): Promise<{ readonly url: string; readonly close
     outcome: 'no',
   }
   const server = http.createServer((request, response) => {
+    requestCount++
     request.resume()
     response.writeHead(404, { 'content-type': 'application/json' }).end(JSON.stringify(refusal))
   })
@@ -206,7 +268,11 @@ async function refusingCluster(): Promise<{ readonly url: string; readonly close
     server.close()
     server.closeAllConnections()
   }
-  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, close }
+  return {
+    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    requestCount: () => requestCount,
+    close,
+  }
 }
 
 /** So that none waits for the processes of all others until its time is over. */
@@ -220,10 +286,10 @@ async function twoAtATime<T, R>(items: readonly T[], run: (item: T) => Promise<R
   return results
 }
 
-async function errorsOf(command: string, env = process.env): Promise<string> {
+/** What a shell command prints, whatever its exit code. */
+function outputOf(command: string, env = process.env): Promise<Output> {
   const ended = promisify(execFile)('sh', ['-c', command], { env, cwd: ROOT, timeout: 60_000 })
-  const { stderr } = await ended.catch((error: unknown) => error as { readonly stderr: string })
-  return stderr
+  return ended.catch((error: unknown) => error as Output)
 }
 
 test('what the pages run with npm is there, and takes the options that are given there', async () => {
@@ -240,7 +306,7 @@ test('what the pages run with npm is there, and takes the options that are given
     if (args === undefined || args.includes('…')) return undefined
     if (script === 'jest') return isThere(args.trim()) ? undefined : `${command}: there is no such test`
     // The program refuses the first option that it does not know, before it does anything.
-    const said = await errorsOf(`cd ${workspace} && ${program} ${args} --no-such-option`)
+    const { stderr: said } = await outputOf(`cd ${workspace} && ${program} ${args} --no-such-option`)
     const [, refused] = /unknown option '(.*?)'/i.exec(said) ?? []
     return refused === '--no-such-option' ? undefined : `${command}: ${said}`
   })

@@ -25,7 +25,8 @@ brokers:
     limits: { memory: 2Gi }
   # The log: twice BROKER_LOG_BYTES, with room to spare.
   storage: { size: 10Gi, className: '' }
-  # DoNotSchedule: each broker has a node of its own. ScheduleAnyway: where there are enough, for tests.
+  # DoNotSchedule spreads brokers evenly over the nodes; ScheduleAnyway only prefers that. With fewer nodes than brokers, some
+  # share a node either way, and fail together.
   spread: DoNotSchedule
 
 # Runs beside each broker, and keeps its messages.

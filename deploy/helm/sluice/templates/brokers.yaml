@@ -57,6 +57,8 @@ spec:
       # The broker hands its leaderships over; PostgreSQL then writes what it has in memory.
       terminationGracePeriodSeconds: 330
       automountServiceAccountToken: false
+      # A Service named sluice would set SLUICE_PORT=tcp://…, which the `sluice` command rejects.
+      enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
         runAsUser: 1000

@@ -70,6 +70,8 @@ spec:
     spec:
       terminationGracePeriodSeconds: 60
       automountServiceAccountToken: false
+      # A Service named sluice would set SLUICE_PORT=tcp://…, which the `sluice` command rejects.
+      enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
         runAsUser: 1000

@@ -82,7 +82,7 @@ HOST
 start() { ip netns exec "sluice$1" unshare -m bash "$work/host.sh" "$1"; }
 ready() {
   for _ in $(seq 120); do
-    if curl -sf -m 2 "http://10.77.0.$1:8080/health/ready" >/dev/null; then return; fi
+    if curl -sf -m 2 "http://10.77.0.$1:${2:-8080}/health/ready" >/dev/null; then return; fi
     sleep 0.5
   done
   echo "host $1 does not get ready" >&2
@@ -104,4 +104,6 @@ SLUICE_KEY=$key node "$root/e2e/dist/lose-host.js" "ip link set sluice-v1 down; 
 ip link set sluice-v1 up
 start 1
 ready 1
+# The load balancer is ready as long as the other two brokers are.
+ready 1 7001
 echo 'the lost host is back'

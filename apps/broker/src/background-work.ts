@@ -61,7 +61,11 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       name: 'report that this broker is alive',
       everyMs: 2000,
       beginsAtOnce: true,
-      run: whenReady(() => source.reportAlive()),
+      run: whenReady(async () => {
+        // The first report of a new broker starts the plan that gives it replicas, and that plan needs its rack.
+        const known = source.state.broker(parts.brokerId)
+        if (known?.state !== 'joining' || known.rack === config.rack) await source.reportAlive()
+      }),
     },
     { name: 'failure detector for forced recovery', everyMs: 250, run: () => forced.observe() },
     { name: 'moves of replicas', everyMs: 250, run: whenReady(() => mover.round(replicas.moved())) },

@@ -42,6 +42,7 @@ import type { Clock } from '@sluice/foundation'
 import { parseMetadataCommand } from '@sluice/metadata'
 import type { DatabaseCopies } from './copying/database-copies.js'
 import type { RangeCalls } from './copying/range-calls.js'
+import { checkRacksAreKnown } from './joining/registration.js'
 import type { ActivityGatherer } from './metadata/activity-gatherer.js'
 import type { MetadataReplica } from './metadata/metadata-replica.js'
 import { type ConsumerFetches, storageFailure } from './partition/consumer-fetches.js'
@@ -149,7 +150,7 @@ export class BrokerCalls {
         return encodeJson({})
       }
       case RpcMethod.META_PROPOSE:
-        return encodeJson(await this.#parts.metadata.propose(parseMetadataCommand(decodeJson(payload))))
+        return this.#propose(payload)
       case RpcMethod.META_FOLLOW:
         return this.#follow(payload)
       case RpcMethod.META_VERSION:
@@ -314,6 +315,13 @@ export class BrokerCalls {
   async #await(payload: Uint8Array): Promise<Uint8Array> {
     const { groupId, offset, waitMs } = decodeAwaitCall(payload)
     return encodePosition(await this.#replica(groupId).awaitEnd(offset, Math.min(waitMs, WAIT_MS_MAX)))
+  }
+
+  async #propose(payload: Uint8Array): Promise<Uint8Array> {
+    const { metadata, clock } = this.#parts
+    const command = parseMetadataCommand(decodeJson(payload))
+    if (metadata.serving) checkRacksAreKnown(metadata.state, command, clock.now())
+    return encodeJson(await metadata.propose(command))
   }
 
   async #follow(payload: Uint8Array): Promise<Uint8Array> {

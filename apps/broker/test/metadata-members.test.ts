@@ -18,6 +18,8 @@ const members = (voters: number[], learners: number[] = []): Configuration => ({
 })
 const broker = (id: number, fields: Partial<MemberCandidate> = {}): MemberCandidate => ({
   id,
+  rack: '',
+  host: 'localhost',
   isFit: true,
   isGoing: false,
   ...fields,
@@ -85,8 +87,25 @@ describe('the metadata group', () => {
     expect(step(members([1, 2, 3], [4]), learner)).toEqual(change([1, 2, 3], []))
   })
 
+  test('spreads its voters over the racks, one caught-up broker at a time, and keeps its leader', () => {
+    const nine = Array.from('aaabbbccc', (rack, i) => broker(i + 1, { rack }))
+    const first = members([1, 2, 3, 4, 5], [6, 7, 8, 9])
+    expect(step(first, nine, { caughtUp: [1, 2, 3, 4, 5, 6] })).toEqual({ kind: 'none' })
+    expect(step(first, nine)).toEqual(change([1, 7, 3, 4, 5], [2, 6, 8, 9]))
+    expect(step(members([1, 7, 3, 4, 5], [2, 6, 8, 9]), nine)).toEqual({ kind: 'none' })
+  })
+
+  test('replaces a dead voter with a broker from the rack that has the fewest voters', () => {
+    const nine = Array.from('aaabbbccc', (rack, i) => broker(i + 1, { rack, isFit: i !== 6 }))
+    expect(step(members([1, 2, 4, 5, 7], [3, 6, 8, 9]), nine)).toEqual(change([1, 2, 4, 5, 8], [3, 6, 7, 9]))
+  })
+
   test('whatever brokers come, go and die, gets to its members and stays there', () => {
-    const candidate = fc.record({ isFit: fc.boolean(), isGoing: fc.boolean() })
+    const candidate = fc.record({
+      isFit: fc.boolean(),
+      isGoing: fc.boolean(),
+      rack: fc.constantFrom('', 'a', 'b', 'c'),
+    })
     fc.assert(
       fc.property(fc.array(candidate, { minLength: 3, maxLength: 9 }), (fields) => {
         const brokers = fields.map((it, i) => broker(i + 1, i === 0 ? {} : it))

@@ -30,6 +30,7 @@ export type {
 } from './entities/entities.js'
 export { parseMetadataCommand } from './command/parse-command.js'
 export { type BrokerLoad, placeReplicas } from './state/placement.js'
+export { betterSpread, type FailureDomain, leastCrowded } from './entities/failure-domain.js'
 export { hasRetention } from './entities/topic-settings.js'
 export { isHolder, mayHold, wantedReplicas } from './entities/replica-move.js'
 export { MetadataState } from './state/metadata-state.js'

@@ -363,6 +363,8 @@ test('the same commands give the same state, through JSON and through a snapshot
 test('placement takes the least loaded, and the one that leads least to lead', () => {
   const load = (id: number, replicas: number, preferred: number) => ({
     id: id as BrokerId,
+    rack: '',
+    host: 'localhost',
     replicas,
     preferred,
   })

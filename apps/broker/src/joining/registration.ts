@@ -1,10 +1,14 @@
 import { isDeepStrictEqual } from 'node:util'
 import { toBrokerError } from '@sluice/contracts'
-import { DEFAULT_SETTINGS, FEATURES } from '@sluice/metadata'
+import { BrokerError } from '@sluice/domain'
+import { DEFAULT_SETTINGS, FEATURES, type MetadataCommand, type MetadataState } from '@sluice/metadata'
 import type { BrokerAddress } from '../broker-address.js'
 import type { BrokerConfig } from '../config.js'
 import type { MetadataReplica } from '../metadata/metadata-replica.js'
 import type { MetadataSource } from '../metadata/metadata-source.js'
+
+/** How long a new cluster delays its first topics for a bootstrap member that has not registered. Milliseconds. */
+const REGISTRATION_WAIT_MS = 10_000
 
 export interface RegistrationParts {
   readonly metadata: MetadataReplica
@@ -25,6 +29,29 @@ export function isWhereKnown({
 }: Pick<RegistrationParts, 'source' | 'brokerId' | 'address'>): boolean {
   const known = source.state.broker(brokerId)
   return known === undefined || (known.host === address.host && known.port === address.port)
+}
+
+/**
+ * Rejects the creation of a topic in the first moments of a cluster, until every bootstrap member has reported its rack.
+ * Managers retry the command. Racks do not matter when every broker gets a replica.
+ *
+ * @throws BrokerError NO_QUORUM
+ */
+export function checkRacksAreKnown(state: MetadataState, command: MetadataCommand, now: number): void {
+  if (command.kind !== 'create-topic' && command.kind !== 'register-producer') return
+  if (state.topic(command.topic) !== undefined) return
+  const brokers = state.brokers()
+  const asked = command.kind === 'create-topic' ? command.replicationFactor : undefined
+  if (brokers.length <= (asked ?? state.settings.replicationFactor)) return
+  const silent = brokers.find(
+    ({ uuid, createdAt }) => uuid === '' && Math.abs(now - createdAt) < REGISTRATION_WAIT_MS,
+  )
+  if (silent !== undefined)
+    throw new BrokerError(
+      'NO_QUORUM',
+      `The cluster is starting and broker ${silent.id} has not reported its rack yet. Retry the request.`,
+      { component: 'broker', outcome: 'no' },
+    )
 }
 
 /**

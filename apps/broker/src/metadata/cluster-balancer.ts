@@ -91,8 +91,10 @@ export class ClusterBalancer {
         leader: group.state.leader,
         caughtUp: new Set(caughtUp),
       },
-      state.brokers().map(({ id }) => ({
+      state.brokers().map(({ id, rack, host }) => ({
         id,
+        rack,
+        host,
         isFit: !knowsTheDead || state.healthCheck('broker', id)?.status === 'alive',
         isGoing: going.has(id) || state.lostBy(id) !== undefined,
       })),

@@ -1,10 +1,11 @@
+import { betterSpread, type FailureDomain, leastCrowded } from '@sluice/metadata'
 import type { Configuration, ConfigurationChange, NodeId } from '@sluice/raft'
 
 /** Brokers with a vote in the metadata, at most: more would make every decision slower and none safer. */
 export const METADATA_VOTERS_MAX = 5
 
 /** A broker as a member of the metadata group. */
-export interface MemberCandidate {
+export interface MemberCandidate extends FailureDomain {
   readonly id: number
   /** It is there, and to stay. */
   readonly isFit: boolean
@@ -31,8 +32,8 @@ const NONE: MembersStep = { kind: 'none' }
 
 /**
  * The next step to the members that the metadata group is to have: every broker is one, and an odd number of
- * them votes, at most five. Voters stay voters while they are fit; one that is not is replaced as soon as
- * another one has caught up, and never before.
+ * them votes, at most five. A voter is replaced when it is not fit, or when another broker would spread the voters
+ * over more racks or hosts: as soon as that broker has caught up, and never before.
  */
 export function nextMembersStep(group: MetadataGroupView, brokers: readonly MemberCandidate[]): MembersStep {
   const { configuration, isCommitted, leader, caughtUp } = group
@@ -41,7 +42,7 @@ export function nextMembersStep(group: MetadataGroupView, brokers: readonly Memb
   const going = new Set(brokers.filter(({ isGoing }) => isGoing).map(({ id }) => id))
   const staying = brokers.filter(({ isGoing }) => !isGoing).map(({ id }) => id as NodeId)
   if (staying.length === 0) return NONE
-  const wanted = wantedVoters(voters, brokers)
+  const wanted = wantedVoters(group, brokers)
   if (wanted.every((id) => voters.includes(id) || (learners.includes(id) && caughtUp.has(id)))) {
     const change = { voters: wanted, learners: staying.filter((id) => !wanted.includes(id)) }
     if (sameSet(wanted, voters) && sameSet(change.learners, learners)) return NONE
@@ -57,13 +58,28 @@ export function nextMembersStep(group: MetadataGroupView, brokers: readonly Memb
   return { kind: 'change', to: { voters, learners: learning } }
 }
 
-function wantedVoters(voters: readonly NodeId[], brokers: readonly MemberCandidate[]): readonly NodeId[] {
+function wantedVoters(group: MetadataGroupView, brokers: readonly MemberCandidate[]): readonly NodeId[] {
+  const voters: readonly number[] = group.configuration.voters
   const staying = brokers.filter(({ isGoing }) => !isGoing)
-  const fit = staying.filter(({ isFit }) => isFit).map(({ id }) => id as NodeId)
-  const unfit = staying.filter(({ isFit }) => !isFit).map(({ id }) => id as NodeId)
-  const kept = voters.filter((id) => fit.includes(id))
-  const others = [...fit.filter((id) => !voters.includes(id)), ...voters.filter((id) => unfit.includes(id))]
-  return [...kept, ...others.slice(0, Math.max(voterCount(staying.length) - kept.length, 0))]
+  const count = voterCount(staying.length)
+  const current = voters.flatMap((voter) => staying.filter(({ id }) => id === voter))
+  const wanted = current.filter(({ isFit }) => isFit)
+  const spare = (): readonly MemberCandidate[] => staying.filter((it) => it.isFit && !wanted.includes(it))
+  while (wanted.length < count) {
+    const next = leastCrowded(spare(), wanted) ?? current.find((it) => !wanted.includes(it))
+    if (next === undefined) break
+    wanted.push(next)
+  }
+  // Voters are only spread while nothing else changes, and the leader gives up its vote last.
+  const isSettled =
+    wanted.length === voters.length && wanted.every(({ id, isFit }) => isFit && voters.includes(id))
+  const swap = isSettled
+    ? betterSpread(
+        wanted.toSorted((a, b) => Number(a.id === group.leader) - Number(b.id === group.leader)),
+        spare().filter(({ id }) => group.caughtUp.has(id)),
+      )
+    : undefined
+  return wanted.map((voter) => (voter === swap?.from ? swap.to : voter).id as NodeId)
 }
 
 /** An even number tolerates no more failures than one less; two at least have it on two disks. */

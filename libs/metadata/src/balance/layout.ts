@@ -1,12 +1,10 @@
 import type { BrokerId } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
+import { betterSpread, crowding, type FailureDomain, leastCrowded } from '../entities/failure-domain.js'
 
 /** A broker as the planner sees it. */
-export interface PlanBroker {
+export interface PlanBroker extends FailureDomain {
   readonly id: BrokerId
-  readonly host: string
-  /** Empty: unknown. */
-  readonly rack: string
   /** May get replicas and leaderships, and counts for what is even. */
   readonly takes: boolean
   /** May keep the replicas that it has. */
@@ -26,10 +24,6 @@ export interface PlanPartition {
   readonly fixed: boolean
   readonly bytes: number
 }
-
-/** Two replicas on one rack are worse than two on one host, since a host is part of a rack. */
-const SAME_RACK = 2
-const SAME_HOST = 1
 
 /** Who holds what, while a plan is made: replicas are changed, and loads kept up. */
 export class Layout {
@@ -136,25 +130,23 @@ export class Layout {
 
   /** Who should get one more replica of the partition, in place of `leaving` if given. */
   bestCandidate(groupId: number, leaving?: BrokerId): BrokerId | undefined {
-    return this.balanced()
-      .filter((id) => this.mayGet(groupId, id))
-      .map((id) => ({ id, crowd: this.crowding(groupId, id, leaving) }))
-      .sort((a, b) => a.crowd - b.crowd || this.loadOf(a.id) - this.loadOf(b.id))[0]?.id
+    return leastCrowded(this.#newcomers(groupId), this.#keepers(groupId, leaving))?.id
   }
 
-  /** How many of the partition's other replicas are in the same place as the broker, `leaving` not counted. */
+  /** The move that best separates the partition's replicas, if any does. The preferred leader moves last. */
+  spreadingMove(groupId: number): { readonly from: PlanBroker; readonly to: PlanBroker } | undefined {
+    const leader = this.leaderOf(groupId)
+    const members = this.#keepers(groupId).sort(
+      (a, b) => Number(a.id === leader) - Number(b.id === leader) || this.loadOf(b.id) - this.loadOf(a.id),
+    )
+    const isCrowded = members.some(({ id }) => this.crowding(groupId, id) > 0)
+    return isCrowded ? betterSpread(members, this.#newcomers(groupId)) : undefined
+  }
+
+  /** How much the broker shares with the partition's other replicas, `leaving` not counted. */
   crowding(groupId: number, id: BrokerId, leaving?: BrokerId): number {
-    const place = this.#brokers.get(id)
-    if (place === undefined) return 0
-    let crowd = 0
-    for (const other of this.#replicas.get(groupId)!) {
-      if (other === id || other === leaving) continue
-      const its = this.#brokers.get(other)
-      if (its?.keeps !== true) continue
-      if (place.rack !== '' && its.rack === place.rack) crowd += SAME_RACK
-      if (its.host === place.host) crowd += SAME_HOST
-    }
-    return crowd
+    const broker = this.#brokers.get(id)
+    return broker === undefined ? 0 : crowding(broker, this.#keepers(groupId, id, leaving))
   }
 
   /** The replica that is missed the least. */
@@ -171,6 +163,23 @@ export class Layout {
     for (let groupId = candidates.pop(); groupId !== undefined; groupId = candidates.pop())
       if (this.#mayMove(groupId, from, to)) return groupId
     return undefined
+  }
+
+  /** The brokers that may get a replica of the partition, the emptiest first. */
+  #newcomers(groupId: number): PlanBroker[] {
+    return this.balanced()
+      .filter((id) => this.mayGet(groupId, id))
+      .map((id) => this.#brokers.get(id)!)
+  }
+
+  /** The brokers that keep their replica of the partition, except for up to two of them. */
+  #keepers(groupId: number, one?: BrokerId, other?: BrokerId): PlanBroker[] {
+    const keepers: PlanBroker[] = []
+    for (const id of this.#replicas.get(groupId)!) {
+      const broker = id === one || id === other ? undefined : this.#brokers.get(id)
+      if (broker?.keeps === true) keepers.push(broker)
+    }
+    return keepers
   }
 
   /** Looked for once; a partition is looked at again when its replicas have changed, since nothing else matters. */

@@ -1,10 +1,12 @@
+import type { BrokerId } from '@sluice/domain'
 import type { MetadataCommand, MoveOrder } from '../command/command.js'
 import type { BrokerInfo } from '../entities/entities.js'
-import { MISSING_REPLICAS_LEVEL } from '../entities/feature-level.js'
+import { MISSING_REPLICAS_LEVEL, RACK_PLACEMENT_LEVEL } from '../entities/feature-level.js'
 import { isLeaving } from '../entities/leaving.js'
 import { isHolder } from '../entities/replica-move.js'
-import { duePlanStep, isRunning, type PlanReason } from '../plan/plan.js'
+import { type BalancePlan, duePlanStep, isRunning, type PlanReason } from '../plan/plan.js'
 import type { MetadataState } from '../state/metadata-state.js'
+import { hasColocatedReplicas } from './colocation.js'
 import { isRebuildDue, layoutsOf, mayTake } from './layouts.js'
 import { planChanges, type PlanGoal } from './planner.js'
 
@@ -14,8 +16,8 @@ export const MOVES_AT_ONCE = 4
 export const MOVE_TIMEOUT_MS = 120_000
 /** Before the next try, when a plan could not do all that it was to do. */
 const RETRY_MS = 10_000
-/** The topics and brokers with which a state lacked no replica, so that an idle leader does not look at every partition again. */
-const completeWith = new WeakMap<MetadataState, string>()
+/** The topics and brokers with which a state needed no repair, so that an idle leader does not look at every partition again. */
+const soundWith = new WeakMap<MetadataState, string>()
 
 /** What the leader of the metadata knows beside the metadata. */
 export interface LeaderView {
@@ -32,19 +34,15 @@ export interface LeaderView {
 
 /**
  * What the leader of the metadata should have decided next, or `undefined`: it carries plans on, makes new
- * ones for brokers that come, leave or stay dead and for replicas that are missing, and removes those that have given everything away.
+ * ones for brokers that come, leave or stay dead and for replicas that are missing or colocated, and removes brokers
+ * that have given everything away.
  */
 export function nextAction(state: MetadataState, view: LeaderView): MetadataCommand | undefined {
   const { plan } = state
   if (isRunning(plan)) {
-    if (plan.state === 'running' && isOverdue(state, plan))
-      return {
-        kind: 'cancel-plan',
-        at: view.now,
-        planId: plan.id,
-        reason: plan.reason === 'broker-removed' ? 'the broker stays' : 'the broker is there again',
-        by: view.by,
-      }
+    const reason = plan.state === 'running' ? cancellationOf(plan, state, view) : undefined
+    if (reason !== undefined)
+      return { kind: 'cancel-plan', at: view.now, planId: plan.id, reason, by: view.by }
     const step = duePlanStep(plan, view.now)
     return step === undefined
       ? undefined
@@ -73,6 +71,22 @@ export function ordersFor(
   }))
 }
 
+/** Why the running plan should be cancelled, if it should. */
+function cancellationOf(plan: BalancePlan, state: MetadataState, view: LeaderView): string | undefined {
+  if (isOverdue(state, plan))
+    return plan.reason === 'broker-removed' ? 'the broker stays' : 'the broker is there again'
+  // Spreading can take hours, and starts again afterwards.
+  if (isSpreading(plan) && evacuationFor(state, view) !== undefined)
+    return 'a dead or leaving broker has priority'
+  return undefined
+}
+
+/** Below the feature level for its own reason, such a plan is recognised by adding no replica. */
+function isSpreading({ reason, moves }: BalancePlan): boolean {
+  if (reason === 'replicas-colocated') return true
+  return reason === 'replicas-missing' && moves.every(({ from, to }) => from.length === to.length)
+}
+
 /** The broker that it is about came back, or may stay. */
 function isOverdue(
   state: MetadataState,
@@ -85,23 +99,47 @@ function isOverdue(
 }
 
 function planFor(state: MetadataState, view: LeaderView): MetadataCommand | undefined {
+  return evacuationFor(state, view) ?? shareFor(state, view) ?? repairFor(state, view)
+}
+
+/** A plan that takes the replicas off brokers that leave or stay dead. */
+function evacuationFor(state: MetadataState, view: LeaderView): MetadataCommand | undefined {
   const brokers = state.brokers()
   const leaving = brokers.find((broker) => isLeaving(broker))
   const dead = view.knowsTheDead ? brokers.find((broker) => isRebuildDue(state, broker, view.now)) : undefined
-  const coming = brokers.find((broker) => isComing(state, broker))
-  const due: readonly [PlanReason, BrokerInfo | undefined, PlanGoal][] = [
-    ['broker-removed', leaving, 'repair'],
-    ['broker-dead', dead, 'repair'],
-    ['broker-added', coming, 'even'],
-  ]
-  for (const [reason, broker, goal] of due) {
-    if (broker === undefined) continue
-    const plan = startOf({ reason, goal, brokerId: broker.id }, state, view)
-    if (plan !== undefined) return plan
-  }
-  return lacksReplicas(state)
-    ? startOf({ reason: 'replicas-missing', goal: 'repair' }, state, view)
-    : undefined
+  const broker = leaving ?? dead
+  if (broker === undefined) return undefined
+  const reason = broker === leaving ? 'broker-removed' : 'broker-dead'
+  return startOf({ reason, goal: 'repair', brokerId: broker.id }, state, view)
+}
+
+/** A plan that gives a new broker its share of the replicas. */
+function shareFor(state: MetadataState, view: LeaderView): MetadataCommand | undefined {
+  const broker = state.brokers().find((it) => isComing(state, it))
+  if (broker === undefined) return undefined
+  return startOf({ reason: 'broker-added', goal: 'even', brokerId: broker.id }, state, view)
+}
+
+/** A plan for partitions that lack replicas or violate the placement rule. Cheap enough to be asked all the time. */
+function repairFor(state: MetadataState, view: LeaderView): MetadataCommand | undefined {
+  const takers = state.brokers().flatMap((broker) => (mayTake(state, broker) ? [broker.id] : []))
+  const looked = `${state.topicsVersion} ${takers.join()}`
+  if (soundWith.get(state) === looked) return undefined
+  const plan =
+    (lacksReplicas(state, takers)
+      ? startOf({ reason: 'replicas-missing', goal: 'repair' }, state, view)
+      : undefined) ??
+    (hasColocatedReplicas(state)
+      ? startOf({ reason: spreadReason(state), goal: 'spread' }, state, view)
+      : undefined)
+  if (plan === undefined) soundWith.set(state, looked)
+  return plan
+}
+
+/** A plan lists its moves, so every version applies it alike. Only its reason must be one that all brokers can parse. */
+function spreadReason({ settings }: MetadataState): PlanReason {
+  if (settings.featureLevel >= RACK_PLACEMENT_LEVEL) return 'replicas-colocated'
+  return settings.featureLevel >= MISSING_REPLICAS_LEVEL ? 'replicas-missing' : 'asked-for'
 }
 
 function startOf(
@@ -119,14 +157,11 @@ function startOf(
 
 /**
  * A partition has fewer replicas than its topic asks for, and there is a broker for one more: it was made while
- * brokers were dead, or too few. Cheap enough to be asked all the time.
+ * brokers were dead, or too few.
  */
-function lacksReplicas(state: MetadataState): boolean {
+function lacksReplicas(state: MetadataState, takers: readonly BrokerId[]): boolean {
   if (state.settings.featureLevel < MISSING_REPLICAS_LEVEL) return false
-  const takers = state.brokers().flatMap((broker) => (mayTake(state, broker) ? [broker.id] : []))
-  const looked = `${state.topicsVersion} ${takers.join()}`
-  if (completeWith.get(state) === looked) return false
-  const lacks = state
+  return state
     .topics()
     .some(({ replicationFactor, partitions }) =>
       partitions.some(
@@ -136,8 +171,6 @@ function lacksReplicas(state: MetadataState): boolean {
           takers.some((id) => ![...replicas, ...departing, ...departed].includes(id)),
       ),
     )
-  if (!lacks) completeWith.set(state, looked)
-  return lacks
 }
 
 /** A broker that was to leave, and holds nothing any more. */

@@ -16,9 +16,10 @@ export interface Layouts {
 
 /**
  * `even`: replicas and leaders within one of even, on top of what must be. `repair`: only what must be:
- * nothing stays on a broker that is to keep nothing, and every partition has its replicas.
+ * nothing stays on a broker that is to keep nothing, and every partition has its replicas. `spread`: only the
+ * moves that separate replicas in one rack or on one host, for partitions whose brokers are all in service.
  */
-export type PlanGoal = 'even' | 'repair'
+export type PlanGoal = 'even' | 'repair' | 'spread'
 
 /**
  * How the replicas shall lie, as changes of those partitions that it is about, the urgent ones first. Moves
@@ -27,10 +28,15 @@ export type PlanGoal = 'even' | 'repair'
  */
 export function planChanges({ brokers, partitions }: Layouts, goal: PlanGoal): readonly PlannedChange[] {
   const layout = new Layout(brokers, partitions)
-  repair(layout)
+  if (goal === 'spread')
+    spread(
+      layout,
+      layout.movable().filter((partition) => isInService(layout, partition)),
+    )
+  else repair(layout)
   const urgent = new Set(layout.changed())
   if (goal === 'even') {
-    spread(layout)
+    spread(layout, layout.movable())
     evenReplicas(layout)
     evenLeaders(layout)
   }
@@ -65,16 +71,15 @@ function repair(layout: Layout): void {
   }
 }
 
-/** Two replicas in one place, when there is another place: one of them moves there. */
-function spread(layout: Layout): void {
-  for (const { groupId } of layout.movable())
-    for (const id of layout.replicasOf(groupId)) {
-      const crowd = layout.crowding(groupId, id)
-      if (crowd === 0) continue
-      const successor = layout.bestCandidate(groupId, id)
-      if (successor !== undefined && layout.crowding(groupId, successor, id) < crowd)
-        layout.replace(groupId, id, successor)
-    }
+/** Moves replicas until no other broker would share less with the rest of their partition. */
+function spread(layout: Layout, partitions: readonly PlanPartition[]): void {
+  for (const { groupId } of partitions)
+    for (let move = layout.spreadingMove(groupId); move !== undefined; move = layout.spreadingMove(groupId))
+      layout.replace(groupId, move.from.id, move.to.id)
+}
+
+function isInService(layout: Layout, { replicas }: PlanPartition): boolean {
+  return replicas.every((id) => layout.broker(id)?.takes === true)
 }
 
 /** From the fullest to the emptiest broker, as long as that makes the two more even. */

@@ -8,6 +8,7 @@ import {
   LEASED_CONSUMERS_LEVEL,
   MISSING_REPLICAS_LEVEL,
   PAUSED_CONSUMERS_LEVEL,
+  RACK_PLACEMENT_LEVEL,
   REPEATED_DELETION_LEVEL,
   TOPIC_MESSAGE_SIZE_LEVEL,
 } from '../entities/feature-level.js'
@@ -46,6 +47,7 @@ export function levelOf(command: MetadataCommand): number {
   // The version before would pass over it, and rebuild at once.
   if (command.kind === 'change-settings' && isGiven(command.rebuildAfterMs)) return 3
   if (command.kind === 'start-plan' && command.reason === 'replicas-missing') return MISSING_REPLICAS_LEVEL
+  if (command.kind === 'start-plan' && command.reason === 'replicas-colocated') return RACK_PLACEMENT_LEVEL
   // The version before would delete whichever has the name.
   if (command.kind === 'delete-topic' && isGiven(command.groupId)) return REPEATED_DELETION_LEVEL
   if (command.kind === 'register-consumer' && command.ack === 'each') return LEASED_CONSUMERS_LEVEL

@@ -62,6 +62,9 @@ export const APPEND_TIMES_LEVEL = 4
 /** From here on there may be access keys. */
 export const ACCESS_KEYS_LEVEL = 4
 
+/** From here on new partitions are spread over racks and hosts, and a plan may have the reason `replicas-colocated`. */
+export const RACK_PLACEMENT_LEVEL = 5
+
 /** What a broker says that it can; one that says nothing is of the first version. */
 export const FIRST_FEATURES: FeatureRange = { min: 1, max: 1 }
 

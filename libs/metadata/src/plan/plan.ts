@@ -7,6 +7,7 @@ export const PLAN_REASONS = [
   'broker-removed',
   'broker-dead',
   'replicas-missing',
+  'replicas-colocated',
 ] as const
 
 export type PlanReason = (typeof PLAN_REASONS)[number]

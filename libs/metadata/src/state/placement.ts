@@ -1,7 +1,8 @@
 import type { BrokerId } from '@sluice/domain'
+import { type FailureDomain, leastCrowded } from '../entities/failure-domain.js'
 
 /** How much a broker that may take replicas carries. */
-export interface BrokerLoad {
+export interface BrokerLoad extends FailureDomain {
   readonly id: BrokerId
   readonly replicas: number
   /** Partitions whose preferred leader it is. */
@@ -9,16 +10,23 @@ export interface BrokerLoad {
 }
 
 /**
- * The replicas of one more partition: the brokers with the fewest replicas, ties broken by the fewest
- * preferred leaderships, then by id. The first of the answer is the preferred leader: of those chosen
- * the one that leads the fewest.
+ * Chooses the replicas of a new partition, in different racks and on different hosts where possible. Ties go to the
+ * broker with the fewest replicas, then the fewest preferred leaderships, then the lowest id. The first broker of the
+ * result is the preferred leader: the chosen one that leads the fewest partitions.
  *
  * @param loads one per candidate, in any order; `count` of them are chosen, or all when there are fewer
  */
 export function placeReplicas(loads: readonly BrokerLoad[], count: number): readonly BrokerId[] {
-  const chosen = [...loads]
-    .sort((a, b) => a.replicas - b.replicas || a.preferred - b.preferred || a.id - b.id)
-    .slice(0, count)
+  const candidates = loads.toSorted(
+    (a, b) => a.replicas - b.replicas || a.preferred - b.preferred || a.id - b.id,
+  )
+  const chosen: BrokerLoad[] = []
+  while (chosen.length < count) {
+    const next = leastCrowded(candidates, chosen)
+    if (next === undefined) break
+    chosen.push(next)
+    candidates.splice(candidates.indexOf(next), 1)
+  }
   chosen.sort((a, b) => a.preferred - b.preferred || a.id - b.id)
   return chosen.map((load) => load.id)
 }

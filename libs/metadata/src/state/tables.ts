@@ -11,7 +11,7 @@ import type {
   RecoveryInfo,
   TopicInfo,
 } from '../entities/entities.js'
-import { DETAILED_AUDIT_LEVEL, FEATURES } from '../entities/feature-level.js'
+import { DETAILED_AUDIT_LEVEL, FEATURES, RACK_PLACEMENT_LEVEL } from '../entities/feature-level.js'
 import { wantedReplicas } from '../entities/replica-move.js'
 import { HealthTable } from './health-table.js'
 import { type BrokerLoad, placeReplicas } from './placement.js'
@@ -78,9 +78,16 @@ export class ClusterTables {
   /** Brokers that may get replicas. */
   placeable(): readonly BrokerLoad[] {
     const loads: BrokerLoad[] = []
-    for (const { id, state } of this.brokers.values())
+    // Earlier versions place by load alone, and every version must compute the same replicas from the same log.
+    const usesDomains = this.settings.featureLevel >= RACK_PLACEMENT_LEVEL
+    for (const { id, state, rack, host } of this.brokers.values())
       if ((state === 'active' || state === 'joining') && this.health.get('broker', id)?.status === 'alive')
-        loads.push({ id, ...this.#loads.get(id)! })
+        loads.push({
+          id,
+          rack: usesDomains ? rack : '',
+          host: usesDomains ? host : '',
+          ...this.#loads.get(id)!,
+        })
     return loads
   }
 

@@ -1,0 +1,43 @@
+import type { BrokerInfo, PartitionInfo } from '../entities/entities.js'
+import { betterSpread } from '../entities/failure-domain.js'
+import { mayHold } from '../entities/replica-move.js'
+import type { BalancePlan } from '../plan/plan.js'
+import type { MetadataState } from '../state/metadata-state.js'
+import { mayTake } from './layouts.js'
+
+/**
+ * True when a partition violates the placement rule and a plan could repair it now. This is much cheaper than planning,
+ * because partitions with the same replicas are evaluated once.
+ */
+export function hasColocatedReplicas(state: MetadataState): boolean {
+  const takers = state.brokers().filter((broker) => mayTake(state, broker))
+  const declined = declinedGroups(state.plan)
+  const satisfied = new Set<string>()
+  for (const partition of state.partitions()) {
+    const { groupId, replicas, departing, departed, move } = partition
+    if (move !== undefined || replicas.length >= takers.length || declined.has(groupId)) continue
+    const key = `${replicas.join()}/${departing.join()}/${departed.join()}`
+    if (satisfied.has(key)) continue
+    if (canSpread(partition, takers)) return true
+    satisfied.add(key)
+  }
+  return false
+}
+
+/** A partition with a replica on a broker that is dead, leaving or in maintenance is left as it is. */
+function canSpread(partition: PartitionInfo, takers: readonly BrokerInfo[]): boolean {
+  const { replicas } = partition
+  const members = takers.filter(({ id }) => replicas.includes(id))
+  const candidates = takers.filter(({ id }) => !replicas.includes(id) && mayHold(partition, id))
+  return members.length === replicas.length && betterSpread(members, candidates) !== undefined
+}
+
+/**
+ * The partitions of a plan that an operator cancelled, which must not restart the same plan. A plan for a dead or
+ * leaving broker is cancelled because that broker stays, which says nothing about racks.
+ */
+function declinedGroups(plan: BalancePlan | undefined): ReadonlySet<number> {
+  const isDeclined =
+    plan?.state === 'cancelled' && plan.reason !== 'broker-dead' && plan.reason !== 'broker-removed'
+  return new Set(isDeclined ? plan.moves.map(({ groupId }) => groupId) : [])
+}

@@ -215,12 +215,14 @@ function addLeaseRoutes(app: FastifyInstance, { settlement, redrive, members, di
 
   app.post('/topics/:topic/redrive', { schema: SCHEMAS.redrive }, async (request) => {
     const call = parseRedrive((request.params as Record<string, unknown>)['topic'], request.body)
-    const { moved, left } = await redrive.redrive(call, (topic) =>
+    const { moved, skipped, skipReason, left } = await redrive.redrive(call, (topic) =>
       checkPublishing(topic, keyHolderOf(request)),
     )
     const { topic, isDryRun } = call
-    const message = `${moved} messages ${isDryRun ? 'would go' : 'went'} back to where they came from, ${left} are left`
-    return { status: 'success', topic, dry_run: isDryRun, moved, left, message }
+    const skips =
+      skipReason === undefined ? '' : `; ${skipped} were skipped, the first because ${skipReason.message}`
+    const message = `${moved} messages ${isDryRun ? 'would go' : 'went'} back to where they came from, ${left} are left${skips}`
+    return { status: 'success', topic, dry_run: isDryRun, moved, skipped, left, message }
   })
 }
 

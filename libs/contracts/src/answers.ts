@@ -336,6 +336,7 @@ export const ANSWERS = {
     topic: Type.String(),
     dry_run: Type.Boolean(),
     moved: Count('Messages that were moved, or would be'),
+    skipped: Count('Messages that cannot be moved, and stay in the dead-letter topic'),
     left: Count('Messages that are still in the dead-letter topic'),
   }),
   nack: told({ returned: Count('Messages that will be delivered again') }),

@@ -1,3 +1,4 @@
+import { ORIGIN_HEADER } from './dead-letter-origin.js'
 import { OWN_HEADER_PREFIX } from './dedup-entries.js'
 import type { RecordData, RecordHeader } from './record-batch.js'
 
@@ -11,7 +12,7 @@ export function clockOffsetHeader(offsetMs: number): RecordHeader {
 
 /** True for a header of Sluice's own that says something of a whole batch, and nothing of its message. */
 export function isBatchHeader({ key }: RecordHeader): boolean {
-  return key.startsWith(OWN_HEADER_PREFIX) && key !== CLOCK_OFFSET_HEADER
+  return key.startsWith(OWN_HEADER_PREFIX) && key !== CLOCK_OFFSET_HEADER && key !== ORIGIN_HEADER
 }
 
 /** What the producer said is to be added to the timestamp; `undefined` when it said nothing. Milliseconds. */

@@ -25,6 +25,7 @@ export {
   toTopicName,
   toConsumerGroupName,
 } from './ids.js'
+export { ORIGIN_HEADER } from './dead-letter-origin.js'
 export { clockOffsetHeader, clockOffsetOf, correctedTimeOf, isBatchHeader } from './clock-offset.js'
 export { DURABILITIES, type Durability } from './durability.js'
 export { keyHashes } from './key-hashes.js'

@@ -1,20 +1,12 @@
 import type { MetadataFollower, PartitionClient } from '@sluice/broker-client'
 import type { LeasedPart, Settlement } from '@sluice/contracts'
-import {
-  BrokerError,
-  encodeRecordBatch,
-  isBatchHeader,
-  type RecordData,
-  type StoredRecord,
-  type TopicName,
-  withAppendTime,
-  withDedupEntries,
-} from '@sluice/domain'
+import { BrokerError, type RecordData, type StoredRecord, type TopicName } from '@sluice/domain'
 import { type Clock, endedWithin, messageOf } from '@sluice/foundation'
 import { type ConsumerInfo, openPartitions, type PartitionInfo, type TopicInfo } from '@sluice/metadata'
 import type { Logger } from 'pino'
 import type { DeliveryCounts } from '../consume/delivery-counts.js'
-import { DEAD_LETTER_HEADERS, deadLetterId, isDeadLetterHeader } from './dead-letter-headers.js'
+import { DEAD_LETTER_HEADERS, messageHeaders, originHeader } from './dead-letter-headers.js'
+import { storeMoved } from './message-mover.js'
 
 /** A message that has failed too often, under lease. */
 export interface DeadLetter {
@@ -25,7 +17,7 @@ export interface DeadLetter {
 
 interface DeadLettersParts {
   readonly metadata: Pick<MetadataFollower, 'state' | 'propose'>
-  readonly partitions: Pick<PartitionClient, 'produce' | 'settle'>
+  readonly partitions: Pick<PartitionClient, 'produce' | 'read' | 'settle'>
   readonly clock: Clock
   readonly timeoutMs: number
   readonly counts: Pick<DeliveryCounts, 'deadLetters' | 'deadLetterFailures'>
@@ -94,18 +86,15 @@ export class DeadLetters {
   }
 
   async #store(consumer: ConsumerInfo, letter: DeadLetter): Promise<TopicName> {
-    const { partitions, clock, timeoutMs } = this.#parts
     const topic = await this.#topicFor(consumer)
     const { groupId, number } = letter.partition
     const open = openPartitions(topic)
     const target = open[(number - 1) % open.length]!
-    const id = deadLetterId(groupId, letter.record.offset, String(consumer.id))
-    const records = withDedupEntries(
-      [deadRecord(consumer, letter)],
-      [{ id, at: clock.now(), first: 0, count: 1 }],
-    )
-    await partitions.produce(target.groupId, encodeRecordBatch({ records: withAppendTime(records) }), {
-      timeoutMs,
+    await storeMoved(this.#parts, {
+      source: { groupId, offset: letter.record.offset },
+      mover: String(consumer.id),
+      target: target.groupId,
+      record: deadRecord(consumer, letter),
     })
     return topic.name
   }
@@ -146,14 +135,14 @@ function deadRecord(consumer: ConsumerInfo, { partition, part, record }: DeadLet
       .join(),
     [DEAD_LETTER_HEADERS.error]: part.error,
   }
-  const headers = record.headers.filter((header) => !isBatchHeader(header) && !isDeadLetterHeader(header.key))
   return {
     timestamp: record.timestamp,
     key: record.key,
     value: record.value,
     headers: [
-      ...headers,
+      ...messageHeaders(record),
       ...Object.entries(about).map(([key, value]) => ({ key, value: Buffer.from(value) })),
+      originHeader(partition.name),
     ],
   }
 }

@@ -49,6 +49,7 @@ import {
   type Durability,
   isLastDelivery,
   readDedupEntries,
+  stampAppendTime,
   stampBatch,
   type StoredRecord,
   toOffset,
@@ -229,6 +230,7 @@ export class FakePartition {
     if (!duplicate) {
       const command = encodeAppend(batch)
       stampBatch(batchOf(command), toOffset(plan.baseOffset), 1)
+      stampAppendTime(batchOf(command), Date.now())
       this.#state.apply(++this.#index, 1, command)
       this.#batches.push(batchOf(command))
       this.#bases.push(plan.baseOffset)

@@ -1,0 +1,79 @@
+import { createHash, randomBytes } from 'node:crypto'
+import type { PartitionClient } from '@sluice/broker-client'
+import {
+  appendTimeOf,
+  BrokerError,
+  encodeRecordBatch,
+  type GroupId,
+  type KeyOutcome,
+  readBatchHeader,
+  type RecordData,
+  withAppendTime,
+  withDedupEntries,
+} from '@sluice/domain'
+import type { Clock } from '@sluice/foundation'
+
+export interface MoverParts {
+  readonly partitions: Pick<PartitionClient, 'produce' | 'read'>
+  readonly clock: Clock
+  /** Timeout of one request to a partition, in milliseconds. */
+  readonly timeoutMs: number
+}
+
+interface Move {
+  /** The Raft group and the offset at which the message is now. */
+  readonly source: { readonly groupId: GroupId; readonly offset: number }
+  /** Distinguishes several moves of one message, such as those of two consumers. */
+  readonly mover: string
+  readonly target: GroupId
+  readonly record: RecordData
+}
+
+const NO_PRODUCER = -1n
+
+/**
+ * Stores a message in another partition. When this resolves, the message is stored and may be removed from its source.
+ * A retry of the same move is deduplicated.
+ */
+export async function storeMoved(parts: MoverParts, move: Move): Promise<void> {
+  const { source, mover, target } = move
+  const key = createHash('sha256')
+    .update(`${source.groupId}/${source.offset}/${mover}`)
+    .digest('hex')
+    .slice(0, 32)
+  const earlier = await append(parts, move, key)
+  if (earlier === undefined || (await holdsMoved(parts, target, earlier))) return
+  // The key is predictable, so a producer may have used it first. A duplicate is better than a lost message.
+  const retried = await append(parts, move, randomBytes(16).toString('hex'))
+  if (retried?.kind === 'fenced')
+    throw new BrokerError('INTERNAL', 'A random idempotency key was already fenced.')
+}
+
+/**
+ * True for a batch that `storeMoved` wrote, in this version or in 0.3.0. The batches of write managers have a producer id,
+ * and those that a broker has sliced or compacted have no append time.
+ */
+export function isMovedBatch(batch: Uint8Array): boolean {
+  return readBatchHeader(batch).producerId === NO_PRODUCER && appendTimeOf(batch) !== undefined
+}
+
+/** @returns the earlier use of the idempotency key, or `undefined` when the message was appended */
+async function append(
+  parts: MoverParts,
+  { target, record }: Move,
+  key: string,
+): Promise<KeyOutcome | undefined> {
+  const { partitions, clock, timeoutMs } = parts
+  const records = withDedupEntries([record], [{ id: key, at: clock.now(), first: 0, count: 1 }])
+  const answer = await partitions.produce(target, encodeRecordBatch({ records: withAppendTime(records) }), {
+    timeoutMs,
+  })
+  return 'repeated' in answer ? answer.repeated.get(0) : undefined
+}
+
+async function holdsMoved(parts: MoverParts, target: GroupId, earlier: KeyOutcome): Promise<boolean> {
+  if (earlier.kind === 'fenced') return false
+  const offset = earlier.baseOffset
+  const { batches } = await parts.partitions.read(target, { offset, messagesMax: 1, bytesMax: 1 }, parts)
+  return batches.some((batch) => readBatchHeader(batch).baseOffset === offset && isMovedBatch(batch))
+}

@@ -58,6 +58,8 @@ x-cluster: &cluster
   SLUICE_TLS_PLAIN: ${SLUICE_TLS_PLAIN:-}
   # Only containers of this file reach the processes. What the load balancer needs depends on SLUICE_HOST: see there.
   SLUICE_ACCESS: open
+  SLUICE_ALLOWED_ORIGINS: ${SLUICE_ALLOWED_ORIGINS:-}
+  SLUICE_ALLOWED_HOSTS: ${SLUICE_ALLOWED_HOSTS:-}
   SLUICE_LOG_LEVEL: ${SLUICE_LOG_LEVEL:-}
   SLUICE_NTP_SERVERS: ${SLUICE_NTP_SERVERS:-}
   SLUICE_NTP_INTERVAL_MS: ${SLUICE_NTP_INTERVAL_MS:-}
@@ -268,6 +270,8 @@ services:
       LOAD_BALANCER_PORT: '8080'
       LOAD_BALANCER_PUBLISHED_HOST: ${SLUICE_HOST:-127.0.0.1}
       SLUICE_ACCESS: ${SLUICE_ACCESS:-}
+      # Other containers reach this one by the name of its service.
+      SLUICE_ALLOWED_HOSTS: load-balancer,${SLUICE_ALLOWED_HOSTS:-}
       LOAD_BALANCER_WRITE_MANAGERS: http://write-manager:7101,http://write-manager-2:7101
       LOAD_BALANCER_READ_MANAGERS: http://read-manager-1:7201,http://read-manager-2:7201
       LOAD_BALANCER_TLS_CERT_FILE: ${LOAD_BALANCER_TLS_CERT_FILE:-}

@@ -12,7 +12,7 @@ const READERS = 400
 function visit(port: number, query: string, leavesMs: number): Promise<readonly string[]> {
   return new Promise((resolve, reject) => {
     const socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true }, () => {
-      socket.write(`GET /consumer/consume?${query} HTTP/1.1\r\nhost: a\r\n\r\n`)
+      socket.write(`GET /consumer/consume?${query} HTTP/1.1\r\nhost: localhost\r\n\r\n`)
       setTimeout(() => socket.end(), leavesMs)
     })
     const chunks: Buffer[] = []

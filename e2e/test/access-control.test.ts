@@ -155,6 +155,13 @@ test('managers ask for keys at their own addresses as well, and probes need none
   expect((await call('GET', '/')).body).not.toHaveProperty('managers')
 })
 
+test('behind a reverse proxy any host name is accepted, and a cached password counts only for own pages', async () => {
+  const authorization = `Basic ${Buffer.from(`any:${adminKey}`).toString('base64')}`
+  const statusFor = async (origin: string): Promise<number> =>
+    (await cluster.api.raw('GET', '/topics', undefined, { host: 'proxy.test', origin, authorization })).status
+  expect([await statusFor('https://proxy.test'), await statusFor('https://other.test')]).toEqual([200, 403])
+})
+
 test('a producer and a consumer need the scopes of their topic, and a stream ends with its key', async () => {
   const [writer, reader] = [await keyFor('publish:orders.*'), await keyFor('consume:orders.*')]
   const topic_name = 'orders.eu'

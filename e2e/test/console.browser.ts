@@ -1,3 +1,6 @@
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals'
 import { eventually } from '@sluice/foundation/testing'
 import { openBrowser } from '../src/browser.js'
@@ -8,13 +11,20 @@ type Page = Awaited<ReturnType<Browser['newPage']>>
 
 const PHONE = { width: 390, height: 780 }
 
+/** Serves an empty page. Under the name 127.0.0.1 its origin is allowed, and under the name localhost it is not. */
+const site = createServer((_request, response) =>
+  response.setHeader('content-type', 'text/html').end('<body>'),
+)
+const siteAt = (name: string): string => `http://${name}:${(site.address() as AddressInfo).port}`
+
 let cluster: LocalCluster
 let browser: Browser
 let requests: string[] = []
 let complaints: string[] = []
 
 beforeAll(async () => {
-  cluster = await LocalCluster.start({ brokers: 3 })
+  await once(site.listen(0, '127.0.0.1'), 'listening')
+  cluster = await LocalCluster.start({ brokers: 3, env: { SLUICE_ALLOWED_ORIGINS: siteAt('127.0.0.1') } })
   browser = await openBrowser()
 }, 90_000)
 
@@ -30,6 +40,7 @@ afterEach(async () => {
 
 afterAll(async () => {
   await browser.close()
+  site.close()
   await cluster.destroy()
 })
 
@@ -153,4 +164,42 @@ test('the description of the API is a page, where a call can be tried', async ()
   const response = page.locator('.live-responses-table')
   await response.getByText('"host": "127.0.0.1"').first().waitFor()
   expect(await response.locator('tbody .response-col_status').innerText()).toBe('200')
+})
+
+test('a page of another origin can link to the console, and can use the API only if its origin is allowed', async () => {
+  const { api, port } = cluster
+  const topic = 'cross-origin'
+  const producer_id = await api.registerProducer(topic)
+  await api.must('POST', '/producer/produce', { producer_id, topic, message: 'first' })
+  const consumer = await api.registerConsumer(topic)
+  const streamer = (await api.must('POST', '/consumer/register', { topic, ack: 'manual' }))['consumer_id']
+  const url = `http://127.0.0.1:${port}`
+  const consume = `${url}/consumer/consume?consumer_id=${consumer}&topic=${topic}`
+  const stream = `${url}/consumer/stream?consumer_id=${String(streamer)}&topic=${topic}`
+  const produce = {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ producer_id, topic, message: 'second' }),
+  }
+  const tryEverything = `(async () => {
+    const opens = (source) => new Promise((resolve) => {
+      source.onopen = source.onerror = ({ type }) => { source.close(); resolve(type) }
+    })
+    const read = (url, init) => fetch(url, init).then((response) => response.json(), () => ({}))
+    await fetch('${consume}', { mode: 'no-cors' }).catch(() => undefined)
+    return [
+      (await read('${consume}')).message,
+      (await read('${url}/producer/produce', ${JSON.stringify(produce)})).offset,
+      await opens(new EventSource('${stream}')),
+      await opens(new WebSocket('${stream.replace('http', 'ws')}')),
+    ]
+  })()`
+  const page = await browser.newPage()
+  await page.goto(siteAt('localhost'))
+  expect(await page.evaluate(tryEverything)).toEqual([undefined, undefined, 'error', 'error'])
+  await page.setContent(`<a href="${url}/console">console</a>`)
+  await page.getByRole('link').click()
+  await page.getByText('brokers, all alive').waitFor()
+  await page.goto(siteAt('127.0.0.1'))
+  expect(await page.evaluate(tryEverything)).toEqual(['first', 1, 'open', 'open'])
 })

@@ -1,11 +1,14 @@
 import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { WebSocket } from 'ws'
+import { Api } from '../src/api.js'
 import { LocalCluster } from '../src/index.js'
 
 let cluster: LocalCluster
 
 beforeAll(async () => {
-  cluster = await LocalCluster.start()
+  cluster = await LocalCluster.start({ env: { SLUICE_ALLOWED_HOSTS: 'proxy.test' } })
 })
 
 afterAll(() => cluster.destroy())
@@ -38,4 +41,35 @@ test('a topic with the longest name can be shown, changed and deleted', async ()
   expect((await api.raw('PATCH', `/topics/${name}`, '{"retention_ms":5000}')).status).toBe(200)
   expect((await api.raw('DELETE', `/topics/${name}`, undefined)).status).toBe(200)
   expect((await api.get(`/topics/${name}`)).body).toMatchObject({ code: 'TOPIC_NOT_FOUND' })
+})
+
+test('every process of an open cluster rejects foreign origins and host names, and names the setting', async () => {
+  for (const { kind, port } of cluster.processes().filter((one) => one.kind !== 'postgres')) {
+    const api = new Api(port)
+    // The load balancer serves this path without its framework.
+    const ask = async (headers: Record<string, string>): Promise<unknown> => [
+      kind,
+      (await api.raw('GET', '/consumer/consume', undefined, headers)).body,
+    ]
+    const rejected = (code: string, setting: string): unknown[] => [
+      kind,
+      { code, message: expect.stringContaining(setting) },
+    ]
+    expect(await ask({ 'sec-fetch-site': 'cross-site' })).toMatchObject(
+      rejected('ORIGIN_NOT_ALLOWED', 'SLUICE_ALLOWED_ORIGINS'),
+    )
+    expect(await ask({ host: 'other.test' })).toMatchObject(
+      rejected('HOST_NOT_ALLOWED', 'SLUICE_ALLOWED_HOSTS'),
+    )
+    expect((await api.raw('GET', '/health/live', undefined, { host: 'proxy.test' })).status).toBe(200)
+    api.close()
+    if (kind !== 'load-balancer' && kind !== 'read-manager') continue
+    for (const host of [`127.0.0.1:${port}`, 'other.test']) {
+      const socket = new WebSocket(`ws://127.0.0.1:${port}/consumer/stream`, {
+        origin: 'http://other.test',
+        headers: { host },
+      })
+      expect(String(((await once(socket, 'error')) as [Error])[0])).toContain('403')
+    }
+  }
 })

@@ -32,9 +32,11 @@ import {
 } from '@sluice/raft'
 import { type RpcPeer, RpcServer } from '@sluice/rpc'
 import {
+  BrowserGuard,
   ClockSync,
   countRequests,
   createHttpService,
+  isProofRequired,
   describeClock,
   Histogram,
   LATENCY_BOUNDS,
@@ -262,6 +264,12 @@ export class Broker implements Service {
       metrics: this.#metrics,
       ready: () => this.#member?.ready ?? this.#whatItWaitsFor(),
     })
+    const browsers = await BrowserGuard.create({
+      settings: this.#config.access.browsers,
+      hosts: [host, this.#config.advertisedHost],
+      isProtected: () => isProofRequired(this.#config.credentials),
+    })
+    browsers.attach(app)
     const metricsReaders = new MetricsReaders(
       this.#config.keys,
       () => this.#member?.metadataSource,

@@ -1,10 +1,12 @@
+import type { IncomingHttpHeaders } from 'node:http'
 import { AccessControl, type AccessSettings } from '@sluice/access'
+import { authorizationOf } from '@sluice/contracts'
 import type { Clock } from '@sluice/foundation'
 import type { MetadataSource } from './metadata/metadata-source.js'
 
 interface HttpCall {
   readonly routeOptions: { readonly url?: string | undefined }
-  readonly headers: { readonly authorization?: string | undefined }
+  readonly headers: IncomingHttpHeaders
 }
 
 /**
@@ -31,7 +33,7 @@ export class MetricsReaders {
   async admits({ routeOptions, headers }: HttpCall): Promise<boolean> {
     if (routeOptions.url !== '/metrics' || this.#source() === undefined) return false
     try {
-      const caller = await this.#access.identify(headers.authorization)
+      const caller = await this.#access.identify(authorizationOf(headers))
       if (caller === undefined) return false
       this.#access.check(caller, ['view'], [])
       return true

@@ -3,7 +3,7 @@ import { Socket } from 'node:net'
 import { authorizationOf, PROBLEMS, SCHEMAS } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
-import { checkOrigin, createHttpService, type Metrics, responseOn } from '@sluice/service'
+import { type BrowserGuard, createHttpService, type Metrics, responseOn } from '@sluice/service'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { Logger } from 'pino'
 import { BodyReader } from './body-reader.js'
@@ -28,6 +28,7 @@ export interface HttpParts {
   /** The answer of GET /time. */
   readonly clocks: (authorization: string | undefined) => Promise<object>
   readonly access: ClientAccess
+  readonly browsers: BrowserGuard
   readonly requestIds: RequestIds
   readonly bodyBytesMax: number
   readonly bodiesBytesMax: number
@@ -53,6 +54,7 @@ export function buildHttp(parts: HttpParts): FastifyInstance {
   // A logger of its own for each call is the dearest part of a call that logs nothing.
   app.setChildLoggerFactory((own) => own)
   app.server.setTimeout(parts.idleTimeoutMs)
+  parts.browsers.attach(app)
   refuseWhileStopping(app, parts.stopping)
   guardMetrics(app, parts.access)
   app.get('/metrics/targets', ({ headers }) => scrapeTargets(headers, parts))
@@ -127,7 +129,7 @@ function answering(parts: HttpParts): (rule: RouteRule, exchange: Omit<Exchange,
 function serveDirectly(
   app: FastifyInstance,
   answer: (rule: RouteRule, exchange: Omit<Exchange, 'body'>) => void,
-  { forwarder, requestIds, stopping }: HttpParts,
+  { forwarder, browsers, requestIds, stopping }: HttpParts,
 ): void {
   const rules = new Map(ROUTES.filter(({ relayed }) => relayed).map((rule) => [rule.path, rule]))
   const [framework] = app.server.listeners('request') as ((
@@ -141,7 +143,12 @@ function serveDirectly(
     const { url = '/', method, headers } = request
     const query = url.indexOf('?')
     const rule = rules.get(query === -1 ? url : url.slice(0, query))
-    if (rule === undefined || stopping() || !rule.methods.includes(method as RouteMethod)) {
+    if (
+      rule === undefined ||
+      stopping() ||
+      !rule.methods.includes(method as RouteMethod) ||
+      !browsers.isPlain(headers)
+    ) {
       framework(request, response)
       return
     }
@@ -152,7 +159,7 @@ function serveDirectly(
 
 /** Streams may come over a WebSocket; every other protocol that a request offers is declined, and the request is served. */
 function serveWebSockets(app: FastifyInstance, parts: HttpParts): void {
-  const { streams, readManagers, requestIds, stopping } = parts
+  const { streams, readManagers, browsers, requestIds, stopping } = parts
   const paths = new Set(ROUTES.filter(({ isStream }) => isStream).map(({ path }) => path))
   app.server.on('upgrade', (request, socket, head) => {
     // What a TCP server hands out is a TCP socket; the type allows for others.
@@ -161,8 +168,8 @@ function serveWebSockets(app: FastifyInstance, parts: HttpParts): void {
       return
     }
     const { url = '/', headers } = request
-    const isStream =
-      paths.has(url.split('?')[0]!.replace(/\/$/, '')) && headers.upgrade?.toLowerCase() === 'websocket'
+    const path = url.split('?')[0]!.replace(/\/$/, '')
+    const isStream = paths.has(path) && headers.upgrade?.toLowerCase() === 'websocket'
     if (!isStream || request.method !== 'GET' || stopping()) {
       serveWithoutUpgrade(app.server, request, socket, head)
       return
@@ -171,7 +178,7 @@ function serveWebSockets(app: FastifyInstance, parts: HttpParts): void {
     const id = givenRequestId(headers['x-request-id']) ?? requestIds.next()
     const exchange = { request, response: responseOn(request, socket), id, body: null }
     try {
-      checkOrigin(request)
+      browsers.check(request, path)
       streams.connect(readManagers, exchange, head)
     } catch (error) {
       if (!(error instanceof BrokerError)) throw error

@@ -1,6 +1,7 @@
 import type { AddressInfo } from 'node:net'
 import { type Clock, Closers, delay } from '@sluice/foundation'
 import {
+  BrowserGuard,
   ClockSync,
   describeClock,
   Metrics,
@@ -92,6 +93,11 @@ export async function startLoadBalancer(
     })
     describeLoad(metrics, { forwarder, streams, managers: [writeManagers, readManagers] })
     const access = new ClientAccess([...writeManagers.managers, ...readManagers.managers], clock)
+    const browsers = await BrowserGuard.create({
+      settings: config.access.browsers,
+      hosts: [config.publishedHost === '' ? config.host : config.publishedHost],
+      isProtected: () => access.requiresKey,
+    })
     const app = buildHttp({
       logger,
       metrics,
@@ -102,6 +108,7 @@ export async function startLoadBalancer(
       clocks: (authorization) =>
         describeClocks({ clock, report: () => time.report, writeManagers, readManagers, authorization }),
       access,
+      browsers,
       requestIds,
       bodyBytesMax: config.bodyBytesMax,
       bodiesBytesMax: config.bodiesBytesMax,

@@ -27,7 +27,8 @@ export function servePages(app: FastifyInstance): void {
     const headers = {
       'content-security-policy': policy(styles),
       'cache-control': 'no-cache',
-      'referrer-policy': 'no-referrer',
+      // Over plain HTTP, only `Referer` shows that a GET comes from one of these pages.
+      'referrer-policy': 'same-origin',
       'x-content-type-options': 'nosniff',
     }
     for (const file of files)

@@ -77,7 +77,7 @@ describe('a body without a length', () => {
 })
 
 describe('an upload that stands still', () => {
-  const head = 'POST /producer/produce HTTP/1.1\r\nhost: a\r\ncontent-type: application/json\r\n'
+  const head = 'POST /producer/produce HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n'
 
   test('takes no room for what does not arrive', async () => {
     await start({ bodiesBytesMax: 200_000 })

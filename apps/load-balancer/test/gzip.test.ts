@@ -109,7 +109,7 @@ describe('a client that leaves while its answer is compressed', () => {
     server.listen(0, '127.0.0.1')
     await once(server, 'listening')
     const client = connect((server.address() as AddressInfo).port, '127.0.0.1')
-    client.write('GET /consumer/consume HTTP/1.1\r\nhost: a\r\n\r\n')
+    client.write('GET /consumer/consume HTTP/1.1\r\nhost: localhost\r\n\r\n')
     await eventually(() => expect(compressed).toHaveLength(1))
     expect(forwarder.openCount).toBe(1)
     client.destroy()

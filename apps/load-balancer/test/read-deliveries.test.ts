@@ -22,7 +22,7 @@ afterEach(async () => {
 })
 
 test.each([
-  ['asks for something else', 'GET / HTTP/1.1\r\nhost: a\r\n\r\n', false],
+  ['asks for something else', 'GET / HTTP/1.1\r\nhost: localhost\r\n\r\n', false],
   ['asks for nothing more', '', true],
 ])('a client that read its messages and %s', async (_name, next, isProbed) => {
   relay = new RelayServer({
@@ -54,7 +54,7 @@ test.each([
   await eventually(async () => {
     // Until the connection to the manager is up, calls go over HTTP and fail.
     read = ''
-    client.write('GET /consumer/consume HTTP/1.1\r\nhost: a\r\n\r\n')
+    client.write('GET /consumer/consume HTTP/1.1\r\nhost: localhost\r\n\r\n')
     await eventually(() => expect(read).toMatch(/\}$/), 10_000)
     expect(read).toContain('{"a":1}')
   }, 20_000)

@@ -171,8 +171,8 @@ test('a page of another host gets no WebSocket', async () => {
     })
     return response.finally(() => client.terminate())
   }
-  expect(await statusFor('http://elsewhere.example')).toBe(400)
-  expect(await statusFor('null')).toBe(400)
+  expect(await statusFor('http://elsewhere.example')).toBe(403)
+  expect(await statusFor('null')).toBe(403)
   expect(await statusFor(`http://${address}`)).toBe(101)
 })
 
@@ -196,7 +196,8 @@ test('a request that offers a protocol which nobody speaks is served as if it of
   const socket = connect(balancer.port, '127.0.0.1')
   const answers: string[] = []
   socket.on('data', (data) => answers.push(data.toString()))
-  const offer = 'Host: x\r\nConnection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AA\r\n'
+  const offer =
+    'Host: localhost\r\nConnection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AA\r\n'
   socket.write(`POST /consumer/ack HTTP/1.1\r\n${offer}Content-Length: 7\r\n\r\n`)
   socket.write('{"a":1}')
   await eventually(() => expect(answers.join('')).toMatch(/^HTTP\/1.1 200 .*\{"a":1\}$/s))

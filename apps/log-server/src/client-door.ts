@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { browserProblem } from './browser-request.js'
 import { HeldAnswer } from './held-answer.js'
 import type { LogNode } from './log-node.js'
 
@@ -20,13 +21,22 @@ export interface ProcessControl {
 export class ClientDoor {
   readonly #node: LogNode
   readonly #control: ProcessControl
+  readonly #host: string
 
-  constructor(node: LogNode, control: ProcessControl) {
+  /** @param host the host that the server listens on */
+  constructor(node: LogNode, host: string, control: ProcessControl) {
+    this.#host = host
     this.#node = node
     this.#control = control
   }
 
   handle(request: IncomingMessage, response: ServerResponse): void {
+    const problem = browserProblem(request.headers, this.#host)
+    if (problem !== undefined) {
+      if (this.#node.isCrashed) request.socket.destroy()
+      else this.#refuse(response, 403, problem)
+      return
+    }
     const call = `${request.method ?? ''} ${(request.url ?? '').split('?')[0] ?? ''}`
     switch (call) {
       case 'POST /crash':

@@ -75,7 +75,7 @@ export async function startLogServer(
   let end: () => void = () => undefined
   const ended = new Promise<void>((resolve) => (end = resolve))
   const file = join(output, `${settings.outputId}-server-${settings.self.host}${settings.self.port}.csv`)
-  const door = new ClientDoor(node, {
+  const door = new ClientDoor(node, settings.self.host, {
     crashed: () => {
       for (const link of links.values()) link.close()
       peers.close()

@@ -18,9 +18,15 @@ interface Answer {
 }
 
 /** `undefined` when the connection ended without a complete answer. */
-function ask(port: number, method: string, path: string, body?: Uint8Array): Promise<Answer | undefined> {
+function ask(
+  port: number,
+  method: string,
+  path: string,
+  body?: Uint8Array,
+  headers = {},
+): Promise<Answer | undefined> {
   return new Promise((resolve) => {
-    const sent = request({ host: '127.0.0.1', port, path, method, agent: false }, (response) => {
+    const sent = request({ host: '127.0.0.1', port, path, method, headers, agent: false }, (response) => {
       const chunks: Buffer[] = []
       response.on('data', (chunk: Buffer) => chunks.push(chunk))
       response.on('error', () => resolve(undefined))
@@ -171,4 +177,15 @@ describe('what makes no sense', () => {
     expect(run(tmpdir())).toMatchObject({ status: 1, stderr: expect.stringMatching(/no folder output/) })
     server.close()
   })
+})
+
+test('a web page can neither stop a node nor read its log', async () => {
+  const [port] = (await start(1)) as [number]
+  for (const [method, path, headers] of [
+    ['POST', '/crash', { origin: 'http://other.test' }],
+    ['POST', '/exit', { 'sec-fetch-site': 'cross-site' }],
+    ['GET', '/log', { host: `other.test:${port}` }],
+  ] as const)
+    expect([path, (await ask(port, method, path, undefined, headers))?.status]).toEqual([path, 403])
+  expect((await ask(port, 'GET', '/status', undefined, { host: `localhost:${port}` }))?.status).toBe(200)
 })

@@ -4,6 +4,7 @@ import { ClusterClient, noteClock } from '@sluice/broker-client'
 import { toGroupId } from '@sluice/domain'
 import { type Clock, Closers, type Random } from '@sluice/foundation'
 import {
+  BrowserGuard,
   ClockSync,
   countRequests,
   createHttpService,
@@ -157,6 +158,12 @@ export async function startReadManager(
     const app = createHttpService(service)
     countRequests(app, metrics)
     const access = new AccessControl({ settings: config.access, metadata, clock })
+    const browsers = await BrowserGuard.create({
+      settings: config.publicAccess.browsers,
+      hosts: [config.host],
+      isProtected: () => access.requiresKey,
+    })
+    browsers.attach(app)
     guardHttp(app, access)
     const guarded = new GuardedStreams(access)
     closers.add('look at the keys of streams', () => guarded.close())
@@ -172,7 +179,7 @@ export async function startReadManager(
     relay.attach(app.server)
     closers.add('relayed calls', () => relay.close())
     const commands = new StreamCommands({ offsets, settlement, logger })
-    const webSockets = new WebSocketStreams({ streams, commands, access, guarded, logger })
+    const webSockets = new WebSocketStreams({ streams, commands, browsers, access, guarded, logger })
     webSockets.attach(app.server)
     closers.add('streams over WebSockets', () => webSockets.close())
     closers.add('waiting consumers', () => newMessages.stop())

@@ -5,6 +5,7 @@ import { ManagerHeader } from '@sluice/contracts'
 import { type Clock, Closers, type Random } from '@sluice/foundation'
 import { APPEND_TIMES_LEVEL, openPartitions, type Removal, type TopicInfo } from '@sluice/metadata'
 import {
+  BrowserGuard,
   ClockSync,
   countRequests,
   createHttpService,
@@ -170,6 +171,12 @@ export async function startWriteManager(
     const app = createHttpService(service)
     countRequests(app, metrics)
     const access = new AccessControl({ settings: config.access, metadata, clock })
+    const browsers = await BrowserGuard.create({
+      settings: config.publicAccess.browsers,
+      hosts: [config.host],
+      isProtected: () => access.requiresKey,
+    })
+    browsers.attach(app)
     guardHttp(app, access)
     // Ends only when every call under way is answered, so the accumulators are empty afterwards.
     closers.add('http server', () => app.close())

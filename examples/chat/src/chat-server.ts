@@ -54,7 +54,11 @@ export async function startChatServer(settings: ServerSettings): Promise<ChatSer
   const http = createServer(await openPage(chatAddresses))
   await listen(http, host, port)
   // Before, it would throw a refused port where nobody can catch it.
-  const sockets = new WebSocketServer({ server: http, maxPayload: REQUEST_BYTES_MAX })
+  const sockets = new WebSocketServer({
+    server: http,
+    maxPayload: REQUEST_BYTES_MAX,
+    verifyClient: ({ req: { headers } }, done) => done(isChatPage(headers.origin, chatAddresses), 403),
+  })
   sockets.on('connection', (socket) => {
     if (sockets.clients.size > CONNECTIONS_MAX) socket.close(1013, 'This server has no more room.')
     else serve(socket, replica, connections)
@@ -68,6 +72,17 @@ export async function startChatServer(settings: ServerSettings): Promise<ChatSer
       await topic.close()
     },
   }
+}
+
+/**
+ * Browsers let any page open a WebSocket to any address, so the server has to reject the pages of other sites.
+ * @param origin absent when the client is not a browser
+ */
+function isChatPage(origin: string | undefined, chatAddresses: readonly string[]): boolean {
+  const spelt = (url: string): string => url.replace(/\/\/(localhost|0\.0\.0\.0)(?=:|$)/, '//127.0.0.1')
+  return (
+    origin === undefined || chatAddresses.some((address) => spelt(new URL(address).origin) === spelt(origin))
+  )
 }
 
 function serve(socket: WebSocket, replica: Replica, connections: Connections): void {

@@ -1,5 +1,7 @@
+import { once } from 'node:events'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { freePort, LocalCluster, until } from '@sluice/e2e'
+import { WebSocket } from 'ws'
 import { Command, RunningChat } from './running-chat.js'
 
 const HOSTS = [1, 2, 3]
@@ -143,6 +145,18 @@ async function chatGoesOn(): Promise<void> {
     () => 'the chat does not go on',
   )
 }
+
+test('a server accepts WebSockets from the pages of all chat servers, and not from other sites', async () => {
+  const [first, second] = chat.addresses as [string, string]
+  const connect = async (origin: string): Promise<void> => {
+    const socket = new WebSocket(first.replace('http', 'ws'), { origin })
+    await once(socket, 'open')
+    socket.close()
+  }
+  await connect(second)
+  await connect(first.replace('127.0.0.1', 'localhost'))
+  await expect(connect('http://other.test')).rejects.toThrow('403')
+})
 
 test('while hosts fail and return, accepted messages are shown once and in order, and others are refused at once', async () => {
   const [ann, bob] = typists as [Typist, Typist]

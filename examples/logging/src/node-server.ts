@@ -1,4 +1,5 @@
 import { readFile } from 'node:fs/promises'
+import type { IncomingHttpHeaders } from 'node:http'
 import { Readable } from 'node:stream'
 import { SluiceError } from '@sluice/client'
 import fastify, { type FastifyInstance } from 'fastify'
@@ -42,6 +43,11 @@ export async function buildServer(parts: NodeParts): Promise<FastifyInstance> {
     routerOptions: { ignoreTrailingSlash: true },
   })
   app.setErrorHandler((error, _request, reply) => reply.send(callError(error)))
+  const { hostname } = new URL(urls[id - 1]!)
+  app.addHook('onRequest', (request, _reply, done) => {
+    const isPage = request.routeOptions.url === '/'
+    done(hostError(request.hostname, hostname) ?? (isPage ? undefined : originError(request.headers)))
+  })
 
   app.post('/logs', async ({ body }) => {
     const records = parseRecords(body).map((sent) => dated(sent, id, clock))
@@ -79,6 +85,23 @@ export async function buildServer(parts: NodeParts): Promise<FastifyInstance> {
   app.get('/clock-skew', () => ({ skew_seconds: clock.offsetMs / 1000 }))
   await servePage(app)
   return app
+}
+
+const LOOPBACK = /^(?:localhost|127(?:\.\d+){3}|\[::1\])$/i
+
+/** Another site can point its own name at 127.0.0.1 (DNS rebinding), and the browser then lets it read the log. */
+function hostError(requested: string, own: string): CallError | undefined {
+  if (!LOOPBACK.test(own) || LOOPBACK.test(requested)) return undefined
+  return new CallError(
+    403,
+    'HOST_NOT_ALLOWED',
+    `This node listens on loopback. Use ${own}, not ${requested}.`,
+  )
+}
+
+function originError({ 'sec-fetch-site': site = 'none' }: IncomingHttpHeaders): CallError | undefined {
+  if (site === 'none' || site === 'same-origin') return undefined
+  return new CallError(403, 'ORIGIN_NOT_ALLOWED', 'Requests from pages of other origins are not allowed.')
 }
 
 /** The record with its corrected time. */

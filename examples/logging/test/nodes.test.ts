@@ -1,5 +1,6 @@
 import { execFile } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
+import { get } from 'node:http'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { until } from '@sluice/e2e'
@@ -18,6 +19,18 @@ afterAll(async () => {
 
 const recordsOf = async (service: string): Promise<unknown> =>
   (await log.call(1, `/logs/?service=${service}`)).body
+
+test('another site can link to the page, and cannot read the log', async () => {
+  const statusOf = (path: string, headers: Record<string, string>): Promise<number | undefined> =>
+    new Promise((resolve, reject) => {
+      get(`${log.urls[0]!}${path}`, { headers, agent: false }, (response) =>
+        resolve(response.resume().statusCode),
+      ).on('error', reject)
+    })
+  expect(await statusOf('/logs', { host: 'other.test' })).toBe(403)
+  expect(await statusOf('/logs', { 'sec-fetch-site': 'cross-site' })).toBe(403)
+  expect(await statusOf('/', { 'sec-fetch-site': 'cross-site' })).toBe(200)
+})
 
 test('a record that is sent to all nodes at once is stored once', async () => {
   const record = { id: randomUUID(), service: 'twice', message: 'one of a kind', level: 'warn' }

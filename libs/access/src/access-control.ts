@@ -39,6 +39,12 @@ export class AccessControl {
     return this.isOnBySettings || this.#parts.metadata.state.hasAccessKeys
   }
 
+  /** As `isOn`, but `undefined` while this process has no metadata to tell by. */
+  get requiresKey(): boolean | undefined {
+    if (this.isOn) return true
+    return this.#parts.metadata.state.clusterId === '' ? undefined : false
+  }
+
   /** It stays on without any key in the metadata. */
   get isOnBySettings(): boolean {
     const { adminKeyHash, tokens } = this.#parts.settings
@@ -50,8 +56,7 @@ export class AccessControl {
    * @throws BrokerError UNAUTHENTICATED
    */
   identify(authorization: string | undefined): Caller | undefined | Promise<Caller | undefined> {
-    const hasMetadata = this.#parts.metadata.state.clusterId !== ''
-    if (!this.isOn && hasMetadata) return undefined
+    if (this.requiresKey === false) return undefined
     const known = authorization === undefined ? undefined : this.#known.get(authorization)
     if (known !== undefined && this.isValid(known)) return known
     return this.#identify(authorization)

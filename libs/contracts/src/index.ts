@@ -9,6 +9,7 @@ export {
 } from './admin-requests.js'
 export { authorizationOf, CHALLENGE } from './access/authorization.js'
 export { type CreateAccessKeyRequest, parseCreateAccessKey, toAccessKeyId } from './access/key-requests.js'
+export { isNavigation, sourceOf } from './access/request-source.js'
 export { needsAt, OPEN_PATHS, relayedMethodOf } from './access/route-needs.js'
 export { Grants, type Need } from './access/scopes.js'
 export { type ActivityReport, parseActivityReport } from './calls/activity.js'

@@ -13,6 +13,8 @@ export const PROBLEMS = {
   METHOD_NOT_ALLOWED: { status: 405, title: 'The path does not take this method' },
   UNAUTHENTICATED: { status: 401, title: 'A valid key is needed' },
   FORBIDDEN: { status: 403, title: 'The key does not allow this' },
+  ORIGIN_NOT_ALLOWED: { status: 403, title: 'Pages of this origin are not allowed' },
+  HOST_NOT_ALLOWED: { status: 403, title: 'This host name is not allowed' },
   RATE_LIMITED: { status: 429, title: 'Too many calls with this key' },
   ACCESS_CONTROL_OFF: { status: 409, title: 'There is no access control' },
   ACCESS_KEY_NOT_FOUND: { status: 404, title: 'The access key does not exist' },

@@ -45,6 +45,20 @@ test('a password that the browser adds counts only for pages of the cluster itse
   expect(from(basic, 'none')).toBe(basic)
   expect(from(basic, 'cross-site')).toBeUndefined()
   expect(from(basic, 'same-site')).toBeUndefined()
+  // Over plain HTTP, browsers send no Sec-Fetch-Site.
+  const plain = {
+    authorization: basic,
+    host: 'sluice.test',
+    'user-agent': 'Mozilla/5.0 (X11) Gecko/20100101',
+  }
+  for (const page of [{ origin: 'http://other.test' }, { referer: 'http://other.test/' }, {}])
+    expect(authorizationOf({ ...plain, ...page })).toBeUndefined()
+  for (const own of [
+    { origin: 'http://sluice.test' },
+    { referer: 'http://sluice.test/docs/' },
+    { 'upgrade-insecure-requests': '1' },
+  ])
+    expect(authorizationOf({ ...plain, ...own })).toBe(basic)
   // A page that sends this one knows it.
   expect(from(bearer, 'cross-site')).toBe(bearer)
 })

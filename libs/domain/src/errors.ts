@@ -26,6 +26,15 @@ export const ERROR_CODES = {
     summary: 'the cluster has access control, and the call brings no key that it knows',
   },
   FORBIDDEN: { retriable: false, summary: 'the key does not allow the call' },
+  ORIGIN_NOT_ALLOWED: {
+    retriable: false,
+    summary: 'a web page sent the request, and SLUICE_ALLOWED_ORIGINS does not list its origin',
+  },
+  HOST_NOT_ALLOWED: {
+    retriable: false,
+    summary:
+      'the cluster is open and on loopback, and SLUICE_ALLOWED_HOSTS does not list the name in the Host header',
+  },
   RATE_LIMITED: {
     retriable: true,
     summary:

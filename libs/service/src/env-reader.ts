@@ -81,6 +81,11 @@ export class EnvReader {
     }
   }
 
+  /** Entries separated by commas, each as `parse` returns it; empty when the variable is not set. */
+  list<T>(name: string, parse: (entry: string) => T): readonly T[] {
+    return this.parse(name, (text) => split(text).map(parse), [])
+  }
+
   /** `http://127.0.0.1:7101,http://127.0.0.1:7102`; at least one. */
   urls(name: string, fallback?: readonly string[]): readonly string[] {
     return this.parse(

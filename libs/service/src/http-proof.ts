@@ -19,11 +19,12 @@ const NONCES_MAX = 10_000
  */
 export function requireProof(
   app: FastifyInstance,
-  { secrets, tls }: RpcCredentials,
+  credentials: RpcCredentials,
   admits: (request: FastifyRequest) => Promise<boolean> = () => Promise.resolve(false),
 ): void {
+  if (!isProofRequired(credentials)) return
+  const { secrets, tls } = credentials
   const takesCertificates = tls?.isMutual === true
-  if (secrets.acceptsNone && (!takesCertificates || tls.takesPlain)) return
   const nonces = new Set<string>()
   app.addHook('onRequest', (request, reply, done) => {
     const { method, url, headers, routeOptions } = request
@@ -49,6 +50,11 @@ export function requireProof(
       done(new BrokerError('CLUSTER_SECRET_REQUIRED', message, { outcome: 'no' }))
     }, done)
   })
+}
+
+/** False when a server with these credentials serves every client. */
+export function isProofRequired({ secrets, tls }: RpcCredentials): boolean {
+  return !secrets.acceptsNone || (tls?.isMutual === true && !tls.takesPlain)
 }
 
 function newNonce(nonces: Set<string>): string {

@@ -1,14 +1,16 @@
 import { lookup } from 'node:dns/promises'
 import { BlockList, isIPv6 } from 'node:net'
 import type { Logger } from 'pino'
+import { type BrowserSettings, readBrowserSettings } from './browser-settings.js'
 import type { EnvReader } from './env-reader.js'
 
-/** What the settings say about calls from other machines. */
+/** What the settings say about requests from other machines and from web pages. */
 export interface PublicAccess {
   /** `SLUICE_ACCESS=open`: whoever reaches the process may use it. */
   readonly isOpen: boolean
   /** Clients need a key. */
   readonly hasClientKey: boolean
+  readonly browsers: BrowserSettings
 }
 
 export function readPublicAccess(reader: EnvReader): PublicAccess {
@@ -16,6 +18,7 @@ export function readPublicAccess(reader: EnvReader): PublicAccess {
   return {
     isOpen: reader.choice('SLUICE_ACCESS', ['guarded', 'open'], 'guarded') === 'open',
     hasClientKey: ['SLUICE_ADMIN_KEY', 'SLUICE_ADMIN_KEY_FILE'].some(isGiven),
+    browsers: readBrowserSettings(reader),
   }
 }
 

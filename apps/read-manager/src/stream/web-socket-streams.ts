@@ -5,7 +5,7 @@ import { parse as parseQuery } from 'node:querystring'
 import { type AccessControl, type GuardedStreams } from '@sluice/access'
 import { authorizationOf, CHALLENGE, needsAt, parseStreamRequest, readCallFacts } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { checkOrigin, failureAnswer, responseOn, wantsProblem } from '@sluice/service'
+import { type BrowserGuard, failureAnswer, responseOn, wantsProblem } from '@sluice/service'
 import type { Logger } from 'pino'
 import { WebSocketServer } from 'ws'
 import type { MessageStreams, Stream } from './message-streams.js'
@@ -15,6 +15,7 @@ import { WebSocketClient } from './web-socket-client.js'
 interface WebSocketStreamsParts {
   readonly streams: MessageStreams
   readonly commands: StreamCommands
+  readonly browsers: Pick<BrowserGuard, 'check'>
   readonly access: Pick<AccessControl, 'identify' | 'admit' | 'check'>
   readonly guarded: Pick<GuardedStreams, 'add'>
   readonly logger: Logger
@@ -78,7 +79,7 @@ export class WebSocketStreams {
     try {
       if (this.#isClosing)
         throw new BrokerError('SHUTTING_DOWN', 'this process is stopping', { outcome: 'no' })
-      checkOrigin(request)
+      this.#parts.browsers.check(request, PATH)
       const { access, guarded } = this.#parts
       const caller = await access.identify(authorizationOf(request.headers))
       const admission = caller === undefined ? undefined : access.admit(caller)

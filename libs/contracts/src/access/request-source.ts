@@ -1,0 +1,54 @@
+import type { IncomingHttpHeaders } from 'node:http'
+
+/**
+ * Who caused a request:
+ * - `own`: a client that is not a browser, the address bar, or a page that this server served.
+ * - `foreign`: a page of another origin.
+ * - `unknown`: a browser that does not say. Over plain HTTP to an address other than loopback, browsers send no `Sec-Fetch-Site`,
+ *   a GET has no `Origin`, and a page can suppress `Referer`.
+ */
+export type RequestSource = 'own' | 'foreign' | 'unknown'
+
+/** A page cannot change `User-Agent` without a preflight. Tools that only begin with `Mozilla`, such as PowerShell, do not match. */
+const BROWSER = /^Mozilla\/5\.0 .*(?:AppleWebKit|Gecko)\//
+const JSON_TYPE = /^application\/json\s*(?:;|$)/i
+const BEARER = /^bearer\s/i
+
+export function sourceOf(headers: IncomingHttpHeaders): RequestSource {
+  const site = headers['sec-fetch-site']
+  if (site === 'same-origin') return 'own'
+  // A prefetch that a page asked for also says `none`.
+  if (site !== undefined) return site === 'none' && headers['sec-purpose'] === undefined ? 'own' : 'foreign'
+  if (headers.origin !== undefined) return sourceAt(headers.origin, headers)
+  if (!BROWSER.test(headers['user-agent'] ?? '') || needsPreflight(headers)) return 'own'
+  return headers.referer === undefined ? 'unknown' : sourceAt(headers.referer, headers)
+}
+
+/** True when a browser loads the response as a page. Scripts cannot set either header on a request to another origin. */
+export function isNavigation(headers: IncomingHttpHeaders): boolean {
+  return headers['sec-fetch-mode'] === 'navigate' || headers['upgrade-insecure-requests'] !== undefined
+}
+
+/**
+ * True for a request that another origin could only send with CORS, and so with `Origin`. That includes every request that a load
+ * balancer forwards, which has `X-Request-ID` beside the client's `User-Agent`.
+ */
+function needsPreflight(headers: IncomingHttpHeaders): boolean {
+  return (
+    headers['x-request-id'] !== undefined ||
+    BEARER.test(headers.authorization ?? '') ||
+    JSON_TYPE.test(headers['content-type'] ?? '')
+  )
+}
+
+/** Compares hosts and ports but not schemes, because a reverse proxy may have terminated TLS. */
+function sourceAt(pageUrl: string, headers: IncomingHttpHeaders): RequestSource {
+  if (!URL.canParse(pageUrl)) return 'foreign'
+  const { protocol, host } = new URL(pageUrl)
+  const forwarded = headers['x-forwarded-host']?.toString().split(',')[0]?.trim()
+  const isOwn = [headers.host, forwarded].some((own) => {
+    const url = `${protocol}//${own ?? ''}`
+    return host !== '' && URL.canParse(url) && new URL(url).host === host
+  })
+  return isOwn ? 'own' : 'foreign'
+}

@@ -1,0 +1,139 @@
+import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
+import { isNavigation, sourceOf } from '@sluice/contracts'
+import { BrokerError } from '@sluice/domain'
+import type { FastifyInstance } from 'fastify'
+import { type BrowserSettings, hostNameOf } from './browser-settings.js'
+import { isPublicHost } from './public-access.js'
+
+export interface BrowserGuardOptions {
+  readonly settings: BrowserSettings
+  /** The address at which the process is reached, then any other names that its settings give it. */
+  readonly hosts: readonly [string, ...string[]]
+  /** Whether requests must authenticate; `undefined` while the process cannot know yet. */
+  readonly isProtected: () => boolean | undefined
+}
+
+/** Names that no DNS server can point elsewhere. `0.0.0.0` reaches loopback too, but browsers do not mark requests to it. */
+const LOOPBACK_NAME = /^(?:(?:.+\.)?localhost|127(?:\.\d+){3}|\[::1\])$/
+/** Routes that another site may link to. They change nothing. */
+const PAGE = /^\/(?:openapi\.json|(?:console|docs)\/?)?$/
+/** Routes on which a GET takes messages. */
+const CONSUMING: ReadonlySet<string | undefined> = new Set(['/consumer/consume', '/consumer/stream'])
+
+const EXPOSED_HEADERS = 'x-request-id, ratelimit, ratelimit-policy, retry-after'
+const PREFLIGHT_MAX_AGE_SECONDS = 600
+
+/**
+ * Keeps web pages of other origins from using a process through their visitor's browser: directly (cross-site request forgery), or
+ * under a name of their own that resolves to loopback (DNS rebinding).
+ */
+export class BrowserGuard {
+  readonly #origins: ReadonlySet<string | undefined>
+  /** Accepted beside loopback names. `undefined`: other machines reach the process, under names that it cannot know. */
+  readonly #hostNames: ReadonlySet<string | undefined> | undefined
+  readonly #isProtected: BrowserGuardOptions['isProtected']
+  /** Nearly every request has the same `Host` as the previous one, which saves parsing it. */
+  #lastListedHost: string | undefined
+
+  private constructor({ settings, hosts, isProtected }: BrowserGuardOptions, isOnLoopback: boolean) {
+    this.#origins = new Set(settings.allowedOrigins)
+    const ownNames = hosts.flatMap((host) => hostNameOf(host) ?? [])
+    this.#hostNames = isOnLoopback ? new Set([...settings.allowedHosts, ...ownNames]) : undefined
+    this.#isProtected = isProtected
+  }
+
+  static async create(options: BrowserGuardOptions): Promise<BrowserGuard> {
+    return new BrowserGuard(options, !(await isPublicHost(options.hosts[0])))
+  }
+
+  /** Checks every request that the framework routes, and serves CORS. Call it before adding other access checks. */
+  attach(app: FastifyInstance): void {
+    app.addHook('onRequest', (request, reply, done) => {
+      const { method, headers } = request
+      const isCors = this.#origins.has(headers.origin)
+      // On the raw response, because streams and forwarded requests bypass the reply.
+      if (isCors)
+        reply.raw
+          .setHeader('access-control-allow-origin', headers.origin!)
+          .setHeader('access-control-expose-headers', EXPOSED_HEADERS)
+          .setHeader('vary', 'origin')
+      if (isCors && method === 'OPTIONS' && headers['access-control-request-method'] !== undefined) {
+        void reply.code(204).headers(preflightHeaders(headers)).send()
+        return
+      }
+      this.check(request, request.routeOptions.url)
+      done()
+    })
+  }
+
+  /** True for a request that is allowed on every route and needs no CORS headers, so that it may bypass the framework. */
+  isPlain(headers: IncomingHttpHeaders): boolean {
+    return headers.origin === undefined && sourceOf(headers) === 'own' && this.#acceptsHost(headers.host)
+  }
+
+  /**
+   * @param route as it is registered; `undefined` if there is none
+   * @throws BrokerError HOST_NOT_ALLOWED, ORIGIN_NOT_ALLOWED; NOT_READY while it is unknown whether the host name matters
+   */
+  check(request: Pick<IncomingMessage, 'method' | 'headers'>, route: string | undefined): void {
+    const { host, origin } = request.headers
+    if (!this.#acceptsHost(host)) throw this.#hostError(host ?? '')
+    if (!this.#origins.has(origin) && !isSafe(request, route)) throw originError(origin)
+  }
+
+  #acceptsHost(host: string | undefined): boolean {
+    // Browsers always send the header.
+    if (this.#hostNames === undefined || host === undefined || host === this.#lastListedHost) return true
+    // A rebound page has no key, and its browser has no password for the page's name.
+    if (this.#isProtected() === true) return true
+    const name = hostNameOf(host)
+    const isListed = LOOPBACK_NAME.test(name ?? '') || this.#hostNames.has(name)
+    if (isListed) this.#lastListedHost = host
+    return isListed
+  }
+
+  #hostError(host: string): BrokerError {
+    const name = hostNameOf(host) ?? host
+    if (this.#isProtected() === undefined)
+      return new BrokerError(
+        'NOT_READY',
+        `this process has not reached the cluster yet, and until then accepts only loopback host names and those in SLUICE_ALLOWED_HOSTS, not ${name}`,
+        { outcome: 'no' },
+      )
+    return new BrokerError(
+      'HOST_NOT_ALLOWED',
+      `the host name ${name} is not allowed, because this process listens on loopback and asks for no key: use localhost or 127.0.0.1, or add the name to SLUICE_ALLOWED_HOSTS`,
+      { field: 'Host', outcome: 'no' },
+    )
+  }
+}
+
+/** True for a request that needs no allowed origin. */
+function isSafe(
+  { method, headers }: Pick<IncomingMessage, 'method' | 'headers'>,
+  route: string | undefined,
+): boolean {
+  const source = sourceOf(headers)
+  if (source === 'own') return true
+  if (method !== 'GET' && method !== 'HEAD') return false
+  // If another origin did send it, that origin cannot read the response.
+  if (source === 'unknown') return !CONSUMING.has(route)
+  return isNavigation(headers) && route !== undefined && PAGE.test(route)
+}
+
+function originError(origin: string | undefined): BrokerError {
+  const message =
+    origin === undefined
+      ? 'this browser request may come from a page of another origin: send it with CORS from an origin in SLUICE_ALLOWED_ORIGINS, or from a client that is not a browser'
+      : `requests from pages of ${origin} are not allowed: add the origin to SLUICE_ALLOWED_ORIGINS`
+  return new BrokerError('ORIGIN_NOT_ALLOWED', message, { field: 'Origin', outcome: 'no' })
+}
+
+/** Credentials are never allowed: a page sends its key in `Authorization` itself. */
+function preflightHeaders(headers: IncomingHttpHeaders): Record<string, string | number> {
+  return {
+    'access-control-allow-methods': 'GET, POST, PATCH, DELETE',
+    'access-control-allow-headers': headers['access-control-request-headers'] ?? '',
+    'access-control-max-age': PREFLIGHT_MAX_AGE_SECONDS,
+  }
+}

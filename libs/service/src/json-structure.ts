@@ -11,6 +11,8 @@ const ARRAY_START = 0x5b
 const ARRAY_END = 0x5d
 const OBJECT_START = 0x7b
 const OBJECT_END = 0x7d
+/** Matches up to the closing quote. The repetition is bounded because each one takes space on the matcher's stack. */
+const STRING_CONTENT = /[^"\\]*(?:\\.[^"\\]*){0,1000}/sy
 
 /**
  * Rejects JSON that is expensive to parse, or that would overflow the stack of whatever walks it later. It scans the text once and
@@ -32,18 +34,19 @@ export function checkJsonStructure(text: string): void {
   }
 }
 
-/** Index of the quote that closes the string whose content begins at `start`, or the length of the text if none does. */
+/** Index of the quote that closes the string whose content begins at `start`, or the end of the text if none does. */
 function endOfString(text: string, start: number): number {
-  // The native search is several times faster than the loop, unless it stops at one escaped quote after another.
+  // This search is the fastest, unless it stops at one escaped quote after another, as in JSON inside a string.
   const quote = text.indexOf('"', start)
   if (quote === -1) return text.length
   if (text.charCodeAt(quote - 1) !== BACKSLASH) return quote
-  for (let at = start; at < text.length; at++) {
-    const code = text.charCodeAt(at)
-    if (code === QUOTE) return at
-    if (code === BACKSLASH) at++
-  }
-  return text.length
+  let at = start
+  do {
+    STRING_CONTENT.lastIndex = at
+    STRING_CONTENT.test(text)
+    at = STRING_CONTENT.lastIndex
+  } while (at < text.length - 1 && text.charCodeAt(at) === BACKSLASH)
+  return at
 }
 
 function tooComplex(problem: string): BrokerError {

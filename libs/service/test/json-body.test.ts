@@ -134,6 +134,13 @@ describe('structure is limited before parsing', () => {
     )
   })
 
+  test('a string may have any number of escapes, and need not end', async () => {
+    const literal = JSON.stringify('"['.repeat(100_000))
+    expect((await echo(nested(64, literal))).status).toBe(200)
+    expect(await echo(`[${literal},${nested(64)}]`)).toMatchObject(tooDeep)
+    expect(await echo(`${literal.slice(0, -1)}\\`)).toMatchObject({ body: { code: 'MALFORMED_JSON' } })
+  })
+
   test('the number of arrays and objects is limited too', async () => {
     const list = (count: number): string => JSON.stringify(Array.from({ length: count }, () => ({})))
     expect((await echo(list(99_999))).status).toBe(200)

@@ -39,7 +39,7 @@ async function parts(databases: DatabaseServer = world.databaseServer): Promise<
       dataDirectory: world.directory,
       host: '127.0.0.1',
       port,
-      access: { isOpen: false, hasClientKey: false },
+      access: { isOpen: false, hasClientKey: false, browsers: { allowedOrigins: [], allowedHosts: [] } },
       clusterUrl: '',
       accessKey: '',
       brokerCount: 3,

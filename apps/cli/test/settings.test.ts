@@ -8,7 +8,7 @@ describe('the settings', () => {
       dataDirectory: resolve('./.sluice'),
       host: '127.0.0.1',
       port: 8080,
-      access: { isOpen: false, hasClientKey: false },
+      access: { isOpen: false, hasClientKey: false, browsers: { allowedOrigins: [], allowedHosts: [] } },
       clusterUrl: '',
       accessKey: '',
       brokerCount: 3,

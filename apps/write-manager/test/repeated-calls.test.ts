@@ -1,7 +1,10 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
+import { FakeCluster } from '@sluice/broker-client/testing'
 import { RpcMethod } from '@sluice/contracts'
 import { BrokerError, toTopicName } from '@sluice/domain'
 import { eventually } from '@sluice/foundation/testing'
+import { FEATURES, SHARED_DEDUP_IDS_LEVEL } from '@sluice/metadata'
+import fc from 'fast-check'
 import { jumpHash } from '../src/produce/jump-hash.js'
 import { type Running, runWriteManager } from './running-write-manager.js'
 
@@ -12,8 +15,12 @@ let first: Running
 let second: Running
 let producer: number
 
-beforeEach(async () => {
-  first = await runWriteManager({ SLUICE_PRODUCE_TIMEOUT_MS: '2000', WRITE_MANAGER_ID: 'write-manager-1' })
+async function start(featureLevel = FEATURES.max): Promise<void> {
+  const cluster = await FakeCluster.start(3, { featureLevel })
+  first = await runWriteManager(
+    { SLUICE_PRODUCE_TIMEOUT_MS: '2000', WRITE_MANAGER_ID: 'write-manager-1' },
+    cluster,
+  )
   second = await runWriteManager(
     { SLUICE_PRODUCE_TIMEOUT_MS: '2000', WRITE_MANAGER_ID: 'write-manager-2' },
     first.cluster,
@@ -21,12 +28,16 @@ beforeEach(async () => {
   const hourAgo = Date.now() - 3_600_000
   first.cluster.metadata.propose({ kind: 'create-topic', at: hourAgo, topic: 'A', partitions: 1 })
   producer = await first.register('A')
-})
+}
 
-afterEach(async () => {
+async function stop(): Promise<void> {
   await second.stop()
   await first.stop()
-})
+  await first.cluster.close()
+}
+
+beforeEach(() => start())
+afterEach(stop)
 
 const produce = (
   manager: Running,
@@ -171,7 +182,122 @@ describe('a call with a request id of the client', () => {
     const expected = (once.body['messages'] as object[]).map((one) => ({ ...one, duplicate: true }))
     expect(again.body['messages']).toEqual(expected)
     await produce(second, { messages: ['a', 'x'] }, headers)
-    expect(stored()).toEqual(['a', 'b', 'a', 'x'])
+    expect(stored()).toEqual(['a', 'b', 'a', 'a', 'x'])
+  })
+
+  const keyed = (n: number): Record<string, string> => ({ ...requestId(n), ...CLIENTS })
+  const asDuplicates = (body: Record<string, unknown>): object[] =>
+    (body['messages'] as object[]).map((one) => ({ ...one, duplicate: true }))
+
+  test.each([
+    ['plain', () => 'm'],
+    ['keyed', (i: number) => ({ message: 'm', key: `k${i}` })],
+    ['alternately plain and keyed', (i: number) => (i % 2 === 0 ? 'm' : { message: 'm', key: `k${i}` })],
+  ])('is still recognised after 70,000 %s messages in other requests', async (_kind, messageAt) => {
+    const once = await produce(first, { messages: ['pay', 'once'] }, keyed(1))
+    const messages = Array.from({ length: 10_000 }, (_, i) => messageAt(i))
+    for (let n = 2; n <= 8; n++) expect((await produce(first, { messages }, keyed(n))).status).toBe(200)
+    const again = await produce(second, { messages: ['pay', 'once'] }, keyed(1))
+    expect(again.body['messages']).toEqual(asDuplicates(once.body))
+  })
+
+  test('is recognised by a write manager with other batch limits', async () => {
+    await second.stop()
+    second = await runWriteManager(
+      { SLUICE_BATCH_RECORDS_MAX: '2', SLUICE_BATCH_BYTES_MAX: '1024' },
+      first.cluster,
+    )
+    const messages = Array.from({ length: 9 }, (_, i) => String(i).repeat(100_000))
+    const once = await produce(first, { messages }, keyed(1))
+    expect((await produce(second, { messages }, keyed(1))).body['messages']).toEqual(asDuplicates(once.body))
+  })
+
+  test('is told from one with the same bytes in other fields', async () => {
+    const variants = [
+      ['ab', 'c'],
+      ['a', 'bc'],
+      [{ key: 'a', message: 'b' }, 'c'],
+      [{ message: 'ab', headers: {} }, 'c'],
+    ]
+    for (const messages of variants) await produce(first, { messages }, keyed(1))
+    expect(stored()).toHaveLength(8)
+  })
+
+  test('keeps its order in each partition and is stored once, whatever it mixes, also when the topic grows', async () => {
+    const kinds = fc.record(
+      { key: fc.constantFrom('a', 'b', 'c'), partition: fc.constantFrom(1, 2), message_id: fc.constant('') },
+      { requiredKeys: [] },
+    )
+    const plain = fc.constant({})
+    const shapes = fc.oneof(
+      fc.array(fc.oneof(plain, kinds), { minLength: 2 }),
+      fc.array(fc.oneof(plain, fc.constant({ message_id: '' })), { minLength: 2 }),
+    )
+    const requests = fc.sample(shapes, { seed: 26, numRuns: 60 }).map((shape, n) => ({
+      headers: {
+        'x-request-id': (Math.imul(n + 1, 0x9e3779b1) >>> 0).toString(16).padEnd(32, '0'),
+        ...CLIENTS,
+      },
+      messages: shape.map((one, i) => ({
+        ...one,
+        message: `${n}/${i}`,
+        ...('message_id' in one && { message_id: `${n}/${i}` }),
+      })),
+    }))
+    await grow(Date.now() - 3_000_000)
+    const responses = []
+    for (const { messages, headers } of requests)
+      responses.push((await produce(first, { messages }, headers)).body)
+    for (const body of responses)
+      for (const name of ['A.1', 'A.2']) {
+        const places = body['messages'] as { partition: string; offset: number }[]
+        const offsets = places.filter(({ partition }) => partition === name).map(({ offset }) => offset)
+        expect(offsets).toEqual(offsets.toSorted((a, b) => a - b))
+      }
+    await grow(Date.now() - 60_000)
+    for (const [n, { messages, headers }] of requests.entries())
+      expect((await produce(second, { messages }, headers)).body['messages']).toEqual(
+        asDuplicates(responses[n]!),
+      )
+    expect(stored(3).toSorted()).toEqual(
+      requests.flatMap(({ messages }) => messages.map(({ message }) => message)).sort(),
+    )
+  })
+
+  test('is stored once when the feature level is raised between its attempts, also after a partial one', async () => {
+    await stop()
+    await start(SHARED_DEDUP_IDS_LEVEL - 1)
+    const { cluster } = first
+    const whole = await produce(first, { messages: ['a', 'b'] }, keyed(1))
+    // Each message has an id of its own here, so this is what an attempt leaves that lost its first and last message.
+    await produce(first, { messages: ['other', 'd'] }, keyed(2))
+    for (const { id, host, port, uuid } of cluster.metadata.state.brokers())
+      cluster.metadata.propose({
+        kind: 'update-broker',
+        at: Date.now(),
+        id,
+        host,
+        port,
+        uuid,
+        features: FEATURES,
+      })
+    cluster.metadata.propose({ kind: 'raise-feature-level', at: Date.now(), level: SHARED_DEDUP_IDS_LEVEL })
+    await eventually(async () =>
+      expect((await second.call('GET', '/settings')).body['feature_level']).toBe(SHARED_DEDUP_IDS_LEVEL),
+    )
+    expect((await produce(second, { messages: ['a', 'b'] }, keyed(1))).body['messages']).toEqual(
+      asDuplicates(whole.body),
+    )
+    const rest = await produce(second, { messages: ['c', 'd', 'e'] }, keyed(2))
+    expect(rest.body['messages']).toMatchObject([
+      { offset: 4 },
+      { offset: 3, duplicate: true },
+      { offset: 5 },
+    ])
+    expect((await produce(first, { messages: ['c', 'd', 'e'] }, keyed(2))).body['messages']).toEqual(
+      asDuplicates(rest.body),
+    )
+    expect(stored()).toEqual(['a', 'b', 'other', 'd', 'c', 'e'])
   })
 })
 

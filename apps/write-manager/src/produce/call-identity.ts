@@ -1,8 +1,11 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { callerOf } from '@sluice/access'
 import { type MessageInput, readCallFacts } from '@sluice/contracts'
-import type { ProducerId } from '@sluice/domain'
+import type { ProducerId, RecordData } from '@sluice/domain'
 import type { FastifyRequest } from 'fastify'
+
+/** For each message in a shared id: its position, and the lengths of its key, value and headers. */
+const LAYOUT_BYTES = 16
 
 /** By what a produce call is known when it comes again. */
 export interface CallIdentity {
@@ -43,6 +46,30 @@ export function ownRunId(producerId: ProducerId, messageId: string): string {
 export function messageRunId(requestId: string, place: number, message: MessageInput): string {
   const { value, key, headers } = message
   return digest(`c/${requestId}/${place}/`, key ?? '', '/', value, JSON.stringify(headers ?? {}))
+}
+
+/**
+ * The id that messages of a retriable request share. It covers their positions and content, so a client that reuses an
+ * idempotency key for other messages has them stored. Timestamps are left out, because a retry may bring new ones.
+ */
+export function sharedRunId(
+  requestId: string,
+  messages: readonly MessageInput[],
+  { places, records }: { readonly places: readonly number[]; readonly records: readonly RecordData[] },
+): string {
+  // The lengths keep the fields apart. One buffer is much faster to hash than three for each message.
+  const layout = new DataView(new ArrayBuffer(places.length * LAYOUT_BYTES))
+  const content: Uint8Array[] = [new Uint8Array(layout.buffer)]
+  for (const [i, { key, value }] of records.entries()) {
+    const { headers } = messages[places[i]!]!
+    const headerBytes = headers === undefined ? null : Buffer.from(JSON.stringify(headers))
+    layout.setInt32(i * LAYOUT_BYTES, places[i]!)
+    for (const [k, field] of [key, value, headerBytes].entries()) {
+      layout.setInt32(i * LAYOUT_BYTES + 4 * (k + 1), field?.length ?? -1)
+      if (field !== null) content.push(field)
+    }
+  }
+  return digest(`s/${requestId}/${places.length}/`, Buffer.concat(content))
 }
 
 /** The id of the messages at these places of a call. @param places in order, at least one */

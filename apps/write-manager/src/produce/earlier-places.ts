@@ -1,4 +1,4 @@
-import type { PartitionInfo } from '@sluice/metadata'
+import type { ClusterSettings, PartitionInfo } from '@sluice/metadata'
 
 /** For so long it is known what was sent under an id, and looked for. */
 const WINDOW_MS = 10 * 60_000
@@ -17,6 +17,11 @@ type PartitionsThen = readonly PartitionInfo[]
  */
 export function placedById(partitions: PartitionsThen, now: number): readonly PartitionsThen[] {
   return history(partitions, now - SETTLING_MS)
+}
+
+/** True while a request may be the retry of one that was first sent before the feature level was raised. */
+export function wasLevelJustRaised({ featureLevelRaisedAt }: ClusterSettings, now: number): boolean {
+  return featureLevelRaisedAt !== undefined && now < featureLevelRaisedAt + SETTLING_MS + WINDOW_MS
 }
 
 function history(partitions: PartitionsThen, now: number): readonly PartitionsThen[] {

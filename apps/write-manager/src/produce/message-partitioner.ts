@@ -2,10 +2,10 @@ import type { MessageInput, ProduceRequest } from '@sluice/contracts'
 import { BrokerError, DEDUP_ENTRY_BYTES, type RecordData } from '@sluice/domain'
 import { openPartitions, type PartitionInfo, type TopicInfo } from '@sluice/metadata'
 import type { DedupKey } from './batch-accumulator.js'
-import { type CallIdentity, messageRunId, ownRunId, partRunId } from './call-identity.js'
+import { type CallIdentity, messageRunId, ownRunId, partRunId, sharedRunId } from './call-identity.js'
 import { placedById } from './earlier-places.js'
 import { recordOf, sizeOfRecord } from './message-record.js'
-import { PartitionChooser, type PartitionLoad, type Wish } from './partition-chooser.js'
+import { indexOfId, PartitionChooser, type PartitionLoad, type Wish } from './partition-chooser.js'
 
 /** Messages of one call that go to one partition in one batch, under one id. */
 export interface PlacedPart {
@@ -31,6 +31,29 @@ interface Gathered {
   sizeBytes: number
 }
 
+/** A request, and the moment at which it is placed. */
+export interface Placing {
+  readonly request: ProduceRequest
+  readonly call: CallIdentity
+  readonly topic: TopicInfo
+  /** The timestamp of messages that have none. */
+  readonly now: number
+}
+
+/** Messages that will share an id. */
+interface Run extends Gathered {
+  readonly earlier: readonly PartitionInfo[]
+  contentBytes: number
+}
+
+/**
+ * Messages share an id up to this many bytes of keys, values and headers. It is no setting, because every write manager
+ * must cut a retried request at the same places. Changing it takes a feature level.
+ */
+const RUN_CONTENT_BYTES_MAX = 256 * 1024
+/** Stands for the partition of messages that have neither a key nor a partition number. */
+const ANY_PARTITION = 0
+
 /** A retried call that was placed by its keys is placed anew only when its topic has not just grown. */
 const GROWN_MS = 60_000
 
@@ -54,29 +77,60 @@ export class MessagePartitioner {
     return call.isClients || request.messages.some(({ messageId }) => messageId !== undefined)
   }
 
-  /**
-   * In the order of the call for what goes to one partition.
-   * @param now for messages without a timestamp
-   */
-  place(request: ProduceRequest, call: CallIdentity, topic: TopicInfo, now: number): readonly PlacedPart[] {
-    if (this.placesById(request, call))
-      return request.messages.map((message, place) =>
-        this.#placeOne(request, call, { message, place, topic, now }),
-      )
-    return this.#placeFreely(request, call, topic, now)
+  /** Gives each message an id of its own, in request order. */
+  placeEach(placing: Placing): readonly PlacedPart[] {
+    return placing.request.messages.map((_message, place) => this.#placeOne(placing, place))
   }
 
-  #placeOne(
-    request: ProduceRequest,
-    call: CallIdentity,
-    parts: {
-      readonly message: MessageInput
-      readonly place: number
-      readonly topic: TopicInfo
-      readonly now: number
-    },
-  ): PlacedPart {
-    const { message, place, topic, now } = parts
+  /**
+   * Gives consecutive messages of a partition one id, so that a request takes little of the deduplication window however
+   * many messages it has. A message with a `message_id` keeps its own. The runs depend only on the request, never on how
+   * many partitions the topic has now, so a retry forms the same ones.
+   * @param stored positions of messages to leave out
+   * @returns parts in request order for each partition
+   */
+  placeInRuns(placing: Placing, stored: ReadonlySet<number>): readonly PlacedPart[] {
+    const { request, call, topic, now } = placing
+    const hasPinned = request.messages.some((message) => message.messageId === undefined && isPinned(message))
+    const parts: (Run | PlacedPart)[] = []
+    const open = new Map<number, Run>()
+    for (const [place, message] of request.messages.entries()) {
+      if (stored.has(place)) continue
+      if (message.messageId !== undefined) {
+        const part = this.#placeOne(placing, place)
+        parts.push(part)
+        // Later messages of its partition must follow it, so every run that may go there ends.
+        if (isPinned(message)) for (const lane of [part.partition.number, ANY_PARTITION]) open.delete(lane)
+        else open.clear()
+        continue
+      }
+      const record = recordOf(message, { now, clockOffsetMs: request.clockOffsetMs })
+      const wish = { partition: message.partition, key: record.key, id: call.requestId, sizeBytes: 0, now }
+      const pinned = hasPinned ? this.#choosePermanently(topic, wish) : undefined
+      const lane = pinned?.number ?? ANY_PARTITION
+      const contentBytes = contentBytesOf(message, record)
+      let run = open.get(lane)
+      if (run === undefined || run.contentBytes + contentBytes > RUN_CONTENT_BYTES_MAX) {
+        const where =
+          pinned === undefined ? this.#chooseById(topic, wish) : { partition: pinned, earlier: [] }
+        run = { ...where, records: [], places: [], sizeBytes: DEDUP_ENTRY_BYTES, contentBytes: 0 }
+        open.set(lane, run)
+        parts.push(run)
+      }
+      run.records.push(record)
+      run.places.push(place)
+      run.sizeBytes += sizeOfRecord(record)
+      run.contentBytes += contentBytes
+    }
+    return parts.map((part) =>
+      'dedupKey' in part
+        ? part
+        : { ...part, dedupKey: { id: sharedRunId(call.requestId, request.messages, part), at: now } },
+    )
+  }
+
+  #placeOne({ request, call, topic, now }: Placing, place: number): PlacedPart {
+    const message = request.messages[place]!
     const id =
       message.messageId === undefined
         ? messageRunId(call.requestId, place, message)
@@ -91,26 +145,29 @@ export class MessagePartitioner {
       sizeBytes,
       now,
     }
-    const isPlaced = message.partition !== undefined || record.key !== null
-    const [partition, ...before] = isPlaced
-      ? [this.#choose(topic, wish)]
-      : placesOf(topic, now).map((some) => this.#choose(topic, wish, some))
-    return {
-      partition: partition!,
-      records: [record],
-      places: [place],
-      sizeBytes,
-      dedupKey: { id, at: now },
-      earlier: [...new Set(before)].filter((one) => one !== partition),
-    }
+    const { partition, earlier } = isPinned(message)
+      ? { partition: this.#choose(topic, wish), earlier: [] }
+      : this.#chooseById(topic, wish)
+    return { partition, records: [record], places: [place], sizeBytes, dedupKey: { id, at: now }, earlier }
   }
 
-  #placeFreely(
-    request: ProduceRequest,
-    call: CallIdentity,
-    topic: TopicInfo,
-    now: number,
-  ): readonly PlacedPart[] {
+  /** The partition that an id leads to now, and the others that it led to within the deduplication window. */
+  #chooseById(topic: TopicInfo, wish: Wish): Pick<PlacedPart, 'partition' | 'earlier'> {
+    const [partition, ...before] = placesOf(topic, wish.now).map((some) => this.#choose(topic, wish, some))
+    return { partition: partition!, earlier: [...new Set(before)].filter((one) => one !== partition) }
+  }
+
+  /**
+   * A partition that does not depend on the topic's growth. Unkeyed messages that share a request with keyed ones go to
+   * one of the topic's original partitions, so that they can share a run with them and keep their order.
+   */
+  #choosePermanently(topic: TopicInfo, wish: Wish): PartitionInfo {
+    if (wish.partition !== undefined || wish.key !== null) return this.#choose(topic, wish)
+    return topic.partitions[indexOfId(wish.id!, topic.keyPartitions)]!
+  }
+
+  /** Places a request that only the load balancer can retry. The parts of a partition are in request order. */
+  placeFreely({ request, call, topic, now }: Placing): readonly PlacedPart[] {
     const gathered = this.#gather(request, topic, now)
     if (call.isRetry && gathered.length > 1 && hasChanged(topic, now))
       throw new BrokerError(
@@ -167,6 +224,17 @@ export class MessagePartitioner {
   #choose(topic: TopicInfo, wish: Wish, partitions?: readonly PartitionInfo[]): PartitionInfo {
     return this.chooser.choose(topic, wish, this.#load, partitions)
   }
+}
+
+/** True when the message's key or partition number decides where it goes. */
+function isPinned({ partition, key }: MessageInput): boolean {
+  return partition !== undefined || key !== undefined
+}
+
+function contentBytesOf({ headers }: MessageInput, { key, value }: RecordData): number {
+  return (
+    (key?.length ?? 0) + (value?.length ?? 0) + (headers === undefined ? 0 : JSON.stringify(headers).length)
+  )
 }
 
 /** Now, and before: with fewer partitions, and with those that are closing and took messages then. */

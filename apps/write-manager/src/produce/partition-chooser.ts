@@ -64,7 +64,7 @@ export class PartitionChooser {
     if (wish.key !== null) return topic.partitions[partitionIndexOfKey(wish.key, topic.keyPartitions)]!
     if (wish.id !== undefined) {
       this.#spreading.add(topic.name)
-      return partitions[jumpHash(Number.parseInt(wish.id.slice(0, 8), 16), partitions.length)]!
+      return partitions[indexOfId(wish.id, partitions.length)]!
     }
     this.#spreading.add(topic.name)
     const turn = this.#turns.get(topic.name)
@@ -95,6 +95,11 @@ export class PartitionChooser {
     for (const topic of this.#turns.keys()) if (!exists(topic)) this.#turns.delete(topic)
     for (const topic of this.#spreading) if (!exists(topic)) this.#spreading.delete(topic)
   }
+}
+
+/** Maps an id of 32 hex digits to one of `count` partitions. One more partition moves only the ids that it takes. */
+export function indexOfId(id: string, count: number): number {
+  return jumpHash(Number.parseInt(id.slice(0, 8), 16), count)
 }
 
 function keepsTurn(

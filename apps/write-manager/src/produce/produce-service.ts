@@ -2,11 +2,17 @@ import type { ActivityReporter, MetadataFollower, PartitionClient } from '@sluic
 import { type ProduceRequest, sizeRefusal } from '@sluice/contracts'
 import { BrokerError, type Durability } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
-import { APPEND_TIMES_LEVEL, LEADER_ACKS_LEVEL, type TopicInfo } from '@sluice/metadata'
+import {
+  APPEND_TIMES_LEVEL,
+  LEADER_ACKS_LEVEL,
+  SHARED_DEDUP_IDS_LEVEL,
+  type TopicInfo,
+} from '@sluice/metadata'
 import type { BatchAccumulators } from './batch-accumulators.js'
 import type { CallIdentity } from './call-identity.js'
+import { wasLevelJustRaised } from './earlier-places.js'
 import { EarlierTries } from './earlier-tries.js'
-import { MessagePartitioner, type PartLimits, type PlacedPart } from './message-partitioner.js'
+import { MessagePartitioner, type PartLimits, type PlacedPart, type Placing } from './message-partitioner.js'
 import { partialFailure, type PartOutcome } from './partial-failure.js'
 import type { StoredPart } from './stored-part.js'
 import type { TracedBatches } from './traced-batches.js'
@@ -37,6 +43,12 @@ export interface PublishingLimits extends PartLimits {
 interface StoreOptions {
   readonly tries: EarlierTries
   readonly acks: Durability
+}
+
+/** A part, and where it is or will be stored. */
+interface Storing {
+  readonly part: PlacedPart
+  readonly stored: StoredPart | Promise<StoredPart>
 }
 
 /** How old the metadata may be for messages that are placed by their ids. Milliseconds; see `placedById`. */
@@ -111,25 +123,63 @@ export class Publishing {
   }
 
   async #publishTo(topic: TopicInfo, request: ProduceRequest, call: CallIdentity): Promise<PublishedCall> {
-    const parts = this.#partitioner.place(request, call, topic, this.#clock.now())
+    const placing = { request, call, topic, now: this.#clock.now() }
+    const sharesIds = this.#sharesIds(placing)
+    const found =
+      sharesIds && wasLevelJustRaised(this.#metadata.state.settings, placing.now)
+        ? await this.#findUnderOwnIds(placing)
+        : []
+    const parts = sharesIds
+      ? this.#partitioner.placeInRuns(placing, new Set(found.flatMap(({ part }) => part.places)))
+      : this.#placeUnshared(placing)
     const [first] = parts
     const tries = new EarlierTries(parts, this.#client, { timeoutMs: this.#timeoutMs })
     const acks = this.#acksOf(request, topic)
-    if (request.messages.length > 1) return this.#storeAll(request, parts, { tries, acks })
+    if (request.messages.length > 1)
+      return this.#awaitAll(request, [
+        ...found,
+        ...parts.map((part) => ({ part, stored: this.#store(part, { tries, acks }) })),
+      ])
     const stored = await this.#store(first!, { tries, acks })
     return { messages: publishedOf(request, first!, stored), durability: stored.stored.durability }
   }
 
-  async #storeAll(
-    request: ProduceRequest,
-    parts: readonly PlacedPart[],
-    options: StoreOptions,
-  ): Promise<PublishedCall> {
-    const settled = await Promise.allSettled(parts.map((part) => this.#store(part, options)))
+  /** Below the feature level, a retry may reach a write manager that knows only an id for each message. */
+  #sharesIds({ request, call }: Placing): boolean {
+    return (
+      request.messages.length > 1 &&
+      this.#metadata.state.settings.featureLevel >= SHARED_DEDUP_IDS_LEVEL &&
+      this.#partitioner.placesById(request, call)
+    )
+  }
+
+  #placeUnshared(placing: Placing): readonly PlacedPart[] {
+    return this.#partitioner.placesById(placing.request, placing.call)
+      ? this.#partitioner.placeEach(placing)
+      : this.#partitioner.placeFreely(placing)
+  }
+
+  /**
+   * Finds the messages that an attempt from before the level was raised has stored, each under an id of its own. The ids
+   * of the others are fenced, so an attempt that is still in flight can no longer store them.
+   */
+  async #findUnderOwnIds(placing: Placing): Promise<readonly Storing[]> {
+    const { messages } = placing.request
+    const parts = this.#partitioner
+      .placeEach(placing)
+      .filter(({ places }) => messages[places[0]!]!.messageId === undefined)
+      .map((part) => ({ ...part, earlier: [part.partition, ...part.earlier] }))
+    const tries = new EarlierTries(parts, this.#client, { timeoutMs: this.#timeoutMs })
+    const found = await Promise.all(parts.map((part) => tries.find(part)))
+    return found.flatMap((stored, i) => (stored === undefined ? [] : [{ part: parts[i]!, stored }]))
+  }
+
+  async #awaitAll(request: ProduceRequest, parts: readonly Storing[]): Promise<PublishedCall> {
+    const settled = await Promise.allSettled(parts.map(({ stored }) => Promise.resolve(stored)))
     const published: Published[] = new Array<Published>(request.messages.length)
     const outcomes: PartOutcome[] = []
     for (const [i, outcome] of settled.entries()) {
-      const part = parts[i]!
+      const { part } = parts[i]!
       const { places } = part
       if (outcome.status === 'rejected') {
         const error: unknown = outcome.reason

@@ -170,6 +170,8 @@ export interface ClusterSettings {
   readonly partitionsPerTopicMax: number
   /** What the cluster may do; raised only when every broker can. */
   readonly featureLevel: number
+  /** When the feature level was last raised, in milliseconds since the epoch. Absent if never, and below level 5. */
+  readonly featureLevelRaisedAt?: number
 }
 
 /** Something that is gone for good, with what was known of it by its id alone: its health, its replicas. */

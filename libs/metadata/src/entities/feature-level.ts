@@ -65,6 +65,12 @@ export const ACCESS_KEYS_LEVEL = 4
 /** From here on new partitions are spread over racks and hosts, and a plan may have the reason `replicas-colocated`. */
 export const RACK_PLACEMENT_LEVEL = 5
 
+/** From this level on, the messages of a produce request that go to one partition share one deduplication id. */
+export const SHARED_DEDUP_IDS_LEVEL = 5
+
+/** From this level on, the settings record when the level was raised. */
+export const RAISE_TIME_LEVEL = 5
+
 /** What a broker says that it can; one that says nothing is of the first version. */
 export const FIRST_FEATURES: FeatureRange = { min: 1, max: 1 }
 

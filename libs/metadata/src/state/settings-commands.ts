@@ -1,4 +1,4 @@
-import { FIRST_FEATURES, supports } from '../entities/feature-level.js'
+import { FIRST_FEATURES, RAISE_TIME_LEVEL, supports } from '../entities/feature-level.js'
 import { type CommandOf, type Outcome, refused } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 
@@ -13,7 +13,8 @@ export function raiseFeatureLevel(tables: ClusterTables, command: CommandOf<'rai
         `broker ${id} runs in feature levels ${features.min} to ${features.max}, not in ${command.level}`,
         'feature_level',
       )
-  tables.settings = { ...tables.settings, featureLevel: command.level }
+  const raisedAt = command.level >= RAISE_TIME_LEVEL ? { featureLevelRaisedAt: command.at } : {}
+  tables.settings = { ...tables.settings, featureLevel: command.level, ...raisedAt }
   const reason = `from ${featureLevel} to ${command.level}`
   const raised = tables.record(command, 'feature-level-raised', 'cluster', reason)
   return { result: { featureLevel: command.level }, changes: { auditEvents: [raised] } }

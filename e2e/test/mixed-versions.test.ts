@@ -1,7 +1,6 @@
 import { rmSync } from 'node:fs'
 import { afterEach, expect, test } from '@jest/globals'
 import { FEATURES } from '@sluice/metadata'
-import { Api } from '../src/api.js'
 import { until } from '../src/index.js'
 import {
   type Build,
@@ -82,6 +81,47 @@ async function everyCall({ api }: MixedCluster, name: string): Promise<void> {
     ).toHaveLength(1)
     expect((await api.raw('DELETE', `/topics/${topic}`, undefined)).status).toBe(200)
   }
+}
+
+async function allInDatabases(running: MixedCluster, busy: MixedLoad): Promise<void> {
+  for (const id of [1, 2, 3])
+    await until(
+      async () => {
+        const [row] = await running.query<{ count: string }>(
+          id,
+          `SELECT count(*) FROM messages WHERE topic = '${TOPIC}'`,
+        )
+        return Number(row!.count) === busy.acknowledged
+      },
+      60_000,
+      () => `the database of broker ${id} has not ${busy.acknowledged} messages`,
+    )
+}
+
+const NUL_ERROR = 'Unexpected token \0 in JSON'
+
+/** Version 0.3.0 cannot flush a handler's error that contains NUL, and then flushes nothing more. */
+async function stallFlushes(running: MixedCluster): Promise<() => Promise<unknown>> {
+  const { api } = running
+  const topic_name = 'jobs'
+  const producer_id = await api.registerProducer(topic_name)
+  await api.must('POST', '/producer/produce', { producer_id, topic_name, message: 'm' })
+  const { consumer_id } = await api.must('POST', '/consumer/register', {
+    topic_name,
+    ack: 'each',
+    deliveries_max: 2,
+  })
+  const consume = (): Promise<Record<string, unknown>> =>
+    api.must('POST', '/consumer/consume', { consumer_id, topic_name, wait_ms: 20_000 })
+  const { ack_id } = await consume()
+  await api.must('POST', '/consumer/nack', { consumer_id, topic_name, ack_ids: [ack_id], error: NUL_ERROR })
+  for (const id of [1, 2, 3])
+    await until(
+      async () => (await running.statusOf(id))['database'] === 'failing',
+      60_000,
+      () => `broker ${id} still flushes`,
+    )
+  return consume
 }
 
 test('a cluster is upgraded one process after the other under load, one broker goes back, and nothing is lost, doubled or reordered', async () => {
@@ -180,18 +220,7 @@ test('a cluster is upgraded one process after the other under load, one broker g
   expect(await busy.finish()).toEqual([])
   expect(busy.acknowledged).toBeGreaterThan(1000)
   expect(busy.delivered).toEqual([busy.acknowledged, busy.acknowledged])
-  for (const id of [1, 2, 3])
-    await until(
-      async () => {
-        const [row] = await running.query<{ count: string }>(
-          id,
-          `SELECT count(*) FROM messages WHERE topic = '${TOPIC}'`,
-        )
-        return Number(row!.count) === busy.acknowledged
-      },
-      60_000,
-      () => `the database of broker ${id} has not ${busy.acknowledged} messages`,
-    )
+  await allInDatabases(running, busy)
 }, 400_000)
 
 test.each(RELEASES)(
@@ -206,6 +235,7 @@ test.each(RELEASES)(
       const busy = await MixedLoad.start(api, TOPIC)
       load = busy
       await movesOn(busy, await ledBy(running, busy, released))
+      const consumeNacked = version === '0.3.0' ? await stallFlushes(running) : undefined
 
       await Promise.all(running.processes().map((process) => process.stop()))
       await Promise.all(running.processes().map((process) => process.start(later)))
@@ -218,6 +248,9 @@ test.each(RELEASES)(
       await movesOn(busy, await ledBy(running, busy, later))
       expect(await busy.finish()).toEqual([])
       expect(busy.delivered).toEqual([busy.acknowledged, busy.acknowledged])
+      await allInDatabases(running, busy)
+      if (consumeNacked !== undefined)
+        expect(await consumeNacked()).toMatchObject({ message: 'm', delivery_count: 2 })
     } finally {
       await cluster?.destroy()
       cluster = undefined

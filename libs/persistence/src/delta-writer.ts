@@ -7,6 +7,7 @@ import { int4Array, int8Array, textArray } from './binary-array.js'
 import { newestSlice } from './batch-slices.js'
 import { markCompacted, replaceBatches } from './compacted-batches.js'
 import { writeFencedKeys } from './fenced-keys.js'
+import { encodeGrants } from './stored-grants.js'
 import type { Tables } from './tables.js'
 
 /**
@@ -270,7 +271,7 @@ async function writeCursors(
       ${int4Array(rows.map((row) => row.groupId))}::integer[],
       ${int8Array(rows.map((row) => row.consumerId))}::bigint[],
       ${int8Array(rows.map((row) => row.cursor))}::bigint[],
-      ${textArray(rows.map((row) => JSON.stringify(row.grants)))}::text[]
+      ${textArray(await encodeGrants(transaction, rows))}::text[]
     ) AS row (group_id, consumer_id, cursor, grants)
     ON CONFLICT (group_id, consumer_id) DO UPDATE SET cursor = excluded.cursor, grants = excluded.grants`.execute(
     transaction,

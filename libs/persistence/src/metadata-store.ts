@@ -1,6 +1,7 @@
 import { type ConsumerInfo, isClosing, type MetadataChanges } from '@sluice/metadata'
 import { type RawBuilder, sql, type Transaction } from 'kysely'
 import type { Database } from './database.js'
+import { toAsciiJson, toStorableJson } from './storable-text.js'
 import type { Tables } from './tables.js'
 
 /** What a broker starts its replica of the metadata from. */
@@ -97,7 +98,7 @@ async function checkNothingLost(transaction: Transaction<Tables>, previousIndex:
 async function writeSnapshot(transaction: Transaction<Tables>, delta: MetadataDelta): Promise<void> {
   await sql`
     INSERT INTO metadata_state AS state (applied_index, applied_term, snapshot, snapshot_index, snapshot_term)
-    VALUES (0, 0, ${JSON.stringify(delta.snapshot)}, ${delta.appliedIndex}, ${delta.appliedTerm})
+    VALUES (0, 0, ${toAsciiJson(delta.snapshot)}, ${delta.appliedIndex}, ${delta.appliedTerm})
     ON CONFLICT (single) DO UPDATE SET
       snapshot = excluded.snapshot,
       snapshot_index = excluded.snapshot_index,
@@ -314,7 +315,7 @@ async function upsert<Name extends keyof Tables>(
   const set: RawBuilder<unknown>[] = columns.map((name) => sql`${sql.id(name)} = excluded.${sql.id(name)}`)
   await sql`
     INSERT INTO ${sql.table(table)} (${names})
-    SELECT ${names} FROM jsonb_populate_recordset(NULL::${sql.table(table)}, ${JSON.stringify(rows)}::jsonb)
+    SELECT ${names} FROM jsonb_populate_recordset(NULL::${sql.table(table)}, ${await toStorableJson(transaction, rows)}::jsonb)
     ON CONFLICT (${sql.join(change.key.map((name) => sql.id(name)))}) DO UPDATE SET ${sql.join(set)}`.execute(
     transaction,
   )

@@ -1,10 +1,4 @@
-import type {
-  CursorGrant,
-  PartitionDelta,
-  PartitionSnapshot,
-  SequenceRow,
-  StoredDedupEntries,
-} from '@sluice/partition'
+import type { PartitionDelta, PartitionSnapshot, SequenceRow, StoredDedupEntries } from '@sluice/partition'
 import { type RawBuilder, sql, type SqlBool } from 'kysely'
 import { CopiedBatches } from './copied-batches.js'
 import type { Database } from './database.js'
@@ -14,6 +8,7 @@ import { removePartition } from './leftover-batches.js'
 import { offsetAtTime } from './offset-at-time.js'
 import { isRestoring } from './partition-restore.js'
 import { readStoredDedupEntries } from './stored-dedup-entries.js'
+import { decodeGrants } from './stored-grants.js'
 
 const copied = new CopiedBatches()
 
@@ -81,7 +76,7 @@ export class PartitionStore {
             cursors: (cursors.get(state.group_id) ?? []).map((row) => ({
               consumerId: row.consumer_id,
               cursor: row.cursor,
-              grants: row.grants as CursorGrant[],
+              grants: decodeGrants(row.grants),
             })),
             sequences: (sequences.get(state.group_id) ?? []).map((row) => ({
               producerId: BigInt(row.producer_id),

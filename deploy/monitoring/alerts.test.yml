@@ -129,6 +129,21 @@ tests:
             exp_annotations:
               summary: 'The database of b1:7001 refuses messages or does not answer'
 
+  - name: a stalled flush alerts within a minute, and a short one does not
+    interval: 15s
+    input_series:
+      - series: 'sluice_database_flush_stalled_seconds{job="sluice",instance="b1:7001",component="broker"}'
+        values: '0 15 30 45 60'
+      - series: 'sluice_database_flush_stalled_seconds{job="sluice",instance="b2:7001",component="broker"}'
+        values: '0 0 0 0 15'
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: SluiceFlushStalled
+        exp_alerts:
+          - exp_labels: { severity: critical, job: sluice, instance: 'b1:7001', component: broker }
+            exp_annotations:
+              summary: 'b1:7001 has been unable to write to its database for 1m 0s'
+
   - name: a database that is behind
     interval: 1m
     input_series:

@@ -49,6 +49,12 @@ groups:
         annotations:
           summary: 'The database of {{ $labels.instance }} refuses messages or does not answer'
 
+      - alert: SluiceFlushStalled
+        expr: sluice_database_flush_stalled_seconds > 20
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} has been unable to write to its database for {{ $value | humanizeDuration }}'
+
       - alert: SluiceDatabaseBehind
         expr: sluice_database_pending_bytes / sluice_database_pending_limit_bytes > 0.5
         for: 1m

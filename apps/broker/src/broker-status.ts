@@ -1,5 +1,5 @@
 import { statfs } from 'node:fs/promises'
-import type { BrokerStatus } from '@sluice/contracts'
+import type { BrokerStatus, FlushStall } from '@sluice/contracts'
 import { BUILD_VERSION } from '@sluice/foundation'
 import type { PartitionReplica } from './partition/partition-replica.js'
 
@@ -9,10 +9,14 @@ export async function brokerStatus(parts: {
   readonly replicas: Iterable<PartitionReplica>
   /** What the batches of all partitions take in the database. */
   readonly batchBytes: () => Promise<number>
+  readonly flushStall: FlushStall | undefined
 }): Promise<BrokerStatus> {
+  const { flushStall } = parts
+  // A database that is down or hangs must not keep the broker from reporting that. Sizes are 0 meanwhile.
+  const isDatabaseUnavailable = flushStall?.partitions.length === 0
   const [{ bavail, blocks, bsize }, batchBytes] = await Promise.all([
     statfs(parts.dataDirectory),
-    parts.batchBytes(),
+    isDatabaseUnavailable ? 0 : parts.batchBytes(),
   ])
   const replicas = [...parts.replicas]
   // The database knows the size of all of them together; each has its share by the number of its messages.
@@ -32,7 +36,14 @@ export async function brokerStatus(parts: {
     }
   }
   const disk = { freeBytes: bavail * bsize, totalBytes: blocks * bsize }
-  return { version: BUILD_VERSION, disk, led, appended, behind: [...behind] }
+  return {
+    version: BUILD_VERSION,
+    disk,
+    led,
+    appended,
+    behind: [...behind],
+    ...(flushStall && { flushStall }),
+  }
 }
 
 function messagesOf({ nextOffset, logStart }: PartitionReplica): number {

@@ -497,7 +497,7 @@ export class Broker implements Service {
       ...this.#info(),
       partitions,
       database: this.#databaseState(),
-      database_failure: this.#member?.upkeep.databaseWatch.failure ?? null,
+      database_failure: this.#member?.databaseFailure ?? null,
       disk_shortage: this.#disk?.shortage ?? null,
       metadata: this.#member?.metadataProgress,
       replica_checks: this.#checks(),
@@ -543,9 +543,8 @@ export class Broker implements Service {
   #databaseState(): string {
     const member = this.#member
     if (member === undefined) return 'ok'
-    const { partitions, upkeep, copying } = member
-    if (partitions.flusher.failing || upkeep.databaseWatch.failure !== undefined) return 'failing'
-    return copying.recovery.recoveries.length > 0 ? 'recovering' : 'ok'
+    if (member.databaseFailure !== undefined) return 'failing'
+    return member.copying.recovery.recoveries.length > 0 ? 'recovering' : 'ok'
   }
 
   /** As long as not all groups have recovered; none is open yet while this broker takes its place. */

@@ -1,5 +1,5 @@
 import { noteClock } from '@sluice/broker-client'
-import type { BrokerStatus } from '@sluice/contracts'
+import type { BrokerStatus, FlushStall } from '@sluice/contracts'
 import { Closers } from '@sluice/foundation'
 import { PartitionStore } from '@sluice/persistence'
 import type { RaftHost } from '@sluice/raft'
@@ -10,6 +10,7 @@ import { brokerIdentity, BrokerPeers } from './broker-peers.js'
 import { brokerStatus } from './broker-status.js'
 import { type Copying, openCopying } from './copying/open-copying.js'
 import { type OpenedRaftHost, openRaftHost } from './copying/open-raft-host.js'
+import { describeStall, longestStall } from './flush-progress.js'
 import { ForcedRecovery } from './forced-recovery/forced-recovery.js'
 import { fencedError } from './joining/admission-check.js'
 import { isWhereKnown } from './joining/registration.js'
@@ -56,6 +57,7 @@ export class ClusterMember {
         dataDirectory: parts.config.dataDirectory,
         replicas: partitions.replicas.values(),
         batchBytes: () => partitions.store.batchBytes(parts.database),
+        flushStall: this.flushStall,
       })
     const metadata = openMetadata({ ...parts, loaded, peers, status })
     const { source } = metadata
@@ -134,6 +136,18 @@ export class ClusterMember {
     return { applied: appliedIndex, compacted: group.log.compactedIndex, voters: group.configuration.voters }
   }
 
+  /** The flush of messages or metadata that has been stalled longest; `undefined` while all succeed. */
+  get flushStall(): FlushStall | undefined {
+    const stall = longestStall([this.partitions.flusher.stall, this.#metadata.flusher.stall])
+    return stall && { ...stall, partitions: this.partitions.flusher.stall?.partitions ?? [] }
+  }
+
+  /** Why the database does not work as it must; `undefined` while it does. */
+  get databaseFailure(): string | undefined {
+    const stall = this.flushStall
+    return this.upkeep.databaseWatch.failure ?? (stall && describeStall(stall))
+  }
+
   get metadataSource(): MetadataSource {
     return this.#metadata.source
   }
@@ -155,7 +169,14 @@ export class ClusterMember {
   /** Has the metrics tell what this broker does as part of the cluster. */
   measure(metrics: Metrics): void {
     const { partitions, copying, upkeep } = this
-    describeMember(metrics, { ...this.#parts, partitions, copying, upkeep, metadata: this.#metadata })
+    describeMember(metrics, {
+      ...this.#parts,
+      partitions,
+      copying,
+      upkeep,
+      metadata: this.#metadata,
+      flushStall: () => this.flushStall,
+    })
   }
 
   /** Has the audit trail say that the clock of this machine is wrong, or right again. @throws BrokerError */

@@ -21,7 +21,7 @@ class Stored {
           this.deleted.push(`log ${groupId}`)
         },
       },
-      owner: { dirty: () => undefined, unflushedBytes: 0, exclusively: (_replica, run) => run() },
+      owner: { dirty: () => undefined, backlogBytes: () => 0, exclusively: (_replica, run) => run() },
       store: {
         remove: (groupIds) => {
           if (this.databaseFault !== undefined) return Promise.reject(this.databaseFault)

@@ -73,7 +73,7 @@ function replicaSet(): ReplicaSet {
       earlyAnswers: new EarlyAnswers({ bytesMax: 1000 }),
       counts: new LeaderCounts(),
     },
-    owner: { dirty: () => undefined, unflushedBytes: 0, exclusively: (_replica, run) => run() },
+    owner: { dirty: () => undefined, backlogBytes: () => 0, exclusively: (_replica, run) => run() },
     snapshots: {
       open: () => Promise.reject(new Error('nobody asks')),
       restore: () => Promise.reject(new Error('nobody sends')),

@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import os from 'node:os'
 import path from 'node:path'
 import { encodeRecordBatch, type GroupId, type BrokerId, type TopicName } from '@sluice/domain'
-import { SeededRandom } from '@sluice/foundation'
+import { SeededRandom, systemClock } from '@sluice/foundation'
 import { eventually, ManualClock } from '@sluice/foundation/testing'
 import { FEATURES, type PartitionInfo } from '@sluice/metadata'
 import { DuplicateBudget, type PartitionDelta, RecentBudget } from '@sluice/partition'
@@ -138,6 +138,7 @@ export class SingleReplica {
     })
     this.flusher = new PartitionFlusher({
       store: { flush: (deltas, load) => this.#flush(deltas, load) },
+      clock: systemClock,
       logger: pino({ level: 'silent' }),
     })
     this.flusher.onStale((replica) => this.stale.push(replica))

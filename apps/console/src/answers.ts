@@ -14,6 +14,12 @@ export interface Broker {
   readonly appended: number | null
   readonly version: string | null
   readonly disk: { readonly free_bytes: number; readonly total_bytes: number } | null
+  /** Present while the broker cannot write to its database. */
+  readonly flush_stall?: {
+    readonly duration_ms: number
+    readonly reason: string
+    readonly partitions: readonly string[]
+  }
 }
 
 export interface Plan {

@@ -151,6 +151,20 @@ const Plan = told({
 })
 
 const orNull = (schema: Type.TSchema) => Type.Union([schema, Type.Null()])
+const FlushStall = Type.Object(
+  {
+    duration_ms: Count('How long the flush has been stalled'),
+    reason: Type.String({ description: 'The error of the last attempt' }),
+    partitions: Type.Array(Type.String(), {
+      description:
+        'Up to 100 partitions whose rows the database rejects; empty when no partition is at fault',
+    }),
+  },
+  {
+    ...STRICT,
+    description: 'Present while a broker cannot write to its database. The data is safe in its log',
+  },
+)
 const Broker = Type.Object(
   {
     broker_id: Id('Never used again'),
@@ -167,6 +181,7 @@ const Broker = Type.Object(
     lag: Count('Entries that leaders have committed and it does not have yet'),
     version: orNull(Type.String()),
     disk: orNull(Type.Object({ free_bytes: Type.Integer(), total_bytes: Type.Integer() }, STRICT)),
+    flush_stall: Type.Optional(FlushStall),
   },
   { ...STRICT, description: 'null is what only the broker could tell, when it does not answer' },
 )
@@ -380,6 +395,7 @@ export const ANSWERS = {
           status: Type.Enum(['alive', 'dead']),
           since: Moment('When the status became what it is'),
           reason: Type.String(),
+          flush_stall: Type.Optional(FlushStall),
         },
         STRICT,
       ),

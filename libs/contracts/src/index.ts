@@ -30,7 +30,12 @@ export {
   type MemberCall,
   type MembersAnswer,
 } from './calls/group-member.js'
-export { type BrokerStatus, parseBrokerStatus, partitionSizes } from './calls/broker-status.js'
+export {
+  type BrokerStatus,
+  type FlushStall,
+  parseBrokerStatus,
+  partitionSizes,
+} from './calls/broker-status.js'
 export { type ClockReport, type ComparedClock, parseClockReport } from './calls/clock-report.js'
 export {
   type ResolveKeysCall,

@@ -1,7 +1,9 @@
-import { delay } from '@sluice/foundation'
+import type { FlushStall } from '@sluice/contracts'
+import { type Clock, delay } from '@sluice/foundation'
 import type { MetadataChanges, Removal } from '@sluice/metadata'
 import { type MetadataDelta, MetadataLostError } from '@sluice/persistence'
 import type { Logger } from 'pino'
+import { FlushProgress } from '../flush-progress.js'
 import type { MetadataReplica } from './metadata-replica.js'
 import { allOf } from './metadata-snapshot.js'
 
@@ -25,6 +27,7 @@ type Gathered = { -readonly [K in keyof MetadataChanges]: Map<string, MetadataCh
 export class MetadataFlusher {
   readonly #replica: MetadataReplica
   readonly #store: MetadataDeltaStore
+  readonly #clock: Clock
   readonly #logger: Logger
   readonly #stopped = new AbortController()
   #changes = empty()
@@ -34,15 +37,18 @@ export class MetadataFlusher {
   /** The database has lost something: everything is written anew. */
   #lost = false
   #running: Promise<void> | undefined
+  #progress: FlushProgress | undefined
   #waiting = false
 
   constructor(parts: {
     readonly replica: MetadataReplica
     readonly store: MetadataDeltaStore
+    readonly clock: Clock
     readonly logger: Logger
   }) {
     this.#replica = parts.replica
     this.#store = parts.store
+    this.#clock = parts.clock
     this.#logger = parts.logger.child({ part: 'metadata-flusher' })
     this.#snapshotIndex = parts.replica.appliedIndex
     parts.replica.onChange((changes) => {
@@ -57,6 +63,11 @@ export class MetadataFlusher {
 
   get writtenIndex(): number {
     return this.#writtenIndex
+  }
+
+  /** `undefined` while flushes succeed. */
+  get stall(): FlushStall | undefined {
+    return this.#progress?.stall
   }
 
   /** Writes everything anew: the database has lost something of what it confirmed. */
@@ -124,6 +135,7 @@ export class MetadataFlusher {
       const entriesMin = Math.max(SNAPSHOT_ENTRIES_MIN, this.#replica.state.size * SNAPSHOT_ENTRIES_PER_ROW)
       const withSnapshot = whole || appliedIndex - this.#snapshotIndex >= entriesMin
       const snapshot = withSnapshot ? this.#replica.state.toJSON() : undefined
+      this.#progress = new FlushProgress(this.#clock)
       const written = await this.#write({
         appliedIndex,
         appliedTerm,
@@ -132,6 +144,7 @@ export class MetadataFlusher {
           ? { changes: allOf(snapshot), whole }
           : { changes: rowsOf(gathered), previousIndex: this.#writtenIndex }),
       })
+      this.#progress = undefined
       if (!written) continue
       this.#writtenIndex = appliedIndex
       if (whole) this.#lost = false
@@ -150,6 +163,7 @@ export class MetadataFlusher {
           this.rewrite()
           return false
         }
+        this.#progress?.failed(err)
         if (attempt === 0)
           this.#logger.error({ err }, 'the database does not take the metadata; trying again')
         const waitMs = Math.min(RETRY_MS_MAX, 50 * 2 ** Math.min(attempt, 10))

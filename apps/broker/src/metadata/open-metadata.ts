@@ -59,6 +59,7 @@ export function openMetadata(needs: Needs): Metadata {
         await store.flush(database, delta)
       },
     },
+    clock,
     logger,
   })
   const otherBrokers = (): readonly number[] =>

@@ -1,3 +1,4 @@
+import type { FlushStall } from '@sluice/contracts'
 import type { MetadataState } from '@sluice/metadata'
 import type { Labels, Metrics } from '@sluice/service'
 import type { Copying } from '../copying/open-copying.js'
@@ -8,6 +9,7 @@ import { type ConsumerLag, PartitionSurveys } from './partition-survey.js'
 
 interface Needs extends Pick<MemberParts, 'brokerId' | 'config' | 'clock' | 'diskShortage'> {
   readonly partitions: Partitions
+  readonly flushStall: () => FlushStall | undefined
   readonly copying: Pick<Copying, 'recovery'>
   readonly upkeep: Pick<Upkeep, 'databaseWatch' | 'check'>
   readonly metadata: {
@@ -138,7 +140,7 @@ function describeConsumers(metrics: Metrics, surveys: PartitionSurveys, state: (
 
 function describeDatabase(
   metrics: Metrics,
-  { config, partitions, copying, upkeep, diskShortage }: Needs,
+  { config, partitions, copying, upkeep, diskShortage, flushStall }: Needs,
 ): void {
   const { flusher, flushSeconds } = partitions
   metrics.gauge('sluice_database_up', '0 while the database refuses messages or does not answer', () =>
@@ -154,6 +156,11 @@ function describeDatabase(
     'From here on the broker refuses messages',
     () => config.unflushedBytesMax,
   )
+  metrics.gauge(
+    'sluice_database_flush_stalled_seconds',
+    'How long a flush of messages or metadata has been failing or hanging; 0 while flushes succeed',
+    () => (flushStall()?.durationMs ?? 0) / 1000,
+  )
   metrics.histogram(
     'sluice_database_flush_duration_seconds',
     'Transactions that bring messages into the database',
@@ -165,7 +172,7 @@ function describeDatabase(
     () => copying.recovery.recoveries.length,
   )
   metrics.gauge('sluice_publishing_refused', '1 while this broker takes no messages, by the reason', () => [
-    [{ reason: 'database' }, flusher.unflushedBytes > config.unflushedBytesMax ? 1 : 0],
+    [{ reason: 'database' }, flusher.backlogBytes() > config.unflushedBytesMax ? 1 : 0],
     [{ reason: 'disk' }, diskShortage() === undefined ? 0 : 1],
   ])
 }

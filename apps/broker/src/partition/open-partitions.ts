@@ -64,6 +64,7 @@ export function openPartitions(needs: Needs): Partitions {
           flushSeconds.observe((clock.monotonic() - startedMs) / 1000)
         },
       },
+      clock,
       logger,
     }),
     flushSeconds,

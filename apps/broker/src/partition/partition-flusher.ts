@@ -1,7 +1,9 @@
-import { delay, invariant } from '@sluice/foundation'
+import type { FlushStall } from '@sluice/contracts'
+import { type Clock, delay, invariant } from '@sluice/foundation'
 import type { PartitionDelta } from '@sluice/partition'
-import { type LoadBatches, StaleDeltaError } from '@sluice/persistence'
+import { isRowFailure, type LoadBatches, StaleDeltaError } from '@sluice/persistence'
 import type { Logger } from 'pino'
+import { FlushProgress, longestStall } from '../flush-progress.js'
 import type { PartitionReplica } from './partition-replica.js'
 
 export interface DeltaStore {
@@ -22,6 +24,8 @@ const GATHERED_BYTES = 512 * 1024
 /** The same when no batch is among what waits, such as positions of consumers: the log has them meanwhile. */
 const GATHER_WITHOUT_BATCHES_MS = 5000
 const RETRY_MS_MAX = 2000
+/** A stall names at most this many partitions. */
+const NAMED_PARTITIONS_MAX = 100
 
 interface Share {
   readonly replica: PartitionReplica
@@ -29,25 +33,39 @@ interface Share {
   readonly bytes: number
 }
 
+/** A share whose rows the database rejects. Later changes of its partition wait until it is stored. */
+interface Rejected {
+  readonly share: Share
+  readonly progress: FlushProgress
+}
+
 /**
- * Brings what was applied into PostgreSQL, behind the acknowledgement: many partitions share a
- * transaction, and one that fails is tried again unchanged until the database takes it.
+ * Writes applied entries to PostgreSQL after they were acknowledged. Many partitions share a transaction, which is
+ * retried unchanged while the database is unavailable. When the database rejects the rows of a partition, that partition
+ * is retried in transactions of its own, and the others continue.
  */
 export class PartitionFlusher {
   readonly #store: DeltaStore
+  readonly #clock: Clock
   readonly #logger: Logger
   readonly #dirty = new Set<PartitionReplica>()
+  /** In the order of their next retry. */
+  readonly #rejected = new Map<PartitionReplica, Rejected>()
   readonly #stopped = new AbortController()
   /** Those that are part of the transaction under way. */
   #writing: ReadonlySet<PartitionReplica> = new Set()
   #written: Promise<void> = Promise.resolve()
+  #progress: FlushProgress | undefined
   #running: Promise<void> | undefined
+  /** When a rejected share was last retried, on the monotonic clock. */
+  #retriedMs = -Infinity
   #bytes = 0
   #failing = false
   #onStale: (replica: PartitionReplica) => void = () => undefined
 
-  constructor(parts: { readonly store: DeltaStore; readonly logger: Logger }) {
+  constructor(parts: { readonly store: DeltaStore; readonly clock: Clock; readonly logger: Logger }) {
     this.#store = parts.store
+    this.#clock = parts.clock
     this.#logger = parts.logger.child({ component: 'flusher' })
   }
 
@@ -62,6 +80,24 @@ export class PartitionFlusher {
   /** Bytes of batches that the database does not have yet. */
   get unflushedBytes(): number {
     return this.#bytes
+  }
+
+  /**
+   * The bytes that count against a replica's limit. Rejected partitions share a limit of their own, so that their backlog
+   * never stops publishing to the others.
+   */
+  backlogBytes(replica?: PartitionReplica): number {
+    let rejectedBytes = 0
+    for (const { share } of this.#rejected.values()) rejectedBytes += share.bytes + share.replica.pendingBytes
+    return replica !== undefined && this.#rejected.has(replica) ? rejectedBytes : this.#bytes - rejectedBytes
+  }
+
+  /** The flush that has been stalled longest; `undefined` while all succeed. */
+  get stall(): FlushStall | undefined {
+    const rejected = [...this.#rejected.values()]
+    const stall = longestStall([this.#progress?.stall, ...rejected.map(({ progress }) => progress.stall)])
+    const partitions = rejected.map(({ share }) => share.replica.info.name).sort()
+    return stall && { ...stall, partitions: partitions.slice(0, NAMED_PARTITIONS_MAX) }
   }
 
   /** True while the database refuses or cannot be reached. */
@@ -83,7 +119,8 @@ export class PartitionFlusher {
   async exclusively<T>(replica: PartitionReplica, run: () => Promise<T>): Promise<T> {
     this.#dirty.delete(replica)
     while (this.#writing.has(replica)) await this.#written
-    this.#bytes -= replica.pendingBytes
+    this.#bytes -= replica.pendingBytes + (this.#rejected.get(replica)?.share.bytes ?? 0)
+    this.#rejected.delete(replica)
     replica.drain()
     return run()
   }
@@ -101,16 +138,34 @@ export class PartitionFlusher {
   }
 
   async #run(): Promise<void> {
-    for (let isBusy = false; this.#dirty.size > 0 && !this.#isStopped(); isBusy = true) {
+    for (
+      let isBusy = false;
+      this.#dirty.size + this.#rejected.size > 0 && !this.#isStopped();
+      isBusy = true
+    ) {
       await this.#awaitCompany(isBusy ? GATHER_WHILE_BUSY_MS : GATHER_MS)
-      const shares = this.#gather()
-      if (shares.length === 0) continue
-      this.#writing = new Set(shares.map(({ replica }) => replica))
-      this.#written = this.#write(shares).finally(() => {
-        this.#writing = new Set()
-      })
-      await this.#written
+      await this.#start(this.#gather())
+      if (this.#clock.monotonic() - this.#retriedMs >= RETRY_MS_MAX) await this.#retryRejected()
     }
+  }
+
+  /** Retries rejected shares one at a time, until one is rejected again and moves to the end of the queue. */
+  async #retryRejected(): Promise<void> {
+    for (const { share } of this.#rejected.values()) {
+      if (this.#isStopped()) return
+      await this.#start([share])
+      this.#retriedMs = this.#clock.monotonic()
+      if (this.#rejected.has(share.replica)) return
+    }
+  }
+
+  #start(shares: readonly Share[]): Promise<void> {
+    this.#writing = new Set(shares.map(({ replica }) => replica))
+    this.#written = this.#write(shares).finally(() => {
+      this.#writing = new Set()
+      this.#progress = undefined
+    })
+    return this.#written
   }
 
   async #awaitCompany(gatherMs: number): Promise<void> {
@@ -129,6 +184,7 @@ export class PartitionFlusher {
     const shares: Share[] = []
     let bytes = 0
     for (const replica of this.#dirty) {
+      if (this.#rejected.has(replica)) continue
       const size = replica.pendingBytes
       if (shares.length > 0 && bytes + size > TRANSACTION_BYTES) break
       this.#dirty.delete(replica)
@@ -142,6 +198,8 @@ export class PartitionFlusher {
 
   async #write(gathered: readonly Share[]): Promise<void> {
     let shares = gathered
+    const progress = new FlushProgress(this.#clock)
+    this.#progress = progress
     for (let attempt = 0; shares.length > 0; attempt++) {
       try {
         await this.#flush(shares)
@@ -159,12 +217,15 @@ export class PartitionFlusher {
             'the database is not where it was left',
           )
           this.#bytes -= stale.bytes
+          this.#rejected.delete(stale.replica)
           shares = shares.filter((share) => share !== stale)
           this.#onStale(stale.replica)
           continue
         }
+        if (isRowFailure(err)) return this.#isolate(shares, err)
         if (!this.#failing) this.#logger.error({ err }, 'the database does not take messages; trying again')
         this.#failing = true
+        progress.failed(err)
         await delay(Math.min(RETRY_MS_MAX, 50 * 2 ** Math.min(attempt, 10)), this.#stopped.signal).catch(
           () => undefined,
         )
@@ -175,7 +236,32 @@ export class PartitionFlusher {
       invariant(delta.appliedIndex > replica.flushedIndex, 'the database only moves forward')
       replica.flushed(delta)
       this.#bytes -= bytes
+      if (this.#rejected.delete(replica))
+        this.#logger.info({ partition: replica.info.name }, 'the database accepts the partition again')
     }
+  }
+
+  /** Halves a rejected transaction until the partitions at fault are found, and stores the others. */
+  async #isolate(shares: readonly Share[], err: unknown): Promise<void> {
+    // The database responded, so it is up.
+    this.#failing = false
+    if (shares.length > 1) {
+      const middle = shares.length >> 1
+      await this.#write(shares.slice(0, middle))
+      await this.#write(shares.slice(middle))
+      return
+    }
+    const share = shares[0]!
+    const { replica } = share
+    const progress = this.#rejected.get(replica)?.progress ?? new FlushProgress(this.#clock)
+    if (!progress.hasFailed)
+      this.#logger.error(
+        { err, partition: replica.info.name },
+        'the database rejects the rows of a partition; it is retried while the others continue',
+      )
+    progress.failed(err)
+    this.#rejected.delete(replica)
+    this.#rejected.set(replica, { share, progress })
   }
 
   #flush(shares: readonly Share[]): Promise<void> {

@@ -81,8 +81,8 @@ export interface ReplicaLimits {
 export interface ReplicaOwner {
   /** Something waits for the database; `bytes` is the size of the batches among it. */
   dirty(replica: PartitionReplica, bytes: number): void
-  /** Bytes that wait for the database, over all replicas. */
-  readonly unflushedBytes: number
+  /** The bytes waiting for the database that count against this replica's limit. */
+  backlogBytes(replica: PartitionReplica): number
   /** Runs while nothing of the replica is on its way to the database; what waits for it is dropped. */
   exclusively<T>(replica: PartitionReplica, run: () => Promise<T>): Promise<T>
 }
@@ -215,9 +215,9 @@ export class PartitionReplica implements StateMachine {
 
   /** Why the broker has no room for more messages; `undefined` while it has. */
   get shortage(): string | undefined {
-    const { unflushedBytes } = this.#owner
+    const unflushedBytes = this.#owner.backlogBytes(this)
     if (unflushedBytes > this.#limits.unflushedBytesMax)
-      return `${unflushedBytes} bytes wait for the database, which is slow or down`
+      return `${unflushedBytes} bytes wait for the database, which is slow, down, or rejects them`
     return this.#limits.diskShortage()
   }
 

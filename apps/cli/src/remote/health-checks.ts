@@ -8,6 +8,8 @@ export interface HealthCheck {
   readonly status: 'alive' | 'dead'
   readonly since: string
   readonly reason: string
+  /** Present while a broker cannot write to its database. */
+  readonly flush_stall?: { readonly duration_ms: number; readonly reason: string }
 }
 
 export interface HealthQuery {

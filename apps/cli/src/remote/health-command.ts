@@ -10,8 +10,14 @@ export function addHealthCommand(program: Command, context: RemoteContext): void
     .addOption(new Option('--status <status>', 'only those').choices(['alive', 'dead']))
   remoteCommand<HealthQuery>(health, context, async (sluice, flags) => {
     const checks = await allChecks(sluice, flags)
-    const rows = checks.map(({ type, id, status, since, last_seen_at: seen, reason }) => [
-      ...[`${type}/${id}`, status, since, seen, reason],
+    const rows = checks.map(({ type, id, status, since, last_seen_at: seen, reason, flush_stall: stall }) => [
+      `${type}/${id}`,
+      status,
+      since,
+      seen,
+      stall === undefined
+        ? reason
+        : `flush stalled for ${Math.round(stall.duration_ms / 1000)} s: ${stall.reason}`,
     ])
     printRows(context, flags, {
       rows: [['subject', 'status', 'since', 'last active', 'reason'], ...rows],

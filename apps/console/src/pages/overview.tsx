@@ -27,6 +27,9 @@ export function Overview() {
     <>
       <h1>Cluster</h1>
       <Failure failure={failure} />
+      {brokers.map((broker) => (
+        <StalledFlush key={broker.broker_id} broker={broker} />
+      ))}
       {data === undefined ? null : (
         <>
           <ul class="figures">
@@ -52,13 +55,24 @@ export function Overview() {
             columns={brokerColumns(reload)}
             rows={brokers}
             keyOf={({ broker_id }) => broker_id}
-            isAlarm={({ status }) => status === 'dead'}
+            isAlarm={({ status, flush_stall }) => status === 'dead' || flush_stall !== undefined}
             nothing="There are no brokers."
           />
           <PlanOfMoves />
         </>
       )}
     </>
+  )
+}
+
+function StalledFlush({ broker: { broker_id, flush_stall: stall } }: { readonly broker: Broker }) {
+  if (stall === undefined) return null
+  const subject = stall.partitions.length === 0 ? '' : `${stall.partitions.join(', ')} `
+  return (
+    <p class="failure" role="alert">
+      Broker {broker_id} has been unable to write {subject}to its database for{' '}
+      {count(Math.round(stall.duration_ms / 1000))} s: {stall.reason}
+    </p>
   )
 }
 

@@ -1,8 +1,9 @@
 import type { BrokerStatus } from '@sluice/contracts'
 import type { BrokerState, MetadataState } from '@sluice/metadata'
+import { type FlushStallView, flushStallView } from './flush-stall-view.js'
 
 /** A broker as operators see it; `null` is what only the broker itself could tell, when it does not answer. */
-export interface BrokerView {
+export interface BrokerView extends FlushStallView {
   readonly broker_id: number
   readonly host: string
   readonly port: number
@@ -57,6 +58,7 @@ export function brokerViews(
         status === undefined
           ? null
           : { free_bytes: status.disk.freeBytes, total_bytes: status.disk.totalBytes },
+      ...flushStallView(status),
     }
   })
 }

@@ -3,7 +3,8 @@ import type { ClusterClient } from '@sluice/broker-client'
 import type { ClusterSettings } from '@sluice/metadata'
 import type { FastifyInstance } from 'fastify'
 import { askerOf } from '../produce/call-identity.js'
-import { auditPage, healthPage } from './health-view.js'
+import { brokerStatuses } from './broker-statuses.js'
+import { auditPage, healthPage, withFlushStalls } from './health-view.js'
 import type { Administration } from './topic-admin.js'
 
 /** Who is alive, what has changed and why, and after what silence an actor is dead. */
@@ -19,9 +20,10 @@ export function addHealthRoutes(
     readonly topicPartitionsMax: number
   },
 ): void {
-  app.get('/health-checks', { schema: SCHEMAS.listHealthChecks }, (request) => {
+  app.get('/health-checks', { schema: SCHEMAS.listHealthChecks }, async (request) => {
     const { rows, next } = healthPage(cluster.metadata.state, parseHealthQuery(request.query))
-    return { status: 'success', health_checks: rows, next_after: next, message: `${rows.length} actors` }
+    const checks = await withFlushStalls(rows, () => brokerStatuses(cluster.metadata))
+    return { status: 'success', health_checks: checks, next_after: next, message: `${rows.length} actors` }
   })
 
   app.get('/audit-events', { schema: SCHEMAS.listAuditEvents }, (request) => {

@@ -1,9 +1,10 @@
-import type { AuditQuery, HealthQuery } from '@sluice/contracts'
+import type { AuditQuery, BrokerStatus, HealthQuery } from '@sluice/contracts'
 import type { ActorType, AuditEvent, HealthCheck, MetadataState } from '@sluice/metadata'
+import { type FlushStallView, flushStallView } from './flush-stall-view.js'
 
 /** The health table and the audit trail, as clients see them: what the tables in PostgreSQL say. */
 
-export interface HealthCheckView {
+export interface HealthCheckView extends FlushStallView {
   readonly type: ActorType
   readonly id: number
   readonly last_seen_at: string
@@ -39,6 +40,18 @@ export function healthPage(state: MetadataState, query: HealthQuery): Page<Healt
     last = `${check.type}/${check.id}`
   }
   return { rows, next: null }
+}
+
+/** Adds stalled flushes to the rows of brokers. The brokers are asked only when the page has one that is alive. */
+export async function withFlushStalls(
+  rows: readonly HealthCheckView[],
+  askBrokers: () => Promise<ReadonlyMap<number, BrokerStatus>>,
+): Promise<readonly HealthCheckView[]> {
+  if (!rows.some(({ type, status }) => type === 'broker' && status === 'alive')) return rows
+  const statuses = await askBrokers()
+  return rows.map((row) =>
+    row.type === 'broker' ? { ...row, ...flushStallView(statuses.get(row.id)) } : row,
+  )
 }
 
 export function auditPage(state: MetadataState, query: AuditQuery): Page<AuditEventView, number> {

@@ -1,5 +1,14 @@
 import { BrokerError } from '@sluice/domain'
 
+/** A flush that has failed, or has been running for too long. Its data is safe in the log meanwhile. */
+export interface FlushStall {
+  readonly durationMs: number
+  /** The error of the last attempt. */
+  readonly reason: string
+  /** Names of the partitions whose rows the database rejects, at most 100. Empty when no partition is at fault. */
+  readonly partitions: readonly string[]
+}
+
 /** What a broker says of itself, for operators and for plans. */
 export interface BrokerStatus {
   readonly version: string
@@ -11,11 +20,13 @@ export interface BrokerStatus {
   readonly appended?: number
   /** By broker: entries of groups led here that the broker does not have yet. */
   readonly behind: readonly (readonly [brokerId: number, entries: number])[]
+  /** Absent while flushes succeed, and before version 0.4.0. */
+  readonly flushStall?: FlushStall
 }
 
 /** @throws BrokerError BAD_UPSTREAM_ANSWER */
 export function parseBrokerStatus(value: unknown): BrokerStatus {
-  const { version, disk, led, behind, appended } = record(value)
+  const { version, disk, led, behind, appended, flushStall } = record(value)
   const { freeBytes, totalBytes } = record(disk)
   if (typeof version !== 'string') throw malformed()
   return {
@@ -24,12 +35,19 @@ export function parseBrokerStatus(value: unknown): BrokerStatus {
     led: pairs(led),
     ...(appended === undefined ? {} : { appended: natural(appended) }),
     behind: pairs(behind),
+    ...(flushStall === undefined ? {} : { flushStall: toFlushStall(flushStall) }),
   }
 }
 
 /** About how many bytes each partition has, by group. */
 export function partitionSizes(statuses: Iterable<BrokerStatus>): ReadonlyMap<number, number> {
   return new Map(Array.from(statuses).flatMap(({ led }) => led))
+}
+
+function toFlushStall(value: unknown): FlushStall {
+  const { durationMs, reason, partitions } = record(value)
+  if (typeof reason !== 'string' || !Array.isArray(partitions)) throw malformed()
+  return { durationMs: natural(durationMs), reason, partitions: partitions.map(String) }
 }
 
 function pairs(value: unknown): readonly (readonly [number, number])[] {

@@ -1,0 +1,19 @@
+import { BrokerError } from '@sluice/domain'
+import { InvariantError } from '@sluice/foundation'
+import pg from 'pg'
+
+/**
+ * SQLSTATE classes that depend on the rows of a statement: data exception, integrity constraint violation, triggered data
+ * change violation, check option violation, program limit exceeded, an exception in a trigger, and corrupted data.
+ */
+const ROW_CLASSES = ['22', '23', '27', '44', '54', 'P0', 'XX']
+
+/**
+ * True when a flush failed because of the rows that it carried, so that a flush of other rows can succeed. Any other
+ * failure, such as a lost connection or a full disk, affects every flush alike.
+ */
+export function isRowFailure(error: unknown): boolean {
+  if (error instanceof pg.DatabaseError) return ROW_CLASSES.includes(error.code?.slice(0, 2) ?? '')
+  // The rows could not be encoded.
+  return error instanceof InvariantError || error instanceof BrokerError || error instanceof RangeError
+}

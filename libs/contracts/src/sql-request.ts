@@ -22,6 +22,12 @@ export function parseSqlRequest(fields: unknown): SqlRequest {
       `query must be SQL of at most ${QUERY_CHARACTERS_MAX} characters, not ${shown(query)}`,
       { field: 'query' },
     )
+  if (query.includes('\0'))
+    throw new BrokerError(
+      'INVALID_REQUEST',
+      'query contains a NUL character, which PostgreSQL does not accept',
+      { field: 'query' },
+    )
   return {
     brokerId: toBrokerId(reader.value('broker_id')),
     query,

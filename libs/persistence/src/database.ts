@@ -165,7 +165,10 @@ function parseSafeInteger(text: string): number {
 
 function shown(url: string): string {
   if (!URL.canParse(url)) return '(not a URL)'
-  const { host, pathname } = new URL(url)
+  const { host, pathname, search, hash } = new URL(url)
+  // An unescaped `/`, `?` or `#` in a password moves its start into the host, and its remainder after the host.
+  if (/@|password=/i.test(pathname) || /^[^=]*@/.test(search) || hash.includes('@'))
+    return '(a malformed URL: percent-encode special characters in the password)'
   return `${host}${pathname}`
 }
 

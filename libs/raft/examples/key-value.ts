@@ -37,5 +37,5 @@ async function answer(request: IncomingMessage, response: ServerResponse): Promi
 
 createServer((request, response) => {
   answer(request, response).catch((error: unknown) => response.writeHead(503).end(`${String(error)}\n`))
-}).listen(Number(port))
+}).listen(Number(port), '127.0.0.1')
 process.once('SIGINT', () => void sync.destroy().then(() => process.exit(0)))

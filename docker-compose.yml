@@ -1,4 +1,4 @@
-# The cluster of `npm start` in containers: three brokers with a PostgreSQL server each, a write manager,
+# The cluster of `npm start` in containers: three brokers with a PostgreSQL server each, two write managers,
 # two read managers and the load balancer, which alone has a public port.
 #
 #   docker compose up --build --wait

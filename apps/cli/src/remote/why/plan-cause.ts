@@ -4,7 +4,8 @@ const CAUSES: Readonly<Record<string, string>> = {
   'asked-for': 'somebody asked for even replicas and leaders',
   'broker-added': 'a broker was added',
   'broker-removed': 'a broker is being removed',
-  'replicas-missing': 'partitions were made while too few brokers were alive',
+  'replicas-missing': 'partitions lacked a replica, or a replica in another rack',
+  'replicas-colocated': 'replicas of a partition shared a rack or a host',
   'broker-dead': 'a broker stayed dead',
 }
 

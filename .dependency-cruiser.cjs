@@ -19,7 +19,7 @@ const below = {
 /** The folders of a package, lowest first: each imports only from those before it, and from the files named `base`. */
 const floors = {
   'apps/broker/src': {
-    base: ['config', 'broker-address', 'broker-peers', 'member-parts'],
+    base: ['config', 'broker-address', 'broker-peers', 'flush-progress', 'member-parts'],
     folders: ['partition', 'copying', 'placement', 'metadata', 'upkeep', 'joining', 'forced-recovery'],
   },
   'apps/write-manager/src': { base: ['config'], folders: ['produce', 'admin'] },

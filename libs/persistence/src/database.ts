@@ -4,6 +4,7 @@ import { invariant, messageOf } from '@sluice/foundation'
 import { answeredPool } from './answered-pool.js'
 import { CrashSafeDialect, crashSafetyOff, type CrashSafetySetting, commitsOnDisk } from './crash-safety.js'
 import type { Tables } from './tables.js'
+import { VerifyingClient } from './verifying-client.js'
 
 /** The database of one broker, or a transaction in it. */
 export type Database = Kysely<Tables>
@@ -70,6 +71,7 @@ export async function openDatabase(options: DatabaseOptions): Promise<Database> 
 /** What all connections of a broker to its database have in common. */
 export function poolConfig(options: DatabaseOptions): pg.PoolConfig {
   const config = {
+    Client: VerifyingClient,
     connectionString: options.url,
     max: options.poolMax,
     application_name: options.applicationName,
@@ -94,7 +96,7 @@ export async function ensureDatabase(url: string): Promise<void> {
   const server = new URL(url)
   const name = decodeURIComponent(server.pathname.slice(1))
   server.pathname = '/postgres'
-  const client = new pg.Client(clientConfig(server.href))
+  const client = new VerifyingClient(clientConfig(server.href))
   client.on('error', () => undefined)
   try {
     await client.connect()
@@ -111,7 +113,7 @@ export async function ensureDatabase(url: string): Promise<void> {
 
 async function tryConnect(url: string): Promise<unknown> {
   if (!URL.canParse(url)) throw new DatabaseError('the address of the database is not a URL')
-  const client = new pg.Client(clientConfig(url))
+  const client = new VerifyingClient(clientConfig(url))
   client.on('error', () => undefined)
   try {
     await client.connect()

@@ -114,6 +114,11 @@ test.each([
     /cannot use the database 127\.0\.0\.1:1\/x/,
   ],
   ['a password with an unescaped slash', 'postgres://127.0.0.1:1/secret@127.0.0.1/sluice', /malformed URL/],
+  [
+    'an empty CA file',
+    'postgres://u:secret@127.0.0.1:1/x?sslrootcert=/dev/null',
+    /sslrootcert file is empty/,
+  ],
   ['what is no URL', 'nonsense', /not a URL/],
 ])('%s is refused in words that keep the password', async (_case, address, message) => {
   for (const attempt of [

@@ -1,0 +1,21 @@
+import pg from 'pg'
+
+type Connected = (error: Error) => void
+
+/**
+ * A client for pools that never falls back to the public roots. The driver reads the file in `sslrootcert` again for each
+ * connection, and Node takes an empty CA for none, so a check at start misses a file that is emptied later.
+ */
+export class VerifyingClient extends pg.Client {
+  override connect(): Promise<pg.Client>
+  override connect(callback: Connected): void
+  override connect(callback?: Connected): Promise<pg.Client> | undefined {
+    if ((this.ssl as unknown as { readonly ca?: unknown }).ca === '') {
+      const error = new Error('the sslrootcert file is empty')
+      if (callback === undefined) return Promise.reject(error)
+      process.nextTick(callback, error)
+    } else if (callback === undefined) return super.connect()
+    else super.connect(callback)
+    return undefined
+  }
+}

@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto'
+import type { Socket } from 'node:net'
 import { OPEN_PATHS, readCallFacts } from '@sluice/contracts'
 import { BrokerError, type Component } from '@sluice/domain'
 import Fastify, { LogController, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
@@ -94,12 +95,28 @@ function rejectUnknownRoutes(app: FastifyInstance, component: Component): void {
 }
 
 const REAP_MS = 20
+/** A client that has just connected gets this long to send its request, and be told that the process is stopping. */
+const SILENT_GRACE_MS = 500
 
-/** A connection that is kept alive and falls idle while the server closes would hold it up. */
+/**
+ * Closes connections that would hold up the closing of the server: those that fall idle meanwhile, and those that never sent
+ * a request, as browsers and connection pools open them in advance. Node does not count the latter as idle.
+ */
 function closeIdleConnections(app: FastifyInstance): void {
+  const sockets = new Set<Socket>()
+  app.server.on('connection', (socket: Socket) => {
+    if (!sockets.has(socket)) socket.once('close', () => sockets.delete(socket))
+    sockets.add(socket)
+  })
   app.addHook('preClose', (done) => {
     const reaper = setInterval(() => app.server.closeIdleConnections(), REAP_MS)
-    app.server.once('close', () => clearInterval(reaper))
+    const grace = setTimeout(() => {
+      for (const socket of sockets) if (socket.bytesRead === 0) socket.destroy()
+    }, SILENT_GRACE_MS).unref()
+    app.server.once('close', () => {
+      clearInterval(reaper)
+      clearTimeout(grace)
+    })
     done()
   })
 }

@@ -177,6 +177,23 @@ describe('health', () => {
   })
 })
 
+test('a connection that never sent a request does not hold up closing, and a request in flight finishes', async () => {
+  const app = service()
+  let release: (() => void) | undefined
+  app.get('/slow', () => new Promise((resolve) => (release = () => resolve({ done: true }))))
+  await app.listen({ port: 0, host: '127.0.0.1' })
+  const { port } = app.server.address() as AddressInfo
+  const silent = net.connect(port, '127.0.0.1').resume()
+  await once(app.server, 'connection')
+  const response = fetch(`http://127.0.0.1:${port}/slow`)
+  while (release === undefined) await new Promise((resolve) => setImmediate(resolve))
+  const closing = app.close()
+  await once(silent, 'close')
+  release()
+  expect(await (await response).json()).toEqual({ done: true })
+  await closing
+})
+
 test('a connection that is kept alive does not hold up closing', async () => {
   const app = service()
   let release: (() => void) | undefined

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import type { KnownBroker } from './known-brokers.js'
-import type { PortWish } from './ports.js'
+import type { PortRange, PortWish } from './ports.js'
 import { type ProcessPlan, processMarks } from './process-plan.js'
 
 /** Absolute paths of what the processes run. */
@@ -46,20 +46,34 @@ export function brokerNumbers({ brokerCount, added = [], joining = [] }: Cluster
   return [...ids(brokerCount), ...added.map(({ number }) => number), ...joining]
 }
 
-/** The ports a cluster wants: those it had before, else the documented ones. */
-export function portWishes(shape: ClusterShape, before: ReadonlyMap<string, number>): PortWish[] {
-  const wish = (name: string, usual: number): PortWish => {
+/**
+ * The ports a cluster wants: those it had before, else the documented ones.
+ * @param inner the range for every process but the load balancers, if there is one, and whether PostgreSQL is one of them
+ */
+export function portWishes(
+  shape: ClusterShape,
+  before: ReadonlyMap<string, number>,
+  inner: { readonly range: PortRange | undefined; readonly hasPostgres: boolean },
+): PortWish[] {
+  const { range } = inner
+  const wish = (name: string, ...usual: number[]): PortWish => {
     const had = before.get(name)
-    return { name, preferred: had === undefined ? [usual] : [had, usual] }
+    return { name, preferred: had === undefined ? usual : [had, ...usual] }
   }
-  return [
+  const internal = [
     ...brokerNumbers(shape).map((number) => wish(brokerName(number), 7000 + number)),
     ...ids(shape.writeManagerCount).map((id) => wish(writeManagerName(id), 7100 + id)),
     ...ids(shape.readManagerCount).map((id) => wish(readManagerName(id), 7200 + id)),
-    ...ids(shape.loadBalancerCount)
-      .slice(1)
-      .map((id) => wish(loadBalancerName(id), Math.min(shape.port + id - 1, 65_535))),
-  ]
+    // Without a range, PostgreSQL finds its port itself.
+    ...(range !== undefined && inner.hasPostgres ? [wish('postgres')] : []),
+  ].map((one) => ({ ...one, range }))
+  const loadBalancers = ids(shape.loadBalancerCount)
+    .slice(1)
+    .map((id) => wish(loadBalancerName(id), Math.min(shape.port + id - 1, 65_535)))
+  // A new process must not take the port of one that had it before.
+  return [...loadBalancers, ...internal].sort(
+    (a, b) => Number(before.has(b.name)) - Number(before.has(a.name)),
+  )
 }
 
 /** Where each load balancer listens; the first where the settings say. */

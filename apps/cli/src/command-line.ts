@@ -75,6 +75,10 @@ program
     'load balancers (SLUICE_LOAD_BALANCER_COUNT, 1), on the public port and those behind it',
   )
   .option('--port <number>', 'public port (SLUICE_PORT, 8080)')
+  .option(
+    '--inner-ports <first-last>',
+    'range of ports for brokers, managers and PostgreSQL, such as 20000-20099 (SLUICE_INNER_PORTS)',
+  )
   .option('--data-dir <path>', 'directory that holds everything (SLUICE_DATA_DIR, ./.sluice)')
   .option(
     '--access-control',

@@ -1,10 +1,19 @@
 import { type AddressInfo, createServer, type Server } from 'node:net'
 import type { PortClaims } from './port-claims.js'
+import { StartRefusedError } from './start-refused.js'
+
+/** Both ends are included. */
+export interface PortRange {
+  readonly first: number
+  readonly last: number
+}
 
 export interface PortWish {
   readonly name: string
   /** Tried first, in this order; when all are taken the operating system gives one. */
   readonly preferred: readonly number[]
+  /** When given, the port comes from this range and never from the operating system. */
+  readonly range?: PortRange | undefined
 }
 
 /** The operating system's choice; more than once, since another cluster may have claimed it. */
@@ -25,7 +34,7 @@ export async function listenRefusal(host: string, port: number): Promise<string 
 
 /** A port of this machine that nobody listens on. */
 export async function freePort(): Promise<number> {
-  const probe = await firstFree('127.0.0.1', [], { claim: () => true })
+  const probe = await firstFree('127.0.0.1', { name: 'any', preferred: [] }, { claim: () => true })
   const { port } = probe.address() as AddressInfo
   await closed(probe)
   return port
@@ -43,12 +52,12 @@ export async function choosePorts(
   const ports = new Map<string, number>()
   const probes: Server[] = []
   try {
-    for (const { name, preferred } of wishes) {
-      const probe = await firstFree(host, preferred, claims)
+    for (const wish of wishes) {
+      const probe = await firstFree(host, wish, claims)
       probes.push(probe)
       const address = probe.address()
       if (address === null || typeof address === 'string') throw new Error('the probe has no port')
-      ports.set(name, address.port)
+      ports.set(wish.name, address.port)
     }
     return ports
   } finally {
@@ -56,12 +65,8 @@ export async function choosePorts(
   }
 }
 
-async function firstFree(
-  host: string,
-  preferred: readonly number[],
-  claims: Pick<PortClaims, 'claim'>,
-): Promise<Server> {
-  for (const port of [...preferred, ...ANY_PORT]) {
+async function firstFree(host: string, wish: PortWish, claims: Pick<PortClaims, 'claim'>): Promise<Server> {
+  for (const port of candidates(wish)) {
     const probe = await tryListen(host, port)
     if (probe === 'EADDRINUSE' || probe === 'EACCES') continue
     if (typeof probe === 'string') throw new Error(`nothing can listen on ${host}: ${probe}`)
@@ -69,7 +74,17 @@ async function firstFree(
     if (address !== null && typeof address !== 'string' && claims.claim(address.port)) return probe
     await closed(probe)
   }
-  throw new Error(`no port is free on ${host}`)
+  if (wish.range === undefined) throw new Error(`no port is free on ${host}`)
+  throw new StartRefusedError(
+    `No port from ${wish.range.first} to ${wish.range.last} is free for ${wish.name}: give --inner-ports or SLUICE_INNER_PORTS a larger range`,
+  )
+}
+
+function candidates({ preferred, range }: PortWish): readonly number[] {
+  if (range === undefined) return [...preferred, ...ANY_PORT]
+  const { first, last } = range
+  const all = Array.from({ length: last - first + 1 }, (_, i) => first + i)
+  return [...preferred.filter((port) => port >= first && port <= last), ...all]
 }
 
 /** @returns the server, or the code with which the system refuses */

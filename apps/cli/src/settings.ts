@@ -1,4 +1,5 @@
 import { type PublicAccess, EnvReader, readPublicAccess } from '@sluice/service'
+import type { PortRange } from './ports.js'
 
 export interface ClusterSettings {
   /** Absolute path of the directory that holds everything. */
@@ -6,6 +7,8 @@ export interface ClusterSettings {
   /** Where the public port listens: 127.0.0.1 is this machine only, 0.0.0.0 every network it is on. */
   readonly host: string
   readonly port: number
+  /** Ports of brokers, managers and PostgreSQL; absent: the usual ones, or any that are free. */
+  readonly innerPorts?: PortRange | undefined
   readonly access: PublicAccess
   /** Address of the cluster that commands talk to; empty: that of the data directory. */
   readonly clusterUrl: string
@@ -35,6 +38,7 @@ export interface SettingsFlags {
   readonly writeManagers?: string
   readonly loadBalancers?: string
   readonly port?: string
+  readonly innerPorts?: string
   readonly dataDir?: string
 }
 
@@ -47,12 +51,17 @@ export function readSettings(env: NodeJS.ProcessEnv, flags: SettingsFlags): Clus
     ...(flags.writeManagers === undefined ? {} : { SLUICE_WRITE_MANAGER_COUNT: flags.writeManagers }),
     ...(flags.loadBalancers === undefined ? {} : { SLUICE_LOAD_BALANCER_COUNT: flags.loadBalancers }),
     ...(flags.port === undefined ? {} : { SLUICE_PORT: flags.port }),
+    ...(flags.innerPorts === undefined ? {} : { SLUICE_INNER_PORTS: flags.innerPorts }),
     ...(flags.dataDir === undefined ? {} : { SLUICE_DATA_DIR: flags.dataDir }),
   })
   const settings: ClusterSettings = {
     dataDirectory: reader.path('SLUICE_DATA_DIR', { fallback: './.sluice' }),
     host: reader.string('SLUICE_HOST', { fallback: '127.0.0.1' }),
     port: reader.integer('SLUICE_PORT', { min: 1, max: 65_535, fallback: 8080 }),
+    innerPorts:
+      reader.string('SLUICE_INNER_PORTS', { fallback: '' }) === ''
+        ? undefined
+        : reader.parse<PortRange | undefined>('SLUICE_INNER_PORTS', parsePortRange),
     access: readPublicAccess(reader),
     clusterUrl: reader.string('SLUICE_URL', { fallback: '' }).trim(),
     accessKey: reader.string('SLUICE_KEY', { fallback: '' }),
@@ -70,8 +79,18 @@ export function readSettings(env: NodeJS.ProcessEnv, flags: SettingsFlags): Clus
     startTimeoutMs: reader.integer('SLUICE_START_TIMEOUT_MS', { min: 1000, max: 600_000, fallback: 60_000 }),
     stopTimeoutMs: reader.integer('SLUICE_STOP_TIMEOUT_MS', { min: 100, max: 600_000, fallback: 15_000 }),
   }
+  const { port, innerPorts } = settings
+  if (innerPorts !== undefined && port >= innerPorts.first && port <= innerPorts.last)
+    reader.reject(`SLUICE_INNER_PORTS must not include the public port, ${port}`)
   reader.finish()
   return settings
+}
+
+function parsePortRange(text: string): PortRange {
+  const [first = 0, last = 0] = (/^\s*(\d+)\s*[-–:]\s*(\d+)\s*$/.exec(text) ?? []).slice(1).map(Number)
+  if (first < 1 || first > last || last > 65_535)
+    throw new Error(`must be a range of ports such as 20000-20099, not "${text}"`)
+  return { first, last }
 }
 
 function parseDatabaseUrls(text: string): string[] {

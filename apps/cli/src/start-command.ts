@@ -14,6 +14,7 @@ import {
 } from './cluster-file.js'
 import { type ClusterShape, INTERNAL_HOST, portWishes, type ProcessScripts } from './cluster-plan.js'
 import { DataLock, LockHeldError } from './data-lock.js'
+import { prepareGitIgnore } from './git-ignore.js'
 import { type DataPaths, dataPaths } from './data-paths.js'
 import { freeReserves } from './free-reserves.js'
 import { givenUpBrokers, noteGivenUp } from './given-up.js'
@@ -120,6 +121,7 @@ export async function runCluster(
 /** @throws StartRefusedError when another start has it, or nothing can be written there */
 function lockDirectory(paths: DataPaths): DataLock {
   try {
+    prepareGitIgnore(paths.directory)
     return takeLock(paths)
   } catch (error) {
     if (error instanceof StartRefusedError) throw error
@@ -221,10 +223,12 @@ async function startWithPorts(
 ): Promise<Cluster | undefined> {
   const { shape, terminal } = parts
   const had = portsOf(before?.processes ?? [])
+  const { innerPorts, databaseUrls } = parts.settings
+  const wishes = portWishes(shape, had, { range: innerPorts, hasPostgres: databaseUrls.length === 0 })
   for (let attempt = 1; ; attempt += 1) {
-    const ports = await choosePorts(INTERNAL_HOST, portWishes(shape, had), parts.claims)
+    const ports = await choosePorts(INTERNAL_HOST, wishes, parts.claims)
     const cluster = new Cluster({
-      ...clusterParts(parts, paths, ports, had.get('postgres')),
+      ...clusterParts(parts, paths, ports, ports.get('postgres') ?? had.get('postgres')),
       isExisting: before !== undefined,
     })
     // Its id must be kept before anything else: without it, no later start could use what this one stores.

@@ -267,6 +267,12 @@ describe('a cluster', () => {
     expect(all.filter(isAlive)).toEqual([])
   })
 
+  test('starts nothing when the range of inner ports is too small', async () => {
+    const given = await parts()
+    const settings = { ...given.settings, innerPorts: { first: 29_900, last: 29_902 } }
+    await expect(start({ ...given, settings })).rejects.toThrow('No port from 29900 to 29902 is free')
+  })
+
   test('brings a process back that was killed, and keeps the state file true', async () => {
     await start(await parts())
     const pidOf = (): number | null => state().processes.find(({ name }) => name === 'broker-1')!.pid

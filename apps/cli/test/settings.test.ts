@@ -35,6 +35,18 @@ describe('the settings', () => {
     })
   })
 
+  test('take a range of inner ports', () => {
+    expect(readSettings({}, { innerPorts: '20000 - 20099' }).innerPorts).toEqual({
+      first: 20_000,
+      last: 20_099,
+    })
+    for (const innerPorts of ['20000', '9-1', '0-5', '65000-70000', 'a-b'])
+      expect(() => readSettings({}, { innerPorts })).toThrow('SLUICE_INNER_PORTS: must be a range of ports')
+    expect(() => readSettings({}, { innerPorts: '8000-8099' })).toThrow(
+      'must not include the public port, 8080',
+    )
+  })
+
   test('take existing servers from either variable, the list first', () => {
     const one = 'postgres://a@b/c'
     const list = 'postgres://a@b/c, postgresql://d@e:1/f'

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { createReadStream, existsSync, readdirSync } from 'node:fs'
-import { mkdir, rm } from 'node:fs/promises'
+import { rm } from 'node:fs/promises'
 import { userInfo } from 'node:os'
 import { join } from 'node:path'
 import { Writable } from 'node:stream'
@@ -11,6 +11,7 @@ import type { BrokerFetch } from '../broker-fetch.js'
 import type { Cluster } from '../cluster.js'
 import { type ClusterState, readClusterFile, writeClusterFile } from '../cluster-file.js'
 import { INTERNAL_HOST } from '../cluster-plan.js'
+import { prepareGitIgnore } from '../git-ignore.js'
 import { dataPaths } from '../data-paths.js'
 import { type DatabaseServer, ensureDatabase } from '../database-server.js'
 import { BrokerClient, BrokerRefusal } from '../recovery/broker-client.js'
@@ -50,7 +51,7 @@ export async function restoreCluster(options: ClusterRestoreOptions): Promise<vo
   if (existsSync(dataDirectory) && readdirSync(dataDirectory).length > 0)
     throw new BackupError(`${dataDirectory} is not empty: restore into a new directory, with --data-dir`)
   await refuseRunning(options.fetchBroker, state)
-  await mkdir(dataDirectory, { recursive: true })
+  prepareGitIgnore(dataDirectory)
   const paths = dataPaths(dataDirectory)
   await writeDurably(paths.unfinishedRestore, `${source}\n`)
   await putFiles(source, dataDirectory, manifest)

@@ -16,47 +16,70 @@ const programs = ['cli', 'broker', 'write-manager', 'read-manager', 'load-balanc
   (name) => `apps/${name}/dist/main`,
 )
 
-rmSync(out, { recursive: true, force: true })
-const { metafile } = await build({
+const client = 'libs/client/dist'
+const clientForRequire = 'libs/client/commonjs'
+const common = {
   absWorkingDir: root,
-  entryPoints: Object.fromEntries(
-    [...programs, 'libs/client/dist/index'].map((path) => [path, `${path}.js`]),
-  ),
-  outdir: out,
   bundle: true,
-  splitting: true,
-  chunkNames: 'apps/shared/dist/[name]-[hash]',
-  format: 'esm',
   platform: 'node',
   target: 'node20.19',
   legalComments: 'none',
   metafile: true,
-  external: [...Object.keys(packageOf('.').dependencies), 'pg-native'],
-  // Packages in the older format ask for modules of Node by `require`.
-  banner: {
-    js: "import{createRequire as makeRequire}from'node:module';const require=makeRequire(import.meta.url);",
-  },
   logLevel: 'warning',
-})
+}
+
+rmSync(out, { recursive: true, force: true })
+const bundles = await Promise.all([
+  build({
+    ...common,
+    entryPoints: Object.fromEntries(programs.map((path) => [path, `${path}.js`])),
+    outdir: out,
+    splitting: true,
+    chunkNames: 'apps/shared/dist/[name]-[hash]',
+    format: 'esm',
+    external: [...Object.keys(packageOf('.').dependencies), 'pg-native'],
+    banner: requireBanner('import.meta.url'),
+  }),
+  build({
+    ...common,
+    entryPoints: [`${client}/index.js`],
+    outdir: join(out, client),
+    format: 'esm',
+    // Users may bundle it as CommonJS, which has no `import.meta`. It requires only modules of Node, so any path will do.
+    banner: requireBanner('process.execPath'),
+  }),
+  build({
+    ...common,
+    entryPoints: [`${client}/index.js`],
+    outdir: join(out, clientForRequire),
+    format: 'cjs',
+  }),
+])
+writeFileSync(join(out, clientForRequire, 'package.json'), '{ "type": "commonjs" }\n')
 
 cpSync(join(root, 'migrations'), join(out, 'migrations'), { recursive: true })
 cpSync(join(root, '.env.example'), join(out, '.env.example'))
 const pageFiles = await buildPages()
 for (const pages of ['console', 'docs'])
   cpSync(join(root, 'apps/console/dist', pages), join(out, 'apps/console/dist', pages), { recursive: true })
-copyDeclarations('libs/client/dist')
+for (const target of [client, clientForRequire]) copyDeclarations(client, target)
 writeFileSync(
   join(out, 'THIRD-PARTY-LICENSES.txt'),
-  licences([...Object.keys(metafile.inputs), ...pageFiles]),
+  licences([...bundles.flatMap(({ metafile }) => Object.keys(metafile.inputs)), ...pageFiles]),
 )
 
+/** Gives an ES module the `require` by which the CommonJS packages in it load modules. */
+function requireBanner(base) {
+  return { js: `import{createRequire as makeRequire}from'node:module';const require=makeRequire(${base});` }
+}
+
 /** The types of a package, without its source maps. */
-function copyDeclarations(folder) {
+function copyDeclarations(folder, target) {
   for (const file of readdirSync(join(root, folder), { recursive: true })) {
     if (!file.endsWith('.d.ts')) continue
-    mkdirSync(join(out, folder, file, '..'), { recursive: true })
+    mkdirSync(join(out, target, file, '..'), { recursive: true })
     const text = readFileSync(join(root, folder, file), 'utf8')
-    writeFileSync(join(out, folder, file), text.replace(/\/\/# sourceMappingURL=.*\n?$/, ''))
+    writeFileSync(join(out, target, file), text.replace(/\/\/# sourceMappingURL=.*\n?$/, ''))
   }
 }
 

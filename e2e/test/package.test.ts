@@ -1,10 +1,21 @@
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { buildSync } from 'esbuild'
 import { freePort } from '../src/free-port.js'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
@@ -27,14 +38,30 @@ await sluice.work('orders', { group: 'billing', concurrency: 16 }, async (messag
 // @ts-expect-error -- a misspelt option
 await sluice.publish('orders', 1, { kee: 'a' })
 `
+/** CommonJS that publishes and consumes one message. */
+const COMMONJS_PROGRAM = `
+const { Sluice } = require('sluice')
+
+async function roundTrip(topic) {
+  const sluice = new Sluice(process.env.SLUICE_URL)
+  await sluice.publish(topic, 'hello')
+  const texts = []
+  for await (const message of sluice.subscribe(topic, { follow: false })) texts.push(message.text)
+  await sluice.close()
+  return texts.join()
+}
+`
 
 let folder: string
 let tarball: string
+/** Has the tarball installed. */
+let project: string
 beforeAll(() => {
   folder = realpathSync(mkdtempSync(path.join(tmpdir(), 'sluice-package-')))
   run(root, 'npm', 'pack', '--pack-destination', folder)
   tarball = path.join(folder, readdirSync(folder)[0]!)
-}, 120_000)
+  project = projectWith('from-tarball', tarball)
+})
 afterAll(() => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }))
 
 /** A command in a folder, as people type it: npm's own variables of this test run do not reach it. */
@@ -55,14 +82,13 @@ function projectWith(name: string, source: string): string {
 }
 
 test('the packed package runs a cluster and a program in an empty folder', async () => {
-  const project = projectWith('from-tarball', tarball)
   // The settings of the program that shares the folder.
   writeFileSync(path.join(project, '.env'), 'DATABASE_URL=mysql://127.0.0.1:1/shop\nBROKER_PORT=1883\n')
   expect(run(project, 'npx', 'sluice', '--help')).toContain('start')
 
   const port = await freePort()
   const url = `http://127.0.0.1:${port}`
-  const cluster = spawn('npx', ['sluice', 'start', '--port', String(port)], {
+  const cluster = spawn('npx', ['sluice', 'start', '--port', String(port), '--inner-ports', '29700-29799'], {
     cwd: project,
     stdio: ['ignore', 'pipe', 'inherit'],
   })
@@ -74,10 +100,56 @@ test('the packed package runs a cluster and a program in an empty folder', async
       if (said.includes(`ready: ${url}`)) break
     }
     expect(said).toContain('npx sluice start goes on with it')
+    const { processes } = JSON.parse(readFileSync(path.join(project, '.sluice/cluster.json'), 'utf8'))
+    const outside = (processes as { kind: string; port: number }[]).filter(
+      ({ port }) => !(port >= 29_700 && port <= 29_799),
+    )
+    expect(outside.map(({ kind }) => kind).sort()).toEqual(['load-balancer', 'supervisor'])
+    expect(readFileSync(path.join(project, '.sluice/.gitignore'), 'utf8')).toMatch(/^\*$/m)
     writeFileSync(path.join(project, 'program.js'), PROGRAM)
     expect(run(project, 'env', `SLUICE_URL=${url}`, process.execPath, 'program.js')).toBe(
       'customer-7 { id: 7 }\n',
     )
+    const node = (...args: string[]): string =>
+      run(project, 'env', `SLUICE_URL=${url}`, process.execPath, ...args)
+
+    writeFileSync(
+      path.join(project, 'program.cjs'),
+      `${COMMONJS_PROGRAM}roundTrip(process.argv[2]).then(console.log)`,
+    )
+    expect(node('program.cjs', 'required')).toBe('hello\n')
+
+    writeFileSync(
+      path.join(project, 'imports.js'),
+      readFileSync(path.join(project, 'program.cjs'), 'utf8').replace(
+        /const (.*) = require\('sluice'\)/,
+        "import $1 from 'sluice'",
+      ),
+    )
+    for (const [entry, format, outfile] of [
+      ['program.cjs', 'cjs', 'a.cjs'],
+      ['imports.js', 'cjs', 'b.cjs'],
+      ['imports.js', 'esm', 'c.mjs'],
+    ] as const) {
+      buildSync({
+        absWorkingDir: project,
+        entryPoints: [entry],
+        bundle: true,
+        platform: 'node',
+        format,
+        outfile,
+      })
+      expect({ outfile, output: node(outfile, outfile) }).toEqual({ outfile, output: 'hello\n' })
+    }
+
+    writeFileSync(
+      path.join(project, 'sluice.test.cjs'),
+      `${COMMONJS_PROGRAM}test('round trip', async () => expect(await roundTrip('jest')).toBe('hello'))`,
+    )
+    expect(JSON.parse(node(path.join(root, 'node_modules/jest/bin/jest.js'), '--json'))).toMatchObject({
+      numPassedTests: 1,
+      success: true,
+    })
   } finally {
     run(project, 'npx', 'sluice', 'stop')
     await ended
@@ -88,6 +160,36 @@ test('the packed package runs a cluster and a program in an empty folder', async
   const options = ['--noEmit', '--strict', '--target', 'es2022', '--module', 'nodenext', '--types', '']
   expect(run(project, process.execPath, compiler, ...options, 'typed.ts')).toBe('')
 }, 300_000)
+
+test('`require` and `import` give the same classes, so that `instanceof` works across both', () => {
+  const script =
+    "import('sluice').then((imported) => console.log(imported.SluiceError === require('sluice').SluiceError))"
+  writeFileSync(path.join(project, 'both.cjs'), script)
+  // Older versions of Node 22 cannot require an ES module, and get the CommonJS copy.
+  const canRequireModules = run(project, process.execPath, '-p', 'process.features.require_module === true')
+  expect(run(project, process.execPath, 'both.cjs')).toBe(canRequireModules)
+})
+
+test.each(['commonjs', 'node16'])('a CommonJS program compiles with `module: %s`', (module) => {
+  writeFileSync(path.join(project, 'typed.cts'), TYPED_PROGRAM.replaceAll(/^await /gm, 'void '))
+  const compiler = path.join(root, 'node_modules/typescript/bin/tsc6')
+  const options = ['--noEmit', '--strict', '--target', 'es2022', '--module', module]
+  expect(run(project, process.execPath, compiler, ...options, 'typed.cts')).toBe('')
+})
+
+test('publint and arethetypeswrong find no fault in the tarball', () => {
+  expect(run(root, 'npx', 'publint', 'run', '--strict', tarball)).toContain('All good')
+  expect(run(root, 'npx', 'attw', tarball)).toContain('No problems found')
+})
+
+test('every link of the installed README leads to an installed file', () => {
+  const installed = path.join(project, 'node_modules/sluice')
+  const links = [
+    ...readFileSync(path.join(installed, 'README.md'), 'utf8').matchAll(/\]\((?!https?:)([^)#]+)/g),
+  ].map(([, link]) => link!)
+  expect(links).toContain('docs/client.md')
+  expect(links.filter((link) => !existsSync(path.join(installed, link)))).toEqual([])
+})
 
 test('the same package is made from a git address', () => {
   const repository = path.join(folder, 'repository')

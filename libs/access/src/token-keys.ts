@@ -23,6 +23,9 @@ export class KeyFileError extends Error {
 const SECRET_LENGTH_MIN = 32
 const RSA_BITS_MIN = 2048
 const PEM_BLOCK = /-----BEGIN ([A-Z0-9 ]+)-----([\w+/=\s\\]+)-----END \1-----/g
+/** What a failed download leaves in a file. Anyone can know such a text. */
+const ERROR_PAGE =
+  /<!doctype |<\?xml |<\/[a-z][a-z0-9]{2,}>|<a href=|^HTTP\/\d|\b(not found|moved permanently|redirecting to|bad (request|gateway)|(service|temporarily) unavailable|internal server error|access denied|gateway time-?out|upstream (connect|request)|no healthy upstream)\b/i
 
 /**
  * Parses a key file: a JWKS, a JWK, a public key or certificate (PEM, or DER as binary, base64 or hex), or a secret. Only content
@@ -30,12 +33,21 @@ const PEM_BLOCK = /-----BEGIN ([A-Z0-9 ]+)-----([\w+/=\s\\]+)-----END \1-----/g
  *
  * @throws KeyFileError
  */
-export function parseTokenKeys(file: Buffer): TokenKeys {
+export function parseTokenKeys(file: Buffer): readonly TokenKeys[] {
   const text = decodeText(file).trim()
   const json = jsonOf(text)
-  if (json !== undefined) return keysOfJson(json)
+  if (json !== undefined) return [keysOfJson(json)]
+  // Several public keys are a rotation. Several certificates are a chain, whose issuers must not sign tokens.
+  const rotated = [...text.matchAll(PEM_BLOCK)].flatMap(([block, label]) =>
+    label!.endsWith('PUBLIC KEY') ? [keyOfPem(block)] : [],
+  )
+  if (rotated.length > 1 && rotated.every((key) => key !== undefined)) return rotated.map(publicKeys)
   const key = keyOfPem(text) ?? keyOfDer(file) ?? keyOfEncoded(text)
-  if (key !== undefined) return publicKeys(key)
+  if (key !== undefined) return [publicKeys(key)]
+  if (ERROR_PAGE.test(text))
+    throw new KeyFileError(
+      'it looks like a web page or an HTTP error that was downloaded in place of a key. If it is a secret, save it as {"kty":"oct","k":"<the secret in base64url>"}',
+    )
   if (text.startsWith('{')) throw new KeyFileError('it begins like JSON, but is not valid JSON')
   if (hasSignsOfPublicKey(text) || hasSignsOfDer(file))
     throw new KeyFileError(
@@ -43,7 +55,7 @@ export function parseTokenKeys(file: Buffer): TokenKeys {
     )
   // Line ends within a secret are part of it.
   const secret = hasByteOrderMark(file) && file[0] !== 0xef ? text : file.toString('utf8').trim()
-  return secretKeys(Buffer.from(secret), secret.length)
+  return [secretKeys(Buffer.from(secret), secret.length)]
 }
 
 function jsonOf(text: string): object | undefined {

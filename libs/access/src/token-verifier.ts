@@ -7,7 +7,7 @@ const NAME_CHARACTERS_MAX = 100
 
 /** Takes JSON Web Tokens that somebody else has made for this cluster (RFC 7519). */
 export class TokenVerifier {
-  readonly #keys: TokenKeys
+  readonly #keys: readonly TokenKeys[]
   readonly #audience: string
 
   /**
@@ -21,9 +21,17 @@ export class TokenVerifier {
 
   /** Who calls, until the token expires; `undefined` for one that does not count here. */
   async callerOf(token: string, now: number): Promise<Caller | undefined> {
+    for (const keys of this.#keys) {
+      const caller = await this.#verify(token, keys, now)
+      if (caller !== undefined) return caller
+    }
+    return undefined
+  }
+
+  async #verify(token: string, keys: TokenKeys, now: number): Promise<Caller | undefined> {
     try {
-      const { payload } = await jwtVerify(token, this.#keys.getKey, {
-        algorithms: this.#keys.algorithms,
+      const { payload } = await jwtVerify(token, keys.getKey, {
+        algorithms: keys.algorithms,
         audience: this.#audience,
         requiredClaims: ['exp'],
         currentDate: new Date(now),

@@ -58,6 +58,24 @@ test('an elliptic-curve key in base64 verifies tokens', async () => {
   expect(await accepts(base64Of(derOf(ec.publicKey)), 'ES256', ec.privateKey)).toBe(true)
 })
 
+test('each of several public keys verifies tokens, but only the first certificate of a chain', async () => {
+  const both = pem + pemOf(ec.publicKey)
+  expect([await accepts(both, 'RS256', rsa.privateKey), await accepts(both, 'ES256', ec.privateKey)]).toEqual(
+    [true, true],
+  )
+  const leaf = await generate([{ name: 'commonName', value: 'leaf' }], { keySize: 2048, algorithm: 'sha256' })
+  expect(await accepts(`${leaf.cert}\n${made.cert}`, 'RS256', rsa.privateKey)).toBe(false)
+})
+
+test.each([
+  '<html>\r\n<head><title>404</title></head>\r\n<body><center>nginx</center></body>\r\n</html>',
+  'Moved Permanently. Redirecting to /keys/',
+  '<?xml version="1.0"?><Error><Code>AccessDenied</Code></Error>',
+  'upstream connect error or disconnect/reset before headers',
+])('the failed download %j is no secret', (file) => {
+  expect(() => new TokenVerifier(file, 'sluice')).toThrow('downloaded in place of a key')
+})
+
 const sshKey = base64Of(Buffer.concat([Buffer.from('\0\0\0\x07ssh-rsa'), Buffer.from(jwk.n!, 'base64url')]))
 
 test.each<[string, string | Buffer]>([

@@ -78,7 +78,14 @@ export class BrowserGuard {
   check(request: Pick<IncomingMessage, 'method' | 'headers'>, route: string | undefined): void {
     const { host, origin } = request.headers
     if (!this.#acceptsHost(host)) throw this.#hostError(host ?? '')
-    if (!this.#origins.has(origin) && !isSafe(request, route)) throw originError(origin)
+    if (!this.#origins.has(origin) && !isSafe(request, route, this.#isReferredByAllowed(request.headers)))
+      throw originError(origin)
+  }
+
+  /** A page behind a proxy that rewrites `Host` names its origin only in `Referer` when it sends a GET. */
+  #isReferredByAllowed({ origin, referer }: IncomingHttpHeaders): boolean {
+    if (origin !== undefined || referer === undefined || !URL.canParse(referer)) return false
+    return this.#origins.has(new URL(referer).origin)
   }
 
   #acceptsHost(host: string | undefined): boolean {
@@ -112,12 +119,13 @@ export class BrowserGuard {
 function isSafe(
   { method, headers }: Pick<IncomingMessage, 'method' | 'headers'>,
   route: string | undefined,
+  isReferredByAllowed: boolean,
 ): boolean {
   const source = sourceOf(headers)
   if (source === 'own') return true
   if (method !== 'GET' && method !== 'HEAD') return false
-  // If another origin did send it, that origin cannot read the response.
-  if (source === 'unknown') return !CONSUMING.has(route)
+  // If another origin did send it, that origin cannot read the response. A `Referer` proves no more, because it survives redirects.
+  if (source === 'unknown' || isReferredByAllowed) return !CONSUMING.has(route)
   return isNavigation(headers) && route !== undefined && PAGE.test(route)
 }
 

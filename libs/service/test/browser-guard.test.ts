@@ -65,6 +65,7 @@ describe('origins', () => {
     ['an origin that begins like an allowed one', 'POST /topics', { origin: `${APP}.other.test` }],
     ['a preflight', 'OPTIONS /topics', { origin: OTHER, 'access-control-request-method': 'POST' }],
     ['a link to the API', CONSUME, link],
+    ['a redirected image of an allowed page', CONSUME, { 'user-agent': CHROME, referer: `${APP}/` }],
     ['a link to the API over plain HTTP', CONSUME, plainLink],
     ['a hidden referrer over plain HTTP', CONSUME, { 'user-agent': CHROME }],
     ['the same with an escaped path', 'GET /consumer/%63onsume/', { 'user-agent': FIREFOX }],
@@ -81,6 +82,11 @@ describe('origins', () => {
     ['an own page over plain HTTP', CONSUME, { 'user-agent': CHROME, referer: 'http://sluice.test/docs/' }],
     ['what a load balancer forwards', CONSUME, { 'user-agent': CHROME, 'x-request-id': 'ab'.repeat(16) }],
     ['a link to the console', 'GET /console', link],
+    [
+      'an allowed page behind a plain proxy',
+      'GET /topics',
+      { 'user-agent': CHROME, referer: `${APP}/console/` },
+    ],
     ['a link to the console over plain HTTP', 'GET /console/', plainLink],
     ['an own page behind a TLS proxy', 'POST /topics', { origin: 'https://sluice.test' }],
     [

@@ -36,6 +36,19 @@ test('what is done is acknowledged, and what the loop left or never saw is given
   expect(idsOf(stub.of('/consumer/nack')).sort()).toEqual(['id-2', 'id-3'])
 })
 
+test('an error with half a character is nacked as text that the cluster accepts', async () => {
+  stub = await StubCluster.start(given([leased(0)]))
+  const stop = new AbortController()
+  await new Sluice(stub.url).work(
+    't',
+    { group: 'g', signal: stop.signal, onError: () => stop.abort() },
+    () => {
+      throw new Error(`bad name: ${'😀'.slice(0, 1)}`)
+    },
+  )
+  expect(stub.of('/consumer/nack')).toMatchObject([{ body: { error: 'bad name: \ufffd' } }])
+})
+
 test('a member that stops still tries a message for the last time, instead of having it given up untried', async () => {
   stub = await StubCluster.start(given([leased(0), leased(1), leased(2, { delivery_count: 5 })]))
   const stop = new AbortController()

@@ -63,7 +63,8 @@ export class Leases {
   giveBack(ackIds: readonly string[], error: string | undefined): void {
     const held = ackIds.filter((ackId) => this.#held.delete(ackId))
     // Messages that nobody has begun with need not rest.
-    const details = error === undefined ? { delay_ms: 0 } : { error }
+    // The cluster rejects half a character, which a message has that quotes a sliced string.
+    const details = error === undefined ? { delay_ms: 0 } : { error: error.toWellFormed() }
     if (held.length > 0) this.#track(this.#settle('consumer/nack', held, details))
   }
 

@@ -145,7 +145,9 @@ export class ClusterMember {
   /** Why the database does not work as it must; `undefined` while it does. */
   get databaseFailure(): string | undefined {
     const stall = this.flushStall
-    return this.upkeep.databaseWatch.failure ?? (stall && describeStall(stall))
+    const { failure } = this.upkeep.databaseWatch
+    if (stall === undefined) return failure
+    return failure === undefined ? describeStall(stall) : `${describeStall(stall)}; ${failure}`
   }
 
   get metadataSource(): MetadataSource {

@@ -23,7 +23,11 @@ export class FlushProgress {
   get stall(): FlushStall | undefined {
     const durationMs = Math.round(this.#clock.monotonic() - this.#startedMs)
     if (this.#failure === undefined && durationMs < SLOW_MS) return undefined
-    return { durationMs, reason: this.#failure ?? 'a transaction has not finished', partitions: [] }
+    return {
+      durationMs,
+      reason: this.#failure ?? 'a transaction has not finished, and may be waiting for a lock',
+      partitions: [],
+    }
   }
 
   failed(error: unknown): void {

@@ -122,7 +122,7 @@ test('a transaction that hangs counts as stalled after ten seconds', async () =>
   await jest.advanceTimersByTimeAsync(9000)
   expect(flusher.stall).toBeUndefined()
   await jest.advanceTimersByTimeAsync(2000)
-  expect(flusher.stall).toMatchObject({ reason: 'a transaction has not finished' })
+  expect(flusher.stall).toMatchObject({ reason: expect.stringContaining('has not finished') })
   await jest.advanceTimersByTimeAsync(20_000)
   expect(flusher.stall).toBeUndefined()
 })

@@ -25,7 +25,7 @@ export async function checkDatabases(
             subject: address,
             problem: `The database of ${name} fails: ${answer.status.database_failure}.`,
             remedy:
-              'Start its PostgreSQL server, or fix the cause that the error names. Until then the broker keeps new messages in its log, as far as there is room.',
+              'Check that its PostgreSQL server runs, and that no lock or constraint blocks its writes. Until then the broker keeps new messages in its log, as far as there is room.',
           },
         ],
   )

@@ -1,3 +1,5 @@
+import { readFileSync } from 'node:fs'
+import path from 'node:path'
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:net'
 import { afterEach, expect, test } from '@jest/globals'
@@ -112,8 +114,12 @@ test('Ctrl-C leaves no process, and the next start has all data again', async ()
     message: 'kept',
   })
   const pids = cluster.processes().map((p) => p.pid)
+  const { port } = cluster.process('postgres')
   expect(await cluster.down()).toBe(0)
   for (const pid of pids) expect(() => process.kill(pid, 0)).toThrow('ESRCH')
+  expect(
+    JSON.parse(readFileSync(path.join(cluster.dataDirectory, 'cluster.json'), 'utf8')).processes,
+  ).toContainEqual(expect.objectContaining({ kind: 'postgres', pid: null, port }))
   await cluster.up()
   expect(await drain(cluster, 'again')).toEqual(['kept'])
 })

@@ -123,8 +123,9 @@ export class Cluster implements ProcessListener {
 
   entries(): ProcessEntry[] {
     const postgres = this.#server
+    // A stopped server stays listed, so that the next start uses its port and saved connection strings keep working.
     const ours =
-      postgres === undefined || postgres.pid === null ? [] : [{ pid: postgres.pid, port: postgres.port }]
+      postgres === undefined || postgres.port === null ? [] : [{ pid: postgres.pid, port: postgres.port }]
     return [
       { name: 'supervisor', kind: 'supervisor', id: 0, pid: process.pid, port: null },
       ...ours.map(({ pid, port }) => ({ name: 'postgres', kind: 'postgres' as const, id: 0, pid, port })),
@@ -242,7 +243,6 @@ export class Cluster implements ProcessListener {
     } catch (error) {
       failures.push(toError(error))
     }
-    this.#server = undefined
     this.changed()
     this.#logs.close()
     if (failures.length > 0) throw new AggregateError(failures, failures.map(messageOf).join('; '))

@@ -5,7 +5,7 @@ import { eventually } from '@sluice/foundation/testing'
 import fc from 'fast-check'
 import { databaseUrl, inDatabase } from '../src/in-database.js'
 import { LocalCluster } from '../src/index.js'
-import { operationsOf } from '../src/requests/api-document.js'
+import { type ApiDocument, operationsOf } from '../src/requests/api-document.js'
 import { stringFields } from '../src/requests/string-fields.js'
 
 const WAIT_MS = 60_000
@@ -39,8 +39,8 @@ async function must(method: string, url: string, body?: object, key?: string): P
   return response.body
 }
 
-const query = (text: string): Promise<Json[]> =>
-  inDatabase(databaseUrl(cluster, 1), async (client) => (await client.query(text)).rows)
+const query = (text: string): Promise<{ value: string }[]> =>
+  inDatabase(databaseUrl(cluster, 1), async (client) => (await client.query<{ value: string }>(text)).rows)
 
 async function publish(topic_name: string, message: string): Promise<void> {
   const { producer_id } = await must('POST', '/producer/register', { topic_name })
@@ -118,12 +118,12 @@ test(`seed ${SEED}: every string field of the API rejects awkward strings or sto
       if (status === 200) accepted.add(field)
       // The name of an access key reaches the audit trail through what is done with the key.
       if (status === 200 && field === 'createAccessKey .name')
-        await must('POST', '/topics', { name: `t${seed++}` }, body.key)
+        await must('POST', '/topics', { name: `t${seed++}` }, String(body.key))
     }
   }
 
   for (const { operationId, method, path: template, parameters, requestBody } of operationsOf(
-    await must('GET', '/openapi.json'),
+    (await must('GET', '/openapi.json')) as ApiDocument,
   )) {
     const { schema = {}, example } = requestBody?.content['application/json'] ?? {}
     const urlWith = (change: Record<string, string>): string => {
@@ -139,7 +139,7 @@ test(`seed ${SEED}: every string field of the API rejects awkward strings or sto
     }
     const bodyWith = async (change: Json): Promise<object> => {
       const body = Object.fromEntries(
-        Object.entries(example!).map(([name, value]) => [name, known[name] ?? value]),
+        Object.entries(example!).map(([name, value]) => [name, (known[name] as unknown) ?? value]),
       )
       // With both spellings the second is ignored.
       if ('topic' in change) delete body['topic_name']
@@ -152,7 +152,7 @@ test(`seed ${SEED}: every string field of the API rejects awkward strings or sto
         })
         body['ack_ids'] = [messages[0].ack_id]
       }
-      if (!('messages' in change)) return { ...body, ...change }
+      if (!('messages' in change)) return { ...body, ...(change as object) }
       const [entry] = change.messages
       return {
         producer_id,
@@ -184,10 +184,8 @@ test(`seed ${SEED}: every string field of the API rejects awkward strings or sto
   await eventually(async () => {
     expect(await storedIn('afterwards')).toEqual(['marker'])
     expect(await query(`SELECT 1 FROM topics WHERE name = 'afterwards'`)).toHaveLength(1)
-    const { partitions } = await must('GET', '/topics/orders/partitions')
-    expect(await storedIn('orders')).toHaveLength(
-      partitions.reduce((sum: number, { end }: Json) => sum + end, 0),
-    )
+    const partitions: { end: number }[] = (await must('GET', '/topics/orders/partitions')).partitions
+    expect(await storedIn('orders')).toHaveLength(partitions.reduce((sum, { end }) => sum + end, 0))
     expect(await query(`SELECT 1 FROM consumer_cursors WHERE grants::text LIKE '%a\ufffdb%'`)).not.toEqual([])
   }, WAIT_MS)
   expect(await brokerHealth()).not.toHaveProperty('flush_stall')

@@ -1,14 +1,24 @@
+/** The one test of a whole cluster that `npm test` runs. */
+const CLUSTER = ['e2e/test/real-input.test.ts']
+
+/** Faults in clusters of several processes, exhaustive crash tests, and packaging. */
+const SLOW = [
+  'e2e/test/!(chaos-*).test.ts',
+  'examples/chat/test/{chat-client,failover}.test.ts',
+  'examples/logging/test/{nodes,proof}.test.ts',
+  'loadtest/test/bench/bench.test.ts',
+  'apps/broker/test/database-crash.test.ts',
+  'libs/raft/test/{example-atm,packed,readme,snapshot-crash,wal-crash,wal-damage,wal-damage-records,wal-decode,wal-incarnation}.test.ts',
+]
+
+/** The packages whose tests use a real PostgreSQL server. */
+const DATABASE = ['{libs/persistence,libs/postgres,apps/broker}/test/**/*.test.ts']
+
 /** Tests run from the sources; the processes that the end-to-end tests start run from `dist`. */
-export default {
-  testMatch: ['**/test/**/*.test.ts'],
+const shared = {
   extensionsToTreatAsEsm: ['.ts'],
   modulePathIgnorePatterns: ['/dist/', '/.sluice/'],
-  globalSetup: '<rootDir>/scripts/jest-global-setup.js',
-  globalTeardown: '<rootDir>/scripts/jest-global-teardown.js',
   testEnvironment: '<rootDir>/scripts/jest-environment.js',
-  maxWorkers: 2,
-  // The limit ends a test that hangs. Tests that crash the log at every step take half a minute beside a cluster.
-  testTimeout: 180_000,
   setupFilesAfterEnv: ['<rootDir>/scripts/jest-limits.js', '<rootDir>/scripts/jest-stalls.js'],
   moduleNameMapper: {
     '^(\\.{1,2}/.*)\\.js$': '$1',
@@ -29,4 +39,29 @@ export default {
       },
     ],
   },
+}
+
+/** A file belongs to the first project that matches it, so every test runs exactly once. */
+const PROJECTS = [
+  ['cluster', CLUSTER],
+  ['slow', SLOW],
+  ['database', DATABASE],
+  ['unit', ['test/**/*.test.ts']],
+  ['browser', ['test/**/*.browser.ts']],
+]
+
+export default {
+  globalSetup: '<rootDir>/scripts/jest-global-setup.js',
+  globalTeardown: '<rootDir>/scripts/jest-global-teardown.js',
+  maxWorkers: 2,
+  // The limit ends a test that hangs. Tests that crash the log at every step take half a minute beside a cluster.
+  testTimeout: 180_000,
+  projects: PROJECTS.map(([displayName, files], at) => ({
+    ...shared,
+    displayName,
+    testMatch: [
+      ...files.map((file) => `**/${file}`),
+      ...PROJECTS.slice(0, at).flatMap(([, earlier]) => earlier.map((file) => `!**/${file}`)),
+    ],
+  })),
 }

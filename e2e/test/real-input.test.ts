@@ -1,7 +1,6 @@
 import { afterEach, expect, test } from '@jest/globals'
 import { faultsOf, LocalCluster, runRealInput, TOPICS } from '../src/index.js'
 import { acknowledgedInEachDatabase } from '../src/databases.js'
-import { runKillLeader } from '../src/kill-leader.js'
 
 let cluster: LocalCluster | undefined
 
@@ -22,9 +21,4 @@ test('three producers and three consumers at once: 2979, 2648 and 2648 messages,
   const { body } = await cluster.api.get('/topics/T-1')
   expect((body['partitions'] as unknown[]).length).toBeGreaterThan(2)
   expect(await acknowledgedInEachDatabase(cluster, TOPICS, 2979)).toEqual([2979, 2979, 2979])
-})
-
-test('the leader of T-1.1 killed half-way and started again 5 s later: nothing lost, nothing twice', async () => {
-  const { faults } = await runKillLeader()
-  expect(faults).toEqual([])
 })

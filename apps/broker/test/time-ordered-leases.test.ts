@@ -1,6 +1,7 @@
-import { afterEach, beforeEach, expect, test } from '@jest/globals'
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import type { ArrivalsAnswer, LeaseAnswer } from '@sluice/contracts'
 import { clockOffsetHeader, decodeRecords, encodeRecordBatch, withAppendTime } from '@sluice/domain'
+import { Role } from '@sluice/raft'
 import { requestId, SingleReplica } from './single-replica.js'
 
 let one: SingleReplica
@@ -107,4 +108,18 @@ test('a message that came back for the last time since it was chosen is not give
   expect((await lease([0], 1, call++, { ...terms, isAlone: true })).parts).toMatchObject([
     { from: 0, deliveries: 2 },
   ])
+})
+
+test('a replica that leads again continues from the time in the log, so the leases of the previous leader do not expire early', async () => {
+  const HOUR_MS = 3_600_000
+  const wallMs = one.clock.now()
+  const now = jest.spyOn(one.clock, 'now').mockReturnValue(wallMs + HOUR_MS)
+  await append('while the clock was ahead', 0)
+  now.mockRestore()
+  const { term } = one.replica.group.state
+  one.replica.stateChanged({ ...one.replica.group.state, role: Role.FOLLOWER, term: term + 1 })
+  // Another leader grants leases meanwhile, by a clock that starts at the time in the log.
+  one.clock.advance(60_000)
+  one.replica.stateChanged({ ...one.replica.group.state, role: Role.LEADER, term: term + 2 })
+  expect(one.replica.appendTime).toBe(wallMs + HOUR_MS)
 })

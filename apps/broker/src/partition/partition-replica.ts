@@ -126,7 +126,7 @@ export class PartitionReplica implements StateMachine {
   readonly #owner: ReplicaOwner
   readonly #proposals: PartitionProposals
   readonly #waiters = new EndWaiters()
-  readonly #appendClock: AppendClock
+  #appendClock: AppendClock
   readonly #replication = new DelayedReplication()
   #restoring: Promise<void> = Promise.resolve()
   #restoreCount = 0
@@ -248,6 +248,8 @@ export class PartitionReplica implements StateMachine {
     this.#role = role
     this.#term = term
     if (role === Role.LEADER) {
+      // The clock of an earlier term may be ahead of the one by which another leader has granted leases since.
+      this.#appendClock = new AppendClock(this.#limits.clock)
       this.#limits.counts.elections++
       this.#traffic = this.#limits.counts.of(this.info.topic)
     }

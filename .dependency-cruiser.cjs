@@ -1,5 +1,7 @@
-/** One direction of imports: apps → broker-client, contracts, service, persistence → partition, metadata → raft, rpc, domain → foundation. */
+/** One direction of imports: apps → the four services → broker-client, contracts, service, persistence → partition, metadata → raft, rpc, domain → foundation. */
 const lib = (names) => `^libs/(${names.join('|')})/`
+const forServices = ['foundation', 'domain', 'contracts', 'service']
+const forManagers = [...forServices, 'metadata', 'relay', 'access', 'broker-client']
 const below = {
   foundation: [],
   domain: ['foundation'],
@@ -15,15 +17,29 @@ const below = {
   persistence: ['foundation', 'domain', 'partition', 'metadata'],
   client: [],
   'broker-client': ['foundation', 'domain', 'rpc', 'partition', 'metadata', 'contracts'],
+  'load-balancer': [...forServices, 'relay'],
+  'write-manager': forManagers,
+  'read-manager': forManagers,
+  broker: [
+    ...forServices,
+    'raft',
+    'rpc',
+    'partition',
+    'metadata',
+    'persistence',
+    'postgres',
+    'access',
+    'broker-client',
+  ],
 }
 /** The folders of a package, lowest first: each imports only from those before it, and from the files named `base`. */
 const floors = {
-  'apps/broker/src': {
+  'libs/broker/src': {
     base: ['config', 'broker-address', 'broker-peers', 'flush-progress', 'member-parts'],
     folders: ['partition', 'copying', 'placement', 'metadata', 'upkeep', 'joining', 'forced-recovery'],
   },
-  'apps/write-manager/src': { base: ['config'], folders: ['produce', 'admin'] },
-  'apps/read-manager/src': { base: ['consumer-directory'], folders: ['consume', 'leases'] },
+  'libs/write-manager/src': { base: ['config'], folders: ['produce', 'admin'] },
+  'libs/read-manager/src': { base: ['consumer-directory'], folders: ['consume', 'leases'] },
   'libs/raft/src': {
     base: [],
     folders: ['core', 'storage', 'host', 'wal', 'transport', 'snapshot', 'objects', 'node'],

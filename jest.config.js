@@ -7,12 +7,12 @@ const SLOW = [
   'examples/chat/test/{chat-client,failover}.test.ts',
   'examples/logging/test/{nodes,proof}.test.ts',
   'loadtest/test/bench/bench.test.ts',
-  'apps/broker/test/database-crash.test.ts',
+  'libs/broker/test/database-crash.test.ts',
   'libs/raft/test/{example-atm,packed,readme,snapshot-crash,wal-crash,wal-damage,wal-damage-records,wal-decode,wal-incarnation}.test.ts',
 ]
 
 /** The packages whose tests use a real PostgreSQL server. */
-const DATABASE = ['{libs/persistence,libs/postgres,apps/broker}/test/**/*.test.ts']
+const DATABASE = ['libs/{persistence,postgres,broker}/test/**/*.test.ts']
 
 /** Tests run from the sources; the processes that the end-to-end tests start run from `dist`. */
 const shared = {

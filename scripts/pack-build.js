@@ -59,8 +59,10 @@ function linkDependencies(sources) {
   for (const name of readdirSync(from))
     if (name !== '@sluice' && !name.startsWith('.')) symlinkSync(join(from, name), join(to, name))
   for (const folder of ['libs', 'apps'])
-    for (const name of readdirSync(join(sources, folder)))
-      symlinkSync(join(sources, folder, name), join(to, '@sluice', name))
+    for (const directory of readdirSync(join(sources, folder))) {
+      const { name } = JSON.parse(readFileSync(join(sources, folder, directory, 'package.json'), 'utf8'))
+      symlinkSync(join(sources, folder, directory), join(to, name))
+    }
 }
 
 function compile(sources) {

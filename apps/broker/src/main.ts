@@ -3,8 +3,7 @@ import { requireSupportedNode } from '@sluice/foundation'
 // Before the modules below are loaded: an older Node cannot.
 requireSupportedNode()
 const { createLogger, openTracing, runService } = await import('@sluice/service')
-const { Broker } = await import('./broker.js')
-const { readBrokerConfig } = await import('./config.js')
+const { Broker, readBrokerConfig } = await import('@sluice/broker')
 
 const logger = createLogger({ component: 'broker', level: process.env['SLUICE_LOG_LEVEL'] ?? 'info' })
 

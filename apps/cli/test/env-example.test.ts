@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from '@jest/globals'
@@ -8,7 +8,11 @@ const root = fileURLToPath(new URL('../../..', import.meta.url))
 
 /** The settings that a program reads, found in its sources. */
 function settingsReadBy(app: string): string[] {
-  return settingsIn(join(root, 'apps', app, 'src'), /^(config|settings)\.ts$/)
+  // A service's code is in the library of the same name.
+  return ['apps', 'libs']
+    .map((parent) => join(root, parent, app, 'src'))
+    .filter(existsSync)
+    .flatMap((folder) => settingsIn(folder, /^(config|settings)\.ts$/))
 }
 
 function settingsIn(folder: string, files: RegExp): string[] {

@@ -3,8 +3,7 @@ import { entropy, requireSupportedNode, systemClock } from '@sluice/foundation'
 // Before the modules below are loaded: an older Node cannot.
 requireSupportedNode()
 const { createLogger, openTracing, runService } = await import('@sluice/service')
-const { startReadManager } = await import('./app.js')
-const { readReadManagerConfig } = await import('./config.js')
+const { startReadManager, readReadManagerConfig } = await import('@sluice/read-manager')
 
 const logger = createLogger({ component: 'read-manager', level: process.env['SLUICE_LOG_LEVEL'] ?? 'info' })
 

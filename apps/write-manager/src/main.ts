@@ -3,8 +3,7 @@ import { entropy, requireSupportedNode, systemClock } from '@sluice/foundation'
 // Before the modules below are loaded: an older Node cannot.
 requireSupportedNode()
 const { createLogger, openTracing, runService } = await import('@sluice/service')
-const { startWriteManager } = await import('./app.js')
-const { readWriteManagerConfig } = await import('./config.js')
+const { startWriteManager, readWriteManagerConfig } = await import('@sluice/write-manager')
 
 const logger = createLogger({ component: 'write-manager', level: process.env['SLUICE_LOG_LEVEL'] ?? 'info' })
 

@@ -22,7 +22,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'Produce is answered when the leader has taken the batch, not when a majority has it.',
     changes: [
       {
-        file: 'apps/broker/dist/partition/partition-replica.js',
+        file: 'libs/broker/dist/partition/partition-replica.js',
         find: 'projection.appended(index, header, plan.baseOffset, entries);',
         replace: `projection.appended(index, header, plan.baseOffset, entries);
         decided.catch(() => undefined);
@@ -63,7 +63,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'A restarted replica applies its log from the start, on top of what the database holds.',
     changes: [
       {
-        file: 'apps/broker/dist/placement/replica-set.js',
+        file: 'libs/broker/dist/placement/replica-set.js',
         find: 'applied: snapshot?.appliedIndex ?? 0,',
         replace: 'applied: 0,',
       },
@@ -76,12 +76,12 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'The log is freed up to what is committed, whatever the database has.',
     changes: [
       {
-        file: 'apps/broker/dist/upkeep/log-compaction.js',
+        file: 'libs/broker/dist/upkeep/log-compaction.js',
         find: 'compact(group, flushedIndex);',
         replace: 'compact(group, group.commit);',
       },
       {
-        file: 'apps/broker/dist/upkeep/log-compaction.js',
+        file: 'libs/broker/dist/upkeep/log-compaction.js',
         find: 'compact(metadata.group, metadata.snapshotIndex);',
         replace: 'compact(metadata.group, metadata.group.commit);',
       },
@@ -94,7 +94,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'A leader that was deposed, and does not know, answers consumers from what it had.',
     changes: [
       {
-        file: 'apps/broker/dist/partition/partition-replica.js',
+        file: 'libs/broker/dist/partition/partition-replica.js',
         find: 'barrier() {',
         replace: 'barrier() { return new Promise((resolve) => setImmediate(resolve));',
       },
@@ -108,7 +108,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'A new leader gives out offsets before it has applied what earlier leaders committed.',
     changes: [
       {
-        file: 'apps/broker/dist/partition/partition-replica.js',
+        file: 'libs/broker/dist/partition/partition-replica.js',
         find: 'if (role !== Role.LEADER)',
         replace:
           'if (role === Role.LEADER) this.#projection = new LeaderProjection(this.#state);\n        else',
@@ -240,7 +240,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'A transaction that fails counts as written.',
     changes: [
       {
-        file: 'apps/broker/dist/partition/partition-flusher.js',
+        file: 'libs/broker/dist/partition/partition-flusher.js',
         find: `await this.#flush(shares);
                 if (`,
         replace: `await this.#flush(shares).catch(() => undefined);
@@ -256,7 +256,7 @@ export const MUTANTS: readonly Mutant[] = [
     changes: [
       {
         // What compares replicas would repair them within seconds, and say so.
-        file: 'apps/broker/dist/upkeep/replica-check-rounds.js',
+        file: 'libs/broker/dist/upkeep/replica-check-rounds.js',
         find: 'async checkNext() {',
         replace: 'async checkNext() {\n        return;',
       },
@@ -290,7 +290,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'A database that lacks what the log was relieved of is taken as it is.',
     changes: [
       {
-        file: 'apps/broker/dist/copying/database-recovery.js',
+        file: 'libs/broker/dist/copying/database-recovery.js',
         find: 'if (index < log.compactedIndex)',
         replace: 'if (false)',
       },

@@ -87,8 +87,14 @@ function rewrite(file: string, from: string | RegExp, to: string): void {
 }
 
 function buildAt(root: string): Build {
-  const { version } = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8')) as { version: string }
-  return { version, root }
+  return { version: manifestAt(root).version, root }
+}
+
+function manifestAt(folder: string): { readonly name: string; readonly version: string } {
+  return JSON.parse(readFileSync(path.join(folder, 'package.json'), 'utf8')) as {
+    name: string
+    version: string
+  }
 }
 
 /** Whole or not at all, also when two test runs do it at once. */
@@ -109,6 +115,8 @@ function linkPackages(root: string): void {
   const packages = path.join(root, 'node_modules/@sluice')
   mkdirSync(packages, { recursive: true })
   for (const folder of ['libs', 'apps'])
-    for (const name of readdirSync(path.join(root, folder)))
-      symlinkSync(path.join('../..', folder, name), path.join(packages, name))
+    for (const directory of readdirSync(path.join(root, folder))) {
+      const { name } = manifestAt(path.join(root, folder, directory))
+      symlinkSync(path.join('../..', folder, directory), path.join(packages, path.basename(name)))
+    }
 }

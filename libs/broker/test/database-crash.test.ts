@@ -7,7 +7,7 @@ import { type PostgresServer, startPostgres } from '@sluice/postgres'
 import pg from 'pg'
 import { batchOf, LIMITS, SingleReplica } from './single-replica.js'
 
-/** `SLUICE_TEST_CRASHES=20 npm run jest -- apps/broker/test/database-crash` crashes the server twenty times. */
+/** `SLUICE_TEST_CRASHES=20 npm run jest -- libs/broker/test/database-crash` crashes the server twenty times. */
 const CRASHES = Number(process.env['SLUICE_TEST_CRASHES'] ?? '3')
 const MESSAGES = 20
 

@@ -56,7 +56,7 @@ function policy(styles: string): string {
 
 async function readPage(path: string): Promise<Buffer> {
   try {
-    return await readFile(new URL(`../../console/dist/${path}`, import.meta.url))
+    return await readFile(new URL(`../../../apps/console/dist/${path}`, import.meta.url))
   } catch (cause) {
     throw new BrokerError('ROUTE_NOT_FOUND', 'the pages are not built; `npm run build` does it', { cause })
   }

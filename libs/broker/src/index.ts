@@ -1,0 +1,2 @@
+export { Broker } from './broker.js'
+export { readBrokerConfig } from './config.js'

@@ -1,0 +1,2 @@
+export { readLoadBalancerConfig } from './config.js'
+export { startLoadBalancer } from './load-balancer.js'

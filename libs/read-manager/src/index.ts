@@ -1,0 +1,2 @@
+export { startReadManager } from './app.js'
+export { readReadManagerConfig } from './config.js'

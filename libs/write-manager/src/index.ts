@@ -1,0 +1,2 @@
+export { startWriteManager } from './app.js'
+export { readWriteManagerConfig } from './config.js'

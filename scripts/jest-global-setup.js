@@ -1,7 +1,8 @@
 /** Starts one throw-away PostgreSQL for a Jest run; tests find it through SLUICE_TEST_POSTGRES_URL. */
 import { execFileSync } from 'node:child_process'
-import { existsSync, readdirSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, readdirSync, realpathSync, rmSync } from 'node:fs'
 import { createRequire } from 'node:module'
+import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
@@ -17,6 +18,7 @@ export default async function setup() {
   const server = await startTemporaryPostgres({ name: 'jest' })
   globalThis.sluiceTestPostgres = server
   process.env.SLUICE_TEST_POSTGRES_URL = server.url('postgres')
+  process.env.SLUICE_TEST_PACKAGE_DIR = realpathSync(mkdtempSync(join(tmpdir(), 'sluice-package-')))
   if (PROGRAMS.every((app) => existsSync(join(root, 'apps', app, 'dist/main.js'))))
     process.env.SLUICE_TEST_CLI = bundle()
 }

@@ -23,8 +23,8 @@ import { commandsOf, type Example, examplesOf, pagesOf, ROOT, textOf } from './d
 /** Commands that another file runs, each with the code in that file that does it. */
 const RUN_ELSEWHERE: readonly (readonly [command: RegExp, file: string, code: string])[] = [
   [/^npm ci\b/, '.ci/run', 'npm ci'],
-  [/^npm pack\b/, 'e2e/test/package.test.ts', "'npm', 'pack'"],
-  [/^(npm install|cd)\b/, 'e2e/test/package.test.ts', "'npm', 'install'"],
+  [/^npm pack\b/, 'e2e/test/packed-package.ts', "'npm', 'pack'"],
+  [/^(npm install|cd)\b/, 'e2e/test/packed-package.ts', "'npm', 'install'"],
   [/^np(m|x sluice) start\b/, 'e2e/test/package.test.ts', "'sluice', 'start'"],
   [/^SLUICE_NTP_SERVERS=/, 'libs/service/test/clock-sync.test.ts', 'SLUICE_NTP_SERVERS:'],
   [/^curl -N\b/, 'e2e/test/streams.test.ts', '/consumer/stream?'],

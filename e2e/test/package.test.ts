@@ -1,24 +1,13 @@
-import { execFileSync, spawn } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import {
-  cpSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  realpathSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs'
-import { tmpdir } from 'node:os'
+import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { fileURLToPath } from 'node:url'
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { beforeAll, expect, test } from '@jest/globals'
 import { buildSync } from 'esbuild'
 import { freePort } from '../src/free-port.js'
+import { ROOT } from './documented-code.js'
+import { emptyFolder, install, packedTarball, projectWithPackage, run } from './packed-package.js'
 
-const root = fileURLToPath(new URL('../..', import.meta.url))
 const PROGRAM = `
 import { Sluice } from 'sluice'
 
@@ -52,39 +41,17 @@ async function roundTrip(topic) {
 }
 `
 
-let folder: string
 let tarball: string
-/** Has the tarball installed. */
 let project: string
-beforeAll(() => {
-  folder = realpathSync(mkdtempSync(path.join(tmpdir(), 'sluice-package-')))
-  run(root, 'npm', 'pack', '--pack-destination', folder)
-  tarball = path.join(folder, readdirSync(folder)[0]!)
-  project = projectWith('from-tarball', tarball)
+beforeAll(async () => {
+  tarball = await packedTarball()
+  project = await projectWithPackage()
 })
-afterAll(() => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }))
-
-/** A command in a folder, as people type it: npm's own variables of this test run do not reach it. */
-function run(cwd: string, command: string, ...args: string[]): string {
-  const env = Object.fromEntries(
-    Object.entries(process.env).filter(([name]) => !/^npm_|^NODE_OPTIONS$/i.test(name)),
-  )
-  return execFileSync(command, args, { cwd, env, encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] })
-}
-
-/** An empty project with the package, installed from an address that npm understands. */
-function projectWith(name: string, source: string): string {
-  const project = path.join(folder, name)
-  mkdirSync(project)
-  writeFileSync(path.join(project, 'package.json'), '{ "type": "module" }')
-  run(project, 'npm', 'install', '--no-audit', '--no-fund', '--prefer-offline', source)
-  return project
-}
 
 test('the packed package runs a cluster and a program in an empty folder', async () => {
   // The settings of the program that shares the folder.
   writeFileSync(path.join(project, '.env'), 'DATABASE_URL=mysql://127.0.0.1:1/shop\nBROKER_PORT=1883\n')
-  expect(run(project, 'npx', 'sluice', '--help')).toContain('start')
+  expect(await run(project, 'npx', 'sluice', '--help')).toContain('start')
 
   const port = await freePort()
   const url = `http://127.0.0.1:${port}`
@@ -107,17 +74,17 @@ test('the packed package runs a cluster and a program in an empty folder', async
     expect(outside.map(({ kind }) => kind).sort()).toEqual(['load-balancer', 'supervisor'])
     expect(readFileSync(path.join(project, '.sluice/.gitignore'), 'utf8')).toMatch(/^\*$/m)
     writeFileSync(path.join(project, 'program.js'), PROGRAM)
-    expect(run(project, 'env', `SLUICE_URL=${url}`, process.execPath, 'program.js')).toBe(
+    expect(await run(project, 'env', `SLUICE_URL=${url}`, process.execPath, 'program.js')).toBe(
       'customer-7 { id: 7 }\n',
     )
-    const node = (...args: string[]): string =>
+    const node = (...args: string[]): Promise<string> =>
       run(project, 'env', `SLUICE_URL=${url}`, process.execPath, ...args)
 
     writeFileSync(
       path.join(project, 'program.cjs'),
       `${COMMONJS_PROGRAM}roundTrip(process.argv[2]).then(console.log)`,
     )
-    expect(node('program.cjs', 'required')).toBe('hello\n')
+    expect(await node('program.cjs', 'required')).toBe('hello\n')
 
     writeFileSync(
       path.join(project, 'imports.js'),
@@ -139,47 +106,62 @@ test('the packed package runs a cluster and a program in an empty folder', async
         format,
         outfile,
       })
-      expect({ outfile, output: node(outfile, outfile) }).toEqual({ outfile, output: 'hello\n' })
+      expect({ outfile, output: await node(outfile, outfile) }).toEqual({ outfile, output: 'hello\n' })
     }
 
     writeFileSync(
       path.join(project, 'sluice.test.cjs'),
       `${COMMONJS_PROGRAM}test('round trip', async () => expect(await roundTrip('jest')).toBe('hello'))`,
     )
-    expect(JSON.parse(node(path.join(root, 'node_modules/jest/bin/jest.js'), '--json'))).toMatchObject({
+    expect(JSON.parse(await node(path.join(ROOT, 'node_modules/jest/bin/jest.js'), '--json'))).toMatchObject({
       numPassedTests: 1,
       success: true,
     })
   } finally {
-    run(project, 'npx', 'sluice', 'stop')
+    await run(project, 'npx', 'sluice', 'stop')
     await ended
   }
 
   writeFileSync(path.join(project, 'typed.ts'), TYPED_PROGRAM)
-  const compiler = path.join(root, 'node_modules/@typescript/native/bin/tsc')
-  const options = ['--noEmit', '--strict', '--target', 'es2022', '--module', 'nodenext', '--types', '']
-  expect(run(project, process.execPath, compiler, ...options, 'typed.ts')).toBe('')
-}, 300_000)
+  const compiler = path.join(ROOT, 'node_modules/@typescript/native/bin/tsc')
+  const options = [
+    '--noEmit',
+    '--strict',
+    '--skipDefaultLibCheck',
+    '--target',
+    'es2022',
+    '--module',
+    'nodenext',
+    '--types',
+    '',
+  ]
+  expect(await run(project, process.execPath, compiler, ...options, 'typed.ts')).toBe('')
+})
 
-test('`require` and `import` give the same classes, so that `instanceof` works across both', () => {
+test('`require` and `import` give the same classes, so that `instanceof` works across both', async () => {
   const script =
     "import('sluice').then((imported) => console.log(imported.SluiceError === require('sluice').SluiceError))"
   writeFileSync(path.join(project, 'both.cjs'), script)
   // Older versions of Node 22 cannot require an ES module, and get the CommonJS copy.
-  const canRequireModules = run(project, process.execPath, '-p', 'process.features.require_module === true')
-  expect(run(project, process.execPath, 'both.cjs')).toBe(canRequireModules)
+  const canRequireModules = await run(
+    project,
+    process.execPath,
+    '-p',
+    'process.features.require_module === true',
+  )
+  expect(await run(project, process.execPath, 'both.cjs')).toBe(canRequireModules)
 })
 
-test.each(['commonjs', 'node16'])('a CommonJS program compiles with `module: %s`', (module) => {
+test.each(['commonjs', 'node16'])('a CommonJS program compiles with `module: %s`', async (module) => {
   writeFileSync(path.join(project, 'typed.cts'), TYPED_PROGRAM.replaceAll(/^await /gm, 'void '))
-  const compiler = path.join(root, 'node_modules/typescript/bin/tsc6')
-  const options = ['--noEmit', '--strict', '--target', 'es2022', '--module', module]
-  expect(run(project, process.execPath, compiler, ...options, 'typed.cts')).toBe('')
+  const compiler = path.join(ROOT, 'node_modules/typescript/bin/tsc6')
+  const options = ['--noEmit', '--strict', '--skipDefaultLibCheck', '--target', 'es2022', '--module', module]
+  expect(await run(project, process.execPath, compiler, ...options, 'typed.cts')).toBe('')
 })
 
-test('publint and arethetypeswrong find no fault in the tarball', () => {
-  expect(run(root, 'npx', 'publint', 'run', '--strict', tarball)).toContain('All good')
-  expect(run(root, 'npx', 'attw', tarball)).toContain('No problems found')
+test('publint and arethetypeswrong find no fault in the tarball', async () => {
+  expect(await run(ROOT, 'npx', 'publint', 'run', '--strict', tarball)).toContain('All good')
+  expect(await run(ROOT, 'npx', 'attw', tarball)).toContain('No problems found')
 })
 
 test('every link of the installed README leads to an installed file', () => {
@@ -191,32 +173,22 @@ test('every link of the installed README leads to an installed file', () => {
   expect(links.filter((link) => !existsSync(path.join(installed, link)))).toEqual([])
 })
 
-test('the same package is made from a git address', () => {
-  const repository = path.join(folder, 'repository')
-  for (const file of run(root, 'git', 'ls-files', '-z', '--cached', '--others', '--exclude-standard').split(
-    '\0',
-  ))
-    if (file !== '') cpSync(path.join(root, file), path.join(repository, file), { verbatimSymlinks: true })
-  run(repository, 'git', 'init', '--quiet')
-  run(repository, 'git', 'add', '--all')
-  run(
-    repository,
-    'git',
-    '-c',
-    'user.name=test',
-    '-c',
-    'user.email=test@example.invalid',
-    'commit',
-    '--quiet',
-    '-m',
-    'test',
-  )
+test('the same package is made from a git address', async () => {
+  const repository = emptyFolder()
+  const sources = await run(ROOT, 'git', 'ls-files', '-z', '--cached', '--others', '--exclude-standard')
+  for (const file of sources.split('\0'))
+    if (file !== '') cpSync(path.join(ROOT, file), path.join(repository, file), { verbatimSymlinks: true })
+  await run(repository, 'git', 'init', '--quiet')
+  await run(repository, 'git', 'add', '--all')
+  const author = ['-c', 'user.name=test', '-c', 'user.email=test@example.invalid']
+  await run(repository, 'git', ...author, 'commit', '--quiet', '-m', 'test')
 
-  const project = projectWith('from-git', `git+file://${repository}`)
-  expect(run(project, 'npx', 'sluice', '--help')).toContain('start')
+  const project = emptyFolder()
+  await install(project, `git+file://${repository}`)
+  expect(await run(project, 'npx', 'sluice', '--help')).toContain('start')
   const installed = path.join(project, 'node_modules/sluice')
   const files = readdirSync(installed, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
     .map((entry) => path.join('package', path.relative(installed, entry.parentPath), entry.name))
-  expect(files.sort()).toEqual(run(folder, 'tar', '-tzf', tarball).trim().split('\n').sort())
-}, 300_000)
+  expect(files.sort()).toEqual((await run(ROOT, 'tar', '-tzf', tarball)).trim().split('\n').sort())
+})

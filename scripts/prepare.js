@@ -6,10 +6,10 @@ import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 
 if (process.env.npm_command !== 'ci') {
-  for (const script of ['build.js', 'bundle.js']) {
-    const { status } = spawnSync(process.execPath, [fileURLToPath(new URL(script, import.meta.url))], {
-      stdio: 'inherit',
-    })
+  // Type checking takes most of a first build and does not change the output. `npm run types` does it.
+  for (const [script, ...options] of [['build.js', '--noCheck'], ['bundle.js']]) {
+    const file = fileURLToPath(new URL(script, import.meta.url))
+    const { status } = spawnSync(process.execPath, [file, ...options], { stdio: 'inherit' })
     if (status !== 0) process.exit(status ?? 1)
   }
 }

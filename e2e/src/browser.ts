@@ -1,6 +1,6 @@
 import { accessSync, constants } from 'node:fs'
 import path from 'node:path'
-import { type Browser, chromium } from 'playwright-core'
+import type { Browser } from 'playwright-core'
 
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome', 'google-chrome-stable', 'chrome']
 
@@ -22,7 +22,9 @@ function browserProgram(env: NodeJS.ProcessEnv): string {
 }
 
 /** A browser without a window. It asks no host for anything but the pages that it is sent to. */
-export function openBrowser(): Promise<Browser> {
+export async function openBrowser(): Promise<Browser> {
+  // Imported here, because it takes a second to load and most users of this package open no browser.
+  const { chromium } = await import('playwright-core')
   return chromium.launch({
     executablePath: browserProgram(process.env),
     args: [

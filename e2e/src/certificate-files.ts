@@ -1,6 +1,5 @@
 import { writeFile } from 'node:fs/promises'
 import path from 'node:path'
-import { generate } from 'selfsigned'
 
 /** The files of a certificate for processes on 127.0.0.1, and of the authority that made it. */
 export interface CertificateFiles {
@@ -15,6 +14,8 @@ export async function makeCertificate(
   name: string,
   validity: { readonly notBeforeDate?: Date; readonly notAfterDate?: Date } = {},
 ): Promise<CertificateFiles> {
+  // Imported here, because it is slow to load and most users of this package need no certificate.
+  const { generate } = await import('selfsigned')
   const authority = await generate([{ name: 'commonName', value: `authority of ${name}` }], {
     keyType: 'ec',
     algorithm: 'sha256',

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { beforeAll, expect, test } from '@jest/globals'
+import { CLI } from '../src/cli-program.js'
 import { RELEASES } from '../src/mixed/build.js'
 import { publicSurface } from '../src/surface/public-surface.js'
 
@@ -9,7 +10,7 @@ const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 let today: ReadonlySet<string>
 
 beforeAll(() => {
-  today = new Set(publicSurface(ROOT))
+  today = new Set(publicSurface(ROOT, { sluice: CLI }))
 })
 
 test.each(RELEASES)('everything that version $version gave its users is still there', ({ version }) => {

@@ -37,14 +37,16 @@ const PUBLISHED = ['libs/client', 'libs/foundation', 'libs/raft']
 /**
  * What users and their programs hold on to in a built checkout, a line for each thing: routes with their parameters and
  * fields, settings, commands with their flags, error codes, and exports. A line that is gone breaks somebody.
+ *
+ * @param bundles by command name, a bundle to run instead of the file that npm links, because it starts faster
  */
-export function publicSurface(root: string): string[] {
+export function publicSurface(root: string, bundles: Readonly<Record<string, string>> = {}): string[] {
   return [
     ...new Set([
       ...routes(read(root, 'docs/openapi.json')),
       ...settings(read(root, '.env.example')),
       ...errorCodes(read(root, 'libs/domain/src/errors.ts')),
-      ...commands(root),
+      ...commands(root, bundles),
       ...PUBLISHED.flatMap((folder) => exported(root, folder)),
     ]),
   ].sort()
@@ -131,7 +133,7 @@ function errorCodes(source: string): string[] {
 }
 
 /** The programs that npm links, with their commands and flags, as their own help names them. */
-function commands(root: string): string[] {
+function commands(root: string, bundles: Readonly<Record<string, string>>): string[] {
   const programs = ['libs', 'apps']
     .flatMap((parent) => readdirSync(join(root, parent)).map((name) => join(root, parent, name)))
     .filter((folder) => existsSync(join(folder, 'package.json')))
@@ -140,7 +142,7 @@ function commands(root: string): string[] {
         ([name, file]) => [name, join(folder, file)] as const,
       ),
     )
-  return programs.flatMap(([name, file]) => commandLine(name, [file]))
+  return programs.flatMap(([name, file]) => commandLine(name, [bundles[name] ?? file]))
 }
 
 function commandLine(name: string, args: readonly string[]): string[] {

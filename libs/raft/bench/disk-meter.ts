@@ -101,3 +101,6 @@ class MeteredFile implements WalFile {
     return this.#file.close()
   }
 }
+
+/** Options for a log that starts at its final segment size, so that a short run measures the steady state. */
+export const FULL_SIZE_SEGMENTS = { firstSegmentBytes: Number.POSITIVE_INFINITY } as const

@@ -11,7 +11,7 @@ import {
 import { BenchMachine } from './bench-machine.js'
 import { tellEvent } from './calls.js'
 import { ClosedLoop, type LoadShape } from './closed-loop.js'
-import { DiskMeter, type DiskReading } from './disk-meter.js'
+import { DiskMeter, type DiskReading, FULL_SIZE_SEGMENTS } from './disk-meter.js'
 import { decodeFrame, nodeFiles, TcpTransport, type Transport } from './internals.js'
 import type {
   MemberCalls,
@@ -51,6 +51,7 @@ export class Member implements MemberCalls {
     this.#wal = await openWal({
       directory: settings.directory,
       nodeUuid,
+      ...FULL_SIZE_SEGMENTS,
       files: this.#meter.files(nodeFiles),
       onFatal: fail,
     })

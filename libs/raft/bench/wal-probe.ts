@@ -1,7 +1,7 @@
 import { mkdir } from 'node:fs/promises'
 import { deferred, invariant } from '@sluice/foundation'
 import { type Entry, EntryKind, openWal, type RaftGroupId, type Wal } from '@sluice/raft'
-import { type DiskReading, DiskMeter } from './disk-meter.js'
+import { type DiskReading, DiskMeter, FULL_SIZE_SEGMENTS } from './disk-meter.js'
 import { nodeFiles } from './internals.js'
 import { until } from './until.js'
 import { Latencies, type PackedLatencies } from './latencies.js'
@@ -42,6 +42,7 @@ export class WalProbe {
     const wal = await openWal({
       directory,
       nodeUuid: new Uint8Array(16).fill(1),
+      ...FULL_SIZE_SEGMENTS,
       files: meter.files(nodeFiles),
       onFatal: (error) => {
         throw error

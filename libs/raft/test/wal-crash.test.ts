@@ -17,6 +17,8 @@ import { type DiskFault, type DiskStep, SimulatedDisk } from './wal-simulated-di
 
 const bench = new WalBench()
 const STEPS = 36
+/** Segments of 256, 512 and then 1024 bytes. Some batches are larger than the first two. */
+const GROWING = { firstSegmentBytes: 256 }
 
 /** One operation after the other on three groups: appends of all kinds, compactions, removals. */
 async function work(wal: Wal, disk: SimulatedDisk, run: Run): Promise<void> {
@@ -70,15 +72,23 @@ async function work(wal: Wal, disk: SimulatedDisk, run: Run): Promise<void> {
 
 async function runOn(disk: SimulatedDisk, onFatal: (error: Error) => void = () => undefined): Promise<Run> {
   const run: Run = { states: ['[]'], acknowledged: 0, order: [] }
-  const opening = bench.openOn(disk, { onFatal })
+  const opening = bench.openOn(disk, { ...GROWING, onFatal })
   const wal = await Promise.race([opening, disk.died])
   if (wal !== undefined) await work(wal, disk, run)
   return run
 }
 
-test('the work used here rolls over, removes segments and acknowledges in order', async () => {
+test('the work used here grows its segments and its reserve, removes segments and acknowledges in order', async () => {
   const disk = new SimulatedDisk()
+  const sizes = { 'wal-spare.tmp': new Set<number>(), 'wal-reserve.tmp': new Set<number>() }
+  disk.fault = (step, name) => {
+    const draft = name === 'wal-reserve' ? 'wal-reserve.tmp' : 'wal-spare.tmp'
+    if (step === 'rename') sizes[draft].add(disk.names.get(draft)!.current.length)
+    return undefined
+  }
   const run = await runOn(disk)
+  expect([...sizes['wal-spare.tmp']]).toEqual([256, 512, 1024])
+  expect([...sizes['wal-reserve.tmp']]).toEqual([512, 1024])
   expect(run.order).toEqual([...run.order].sort((a, b) => a - b))
   expect(run.order.length).toBeGreaterThan(30)
   const segments = [...disk.names.keys()].filter((name) => name.endsWith('.seg')).sort()
@@ -117,7 +127,7 @@ describe('after a power cut at any step', () => {
         const random = new SeededRandom(steps * 10 + more)
         const second = disk.crashed(random)
         second.crashAfterSteps = more
-        await Promise.race([bench.openOn(second), second.died])
+        await Promise.race([bench.openOn(second, GROWING), second.died])
         await checkSurvivors(second.crashed(random), run)
       }
     }
@@ -275,7 +285,7 @@ describe('a disk that fails from some step on', () => {
           acknowledgedAtFailure = run.order.length
           failed.resolve(undefined)
         }
-        const working = bench.openOn(disk, { onFatal }).then((wal) => work(wal, disk, run))
+        const working = bench.openOn(disk, { ...GROWING, onFatal }).then((wal) => work(wal, disk, run))
         const ended = working.then(
           () => undefined,
           (error: unknown) => error,

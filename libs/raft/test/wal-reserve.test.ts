@@ -171,7 +171,15 @@ test('a disk that is full while the log is opened gives up the reserve, and says
   expect(full.openFiles).toBe(0)
 })
 
-describe('on a disk of any size', () => {
+describe.each([
+  ['of one size', { segmentBytes: SEGMENT_BYTES }, 8, 13 * SEGMENT_BYTES],
+  [
+    'that grow',
+    { firstSegmentBytes: SEGMENT_BYTES, segmentBytes: 4 * SEGMENT_BYTES },
+    36,
+    24 * SEGMENT_BYTES,
+  ],
+])('on a disk of any size, with segments %s', (_, sizes, appends, largestDiskBytes) => {
   function command(index: number, term: number): Entry {
     return { index, term, kind: EntryKind.COMMAND, data: Buffer.alloc(350, index) }
   }
@@ -185,12 +193,12 @@ describe('on a disk of any size', () => {
   /** Appends until the disk is full or all is done; compacts nothing. */
   async function fill(disk: SimulatedDisk, run: Run): Promise<Filled> {
     const failed = deferred<Error>()
-    const options: Partial<WalOptions> = { onFatal: (error) => failed.resolve(error) }
+    const options: Partial<WalOptions> = { ...sizes, onFatal: (error) => failed.resolve(error) }
     const wal = await bench.openOn(disk, options).catch((error: unknown) => error as Error)
     if (wal instanceof Error) return { failure: wal, hadReserve: false }
     openGroup(wal, 1)
     let hadReserve = false
-    for (let i = 1; i <= 8; i++) {
+    for (let i = 1; i <= appends; i++) {
       hadReserve = disk.names.has(RESERVE)
       const state = run.states.length
       const done = append(wal, { group: groupId(1), entries: [command(i, 1)] })
@@ -209,7 +217,7 @@ describe('on a disk of any size', () => {
   /** Compacts all there is, and goes on for long. */
   async function compactAndGoOn(disk: SimulatedDisk): Promise<void> {
     const failed = deferred<Error>()
-    const wal = await bench.openOn(disk, { onFatal: (error) => failed.resolve(error) })
+    const wal = await bench.openOn(disk, { ...sizes, onFatal: (error) => failed.resolve(error) })
     const log = wal.group(groupId(1))!
     for (let i = 0; i < 12; i++) {
       wal.compact(groupId(1), log.lastIndex)
@@ -225,7 +233,7 @@ describe('on a disk of any size', () => {
 
   test('the log ends when there is no room, keeps what was acknowledged, and can be compacted then', async () => {
     const outcomes = { done: 0, full: 0, compacted: 0 }
-    for (let capacityBytes = 256; capacityBytes <= 13 * SEGMENT_BYTES; capacityBytes += 128) {
+    for (let capacityBytes = 256; capacityBytes <= largestDiskBytes; capacityBytes += 128) {
       const disk = new SimulatedDisk()
       disk.capacityBytes = capacityBytes
       const run: Run = { states: ['[]'], acknowledged: 0, order: [] }

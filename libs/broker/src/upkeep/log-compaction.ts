@@ -5,7 +5,7 @@ import type { PartitionReplica } from '../partition/partition-replica.js'
 export interface CompactionParts {
   readonly host: RaftHost
   readonly wal: Wal
-  readonly limits: Pick<BrokerConfig, 'segmentBytes' | 'logBytesMax'>
+  readonly limits: Pick<BrokerConfig, 'logBytesMax'>
   readonly replicas: Iterable<PartitionReplica>
   readonly metadata: { readonly group: RaftGroup; readonly snapshotIndex: number }
 }
@@ -15,7 +15,7 @@ export interface CompactionParts {
  * too much: a member that is away for long gets a snapshot when it comes back.
  */
 export function compactLogs({ host, wal, limits, replicas, metadata }: CompactionParts): void {
-  const isTooLarge = wal.stats().segments * limits.segmentBytes > limits.logBytesMax
+  const isTooLarge = wal.stats().diskBytes > limits.logBytesMax
   const compact = (group: RaftGroup, stored: number): void => {
     if (stored <= group.log.compactedIndex) return
     host.compact(group, isTooLarge ? stored : Math.min(stored, group.compactionLimit()))

@@ -12,7 +12,6 @@ export interface CopyForwardOptions {
   readonly store: SegmentStore
   readonly writer: LogWriter
   readonly groups: ReadonlyMap<RaftGroupId, GroupLog>
-  readonly segmentBytes: number
   /** So far behind a group is slow, and once more so far its entries are copied. Segments. */
   readonly slowGroupSegments: number
   readonly onEvent: (event: WalEvent) => void
@@ -102,7 +101,7 @@ export class CopyForward {
 
   /** What of all groups must be copied for this segment and older ones to go; `undefined` when it is much. */
   #choose(segmentSeq: number): Copying[] | undefined {
-    const budget = this.#options.segmentBytes / SEGMENT_SHARE
+    const budget = this.#options.writer.capacityBytes / SEGMENT_SHARE
     const chosen: Copying[] = []
     let total = 0
     for (const log of this.#options.groups.values()) {

@@ -6,7 +6,8 @@ import { fillWithZeros } from './zero-fill.js'
 export interface DiskReserveOptions {
   readonly directory: string
   readonly files: WalDisk
-  readonly sizeBytes: number
+  /** Size of the log's next segment. */
+  readonly sizeBytes: () => number
   /** False while the room is needed for something else. */
   readonly isWanted: () => boolean
 }
@@ -57,7 +58,7 @@ export class DiskReserve {
   }
 
   /**
-   * Makes the file, in the background, unless it is there or the disk lacks room for it. Removes it while it is not wanted.
+   * Creates or enlarges the file in the background, unless the disk lacks room for it. Removes it while it is not wanted.
    */
   prepare(): void {
     this.#work = this.#work.then(() => this.#prepare()).catch(() => undefined)
@@ -79,10 +80,10 @@ export class DiskReserve {
 
   /**
    * With room for one segment only, that is for the log's next one: a reserve in its place would make
-   * the disk full.
+   * the disk full. A reserve that is too small stays until the larger one replaces it.
    */
   async #prepare(): Promise<void> {
-    const { directory, files, sizeBytes, isWanted } = this.#options
+    const { directory, files, isWanted } = this.#options
     if (this.#isClosed) return
     const names = await files.list(directory)
     const path = join(directory, RESERVE_FILE)
@@ -93,13 +94,13 @@ export class DiskReserve {
       this.#isThere = false
       return
     }
+    const sizeBytes = this.#options.sizeBytes()
     if (names.includes(RESERVE_FILE)) {
       this.#isThere = (await this.#sizeOf(path)) >= sizeBytes
       if (this.#isThere) return
-      await files.remove(path)
     }
     if ((await files.freeBytes(directory)) < 2 * sizeBytes) return
-    if (!(await this.#fill(draft))) {
+    if (!(await this.#fill(draft, sizeBytes))) {
       await files.remove(draft)
       return
     }
@@ -124,8 +125,8 @@ export class DiskReserve {
     }
   }
 
-  async #fill(draft: string): Promise<boolean> {
-    const { files, sizeBytes, isWanted } = this.#options
+  async #fill(draft: string, sizeBytes: number): Promise<boolean> {
+    const { files, isWanted } = this.#options
     const file = await files.open(draft, 'create')
     try {
       return await fillWithZeros(file, sizeBytes, () => this.#isClosed || !isWanted())

@@ -43,7 +43,7 @@ export interface WalFiles {
 
 /** Besides files, the room for them. */
 export interface WalDisk extends WalFiles {
-  /** What may still be written to the directory's disk, bytes. */
+  /** What may still be written to the directory's disk, bytes. Infinite if the file system does not report its size. */
   freeBytes(directory: string): Promise<number>
 }
 
@@ -172,8 +172,8 @@ export const nodeFiles: WalDisk = {
   remove: unlink,
   syncDirectory,
   async freeBytes(directory) {
-    const { bavail, bsize } = await statfs(directory)
-    return bavail * bsize
+    const { bavail, blocks, bsize } = await statfs(directory)
+    return blocks === 0 ? Number.POSITIVE_INFINITY : bavail * bsize
   },
   lock: lockDirectory,
 }

@@ -151,7 +151,7 @@ async function load(
         offset: SEGMENT_HEADER_BYTES,
         reason: `no checkpoint: ${scan.reason}`,
       })
-    const segment = { seq, path, file, salt: header.salt }
+    const segment = { seq, path, file, salt: header.salt, sizeBytes: bytes.length }
     options.store.adopt(segment)
     return { image, segment, scan }
   } catch (error) {

@@ -4,6 +4,7 @@ import { type Clock, invariant } from '@sluice/foundation'
 import { WalClosedError } from './errors.js'
 import { type WalFile, type WalFiles, writeWhole } from './files.js'
 import { encodeSegmentHeader, segmentFileName } from './format.js'
+import type { SegmentSizes } from './segment-sizes.js'
 import { fillWithZeros } from './zero-fill.js'
 
 /** One open file of the log. */
@@ -13,6 +14,13 @@ export interface Segment {
   readonly file: WalFile
   /** What the CRC of each of its batches starts with. */
   readonly salt: number
+  /** Size of the file. A batch that is larger than the segment extends it. */
+  sizeBytes: number
+}
+
+interface Spare {
+  readonly file: WalFile
+  readonly sizeBytes: number
 }
 
 interface HeldSegment extends Segment {
@@ -23,9 +31,11 @@ interface HeldSegment extends Segment {
 export interface SegmentStoreOptions {
   readonly directory: string
   readonly nodeUuid: Uint8Array
-  readonly segmentBytes: number
+  readonly sizes: SegmentSizes
   readonly files: WalFiles
   readonly clock: Clock
+  /** Called when the preparation of a spare has ended, also when it failed. */
+  readonly onSparePrepared: () => void
 }
 
 const SPARE_FILE = 'wal-spare.tmp'
@@ -40,7 +50,9 @@ const SPARE_FILE = 'wal-spare.tmp'
 export class SegmentStore {
   readonly #options: SegmentStoreOptions
   readonly #segments = new Map<number, HeldSegment>()
-  #spare: Promise<WalFile | undefined> | undefined
+  #spare: Promise<Spare | undefined> | undefined
+  /** Capacity of the segment that the spare follows; 0 in a new log. */
+  #newestBytes = 0
   #isClosed = false
 
   constructor(options: SegmentStoreOptions) {
@@ -49,6 +61,18 @@ export class SegmentStore {
 
   get count(): number {
     return this.#segments.size
+  }
+
+  /** Total size of the segment files, without the spare. */
+  get totalBytes(): number {
+    let total = 0
+    for (const { sizeBytes } of this.#segments.values()) total += sizeBytes
+    return total
+  }
+
+  /** Size of the next segment. */
+  get spareBytes(): number {
+    return this.#options.sizes.after(this.#newestBytes)
   }
 
   /** Of the oldest segment; `undefined` when there are none. They have no gaps. */
@@ -85,14 +109,16 @@ export class SegmentStore {
     if (held.isRemoved && held.users === 0) await held.file.close()
   }
 
-  /** Starts to fill the next segment's file in the background. A failure shows when the file is needed. */
-  prepareSpare(): void {
-    this.#spare ??= this.#fill().catch(() => undefined)
-  }
-
-  /** Resolves when the preparation of the next segment ends, one way or the other. */
-  async sparePrepared(): Promise<void> {
-    await this.#spare
+  /**
+   * Starts to fill the next segment's file in the background. A failure shows when the file is needed.
+   * @param newestBytes capacity of the segment that is being written
+   */
+  prepareSpare(newestBytes: number): void {
+    if (this.#spare !== undefined) return
+    this.#newestBytes = newestBytes
+    this.#spare = this.#fill()
+      .catch(() => undefined)
+      .finally(this.#options.onSparePrepared)
   }
 
   /**
@@ -104,19 +130,19 @@ export class SegmentStore {
     firstBatch: (salt: number) => Uint8Array,
   ): Promise<Segment> {
     // A spare that failed gets a second chance: there may be space again.
-    const file = (await this.#spare) ?? (await this.#fill())
+    const spare = (await this.#spare) ?? (await this.#fill())
     this.#spare = undefined
-    invariant(file !== undefined, 'the store is open')
+    invariant(spare !== undefined, 'the store is open')
     try {
-      return await this.#make(file, start, firstBatch)
+      return await this.#make(spare, start, firstBatch)
     } catch (error) {
-      await file.close()
+      await spare.file.close()
       throw error
     }
   }
 
   async #make(
-    file: WalFile,
+    { file, sizeBytes }: Spare,
     start: { readonly seq: number; readonly prevSegmentLastLsn: number },
     firstBatch: (salt: number) => Uint8Array,
   ): Promise<Segment> {
@@ -127,14 +153,14 @@ export class SegmentStore {
       createdMs: clock.now(),
       nonce: randomBytes(8),
     })
-    await writeWhole(file, Buffer.concat([header.bytes, firstBatch(header.salt)]), 0)
+    const head = Buffer.concat([header.bytes, firstBatch(header.salt)])
+    await writeWhole(file, head, 0)
     await file.sync()
     const path = join(directory, segmentFileName(start.seq))
     await files.rename(join(directory, SPARE_FILE), path)
     await files.syncDirectory(directory)
-    const segment = { seq: start.seq, path, file, salt: header.salt }
-    this.adopt(segment)
-    return segment
+    this.adopt({ seq: start.seq, path, file, salt: header.salt, sizeBytes: Math.max(sizeBytes, head.length) })
+    return this.get(start.seq)
   }
 
   /** Removes the oldest segment for good. One at a time: after a crash no gap may be left. */
@@ -153,7 +179,7 @@ export class SegmentStore {
   async close(): Promise<void> {
     this.#isClosed = true
     const spare = await this.#spare
-    await spare?.close()
+    await spare?.file.close()
     for (const segment of this.#segments.values()) {
       segment.isRemoved = true
       if (segment.users === 0) await segment.file.close()
@@ -161,12 +187,15 @@ export class SegmentStore {
   }
 
   /** Ends early, without a file, when the store is closed meanwhile. */
-  async #fill(): Promise<WalFile | undefined> {
-    const { directory, files, segmentBytes } = this.#options
+  async #fill(): Promise<Spare | undefined> {
+    const { directory, files, sizes } = this.#options
     const path = join(directory, SPARE_FILE)
     const file = await files.open(path, 'create')
     try {
-      if (await fillWithZeros(file, segmentBytes, () => this.#isClosed)) return file
+      // Measured only now, because opening has emptied the spare of an earlier run.
+      await sizes.measureFreeSpace()
+      const sizeBytes = this.spareBytes
+      if (await fillWithZeros(file, sizeBytes, () => this.#isClosed)) return { file, sizeBytes }
     } catch (error) {
       await file.close()
       await files.remove(path).catch(() => undefined) // a full disk gets its room back

@@ -31,10 +31,15 @@ export interface WalOptions {
   /** 16 bytes; a log of another node is refused. */
   readonly nodeUuid: Uint8Array
   /**
-   * Size of a segment's file, bytes, 1 KiB to 1 GiB; one that holds a larger batch is larger. Besides the
-   * segments in use there are the next one and one in reserve for a full disk. Default 64 MiB.
+   * The size that segment files grow to, bytes, 1 KiB to 1 GiB; one that holds a larger batch is larger. Besides the
+   * segments in use there are the next one and a reserve of the same size for a full disk. Default 64 MiB.
    */
   readonly segmentBytes?: number
+  /**
+   * Size of a new log's first segment, bytes, at least 256. Each later one is twice as large. `segmentBytes` limits
+   * them all. Default 1 MiB.
+   */
+  readonly firstSegmentBytes?: number
   /** Entries kept in memory over all groups, bytes; what is not durable yet may exceed it. Default 256 MiB. */
   readonly cacheBytesMax?: number
   /** An idle log ends with an empty batch after this, milliseconds; never, when it is infinite. Default 50. */
@@ -69,6 +74,8 @@ export interface WalReport {
 
 export interface WalStats {
   readonly segments: number
+  /** Total size of the segment files, without the next one and the reserve. */
+  readonly diskBytes: number
   readonly syncs: number
   readonly batches: number
   /** Written since the log was opened, with headers and padding. */

@@ -16,12 +16,15 @@ import { addWrite, measureWrite } from './log-write.js'
 import { Purger } from './purge.js'
 import { baseBytes, RECORD_HEADER_BYTES } from './record.js'
 import { type RecoveredLog, recoverLog } from './recovery.js'
+import { SegmentSizes } from './segment-sizes.js'
 import { SegmentStore } from './segment-store.js'
 import type { WalOptions, WalReport, WalStats } from './wal-options.js'
 import { LogWriter } from './writer.js'
 
 const MIB = 1024 * 1024
 const SEGMENT_BYTES = 64 * MIB
+const FIRST_SEGMENT_BYTES = MIB
+const FIRST_SEGMENT_BYTES_MIN = 256
 const SEGMENT_BYTES_MIN = 1024
 const SEGMENT_BYTES_MAX = 1024 * MIB
 const CACHE_BYTES_MAX = 256 * MIB
@@ -46,6 +49,7 @@ export async function openWal(options: WalOptions): Promise<Wal> {
     nodeUuid,
     files = nodeFiles,
     segmentBytes = SEGMENT_BYTES,
+    firstSegmentBytes = FIRST_SEGMENT_BYTES,
     clock = systemClock,
   } = options
   invariant(nodeUuid.length === UUID_BYTES, 'a node uuid has 16 bytes')
@@ -53,12 +57,17 @@ export async function openWal(options: WalOptions): Promise<Wal> {
     segmentBytes >= SEGMENT_BYTES_MIN && segmentBytes <= SEGMENT_BYTES_MAX,
     'a segment has 1 KiB to 1 GiB',
   )
+  invariant(firstSegmentBytes >= FIRST_SEGMENT_BYTES_MIN, 'the first segment has at least 256 bytes')
+  const firstBytes = Math.min(firstSegmentBytes, segmentBytes)
   const isWanted = options.mayReserve ?? ((): boolean => true)
-  const reserve = new DiskReserve({ directory, files, sizeBytes: segmentBytes, isWanted })
+  const sizes = new SegmentSizes({ directory, files, firstBytes, maxBytes: segmentBytes })
+  // The reserve follows the spare, because the next segment needs the room first.
+  const onSparePrepared = (): void => reserve.prepare()
+  const store = new SegmentStore({ directory, nodeUuid, sizes, files, clock, onSparePrepared })
+  const reserve = new DiskReserve({ directory, files, sizeBytes: () => store.spareBytes, isWanted })
   try {
     await files.makeDirectory(directory)
     const lock = await files.lock(directory)
-    const store = new SegmentStore({ directory, nodeUuid, segmentBytes, files, clock })
     const mark = new DurableMark({ directory, files, nodeUuid })
     try {
       const cache = new EntryCache(options.cacheBytesMax ?? CACHE_BYTES_MAX)
@@ -67,8 +76,19 @@ export async function openWal(options: WalOptions): Promise<Wal> {
       refuseLostEnd(directory, recovered, await mark.read())
       if (recovered.tornTail !== undefined)
         options.onEvent?.({ kind: 'torn-tail-cut', ...recovered.tornTail })
+      await sizes.measureFreeSpace()
       await lock.verify()
-      const wal = new Wal(options, { store, cache, reader, reserve, lock, mark, recovered, segmentBytes })
+      const wal = new Wal(options, {
+        store,
+        sizes,
+        cache,
+        reader,
+        reserve,
+        lock,
+        mark,
+        recovered,
+        segmentBytes,
+      })
       await wal.start()
       return wal
     } catch (error) {
@@ -111,13 +131,13 @@ export class Wal implements LogStore {
   readonly #purger: Purger
   readonly #copyForward: CopyForward
   readonly #reserve: DiskReserve
-  #reserving: Promise<void> = Promise.resolve()
   #closing: Promise<void> | undefined
 
   constructor(
     options: WalOptions,
     parts: {
       readonly store: SegmentStore
+      readonly sizes: SegmentSizes
       readonly cache: EntryCache
       readonly reader: BatchReader
       readonly reserve: DiskReserve
@@ -127,7 +147,7 @@ export class Wal implements LogStore {
       readonly segmentBytes: number
     },
   ) {
-    const { store, cache, reader, reserve, lock, mark, recovered, segmentBytes } = parts
+    const { store, sizes, cache, reader, reserve, lock, mark, recovered, segmentBytes } = parts
     const { onEvent = () => undefined, slowGroupSegments = SLOW_GROUP_SEGMENTS } = options
     invariant(slowGroupSegments >= 1, 'a slow group is at least one segment behind')
     this.#store = store
@@ -158,6 +178,7 @@ export class Wal implements LogStore {
     this.#writer = new LogWriter(
       {
         store,
+        sizes,
         segmentBytes,
         clock: options.clock ?? systemClock,
         sealAfterMs: options.sealAfterMs ?? SEAL_AFTER_MS,
@@ -178,7 +199,6 @@ export class Wal implements LogStore {
       store,
       writer: this.#writer,
       groups: this.#groups,
-      segmentBytes,
       slowGroupSegments,
       onEvent,
       onCopied: () => {
@@ -190,13 +210,6 @@ export class Wal implements LogStore {
   /** For `openWal`. */
   async start(): Promise<void> {
     await this.#writer.start()
-    this.#reserving = this.#reserveAfterSpare()
-  }
-
-  /** The next segment is what room is needed for first. */
-  async #reserveAfterSpare(): Promise<void> {
-    await this.#store.sparePrepared()
-    this.#reserve.prepare()
   }
 
   groups(): RaftGroupId[] {
@@ -291,6 +304,7 @@ export class Wal implements LogStore {
   stats(): WalStats {
     return {
       segments: this.#store.count,
+      diskBytes: this.#store.totalBytes,
       ...this.#writer.stats,
       hasReserve: this.#reserve.isThere,
       cacheBytes: this.#cache.bytes,
@@ -312,7 +326,6 @@ export class Wal implements LogStore {
     await this.#mark.close()
     try {
       await this.#store.close()
-      await this.#reserving
       await this.#reserve.close()
     } finally {
       await this.#lock.release()

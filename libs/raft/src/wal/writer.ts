@@ -6,11 +6,14 @@ import { writeDurably, writeWhole } from './files.js'
 import { BATCH_HEADER_BYTES, BatchFlag, padded, SEGMENT_HEADER_BYTES } from './format.js'
 import type { GroupSummary } from './group-definition.js'
 import type { LogPosition } from './recovery.js'
+import type { SegmentSizes } from './segment-sizes.js'
 import type { Segment, SegmentStore } from './segment-store.js'
 import { SlabPool } from './slab.js'
 
 export interface WriterOptions {
   readonly store: SegmentStore
+  readonly sizes: SegmentSizes
+  /** The size that segments grow to. */
   readonly segmentBytes: number
   readonly clock: Clock
   /** An idle log writes an empty batch after this, milliseconds. */
@@ -39,6 +42,8 @@ interface Rollover {
   readonly checkpoint: Batch
   /** Where the old segment ends, bytes. */
   readonly oldEnd: number
+  /** How far the new segment is filled. */
+  readonly capacityBytes: number
 }
 
 /** Room for a seal and an END batch. */
@@ -56,6 +61,7 @@ export class LogWriter {
   // Where the next batch goes; ahead of the disk.
   #seq: number
   #offset: number
+  #capacityBytes: number
   #nextLsn: number
   #isSegmentFresh: boolean
   #open: Batch | undefined
@@ -87,6 +93,7 @@ export class LogWriter {
     this.#nextLsn = (position?.lastLsn ?? 0) + 1
     this.#isSegmentFresh = position?.isSegmentFresh ?? false
     this.#segment = position === undefined ? undefined : options.store.get(position.segmentSeq)
+    this.#capacityBytes = this.#segment === undefined ? 0 : options.sizes.capacityOf(this.#segment.sizeBytes)
     this.#lastCrc = position?.lastCrc ?? 0
     this.#durableLsn = position?.lastLsn ?? 0
     this.#isSealed = position?.isSealed ?? false
@@ -119,6 +126,11 @@ export class LogWriter {
     return this.#segment?.seq ?? 0
   }
 
+  /** Capacity of the segment that the next batch goes into. */
+  get capacityBytes(): number {
+    return this.#capacityBytes
+  }
+
   /** Makes the first segment when there is none, and starts what goes on in the background. */
   async start(): Promise<void> {
     if (this.#segment === undefined) {
@@ -128,7 +140,7 @@ export class LogWriter {
       await this.#telling
       if (this.#failure !== undefined) throw this.#failure
     }
-    this.#options.store.prepareSpare()
+    this.#options.store.prepareSpare(this.#capacityBytes)
     this.#waitForIdle()
   }
 
@@ -186,7 +198,7 @@ export class LogWriter {
   }
 
   #segmentFits(sizeBytes: number): boolean {
-    return this.#offset + padded(sizeBytes) + SEGMENT_RESERVE_BYTES <= this.#options.segmentBytes
+    return this.#offset + padded(sizeBytes) + SEGMENT_RESERVE_BYTES <= this.#capacityBytes
   }
 
   #openBatch(sizeBytes: number, flags: BatchFlag): Batch {
@@ -209,7 +221,8 @@ export class LogWriter {
     this.#seq += 1
     const place = { segmentSeq: this.#seq, offset: SEGMENT_HEADER_BYTES, lsn: this.#nextLsn++ }
     const checkpoint = checkpointBatch(this.#options.summaries(), place)
-    this.#queue.push({ checkpoint, oldEnd: this.#offset })
+    this.#capacityBytes = this.#options.sizes.after(this.#capacityBytes)
+    this.#queue.push({ checkpoint, oldEnd: this.#offset, capacityBytes: this.#capacityBytes })
     this.#offset = SEGMENT_HEADER_BYTES + checkpoint.sizeBytes
     this.#isSegmentFresh = true
   }
@@ -273,6 +286,7 @@ export class LogWriter {
     const { bytes, crc } = batch.finish(this.#lastCrc, segment.salt)
     this.#lastCrc = crc
     await writeDurably(segment.file, bytes, batch.offset)
+    segment.sizeBytes = Math.max(segment.sizeBytes, batch.offset + bytes.length)
     this.#count(bytes.length)
   }
 
@@ -280,7 +294,7 @@ export class LogWriter {
    * The new segment is durable before the old one says that there is one, and the old one says so before
    * anything is acknowledged from the new one: its loss is always noticed.
    */
-  async #switchSegment({ checkpoint, oldEnd }: Rollover): Promise<void> {
+  async #switchSegment({ checkpoint, oldEnd, capacityBytes }: Rollover): Promise<void> {
     const { store } = this.#options
     const old = this.#segment
     const prevCrc = this.#lastCrc
@@ -295,11 +309,12 @@ export class LogWriter {
       const end = endBatch({ segmentSeq: old.seq, offset: oldEnd, lsn }, { prevCrc, salt: old.salt })
       await writeWhole(old.file, end, oldEnd)
       await old.file.sync()
+      old.sizeBytes = Math.max(old.sizeBytes, oldEnd + end.length)
       this.#count(end.length)
     }
     this.#durableLsn = lsn
     this.#isSealed = false
-    store.prepareSpare()
+    store.prepareSpare(capacityBytes)
   }
 
   #count(bytes: number): void {

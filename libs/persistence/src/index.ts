@@ -20,7 +20,7 @@ export {
   MetadataStore,
   type StoredMetadata,
 } from './metadata-store.js'
-export { migrate, migrateDatabase } from './migrations.js'
+export { migrate, migrateDatabase, migrationsDigest } from './migrations.js'
 export { PartitionRemovals } from './partition-removals.js'
 export { PartitionStore, type StoredPartition } from './partition-store.js'
 export { type RestoredPartition, restorePartition } from './partition-restore.js'

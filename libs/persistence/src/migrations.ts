@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto'
 import { readdir, readFile } from 'node:fs/promises'
 import { type Migration, Migrator, sql } from 'kysely'
 import { BrokerError } from '@sluice/domain'
@@ -70,12 +71,27 @@ async function theseMigrations(names: readonly string[]): Promise<Record<string,
   )
 }
 
+/** Changes whenever a migration is added or changed. */
+export async function migrationsDigest(): Promise<string> {
+  return createHash('sha256')
+    .update(JSON.stringify(await sqlTexts()))
+    .digest('hex')
+}
+
+/** The name and the statements of each migration. */
+async function sqlTexts(): Promise<(readonly [string, string])[]> {
+  const files = (await readdir(FOLDER)).filter((file) => file.endsWith('.sql')).sort()
+  return Promise.all(
+    files.map(
+      async (file) => [file.slice(0, -'.sql'.length), await readFile(new URL(file, FOLDER), 'utf8')] as const,
+    ),
+  )
+}
+
 async function sqlFiles(): Promise<Record<string, Migration>> {
   const migrations: Record<string, Migration> = {}
-  for (const file of await readdir(FOLDER)) {
-    if (!file.endsWith('.sql')) continue
-    const text = await readFile(new URL(file, FOLDER), 'utf8')
-    migrations[file.slice(0, -'.sql'.length)] = {
+  for (const [name, text] of await sqlTexts()) {
+    migrations[name] = {
       up: async (db) => {
         await sql.raw(text).execute(db)
       },

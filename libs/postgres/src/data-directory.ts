@@ -19,7 +19,7 @@ import {
   statSync,
   symlinkSync,
 } from 'node:fs'
-import { basename, dirname, join, resolve } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import {
   type ServerSetup,
   setSuperuserPassword,
@@ -30,7 +30,7 @@ import type { Binaries } from './binaries.js'
 import { dataPlace } from './data-place.js'
 import { CHILD_ENVIRONMENT } from './environment.js'
 import { storeOutsideHome } from './outside-store.js'
-import { processToken, tokenIsAlive } from './process-token.js'
+import { ownedName, sweepAbandoned } from './owned-names.js'
 import { canEnter, type ServerUser } from './server-user.js'
 import { PostgresStartError } from './start-error.js'
 
@@ -79,25 +79,32 @@ export function resolveDataDirectory(
  * Makes the data directory unless it is there, whole or not at all: a half-made one carries a version
  * file, and the server would even start on it. So it is made beside and then renamed.
  *
+ * @param fill runs `initdb`, or copies a template
  * @throws PostgresStartError DATA_DIRECTORY
  */
-export async function prepareDataDirectory(directory: string, setup: ServerSetup): Promise<void> {
-  sweepUnfinished(directory)
-  if (!existsSync(directory) || isEmptyDirectory(directory)) await initialise(directory, setup)
+export async function prepareDataDirectory(
+  directory: string,
+  setup: ServerSetup,
+  fill: (emptyDirectory: string) => Promise<void>,
+): Promise<void> {
+  const draftPrefix = `${basename(directory)}.init.`
+  sweepAbandoned(dirname(directory), draftPrefix)
+  if (!existsSync(directory) || isEmptyDirectory(directory))
+    await create(directory, join(dirname(directory), ownedName(draftPrefix)), setup, fill)
   checkWhole(directory, setup.binaries, setup.user)
 }
 
-let initCount = 0
-
-async function initialise(directory: string, setup: ServerSetup): Promise<void> {
-  const { binaries, user, durable } = setup
-  initCount += 1
-  const unfinished = `${directory}.init.${processToken(process.pid)}.${initCount}`
-  rmSync(unfinished, { recursive: true, force: true })
+async function create(
+  directory: string,
+  unfinished: string,
+  setup: ServerSetup,
+  fill: (emptyDirectory: string) => Promise<void>,
+): Promise<void> {
+  const { user, durable } = setup
   mkdirSync(unfinished, { mode: 0o700 })
   if (user !== undefined) chownSync(unfinished, user.uid, user.gid)
   try {
-    await runInitdb(unfinished, binaries, user, durable)
+    await fill(unfinished)
     await setSuperuserPassword(unfinished, await writeAuthenticationFiles(unfinished, user), setup)
     try {
       // An empty directory gives way; a filled one is another starter's, who was quicker.
@@ -112,12 +119,8 @@ async function initialise(directory: string, setup: ServerSetup): Promise<void> 
   }
 }
 
-async function runInitdb(
-  directory: string,
-  binaries: Binaries,
-  user: ServerUser | undefined,
-  durable: boolean,
-): Promise<void> {
+/** @throws PostgresStartError DATA_DIRECTORY */
+export async function runInitdb(directory: string, { binaries, user, durable }: ServerSetup): Promise<void> {
   const { cwd, argument } = dataPlace(directory, user)
   const child = spawn(
     binaries.initdb,
@@ -170,17 +173,6 @@ function checkWhole(directory: string, binaries: Binaries, user: ServerUser | un
       'DATA_DIRECTORY',
       `${directory} belongs to root, as whom PostgreSQL does not run: chown -R ${user.uid}:${user.gid} ${directory}`,
     )
-}
-
-/** What starters left that were killed while they made the directory. */
-function sweepUnfinished(directory: string): void {
-  const prefix = `${basename(directory)}.init.`
-  const parent = resolve(directory, '..')
-  for (const name of readdirSync(parent)) {
-    if (!name.startsWith(prefix)) continue
-    const token = name.slice(prefix.length).split('.')[0]!
-    if (!tokenIsAlive(token)) rmSync(join(parent, name), { recursive: true, force: true })
-  }
 }
 
 function isEmptyDirectory(path: string): boolean {

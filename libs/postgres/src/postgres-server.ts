@@ -4,8 +4,9 @@ import { delay, messageOf, processState } from '@sluice/foundation'
 import pg from 'pg'
 import { PASSWORD_FILE, setSuperuserPassword, SUPERUSER, writeAuthenticationFiles } from './authentication.js'
 import { findBinaries } from './binaries.js'
-import { prepareDataDirectory, resolveDataDirectory, storedMajor } from './data-directory.js'
+import { prepareDataDirectory, resolveDataDirectory, runInitdb, storedMajor } from './data-directory.js'
 import { dataPlace } from './data-place.js'
+import { fillFromTemplate, type PostgresTemplate } from './from-template.js'
 import { directoryHolder, removeStalePidFile } from './pid-file.js'
 import { tokenIsAlive } from './process-token.js'
 import {
@@ -29,6 +30,8 @@ export interface PostgresOptions {
   readonly password?: string
   /** False gives up safety after a crash for speed: for data that is thrown away. */
   readonly durable: boolean
+  /** The content of a new data directory. It has no effect on one that exists. */
+  readonly template?: PostgresTemplate | undefined
   /** What the server says; `<dataDirectory>.log` when left out. */
   readonly logFile?: string
   /** Told what the person at the terminal should know, in sentences. */
@@ -154,13 +157,37 @@ async function start(options: PostgresOptions): Promise<PostgresServer> {
     directory: options.binaryDirectory,
     onLog,
   })
-  await prepareDataDirectory(dataDirectory, { binaries, user, durable: options.durable })
+  const { durable, template } = options
+  const setup = { binaries, user, durable, logFile }
   mkdirSync(dirname(logFile), { recursive: true })
-  return launchOn(options, { binaries, user, dataDirectory, logFile, durable: options.durable })
+  await prepareDataDirectory(dataDirectory, setup, (empty) =>
+    template === undefined
+      ? runInitdb(empty, setup)
+      : fillFromTemplate(empty, {
+          template,
+          setup,
+          onLog,
+          build: () => buildTemplate(template, { ...setup, dataDirectory: empty }),
+        }),
+  )
+  return launchOn(options, { ...setup, dataDirectory })
+}
+
+async function buildTemplate(
+  template: PostgresTemplate,
+  settings: Omit<Launch, 'port' | 'password'>,
+): Promise<void> {
+  await runInitdb(settings.dataDirectory, settings)
+  const server = await launchOn({}, settings)
+  try {
+    await template.fill(server)
+  } finally {
+    await server.stop()
+  }
 }
 
 async function launchOn(
-  { port: wantedPort, password: wantedPassword, onLog }: PostgresOptions,
+  { port: wantedPort, password: wantedPassword, onLog }: Pick<PostgresOptions, 'port' | 'password' | 'onLog'>,
   settings: Omit<Launch, 'port' | 'password'>,
 ): Promise<PostgresServer> {
   const { dataDirectory, logFile, user } = settings

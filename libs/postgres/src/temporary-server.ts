@@ -1,8 +1,7 @@
-import { chmodSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { type PostgresServer, startPostgres } from './postgres-server.js'
-import { processToken, tokenIsAlive } from './process-token.js'
+import { makeTemporaryFolder } from './temporary-folder.js'
 
 /** A server whose data goes when it stops. */
 export interface TemporaryServer {
@@ -20,15 +19,7 @@ export interface TemporaryServer {
  * @throws PostgresStartError
  */
 export async function startTemporaryPostgres({ name }: { readonly name: string }): Promise<TemporaryServer> {
-  const prefix = `sluice-${name}.`
-  for (const entry of readdirSync(tmpdir())) {
-    if (!entry.startsWith(prefix)) continue
-    const token = entry.slice(prefix.length).split('.')[0]!
-    if (!tokenIsAlive(token)) rmSync(join(tmpdir(), entry), { recursive: true, force: true })
-  }
-  const home = mkdtempSync(join(tmpdir(), `${prefix}${processToken(process.pid)}.`))
-  // The server may run as another user than we.
-  chmodSync(home, 0o755)
+  const home = makeTemporaryFolder(name)
   const remove = (): void => rmSync(home, { recursive: true, force: true, maxRetries: 3 })
   let server: PostgresServer
   try {

@@ -1,0 +1,39 @@
+import { readdirSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { messageOf } from '@sluice/foundation'
+import { PASSWORD_FILE, type ServerSetup } from './authentication.js'
+import { TemplateCache } from './template-cache.js'
+
+/** What a new data directory is to contain. It is built once and copied from a cache afterwards. */
+export interface PostgresTemplate {
+  readonly cacheDirectory: string
+  /** Must differ whenever `fill` gives another result. */
+  readonly key: string
+  fill(server: { createDatabase(name: string): Promise<string> }): Promise<void>
+}
+
+export interface TemplateSteps {
+  readonly template: PostgresTemplate
+  readonly setup: ServerSetup
+  /** Creates the content in the empty directory, and leaves its server stopped. */
+  readonly build: () => Promise<void>
+  readonly onLog: (line: string) => void
+}
+
+/** Fills an empty directory from the cache, or else builds it and caches a copy. An unusable cache only costs time. */
+export async function fillFromTemplate(directory: string, steps: TemplateSteps): Promise<void> {
+  const { template, setup, build, onLog } = steps
+  const warn = (error: unknown): void =>
+    onLog(`Cannot use the cache ${template.cacheDirectory}: ${messageOf(error)}`)
+  let cache: TemplateCache | undefined
+  try {
+    cache = new TemplateCache(template.cacheDirectory, template.key, setup.binaries)
+    if (await cache.copyTo(directory, setup)) return
+  } catch (error) {
+    warn(error)
+    for (const name of readdirSync(directory)) rmSync(join(directory, name), { recursive: true })
+  }
+  await build()
+  // Every copy gets a password of its own.
+  await cache?.store(directory, [PASSWORD_FILE]).catch(warn)
+}

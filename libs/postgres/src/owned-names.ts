@@ -1,0 +1,21 @@
+import { randomBytes } from 'node:crypto'
+import { readdirSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { processToken, tokenIsAlive } from './process-token.js'
+
+/** A unique file name that says which process uses it. */
+export function ownedName(prefix: string): string {
+  return `${prefix}${processToken(process.pid)}.${randomBytes(4).toString('hex')}`
+}
+
+/** Removes what processes that have ended left in a directory under such names. */
+export function sweepAbandoned(directory: string, prefix: string): void {
+  for (const name of readdirSync(directory)) {
+    if (!name.startsWith(prefix) || tokenIsAlive(name.slice(prefix.length).split('.')[0]!)) continue
+    try {
+      rmSync(join(directory, name), { recursive: true, force: true })
+    } catch {
+      // It belongs to another user, or another process is removing it.
+    }
+  }
+}

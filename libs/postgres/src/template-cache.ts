@@ -1,0 +1,150 @@
+import { createHash } from 'node:crypto'
+import {
+  chownSync,
+  constants,
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs'
+import { chown, copyFile, open } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { ServerSetup } from './authentication.js'
+import type { Binaries } from './binaries.js'
+import { ownedName, sweepAbandoned } from './owned-names.js'
+
+/** How many templates a cache keeps. Those that were used longest ago are removed. */
+const TEMPLATES_MAX = 8
+const TEMPLATE_PREFIX = 'postgres-'
+const DRAFT_PREFIX = 'draft.'
+const MANIFEST_FILE = 'manifest.json'
+const SYNCS_IN_FLIGHT = 8
+
+/** The paths in a data directory, parents first, each with its size in bytes; `null` for a directory. */
+type Manifest = readonly (readonly [path: string, size: number | null])[]
+
+/** Stopped data directories of one PostgreSQL installation, to be copied. Any number of processes may share a cache. */
+export class TemplateCache {
+  readonly #directory: string
+  readonly #template: string
+
+  /** @throws Error when the directory cannot be created, or another user could have put files there */
+  constructor(directory: string, key: string, { postgres }: Binaries) {
+    mkdirSync(directory, { recursive: true, mode: 0o700 })
+    const { uid, mode } = statSync(directory)
+    if (uid !== (process.getuid?.() ?? uid) || (mode & 0o002) !== 0)
+      throw new Error('other users can write to it')
+    const { size, mtimeMs } = statSync(postgres)
+    const hash = createHash('sha256').update(JSON.stringify([key, postgres, size, mtimeMs]))
+    this.#directory = directory
+    this.#template = join(directory, `${TEMPLATE_PREFIX}${hash.digest('hex').slice(0, 24)}`)
+  }
+
+  /**
+   * Copies the template into an empty directory.
+   * @returns false when there is no template
+   * @throws Error when the copy is incomplete; the template is then removed
+   */
+  async copyTo(target: string, setup: ServerSetup): Promise<boolean> {
+    if (!existsSync(this.#template)) return false
+    try {
+      const manifest = JSON.parse(readFileSync(join(this.#template, MANIFEST_FILE), 'utf8')) as Manifest
+      await copyTree(join(this.#template, 'data'), target, manifest, setup)
+      const now = new Date()
+      utimesSync(this.#template, now, now)
+      return true
+    } catch (error) {
+      // Programs that clean caches remove single files.
+      this.#remove(this.#template)
+      throw error
+    }
+  }
+
+  /** Keeps a copy of a stopped data directory, whole or not at all, unless another process was quicker. */
+  async store(source: string, leftOut: readonly string[]): Promise<void> {
+    sweepAbandoned(this.#directory, DRAFT_PREFIX)
+    const draft = join(this.#directory, ownedName(DRAFT_PREFIX))
+    try {
+      mkdirSync(join(draft, 'data'), { recursive: true, mode: 0o700 })
+      const manifest = manifestOf(source).filter(([path]) => !leftOut.includes(path))
+      await copyTree(source, join(draft, 'data'), manifest, { user: undefined, durable: true })
+      writeFileSync(join(draft, MANIFEST_FILE), JSON.stringify(manifest))
+      renameSync(draft, this.#template)
+    } catch (error) {
+      if (!existsSync(this.#template)) throw error
+    } finally {
+      rmSync(draft, { recursive: true, force: true })
+    }
+    this.#evict()
+  }
+
+  #evict(): void {
+    const usedAt = (path: string): number => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0
+    const templates = readdirSync(this.#directory)
+      .filter((name) => /^postgres-[0-9a-f]{24}$/.test(name))
+      .map((name) => join(this.#directory, name))
+      .sort((a, b) => usedAt(b) - usedAt(a))
+    for (const template of templates.slice(TEMPLATES_MAX)) this.#remove(template)
+  }
+
+  /** Renames it first, so that no other process finds half of it. */
+  #remove(template: string): void {
+    const aside = join(this.#directory, ownedName(DRAFT_PREFIX))
+    try {
+      renameSync(template, aside)
+    } catch {
+      // Another process has removed it.
+    }
+    rmSync(aside, { recursive: true, force: true })
+  }
+}
+
+function manifestOf(directory: string): Manifest {
+  return readdirSync(directory, { recursive: true, encoding: 'utf8' })
+    .sort()
+    .map((path) => {
+      const stats = lstatSync(join(directory, path))
+      return [path, stats.isDirectory() ? null : stats.size]
+    })
+}
+
+/** Returns or throws only when no copy is in flight any more. */
+async function copyTree(
+  from: string,
+  to: string,
+  manifest: Manifest,
+  { user, durable }: Pick<ServerSetup, 'user' | 'durable'>,
+): Promise<void> {
+  for (const [path] of manifest.filter(([, size]) => size === null)) {
+    mkdirSync(join(to, path), { mode: 0o700 })
+    if (user !== undefined) chownSync(join(to, path), user.uid, user.gid)
+  }
+  const files = manifest.filter(([, size]) => size !== null)
+  const copies = await Promise.allSettled(
+    files.map(async ([path, size]) => {
+      const target = join(to, path)
+      await copyFile(join(from, path), target, constants.COPYFILE_FICLONE)
+      if (statSync(target).size !== size) throw new Error(`${join(from, path)} has changed its size`)
+      if (user !== undefined) await chown(target, user.uid, user.gid)
+    }),
+  )
+  for (const copy of copies) if (copy.status === 'rejected') throw copy.reason
+  if (durable) await syncAll([to, ...manifest.map(([path]) => join(to, path))])
+}
+
+async function syncAll(paths: readonly string[]): Promise<void> {
+  const remaining = paths.values()
+  const work = async (): Promise<void> => {
+    for (const path of remaining) {
+      const file = await open(path)
+      await file.sync().finally(() => file.close())
+    }
+  }
+  await Promise.all(Array.from({ length: SYNCS_IN_FLIGHT }, work))
+}

@@ -16,6 +16,14 @@ const programs = ['cli', 'broker', 'write-manager', 'read-manager', 'load-balanc
   (name) => `apps/${name}/dist/main`,
 )
 
+/** Optional parts of pg and Fastify. Every process would parse them at its start. */
+const NEVER_LOADED = [
+  'pg-native',
+  '@fastify/ajv-compiler',
+  '@fastify/fast-json-stringify-compiler',
+  'light-my-request',
+]
+
 const client = 'libs/client/dist'
 const clientForRequire = 'libs/client/commonjs'
 const common = {
@@ -37,7 +45,7 @@ const bundles = await Promise.all([
     splitting: true,
     chunkNames: 'apps/shared/dist/[name]-[hash]',
     format: 'esm',
-    external: [...Object.keys(packageOf('.').dependencies), 'pg-native'],
+    external: [...Object.keys(packageOf('.').dependencies), ...NEVER_LOADED],
     banner: requireBanner('import.meta.url'),
   }),
   build({

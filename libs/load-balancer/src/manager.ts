@@ -56,6 +56,8 @@ const READY = { method: 'GET', path: '/health/ready' } as const
 
 /** A slow check may be a stall of this machine; two in a row are a manager that does not answer. */
 const slowChecksMax = 2
+/** How many health checks come in quick succession while a manager has never been ready. */
+const STARTING_CHECKS_MAX = 200
 /** A manager that did not begin a stream by then is given up. Milliseconds. */
 const STREAM_BEGINS_MS = 15_000
 /** Far longer than a manager lets a stream be silent. Milliseconds. */
@@ -266,13 +268,16 @@ export class Manager {
   }
 
   async #watch(): Promise<void> {
-    while (!this.#closing.signal.aborted) {
+    for (let checks = 1; !this.#closing.signal.aborted; checks++) {
       this.#wake = new AbortController()
       await this.#check()
-      // A suspicion that came up during the check wants a check of its own, a moment later.
-      const pauseMs = this.#wake.signal.aborted
-        ? Math.min(50, this.#limits.healthIntervalMs)
-        : this.#limits.healthIntervalMs
+      // A suspicion that came up during the check wants a check of its own, a moment later. So does a manager that is
+      // starting along with this process.
+      const isStarting = this.#hasAccessControl === undefined && checks < STARTING_CHECKS_MAX
+      const pauseMs =
+        this.#wake.signal.aborted || isStarting
+          ? Math.min(50, this.#limits.healthIntervalMs)
+          : this.#limits.healthIntervalMs
       // Closing aborts both.
       const pause = this.#wake.signal.aborted ? this.#closing.signal : this.#wake.signal
       await delay(pauseMs, pause).catch(() => undefined)

@@ -3,7 +3,6 @@ import { TLSSocket } from 'node:tls'
 import { BrokerError } from '@sluice/domain'
 import type { RpcCredentials } from '@sluice/rpc'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import { Agent, fetch as undiciFetch } from 'undici'
 
 /** In the headers `www-authenticate` and `authorization`. */
 const SCHEME = 'Sluice'
@@ -76,7 +75,7 @@ export async function fetchWithProof(
   init: HttpCall,
   { secrets, tls }: RpcCredentials,
 ): Promise<Response> {
-  const { url, fetch } = transportTo(address, tls)
+  const { url, fetch } = await transportTo(address, tls)
   const response = await fetch(url, init)
   const { nonce } = parametersOf(response.headers.get('www-authenticate') ?? undefined)
   if (response.status !== 401 || nonce === undefined || !secrets.isSet) return response
@@ -88,11 +87,13 @@ export async function fetchWithProof(
 }
 
 /** Another process of the cluster shows the certificate that this one checks, and the other way round. */
-function transportTo(
+async function transportTo(
   address: string,
   tls: RpcCredentials['tls'],
-): { readonly url: string; readonly fetch: typeof fetch } {
+): Promise<{ readonly url: string; readonly fetch: typeof fetch }> {
   if (tls?.isMutual !== true) return { url: address, fetch }
+  // Loaded on demand: it would add a tenth of a second to the start of every process.
+  const { Agent, fetch: undiciFetch } = await import('undici')
   const dispatcher = new Agent({ connect: { secureContext: tls.context }, pipelining: 0 })
   return {
     url: address.replace(/^http:/, 'https:'),

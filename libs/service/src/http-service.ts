@@ -2,7 +2,13 @@ import { randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { OPEN_PATHS, readCallFacts } from '@sluice/contracts'
 import { BrokerError, type Component } from '@sluice/domain'
-import Fastify, { LogController, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
+import Fastify, {
+  LogController,
+  type FastifyInstance,
+  type FastifyReply,
+  type FastifyRequest,
+  type FastifyServerOptions,
+} from 'fastify'
 import type { Logger } from 'pino'
 import { fail, failConnection, type LoggedIds, loggedIds, toFailure } from './http-failures.js'
 import { parseJsonBody } from './json-body.js'
@@ -29,6 +35,15 @@ const REQUEST_TIMEOUT_MS = 300_000
 /** Longer than any name in a path, also when each of its characters is escaped. */
 const PATH_PARAMETER_CHARACTERS_MAX = 1000
 
+/**
+ * Schemas only describe; the parsers of the contracts check, and name a field as the client spelt it. Without these Fastify
+ * would load its schema compilers, which the package leaves out (`scripts/bundle.js`).
+ */
+const NO_COMPILERS = {
+  buildValidator: () => () => () => true,
+  buildSerializer: () => () => JSON.stringify,
+} as unknown as NonNullable<NonNullable<FastifyServerOptions['schemaController']>['compilersFactory']>
+
 /** A Fastify server with the failures, the body rules, the health paths and the metrics that all processes share. */
 export function createHttpService(options: HttpServiceOptions): FastifyInstance {
   const { component, logger } = options
@@ -48,12 +63,10 @@ export function createHttpService(options: HttpServiceOptions): FastifyInstance 
       void fail(toFailure(error, idsOf(request), options), request, reply, component)
     },
     clientErrorHandler: (error, socket) => failConnection(error, socket, component),
-    ajv: { customOptions: { removeAdditional: false, coerceTypes: false, useDefaults: false } },
+    schemaController: { compilersFactory: NO_COMPILERS },
   }) as unknown as FastifyInstance
   closeIdleConnections(app)
   refuseWhileClosing(app, component)
-  // Schemas describe; the parsers of the contracts check, and name a field as the caller spelt it.
-  app.setValidatorCompiler(() => () => true)
   app.addHttpMethod('GET', { hasBody: true, overrideExisting: true })
   parseBodies(app)
   app.setErrorHandler((error, request, reply) => {

@@ -19,6 +19,7 @@ export default async function setup() {
   globalThis.sluiceTestPostgres = server
   process.env.SLUICE_TEST_POSTGRES_URL = server.url('postgres')
   process.env.SLUICE_TEST_PACKAGE_DIR = realpathSync(mkdtempSync(join(tmpdir(), 'sluice-package-')))
+  process.env.SLUICE_CACHE_DIR = join(root, 'node_modules/.cache/sluice')
   if (PROGRAMS.every((app) => existsSync(join(root, 'apps', app, 'dist/main.js'))))
     process.env.SLUICE_TEST_CLI = bundle()
 }

@@ -38,6 +38,8 @@ const READY_LINE = 'Sluice is ready'
 
 export interface ClusterOptions {
   readonly brokers?: number
+  /** Runs all services in one process: for tests that kill or pause none of them. */
+  readonly single?: boolean
   /** The public port; a free one if absent. */
   readonly port?: number
   /** More for the command line of `start`. */
@@ -88,7 +90,7 @@ export class LocalCluster {
 
   /** Starts the supervisor and waits until the cluster says that it is ready. */
   async up(brokers = this.#options.brokers ?? 3): Promise<void> {
-    const more = this.#options.args ?? []
+    const more = [...(this.#options.single === true ? ['--single'] : []), ...(this.#options.args ?? [])]
     // A module that is loaded first may change files of the build, which a bundle does not have.
     const program = this.#options.env?.['NODE_OPTIONS'] === undefined ? CLI : COMPILED_CLI
     const args = [program, 'start', '--brokers', String(brokers), ...more]

@@ -25,6 +25,8 @@ export interface ProcessEntry {
   readonly port: number | null
   /** Of a broker: the address of its database, which has its messages. May carry a password. */
   readonly database?: string
+  /** For a service inside the supervisor's process: when that began, which tells it from a later one with the same id. */
+  readonly hostStartedAt?: string
 }
 
 /** What outlives a stop: who the cluster is, where its processes listen, and which run now. */
@@ -103,7 +105,7 @@ function parseClusterState(value: unknown): ClusterState {
 }
 
 function parseEntry(value: unknown): ProcessEntry {
-  const { name, kind, id, pid, port, database } = toRecord(value, 'a process')
+  const { name, kind, id, pid, port, database, hostStartedAt } = toRecord(value, 'a process')
   if (typeof name !== 'string') throw new Error('the name of a process is not text')
   const known = PROCESS_KINDS.find((one) => one === kind)
   if (known === undefined) throw new Error(`kind of ${name} is not known`)
@@ -114,6 +116,7 @@ function parseEntry(value: unknown): ProcessEntry {
     pid: pid === null ? null : toNumber(pid, `pid of ${name}`),
     port: port === null ? null : toNumber(port, `port of ${name}`),
     ...(typeof database === 'string' ? { database } : {}),
+    ...(typeof hostStartedAt === 'string' ? { hostStartedAt } : {}),
   }
 }
 
@@ -136,6 +139,7 @@ interface ClusterFields {
   readonly id?: unknown
   readonly pid?: unknown
   readonly database?: unknown
+  readonly hostStartedAt?: unknown
 }
 
 function toNumber(value: unknown, what: string): number {

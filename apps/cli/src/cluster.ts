@@ -31,6 +31,8 @@ export interface ClusterParts {
   readonly isExisting: boolean
   readonly ports: ReadonlyMap<string, number>
   readonly scripts: ProcessScripts
+  /** Runs every service in this process. */
+  readonly isSingle: boolean
   /** What every process gets, before its own settings. */
   readonly baseEnv: Readonly<Record<string, string>>
   readonly databasePrefix: string
@@ -152,8 +154,13 @@ export class Cluster implements ProcessListener {
   }
 
   #manage(plan: ProcessPlan): ManagedProcess {
-    const { times, clock, baseEnv } = this.#parts
-    return new ManagedProcess({ ...plan, env: { ...baseEnv, ...plan.env } }, times, this, clock)
+    const { times, clock, baseEnv, isSingle } = this.#parts
+    return new ManagedProcess(
+      { ...plan, isHosted: isSingle, env: { ...baseEnv, ...plan.env } },
+      times,
+      this,
+      clock,
+    )
   }
 
   /** Adds the new brokers, in the order of their numbers. The others serve already, and go on when that fails. */

@@ -1,5 +1,4 @@
 import { userInfo } from 'node:os'
-import { join } from 'node:path'
 import { isatty } from 'node:tty'
 import { BUILD_VERSION, messageOf, systemClock } from '@sluice/foundation'
 import addCompletion from '@bomb.sh/tab/commander'
@@ -7,9 +6,7 @@ import { Command, InvalidArgumentError } from 'commander'
 import { addBackupCommands } from './backup/backup-commands.js'
 import { runExtraBroker } from './broker-command.js'
 import { brokerFetch } from './broker-fetch.js'
-import { type DataPaths } from './data-paths.js'
-import { type DatabaseServer, ExistingServers } from './database-server.js'
-import { EmbeddedPostgres } from './embedded-postgres.js'
+import { databaseOpener } from './database-opener.js'
 import { loadEnvFile } from './env-file.js'
 import { isInstalledPackage } from './installation.js'
 import { recoverApply, recoverPlan } from './recover-command.js'
@@ -65,8 +62,12 @@ program
   .command('start', { isDefault: true })
   .description('starts a whole cluster and runs it until Ctrl-C')
   .option(
+    '--single',
+    'runs everything in one process beside PostgreSQL, by default with one broker (SLUICE_SINGLE)',
+  )
+  .option(
     '--brokers <number>',
-    'brokers (SLUICE_BROKER_COUNT; as many as there are, and 3 in a new cluster); more than there are are added',
+    'number of brokers (SLUICE_BROKER_COUNT; default: unchanged, or 3 in a new cluster); a higher number adds brokers',
   )
   .option('--read-managers <number>', 'read managers (SLUICE_READ_MANAGER_COUNT, 2)')
   .option('--write-managers <number>', 'write managers (SLUICE_WRITE_MANAGER_COUNT, 1)')
@@ -105,6 +106,8 @@ program
       await runCluster(parts, stop.signal, (cluster) => stop.onSecond(() => cluster.killAll()))
       terminal.plain('stopped')
     })
+    // With --single, a service that did not stop in time would keep this process alive.
+    process.exit()
   })
 
 /** Load balancers, managers, brokers and PostgreSQL stop one after the other. */
@@ -327,23 +330,6 @@ async function guarded(action: () => void | Promise<void>, out = terminal): Prom
 }
 
 function startParts(settings: ClusterSettings): StartParts {
-  const openDatabases = opener(settings)
+  const openDatabases = databaseOpener(settings, terminal, clock)
   return { settings, scripts: installedScripts(), baseEnv, terminal, clock, openDatabases }
-}
-
-function opener(settings: ClusterSettings) {
-  return async (paths: DataPaths, port: number | undefined, changed: () => void): Promise<DatabaseServer> => {
-    if (settings.databaseUrls.length > 0) return new ExistingServers(settings.databaseUrls)
-    const logFile = join(paths.logs, 'postgres.log')
-    const { restartDelayMs } = settings
-    return EmbeddedPostgres.start({
-      dataDirectory: paths.postgres,
-      logFile,
-      port,
-      restartDelayMs,
-      terminal,
-      clock,
-      changed,
-    })
-  }
 }

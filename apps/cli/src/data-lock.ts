@@ -32,7 +32,7 @@ export class DataLock {
   /** @throws LockHeldError when a process that is alive holds it */
   static take(path: string): DataLock {
     mkdirSync(dirname(path), { recursive: true })
-    const own: Holder = { pid: process.pid, startedAt: startOf(process.pid) ?? '' }
+    const own: Holder = { pid: process.pid, startedAt: processStartedAt(process.pid) ?? '' }
     const text = `${JSON.stringify(own)}\n`
     const draft = `${path}.${process.pid}`
     writeFileSync(draft, text)
@@ -78,7 +78,7 @@ function holderOf(path: string): Holder | undefined {
   try {
     const { pid, startedAt } = JSON.parse(text) as Partial<Holder>
     if (typeof pid !== 'number' || typeof startedAt !== 'string') return undefined
-    return startOf(pid) === startedAt ? { pid, startedAt } : undefined
+    return processStartedAt(pid) === startedAt ? { pid, startedAt } : undefined
   } catch {
     return undefined
   }
@@ -108,7 +108,7 @@ function read(path: string): string | undefined {
 }
 
 /** When a process began; `undefined` when it does not run. */
-function startOf(pid: number): string | undefined {
+export function processStartedAt(pid: number): string | undefined {
   const state = processState(pid)
   return state.kind === 'running' ? state.startedAt : undefined
 }

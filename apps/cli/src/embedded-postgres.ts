@@ -3,6 +3,7 @@ import {
   type PostgresOptions,
   type PostgresServer,
   PostgresStartError,
+  type PostgresTemplate,
   startPostgres,
 } from '@sluice/postgres'
 import { type DatabaseServer, ensureDatabase } from './database-server.js'
@@ -14,6 +15,8 @@ export interface EmbeddedPostgresOptions {
   readonly logFile: string
   /** The port it had before; another one when that is taken. */
   readonly port: number | undefined
+  readonly durable: boolean
+  readonly template: PostgresTemplate | undefined
   readonly restartDelayMs: number
   readonly terminal: Terminal
   readonly clock: Clock
@@ -125,11 +128,12 @@ function launch(
   options: EmbeddedPostgresOptions,
   fixed: Pick<PostgresOptions, 'port' | 'password'> = {},
 ): Promise<PostgresServer> {
-  const { dataDirectory, logFile, terminal } = options
+  const { dataDirectory, logFile, durable, template, terminal } = options
   return startPostgres({
     dataDirectory,
     logFile,
-    durable: true,
+    durable,
+    template,
     onLog: (line) => terminal.notice(line),
     ...fixed,
   })

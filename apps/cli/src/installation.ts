@@ -6,3 +6,4 @@ export const isInstalledPackage = fileURLToPath(import.meta.url).includes(`${sep
 
 /** What a person types to start a cluster. */
 export const START_COMMAND = isInstalledPackage ? 'npx sluice start' : 'npm start'
+export const SINGLE_COMMAND = `${START_COMMAND}${isInstalledPackage ? '' : ' --'} --single`

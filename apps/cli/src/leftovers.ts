@@ -7,10 +7,11 @@ import { signalProcess, waitUntilGone } from './signal-process.js'
  * True when the process still runs. One that we forked counts only when its command line carries the
  * marks of this cluster: the id may belong to a stranger by now.
  */
-export function stillRuns(clusterId: string, { kind, name, pid }: ProcessEntry): boolean {
+export function stillRuns(clusterId: string, { kind, name, pid, hostStartedAt }: ProcessEntry): boolean {
   const state = pid === null ? undefined : processState(pid)
   if (state?.kind !== 'running') return false
   if (kind === 'supervisor' || kind === 'postgres') return true
+  if (hostStartedAt !== undefined) return state.startedAt === hostStartedAt
   const words = state.commandLine.split(' ')
   return processMarks(clusterId, name).every((mark) => words.includes(mark))
 }

@@ -1,13 +1,13 @@
-import { type ChildProcess, fork } from 'node:child_process'
-import { type Clock, type Deferred, deferred, delay, messageOf } from '@sluice/foundation'
-import { LineSplitter } from './line-splitter.js'
-import { ALLOCATOR, nodeArguments } from './process-settings.js'
+import { type Clock, delay } from '@sluice/foundation'
+import { forkService } from './fork-service.js'
+import { hostService } from './host-service.js'
+import type { ServiceRun } from './launcher.js'
 import type { ProcessPlan } from './process-plan.js'
 import { readiness } from './readiness.js'
 import { RestartDelay } from './restart-delay.js'
 
 const lastLinesMax = 20
-const readyPollMs = 50
+const readyPollMs = 25
 
 /** A process that did not come up, with what it said last. */
 export class ProcessStartError extends Error {
@@ -49,11 +49,7 @@ export interface ProcessTimes {
   readonly restartDelayMs: number
 }
 
-/**
- * A child process that is kept running. It is forked with a channel, on whose end ('disconnect') it
- * stops by itself, so that it does not outlive this process; and into a process group of its own, so
- * that Ctrl-C reaches this process alone, which then stops the children in order.
- */
+/** A service that is kept running: in a child process, or in this one if its plan says so. */
 export class ManagedProcess {
   readonly plan: ProcessPlan
   readonly #times: ProcessTimes
@@ -61,7 +57,7 @@ export class ManagedProcess {
   readonly #clock: Clock
   readonly #restartDelay: RestartDelay
   readonly #stopping = new AbortController()
-  #child: ChildProcess | undefined
+  #run: ServiceRun | undefined
   #exit: Promise<string> = Promise.resolve('was not started')
   #keeping: Promise<void> | undefined
   #lastLines: string[] = []
@@ -78,7 +74,7 @@ export class ManagedProcess {
 
   /** Of the process that runs now. */
   get pid(): number | undefined {
-    return this.#child?.pid
+    return this.#run?.pid
   }
 
   get ready(): boolean {
@@ -109,10 +105,10 @@ export class ManagedProcess {
   /** Asks the process to stop, and kills it when it does not. Gives how it went. */
   async stop(): Promise<'stopped' | 'killed'> {
     this.#stopping.abort(new Error('stopping'))
-    const child = this.#child
+    const run = this.#run
     let how: 'stopped' | 'killed' = 'stopped'
-    if (child !== undefined) {
-      child.kill('SIGTERM')
+    if (run !== undefined) {
+      run.terminate()
       const waiting = new AbortController()
       const late = delay(this.#times.stopTimeoutMs, waiting.signal).then(
         () => 'late',
@@ -120,7 +116,7 @@ export class ManagedProcess {
       )
       if ((await Promise.race([this.#exit.then(() => 'gone'), late])) === 'late') {
         how = 'killed'
-        child.kill('SIGKILL')
+        run.kill()
         await this.#exit
       }
       waiting.abort()
@@ -132,7 +128,7 @@ export class ManagedProcess {
   /** Ends the process at once. */
   kill(): void {
     this.#stopping.abort(new Error('stopping'))
-    this.#child?.kill('SIGKILL')
+    this.#run?.kill()
   }
 
   #isStopping(): boolean {
@@ -140,53 +136,17 @@ export class ManagedProcess {
   }
 
   #launch(): void {
-    const { kind, script, args, env } = this.plan
     this.#lastLines = []
     this.#ready = false
-    const ended = deferred<string>()
-    this.#exit = ended.promise
-    let child: ChildProcess
-    try {
-      child = fork(script, [...args], {
-        env: { ...ALLOCATOR, ...env },
-        execArgv: [...nodeArguments(kind)],
-        stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
-        detached: true,
-      })
-    } catch (error) {
-      // The system has no room for another process just now, for example.
-      this.#line(messageOf(error), true)
-      this.#over(undefined, 'cannot be started', ended)
-      return
-    }
-    this.#child = child
-    const out = new LineSplitter((line) => this.#line(line, false))
-    const err = new LineSplitter((line) => this.#line(line, true))
-    child.stdout?.on('data', (chunk: Buffer) => out.write(chunk))
-    child.stderr?.on('data', (chunk: Buffer) => err.write(chunk))
-    for (const stream of [child.stdout, child.stderr])
-      stream?.on('error', (error) => this.#line(messageOf(error), true))
-    child.on('error', (error) => {
-      this.#line(messageOf(error), true)
-      if (child.pid === undefined) this.#over(child, 'cannot be started', ended)
+    const launch = this.plan.isHosted === true ? hostService : forkService
+    const run = launch(this.plan, (text, fromStderr) => this.#line(text, fromStderr))
+    this.#run = run
+    this.#exit = run.ended.then((reason) => {
+      if (this.#run === run) this.#run = undefined
+      this.#ready = false
+      this.#listener.changed()
+      return reason
     })
-    // 'close' comes after 'exit', once everything the process wrote has been read.
-    child.once('close', (code, signal) => {
-      out.end()
-      err.end()
-      this.#over(
-        child,
-        signal === null ? `ended with code ${code ?? 'unknown'}` : `was ended by ${signal}`,
-        ended,
-      )
-    })
-    this.#listener.changed()
-  }
-
-  #over(child: ChildProcess | undefined, reason: string, ended: Deferred<string>): void {
-    if (this.#child === child) this.#child = undefined
-    this.#ready = false
-    ended.resolve(reason)
     this.#listener.changed()
   }
 
@@ -236,10 +196,10 @@ export class ManagedProcess {
   /** A restarted process may take its time: it waits for others, and is not given up. */
   async #recover(): Promise<void> {
     const { host, port, name, readyPath } = this.plan
-    const child = this.#child
+    const run = this.#run
     const exit = this.#exit.then(() => 'ended')
-    if (child === undefined) return
-    while (this.#child === child && !this.#isStopping()) {
+    if (run === undefined) return
+    while (this.#run === run && !this.#isStopping()) {
       if ((await Promise.race([exit, readiness({ host, port, path: readyPath }, 1000)])) === true) {
         this.#ready = true
         this.#listener.recovered(name)

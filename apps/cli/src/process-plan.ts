@@ -1,3 +1,4 @@
+import { processStartedAt } from './data-lock.js'
 import type { ProcessEntry, ProcessKind } from './cluster-file.js'
 
 /** How one process of the cluster is started: everything that the supervisor needs to know of it. */
@@ -7,6 +8,8 @@ export interface ProcessPlan {
   readonly id: number
   readonly host: string
   readonly port: number
+  /** True when it runs inside the supervisor's process, as with `--single`. */
+  readonly isHosted?: boolean
   /** Absolute path of the JavaScript file to run. */
   readonly script: string
   /** What the process does with them is its own affair; they also mark it as ours in the process table. */
@@ -22,7 +25,19 @@ export function processMarks(clusterId: string, name: string): readonly string[]
 }
 
 /** The process as the state file names it. */
-export function entryOf({ name, kind, id, port, env }: ProcessPlan, pid: number | undefined): ProcessEntry {
+export function entryOf(
+  { name, kind, id, port, env, isHosted }: ProcessPlan,
+  pid: number | undefined,
+): ProcessEntry {
   const database = env['BROKER_DATABASE_URL']
-  return { name, kind, id, pid: pid ?? null, port, ...(database === undefined ? {} : { database }) }
+  const hostStartedAt = isHosted === true && pid !== undefined ? processStartedAt(pid) : undefined
+  return {
+    name,
+    kind,
+    id,
+    pid: pid ?? null,
+    port,
+    ...(database === undefined ? {} : { database }),
+    ...(hostStartedAt === undefined ? {} : { hostStartedAt }),
+  }
 }

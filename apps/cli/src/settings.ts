@@ -14,6 +14,10 @@ export interface ClusterSettings {
   readonly clusterUrl: string
   /** Access key that commands show; empty: that of the data directory. */
   readonly accessKey: string
+  /** Runs the load balancer, the managers and the brokers in one process. */
+  readonly isSingle?: boolean
+  /** Holds prepared PostgreSQL directories, which new clusters copy; absent: each runs `initdb` and the migrations. */
+  readonly cacheDirectory?: string | undefined
   readonly brokerCount: number
   readonly readManagerCount: number
   readonly writeManagerCount: number
@@ -33,6 +37,7 @@ export interface ClusterSettings {
 
 /** What the command line says; it comes before the environment. */
 export interface SettingsFlags {
+  readonly single?: true
   readonly brokers?: string
   readonly readManagers?: string
   readonly writeManagers?: string
@@ -54,6 +59,8 @@ export function readSettings(env: NodeJS.ProcessEnv, flags: SettingsFlags): Clus
     ...(flags.innerPorts === undefined ? {} : { SLUICE_INNER_PORTS: flags.innerPorts }),
     ...(flags.dataDir === undefined ? {} : { SLUICE_DATA_DIR: flags.dataDir }),
   })
+  const isSingle =
+    reader.choice('SLUICE_SINGLE', ['false', 'true'], 'false') === 'true' || flags.single === true
   const settings: ClusterSettings = {
     dataDirectory: reader.path('SLUICE_DATA_DIR', { fallback: './.sluice' }),
     host: reader.string('SLUICE_HOST', { fallback: '127.0.0.1' }),
@@ -65,8 +72,17 @@ export function readSettings(env: NodeJS.ProcessEnv, flags: SettingsFlags): Clus
     access: readPublicAccess(reader),
     clusterUrl: reader.string('SLUICE_URL', { fallback: '' }).trim(),
     accessKey: reader.string('SLUICE_KEY', { fallback: '' }),
-    brokerCount: reader.integer('SLUICE_BROKER_COUNT', { min: 1, max: 99, fallback: 3 }),
-    readManagerCount: reader.integer('SLUICE_READ_MANAGER_COUNT', { min: 1, max: 99, fallback: 2 }),
+    isSingle,
+    cacheDirectory:
+      reader.string('SLUICE_CACHE_DIR', { fallback: '' }) === ''
+        ? undefined
+        : reader.path('SLUICE_CACHE_DIR'),
+    brokerCount: reader.integer('SLUICE_BROKER_COUNT', { min: 1, max: 99, fallback: isSingle ? 1 : 3 }),
+    readManagerCount: reader.integer('SLUICE_READ_MANAGER_COUNT', {
+      min: 1,
+      max: 99,
+      fallback: isSingle ? 1 : 2,
+    }),
     writeManagerCount: reader.integer('SLUICE_WRITE_MANAGER_COUNT', { min: 1, max: 99, fallback: 1 }),
     loadBalancerCount: reader.integer('SLUICE_LOAD_BALANCER_COUNT', { min: 1, max: 99, fallback: 1 }),
     databaseUrls: reader.parse(

@@ -18,8 +18,8 @@ import { prepareGitIgnore } from './git-ignore.js'
 import { type DataPaths, dataPaths } from './data-paths.js'
 import { freeReserves } from './free-reserves.js'
 import { givenUpBrokers, noteGivenUp } from './given-up.js'
-import type { DatabaseServer } from './database-server.js'
-import { START_COMMAND } from './installation.js'
+import type { OpenDatabases } from './database-opener.js'
+import { SINGLE_COMMAND, START_COMMAND } from './installation.js'
 import { knownBrokers, predatesCredentials } from './known-brokers.js'
 import { leftovers, stopLeftovers } from './leftovers.js'
 import { ProcessStartError } from './managed-process.js'
@@ -43,11 +43,7 @@ export interface StartParts {
   readonly isRestore?: boolean
   readonly scripts: ProcessScripts
   readonly baseEnv: Readonly<Record<string, string>>
-  readonly openDatabases: (
-    paths: DataPaths,
-    port: number | undefined,
-    changed: () => void,
-  ) => Promise<DatabaseServer>
+  readonly openDatabases: OpenDatabases
   readonly terminal: Terminal
   readonly clock: Clock
 }
@@ -262,6 +258,7 @@ function clusterParts(
     shape,
     ports,
     scripts,
+    isSingle: settings.isSingle === true,
     baseEnv,
     databasePrefix: settings.databasePrefix,
     openDatabases: (changed) => openDatabases(paths, postgresPort, changed),
@@ -311,7 +308,7 @@ function describe({ settings, terminal, baseEnv }: StartParts, paths: DataPaths,
     `pages ${address}/console`,
     ...(existsSync(paths.adminKey) ? [`key   ${paths.adminKey}, which may do everything`] : []),
     `logs  ${paths.logs}`,
-    `stop  Ctrl-C; the data stays, and ${START_COMMAND} goes on with it`,
+    `stop  Ctrl-C; the data stays, and ${settings.isSingle === true ? SINGLE_COMMAND : START_COMMAND} goes on with it`,
   ])
 }
 

@@ -66,6 +66,8 @@ describe('the embedded server', () => {
       dataDirectory: join(world.directory, 'postgres'),
       logFile: join(world.directory, 'postgres.log'),
       port: undefined,
+      durable: true,
+      template: undefined,
       restartDelayMs: 10,
       terminal: world.terminal,
       clock: systemClock,

@@ -1,13 +1,5 @@
-import { messageOf } from '@sluice/foundation'
-import type { Logger } from 'pino'
-import { ConfigError } from './env-reader.js'
-
-export interface Service {
-  /** Refuses new work, drains, closes. May be called twice. */
-  stop(): Promise<void>
-  /** Resolves with the reason when the service finds that it must not go on. */
-  readonly failed?: Promise<Error>
-}
+import { createLogger } from './logger.js'
+import { logStartFailure, type Service, type StartService } from './service.js'
 
 const STOP_DEADLINE_MS = 10_000
 
@@ -15,10 +7,9 @@ const STOP_DEADLINE_MS = 10_000
  * Runs a process: starts the service, stops it on SIGTERM, SIGINT or when the parent is gone, and ends
  * with 0 when that went well. A start that fails, or an error nobody handled, ends it with 1.
  */
-export async function runService(
-  start: (signal: AbortSignal) => Promise<Service>,
-  logger: Logger,
-): Promise<void> {
+export async function runService(component: string, start: StartService): Promise<void> {
+  const { env } = process
+  const logger = createLogger({ component, level: env['SLUICE_LOG_LEVEL'] ?? 'info' })
   const starting = new AbortController()
   let service: Service | undefined
   const state = { stopping: false }
@@ -59,11 +50,10 @@ export async function runService(
     end(1)
   })
   try {
-    service = await start(starting.signal)
+    service = await start({ env, logger, signal: starting.signal })
   } catch (err) {
     if (state.stopping) end(0)
-    if (err instanceof ConfigError) logger.fatal({ mistakes: err.mistakes }, err.message)
-    else logger.fatal({ err }, `cannot start: ${messageOf(err)}`)
+    logStartFailure(logger, err)
     end(1)
   }
   void service?.failed?.then((err) => {

@@ -1,2 +1,10 @@
-export { startWriteManager } from './app.js'
-export { readWriteManagerConfig } from './config.js'
+import { entropy, systemClock } from '@sluice/foundation'
+import { openTracing, type StartService } from '@sluice/service'
+import { startWriteManager } from './app.js'
+import { readWriteManagerConfig } from './config.js'
+
+export const startService: StartService = async ({ env, logger, signal }) => {
+  const config = readWriteManagerConfig(env)
+  const tracing = await openTracing(env, { component: 'write-manager', logger })
+  return startWriteManager(config, { clock: systemClock, random: entropy(), logger, tracing }, signal)
+}

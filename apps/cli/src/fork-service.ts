@@ -1,0 +1,53 @@
+import { type ChildProcess, fork } from 'node:child_process'
+import { deferred, messageOf } from '@sluice/foundation'
+import type { Launcher } from './launcher.js'
+import { LineSplitter } from './line-splitter.js'
+import { ALLOCATOR, nodeArguments } from './process-settings.js'
+
+/**
+ * Runs a service as a child process. It is forked with a channel, on whose end ('disconnect') it stops by itself, so that it
+ * does not outlive this process; and into a process group of its own, so that Ctrl-C reaches this process alone, which then
+ * stops the children in order.
+ */
+export const forkService: Launcher = ({ kind, script, args, env }, onLine) => {
+  const ended = deferred<string>()
+  let child: ChildProcess | undefined
+  try {
+    child = fork(script, [...args], {
+      env: { ...ALLOCATOR, ...env },
+      execArgv: [...nodeArguments(kind)],
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+      detached: true,
+    })
+    watch(child, onLine, ended.resolve)
+  } catch (error) {
+    // The system has no room for another process just now, for example.
+    onLine(messageOf(error), true)
+    ended.resolve('cannot be started')
+  }
+  return {
+    pid: child?.pid,
+    ended: ended.promise,
+    terminate: () => child?.kill('SIGTERM'),
+    kill: () => child?.kill('SIGKILL'),
+  }
+}
+
+function watch(child: ChildProcess, onLine: Parameters<Launcher>[1], onEnd: (how: string) => void): void {
+  const out = new LineSplitter((line) => onLine(line, false))
+  const err = new LineSplitter((line) => onLine(line, true))
+  child.stdout?.on('data', (chunk: Buffer) => out.write(chunk))
+  child.stderr?.on('data', (chunk: Buffer) => err.write(chunk))
+  for (const stream of [child.stdout, child.stderr])
+    stream?.on('error', (error) => onLine(messageOf(error), true))
+  child.on('error', (error) => {
+    onLine(messageOf(error), true)
+    if (child.pid === undefined) onEnd('cannot be started')
+  })
+  // 'close' comes after 'exit', once everything the process wrote has been read.
+  child.once('close', (code, signal) => {
+    out.end()
+    err.end()
+    onEnd(signal === null ? `ended with code ${code ?? 'unknown'}` : `was ended by ${signal}`)
+  })
+}

@@ -1,0 +1,56 @@
+import { once } from 'node:events'
+import { deferred } from '@sluice/foundation'
+import { createLogger, logStartFailure, type Service, type StartService } from '@sluice/service'
+import type { Launcher } from './launcher.js'
+import type { ProcessPlan } from './process-plan.js'
+
+/** The same functions that `apps/<kind>` runs. Other commands than `start --single` never load them. */
+const SERVICES: Readonly<
+  Record<ProcessPlan['kind'], () => Promise<{ readonly startService: StartService }>>
+> = {
+  broker: () => import('@sluice/broker'),
+  'write-manager': () => import('@sluice/write-manager'),
+  'read-manager': () => import('@sluice/read-manager'),
+  'load-balancer': () => import('@sluice/load-balancer'),
+}
+
+/**
+ * Runs a service in this process, with the settings and ports that it would have in its own. Code cannot be killed: `kill`
+ * only stops waiting for it, and the caller must then exit.
+ */
+export const hostService: Launcher = (plan, onLine) => {
+  const stopping = new AbortController()
+  const killed = deferred<string>()
+  return {
+    pid: process.pid,
+    ended: Promise.race([run(plan, (text) => onLine(text, false), stopping.signal), killed.promise]),
+    terminate: () => stopping.abort(new Error('stopping')),
+    kill: () => killed.resolve('was abandoned'),
+  }
+}
+
+async function run(
+  { kind, env }: ProcessPlan,
+  onLine: (text: string) => void,
+  signal: AbortSignal,
+): Promise<string> {
+  const logger = createLogger({
+    component: kind,
+    level: env['SLUICE_LOG_LEVEL'] ?? 'info',
+    destination: { write: (line) => onLine(line.trimEnd()) },
+  })
+  const terminated = once(signal, 'abort').then(() => undefined)
+  let service: Service
+  try {
+    const { startService } = await SERVICES[kind]()
+    service = await startService({ env, logger, signal })
+  } catch (err) {
+    if (!signal.aborted) logStartFailure(logger, err)
+    return 'cannot be started'
+  }
+  const failure = await Promise.race([terminated, service.failed ?? terminated])
+  if (failure === undefined) logger.info('stopping')
+  else logger.fatal({ err: failure }, `cannot go on: ${failure.message}`)
+  await service.stop().catch((err: unknown) => logger.error({ err }, 'stopping failed'))
+  return failure === undefined ? 'stopped' : 'failed'
+}

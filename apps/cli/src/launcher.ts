@@ -1,0 +1,15 @@
+import type { ProcessPlan } from './process-plan.js'
+
+/** One run of a broker, a manager or a load balancer. */
+export interface ServiceRun {
+  /** `undefined` when no process could be created. */
+  readonly pid: number | undefined
+  /** Resolves when the run is over, with the end of a sentence that says how. */
+  readonly ended: Promise<string>
+  /** Asks for a graceful stop. */
+  terminate(): void
+  kill(): void
+}
+
+/** Starts a service without waiting for it. `onLine` receives each line that it logs. */
+export type Launcher = (plan: ProcessPlan, onLine: (text: string, fromStderr: boolean) => void) => ServiceRun

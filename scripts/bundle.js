@@ -26,6 +26,8 @@ const NEVER_LOADED = [
 
 const client = 'libs/client/dist'
 const clientForRequire = 'libs/client/commonjs'
+const testBroker = 'apps/cli/dist/test-broker'
+const testBrokerForRequire = 'apps/cli/commonjs/test-broker'
 const common = {
   absWorkingDir: root,
   bundle: true,
@@ -40,7 +42,7 @@ rmSync(out, { recursive: true, force: true })
 const bundles = await Promise.all([
   build({
     ...common,
-    entryPoints: Object.fromEntries(programs.map((path) => [path, `${path}.js`])),
+    entryPoints: Object.fromEntries([...programs, `${testBroker}/main`].map((path) => [path, `${path}.js`])),
     outdir: out,
     splitting: true,
     chunkNames: 'apps/shared/dist/[name]-[hash]',
@@ -62,8 +64,18 @@ const bundles = await Promise.all([
     outdir: join(out, clientForRequire),
     format: 'cjs',
   }),
+  build({ ...common, entryPoints: [`${testBroker}/index.js`], outdir: join(out, testBroker), format: 'esm' }),
+  build({
+    ...common,
+    entryPoints: [`${testBroker}/index.js`],
+    outdir: join(out, testBrokerForRequire),
+    format: 'cjs',
+    define: { 'import.meta.url': 'ownUrl' },
+    banner: { js: "'use strict';const ownUrl=require('node:url').pathToFileURL(__filename).href;" },
+  }),
 ])
-writeFileSync(join(out, clientForRequire, 'package.json'), '{ "type": "commonjs" }\n')
+for (const folder of [clientForRequire, testBrokerForRequire])
+  writeFileSync(join(out, folder, 'package.json'), '{ "type": "commonjs" }\n')
 
 cpSync(join(root, 'migrations'), join(out, 'migrations'), { recursive: true })
 cpSync(join(root, '.env.example'), join(out, '.env.example'))
@@ -71,6 +83,8 @@ const pageFiles = await buildPages()
 for (const pages of ['console', 'docs'])
   cpSync(join(root, 'apps/console/dist', pages), join(out, 'apps/console/dist', pages), { recursive: true })
 for (const target of [client, clientForRequire]) copyDeclarations(client, target)
+for (const target of [testBroker, testBrokerForRequire])
+  copyDeclarations(testBroker, target, /^(index|test-broker-error)\./)
 writeFileSync(
   join(out, 'THIRD-PARTY-LICENSES.txt'),
   licences([...bundles.flatMap(({ metafile }) => Object.keys(metafile.inputs)), ...pageFiles]),
@@ -82,9 +96,9 @@ function requireBanner(base) {
 }
 
 /** The types of a package, without its source maps. */
-function copyDeclarations(folder, target) {
+function copyDeclarations(folder, target, names = /./) {
   for (const file of readdirSync(join(root, folder), { recursive: true })) {
-    if (!file.endsWith('.d.ts')) continue
+    if (!file.endsWith('.d.ts') || !names.test(file)) continue
     mkdirSync(join(out, target, file, '..'), { recursive: true })
     const text = readFileSync(join(root, folder, file), 'utf8')
     writeFileSync(join(out, target, file), text.replace(/\/\/# sourceMappingURL=.*\n?$/, ''))

@@ -1,6 +1,5 @@
 import { join } from 'node:path'
 import type { Clock } from '@sluice/foundation'
-import type { PostgresTemplate } from '@sluice/postgres'
 import type { DataPaths } from './data-paths.js'
 import { type DatabaseServer, ExistingServers } from './database-server.js'
 import { EmbeddedPostgres } from './embedded-postgres.js'
@@ -26,35 +25,21 @@ export function databaseOpener(
 ): OpenDatabases {
   return async (paths, port, changed) => {
     if (settings.databaseUrls.length > 0) return new ExistingServers(settings.databaseUrls)
+    const { cacheDirectory } = settings
+    const template =
+      cacheDirectory === undefined
+        ? undefined
+        : await (await import('./broker-template.js')).brokerTemplate(cacheDirectory, settings)
     return EmbeddedPostgres.start({
       dataDirectory: paths.postgres,
       logFile: join(paths.logs, 'postgres.log'),
       port,
       durable,
-      template: await brokerTemplate(settings),
+      template,
       restartDelayMs: settings.restartDelayMs,
       terminal,
       clock,
       changed,
     })
-  }
-}
-
-/** A data directory in which the database of each broker is created and migrated. */
-async function brokerTemplate(settings: ClusterSettings): Promise<PostgresTemplate | undefined> {
-  const { cacheDirectory, brokerCount, databasePrefix } = settings
-  if (cacheDirectory === undefined) return undefined
-  const { migrateDatabase, migrationsDigest } = await import('@sluice/persistence')
-  return {
-    cacheDirectory,
-    key: `${databasePrefix} ${brokerCount} ${await migrationsDigest()}`,
-    fill: async (server) => {
-      for (let number = 1; number <= brokerCount; number++)
-        await migrateDatabase({
-          url: await server.createDatabase(`${databasePrefix}${number}`),
-          mayBeOff: ['fsync', 'full_page_writes'],
-          applicationName: 'sluice',
-        })
-    },
   }
 }

@@ -28,6 +28,7 @@ export const forkService: Launcher = ({ kind, script, args, env }, onLine) => {
   return {
     pid: child?.pid,
     ended: ended.promise,
+    mayListen: () => true,
     terminate: () => child?.kill('SIGTERM'),
     kill: () => child?.kill('SIGKILL'),
   }

@@ -21,9 +21,12 @@ const SERVICES: Readonly<
 export const hostService: Launcher = (plan, onLine) => {
   const stopping = new AbortController()
   const killed = deferred<string>()
+  let isStarted = false
+  const events = { onLine: (text: string) => onLine(text, false), onStarted: () => void (isStarted = true) }
   return {
     pid: process.pid,
-    ended: Promise.race([run(plan, (text) => onLine(text, false), stopping.signal), killed.promise]),
+    ended: Promise.race([run(plan, events, stopping.signal), killed.promise]),
+    mayListen: () => isStarted,
     terminate: () => stopping.abort(new Error('stopping')),
     kill: () => killed.resolve('was abandoned'),
   }
@@ -31,7 +34,7 @@ export const hostService: Launcher = (plan, onLine) => {
 
 async function run(
   { kind, env }: ProcessPlan,
-  onLine: (text: string) => void,
+  { onLine, onStarted }: { readonly onLine: (text: string) => void; readonly onStarted: () => void },
   signal: AbortSignal,
 ): Promise<string> {
   const logger = createLogger({
@@ -48,6 +51,7 @@ async function run(
     if (!signal.aborted) logStartFailure(logger, err)
     return 'cannot be started'
   }
+  onStarted()
   const failure = await Promise.race([terminated, service.failed ?? terminated])
   if (failure === undefined) logger.info('stopping')
   else logger.fatal({ err: failure }, `cannot go on: ${failure.message}`)

@@ -6,6 +6,8 @@ export interface ServiceRun {
   readonly pid: number | undefined
   /** Resolves when the run is over, with the end of a sentence that says how. */
   readonly ended: Promise<string>
+  /** False while it is known not to have its port: a response from there would be another program's. */
+  mayListen(): boolean
   /** Asks for a graceful stop. */
   terminate(): void
   kill(): void

@@ -156,12 +156,19 @@ export class ManagedProcess {
     this.#listener.line(this.plan.name, text, fromStderr)
   }
 
+  async #readiness(): Promise<true | string> {
+    const { host, port, readyPath } = this.plan
+    return this.#run?.mayListen() === true
+      ? readiness({ host, port, path: readyPath }, 1000)
+      : 'it is still starting'
+  }
+
   async #untilReady(startedAt: number, progressAt: () => number): Promise<void> {
-    const { host, port, name, readyPath } = this.plan
+    const { name } = this.plan
     const { startTimeoutMs } = this.#times
     const exit = this.#exit.then((ended) => ({ ended }))
     for (;;) {
-      const state = await Promise.race([exit, readiness({ host, port, path: readyPath }, 1000)])
+      const state = await Promise.race([exit, this.#readiness()])
       if (state === true) break
       if (typeof state === 'object') throw new ProcessStartError(name, state.ended, this.#lastLines, true)
       if (this.#clock.monotonic() - Math.max(startedAt, progressAt()) > startTimeoutMs) {
@@ -195,12 +202,12 @@ export class ManagedProcess {
 
   /** A restarted process may take its time: it waits for others, and is not given up. */
   async #recover(): Promise<void> {
-    const { host, port, name, readyPath } = this.plan
+    const { name } = this.plan
     const run = this.#run
     const exit = this.#exit.then(() => 'ended')
     if (run === undefined) return
     while (this.#run === run && !this.#isStopping()) {
-      if ((await Promise.race([exit, readiness({ host, port, path: readyPath }, 1000)])) === true) {
+      if ((await Promise.race([exit, this.#readiness()])) === true) {
         this.#ready = true
         this.#listener.recovered(name)
         return

@@ -41,6 +41,10 @@ export interface StartParts {
   readonly accessControl?: boolean
   /** A backup is being restored, which begins with this start. */
   readonly isRestore?: boolean
+  /** Leaves the documented inner ports to other clusters. */
+  readonly avoidsUsualPorts?: boolean
+  /** Called when the cluster serves, instead of printing how to use it. */
+  readonly onReady?: () => void
   readonly scripts: ProcessScripts
   readonly baseEnv: Readonly<Record<string, string>>
   readonly openDatabases: OpenDatabases
@@ -97,7 +101,8 @@ export async function runCluster(
       )
       if (cluster === undefined) return
       try {
-        describe({ ...parts, baseEnv }, paths, cluster)
+        if (parts.onReady === undefined) describe({ ...parts, baseEnv }, paths, cluster)
+        else parts.onReady()
         terminal.showLogs()
         await aborted(signal)
         terminal.plain('stopping …')
@@ -220,7 +225,8 @@ async function startWithPorts(
   const { shape, terminal } = parts
   const had = portsOf(before?.processes ?? [])
   const { innerPorts, databaseUrls } = parts.settings
-  const wishes = portWishes(shape, had, { range: innerPorts, hasPostgres: databaseUrls.length === 0 })
+  const usual = portWishes(shape, had, { range: innerPorts, hasPostgres: databaseUrls.length === 0 })
+  const wishes = parts.avoidsUsualPorts === true ? usual.map((wish) => ({ ...wish, preferred: [] })) : usual
   for (let attempt = 1; ; attempt += 1) {
     const ports = await choosePorts(INTERNAL_HOST, wishes, parts.claims)
     const cluster = new Cluster({

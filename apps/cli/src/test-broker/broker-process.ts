@@ -1,0 +1,142 @@
+import { type ChildProcess, fork } from 'node:child_process'
+import { rm } from 'node:fs/promises'
+import type { Socket } from 'node:net'
+import { fileURLToPath } from 'node:url'
+import { type Deferred, deferred } from '@sluice/foundation'
+import { LineSplitter } from '../line-splitter.js'
+import { type BrokerMessage, type DrainedRequest, START_ID } from './messages.js'
+import { TestBrokerError } from './test-broker-error.js'
+
+/** The same file from the sources, from what is built of them, and from the CommonJS bundle. */
+const PROGRAM = fileURLToPath(new URL('../../dist/test-broker/main.js', import.meta.url))
+
+/** The rest of the environment is the application's: its `DATABASE_URL` and `NODE_OPTIONS` are not meant for the broker. */
+const INHERITED = ['PATH', 'HOME', 'TMPDIR', 'XDG_CACHE_HOME', 'LD_LIBRARY_PATH', 'SLUICE_CACHE_DIR']
+const LAST_LINES_MAX = 20
+
+/** The child process of a test broker. It uses no timer, and keeps its parent alive only while the parent awaits it. */
+export class BrokerProcess {
+  readonly #child: ChildProcess
+  readonly #start = deferred<string>()
+  readonly #pending = new Map<number, Deferred<string>>([[START_ID, this.#start]])
+  readonly #lastLines: string[] = []
+  /** Resolves when the process and its folder are gone; with an error if it did not stop as it should. */
+  readonly #ended: Promise<TestBrokerError | undefined>
+  #lastId = START_ID
+  #folder: string | undefined
+  #isStopping = false
+  #hasExited = false
+
+  constructor(settings: Readonly<Record<string, string>>, onLog: ((line: string) => void) | undefined) {
+    const inherited = Object.fromEntries(INHERITED.map((name) => [name, process.env[name]]))
+    const child = fork(PROGRAM, [], {
+      // Node passes the coverage directory on unless it is named.
+      env: { ...inherited, NODE_V8_COVERAGE: '', ...settings },
+      execArgv: [],
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+      // A signal to the test's process group must leave it alive to clean up.
+      detached: true,
+    })
+    this.#child = child
+    const outputsClosed = [child.stdout, child.stderr].map((output) => this.#read(output, onLog))
+    child.on('message', (message: BrokerMessage) => this.#receive(message))
+    // 'close' is not emitted after `disconnect()`.
+    const exited = new Promise<string | undefined>((resolve) => {
+      child.once('exit', (code, signal) =>
+        resolve(code === 0 ? undefined : (signal ?? `exit code ${code ?? 0}`)),
+      )
+      child.on('error', (error) => {
+        if (child.pid === undefined) resolve(error.message)
+      })
+    })
+    this.#ended = Promise.all([exited, ...outputsClosed]).then(([failure]) => this.#cleanUp(failure))
+  }
+
+  /** @returns the URL */
+  async started(): Promise<string> {
+    try {
+      return await this.#start.promise
+    } catch (error) {
+      await this.stop().catch(() => undefined)
+      throw new TestBrokerError(
+        'START_FAILED',
+        `Could not start the test broker. ${(error as Error).message}`,
+      )
+    }
+  }
+
+  async request(request: Omit<DrainedRequest, 'id'>): Promise<void> {
+    if (this.#isStopping || this.#hasExited) throw (await this.#ended) ?? stopped()
+    const response = deferred<string>()
+    this.#lastId += 1
+    this.#pending.set(this.#lastId, response)
+    this.#holdParent()
+    // A channel that is closed ends in `#cleanUp`, which rejects the request.
+    this.#child.send({ ...request, id: this.#lastId } satisfies DrainedRequest, () => undefined)
+    await response.promise
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopping = true
+    this.#holdParent()
+    if (this.#child.connected) this.#child.disconnect()
+    const failure = await this.#ended
+    if (failure !== undefined) throw failure
+  }
+
+  #receive(message: BrokerMessage): void {
+    if (message.kind === 'folder') {
+      this.#folder = message.path
+      return
+    }
+    const response = this.#pending.get(message.id)
+    this.#pending.delete(message.id)
+    this.#holdParent()
+    if (message.kind === 'done') response?.resolve(message.value)
+    else response?.reject(new TestBrokerError(message.code, message.message))
+  }
+
+  #holdParent(): void {
+    const { channel, stdout, stderr } = this.#child
+    const isAwaited = this.#isStopping || this.#pending.size > 0
+    for (const handle of [this.#child, channel, stdout as Socket | null, stderr as Socket | null])
+      if (isAwaited) handle?.ref()
+      else handle?.unref()
+  }
+
+  /** Resolves when the stream has closed. */
+  #read(output: ChildProcess['stdout'], onLog: ((line: string) => void) | undefined): Promise<void> {
+    const lines = new LineSplitter((line) => {
+      if (this.#lastLines.push(line) > LAST_LINES_MAX) this.#lastLines.shift()
+      onLog?.(line)
+    })
+    return new Promise((resolve) => {
+      if (!output) resolve()
+      else output.on('data', (chunk: Buffer) => lines.write(chunk)).once('close', resolve)
+    })
+  }
+
+  async #cleanUp(failure: string | undefined): Promise<TestBrokerError | undefined> {
+    this.#hasExited = true
+    // A process that was killed has left its folder, in which PostgreSQL may still be shutting down.
+    if (this.#folder !== undefined)
+      await rm(this.#folder, { recursive: true, force: true, maxRetries: 5 }).catch(() => undefined)
+    const error =
+      failure === undefined && this.#isStopping
+        ? undefined
+        : new TestBrokerError(
+            'CRASHED',
+            [
+              `The test broker ended unexpectedly (${failure ?? 'stopped by a signal'}). Its last lines:`,
+              ...this.#lastLines,
+            ].join('\n  '),
+          )
+    for (const response of this.#pending.values()) response.reject(error ?? stopped())
+    this.#pending.clear()
+    return error
+  }
+}
+
+function stopped(): TestBrokerError {
+  return new TestBrokerError('STOPPED', 'The test broker was stopped. Await drained() before stop().')
+}

@@ -28,8 +28,12 @@ export interface AdmissionCheckParts {
  */
 export async function checkAdmission(parts: AdmissionCheckParts): Promise<void> {
   await withOthers(parts, async (ask, signal) => {
-    const end = AbortSignal.any([signal, AbortSignal.timeout(WAIT_MS)])
+    // Not AbortSignal.timeout(): inside AbortSignal.any(), Node 20 may collect it as garbage before it fires.
+    const timeout = new AbortController()
+    const timer = setTimeout(() => timeout.abort(), WAIT_MS)
+    const end = AbortSignal.any([signal, timeout.signal])
     await Promise.all(parts.others.map(({ id }) => ask(id, end).catch(() => undefined)))
+    clearTimeout(timer)
   })
 }
 

@@ -48,7 +48,9 @@ export function addBackupCommands(
     .action(async (source: string, flags: SettingsFlags & { readonly check?: true }) => {
       await guarded(async () => {
         const settings = settingsOf(flags)
-        const start = startParts(settings)
+        // The databases come from the backup, so a cached PostgreSQL directory must hold none.
+        const { openDatabases } = startParts({ ...settings, brokerCount: 0 })
+        const start = { ...startParts(settings), openDatabases }
         const { terminal } = start
         const { checkFiles, readManifest } = await import('./manifest.js')
         const manifest = readManifest(source)

@@ -140,6 +140,16 @@ describe('a recovery by force', () => {
     expect(added['brokerId']).toBeGreaterThan(3)
   })
 
+  test('the leader starts no plan between the steps of a recovery, unless the recovery was abandoned', () => {
+    const cluster = new Cluster()
+    cluster.begin()
+    const view = { knowsTheDead: false, metadataMembers: [1], by: 'broker 1' }
+    expect(nextAction(cluster.state, { ...view, now: AT + 1000 })).toBeUndefined()
+    expect(nextAction(cluster.state, { ...view, now: AT + 60_000 })).toMatchObject({ kind: 'start-plan' })
+    cluster.end()
+    expect(nextAction(cluster.state, { ...view, now: AT + 1000 })).toMatchObject({ kind: 'start-plan' })
+  })
+
   test('a partition of which nothing is left is planned for no more than the lost brokers return', () => {
     const cluster = new Cluster()
     cluster.do({ kind: 'create-topic', at: AT, topic: 'small', partitions: 1, replicationFactor: 1 })

@@ -16,6 +16,8 @@ export const MOVES_AT_ONCE = 4
 export const MOVE_TIMEOUT_MS = 120_000
 /** Before the next try, when a plan could not do all that it was to do. */
 const RETRY_MS = 10_000
+/** A forced recovery that has not ended after this time was abandoned, and no longer delays plans. Milliseconds. */
+const RECOVERY_MS_MAX = 60_000
 /** The topics and brokers with which a state needed no repair, so that an idle leader does not look at every partition again. */
 const soundWith = new WeakMap<MetadataState, string>()
 
@@ -51,7 +53,9 @@ export function nextAction(state: MetadataState, view: LeaderView): MetadataComm
   const endedMs = plan?.state === 'incomplete' ? view.now - plan.endedAt! : RETRY_MS
   // An end that is still to come was noted by a clock that ran ahead.
   const isRetry = endedMs >= 0 && endedMs < RETRY_MS
-  const action = (isRetry ? undefined : planFor(state, view)) ?? removal(state, view) ?? welcome(state, view)
+  const action = isRecovering(state, view)
+    ? removal(state, view)
+    : ((isRetry ? undefined : planFor(state, view)) ?? removal(state, view) ?? welcome(state, view))
   return action === undefined ? undefined : { ...action, by: view.by }
 }
 
@@ -69,6 +73,16 @@ export function ordersFor(
     // What is copied: once for every new replica.
     bytes: (sizes.get(groupId) ?? 0) * to.filter((id) => !from.includes(id)).length,
   }))
+}
+
+/**
+ * A forced recovery evicts brokers first and replaces their replicas in later commands. A plan that started in between
+ * would wait for moves that those commands discard, and block other plans until its moves time out.
+ */
+function isRecovering(state: MetadataState, { now }: LeaderView): boolean {
+  return state
+    .recoveries()
+    .some(({ at, endedAt }) => endedAt === undefined && Math.abs(now - at) < RECOVERY_MS_MAX)
 }
 
 /** Why the running plan should be cancelled, if it should. */

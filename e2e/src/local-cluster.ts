@@ -89,8 +89,11 @@ export class LocalCluster {
   }
 
   /** Starts the supervisor and waits until the cluster says that it is ready. */
-  async up(brokers = this.#options.brokers ?? 3): Promise<void> {
-    const more = [...(this.#options.single === true ? ['--single'] : []), ...(this.#options.args ?? [])]
+  async up(
+    brokers = this.#options.brokers ?? 3,
+    { single = this.#options.single === true } = {},
+  ): Promise<void> {
+    const more = [...(single ? ['--single'] : []), ...(this.#options.args ?? [])]
     // A module that is loaded first may change files of the build, which a bundle does not have.
     const program = this.#options.env?.['NODE_OPTIONS'] === undefined ? CLI : COMPILED_CLI
     const args = [program, 'start', '--brokers', String(brokers), ...more]
@@ -181,6 +184,13 @@ export class LocalCluster {
     } finally {
       process.kill(supervisorPid, 'SIGCONT')
     }
+  }
+
+  /** Leaves the others to notice that it is gone. */
+  async killSupervisor(): Promise<void> {
+    const ended = this.#ended()
+    this.#supervisor?.kill('SIGKILL')
+    await ended
   }
 
   /** The supervisor and everything it runs, at once: what a power failure does to processes. */

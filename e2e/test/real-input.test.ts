@@ -13,7 +13,8 @@ afterEach(async () => {
 const GROWING = { SLUICE_PARTITION_MESSAGES_MAX: '500' }
 
 test('three producers and three consumers at once: 2979, 2648 and 2648 messages, each once and in order', async () => {
-  cluster = await LocalCluster.start({ env: GROWING })
+  // Without the cache, as `npm start` does it.
+  cluster = await LocalCluster.start({ env: { ...GROWING, SLUICE_CACHE_DIR: '' } })
   const result = await runRealInput(cluster.api)
   expect(faultsOf(result)).toEqual([])
   expect(result.delivered.map((list) => list.length)).toEqual([2979, 2648, 2648])

@@ -98,6 +98,7 @@ function serve({ host, port, dataDirectory }: ClusterSettings): void {
   const url = httpAddress(host, port)
   const key = adminKeyOf(dataPaths(dataDirectory), env)
   const sluice = new Sluice(url, key === undefined ? {} : { key })
+  stopping.signal.addEventListener('abort', () => void sluice.close())
   process.on('message', ({ id, ...request }: DrainedRequest) => {
     void awaitDrained(sluice, request).then(
       () => send({ kind: 'done', id, value: '' }),

@@ -1,0 +1,103 @@
+import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals'
+import { Sluice } from '@sluice/client'
+import { deferred } from '@sluice/foundation'
+import { startTestBroker, type TestBroker } from '../src/test-broker/index.js'
+
+let broker: TestBroker
+let sluice: Sluice
+beforeAll(async () => {
+  broker = await startTestBroker()
+  sluice = new Sluice(broker.url)
+})
+afterEach(() => {
+  jest.useRealTimers()
+  jest.restoreAllMocks()
+})
+afterAll(async () => {
+  await sluice.close()
+  await broker.stop()
+})
+
+test('drained waits for a handler that is running, and names the lag at its timeout', async () => {
+  const [begun, finish] = [deferred<undefined>(), deferred<undefined>()]
+  void sluice.work('slow', { group: 'patient' }, () => {
+    begun.resolve(undefined)
+    return finish.promise
+  })
+  await sluice.publish('slow', 'one')
+  await begun.promise
+  await expect(broker.drained('slow', 'patient', { timeoutMs: 100 })).rejects.toMatchObject({
+    code: 'NOT_DRAINED',
+    message: 'Group "patient" did not drain topic "slow" within 100 ms: its lag is 1 (1 in slow.1).',
+  })
+  finish.resolve(undefined)
+  await broker.drained('slow', 'patient')
+})
+
+test('drained waits for the group to be created, for retries, and for what handlers publish to the topic', async () => {
+  await sluice.request('POST', '/topics', { topic_name: 'chain', partitions: 4 })
+  await sluice.publish('chain', 0)
+  const drained = broker.drained('chain', 'links')
+  const handled: number[] = []
+  const failed = new Set<number>()
+  void sluice.work('chain', { group: 'links' }, async (message) => {
+    const n = Number(message.text)
+    if (n % 10 === 0 && !failed.has(n)) {
+      failed.add(n)
+      throw new Error('first attempt')
+    }
+    if (n < 29) await sluice.publish('chain', n + 1, { key: `link-${n}` })
+    handled.push(n)
+  })
+  await drained
+  expect(handled).toHaveLength(30)
+})
+
+test('a misspelt group or topic is not drained', async () => {
+  await sluice.publish('known', 'one')
+  for await (const message of sluice.subscribe('known', { group: 'readers', follow: false }))
+    expect(message.text).toBe('one')
+  await expect(broker.drained('known', 'raeders', { timeoutMs: 1 })).rejects.toThrow('no worker has joined')
+  await expect(broker.drained('knwon', 'readers', { timeoutMs: 1 })).rejects.toThrow(
+    'the group consumes only known',
+  )
+  await expect(broker.drained('known', '')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+  await expect(broker.drained('known', 'readers', { timeoutMs: Number.NaN })).rejects.toMatchObject({
+    code: 'INVALID_ARGUMENT',
+  })
+})
+
+test("brokers start side by side under fake timers, take their own settings, and ignore the test's", async () => {
+  jest.useFakeTimers()
+  jest.replaceProperty(process, 'env', {
+    ...process.env,
+    DATABASE_URL: 'postgres://127.0.0.1:1/app',
+    SLUICE_PORT: 'none',
+  })
+  const key = 'k'.repeat(40)
+  const [open, guarded] = await Promise.all([
+    startTestBroker(),
+    startTestBroker({ env: { SLUICE_ADMIN_KEY: key } }),
+  ])
+  await expect(guarded.drained('orders', 'none', { timeoutMs: 1 })).rejects.toThrow('no worker has joined')
+  jest.useRealTimers()
+  expect(await (await fetch(`${open.url}/topics`)).json()).toMatchObject({ topics: [] })
+  expect((await fetch(`${guarded.url}/topics`)).status).toBe(401)
+
+  const waiting = open.drained('orders', 'none').catch((error: unknown) => error)
+  await Promise.all([open.stop(), guarded[Symbol.asyncDispose]()])
+  expect(await waiting).toMatchObject({ code: 'STOPPED' })
+  await expect(open.drained('orders', 'none')).rejects.toMatchObject({ code: 'STOPPED' })
+})
+
+test.each([
+  [() => ({ brokers: 0 }), 'SLUICE_BROKER_COUNT must be an integer from 1 to 99'],
+  [() => ({ port: Number(new URL(broker.url).port) }), 'is in use'],
+  [() => ({ env: { DATABASE_URL: 'postgres://127.0.0.1:1/app' } }), 'runs its own PostgreSQL'],
+  [() => ({ env: { SLUICE_MESSAGE_BYTES_MAX: 'large' } }), 'SLUICE_MESSAGE_BYTES_MAX must be an integer'],
+])('a start that fails says why (%#)', async (options, reason) => {
+  await expect(startTestBroker(options())).rejects.toMatchObject({
+    code: 'START_FAILED',
+    message: expect.stringContaining(reason),
+  })
+})

@@ -40,7 +40,7 @@ test('drained waits for the group to be created, for retries, and for what handl
   const drained = broker.drained('chain', 'links')
   const handled: number[] = []
   const failed = new Set<number>()
-  void sluice.work('chain', { group: 'links' }, async (message) => {
+  void sluice.work('chain', { group: 'links', onError: () => undefined }, async (message) => {
     const n = Number(message.text)
     if (n % 10 === 0 && !failed.has(n)) {
       failed.add(n)

@@ -30,19 +30,23 @@ let done: string[]
 let replicas: Map<number, PartitionReplica>
 let set: ReplicaSet
 
-beforeEach(() => {
-  log = new VolatileStore()
+function startHost(electionTicks: number): void {
   host = new RaftHost({
     nodeId: 1 as NodeId,
     store: log,
     transport: { send: () => false },
     random: new SeededRandom(1),
-    timings: { tickMs: 5, electionTicks: 3, heartbeatTicks: 1 },
+    timings: { tickMs: 5, electionTicks, heartbeatTicks: 1 },
     onFatal: (error) => {
       throw error
     },
   })
   host.start()
+}
+
+beforeEach(() => {
+  log = new VolatileStore()
+  startHost(3)
   dropped = new Map()
   fault = undefined
   done = []
@@ -97,6 +101,19 @@ test('a partition that is placed here is opened, and leads at once when it is ne
   expect(set.isOpening(INFO.groupId)).toBe(true)
   await eventually(() => expect(set.get(INFO.groupId)?.isLeading).toBe(true))
   expect([set.openingCount, done]).toEqual([0, ['load']])
+})
+
+test('after a restart, the only replica of a partition leads without waiting for an election timeout', async () => {
+  set.place([INFO])
+  await eventually(() => expect(set.get(INFO.groupId)?.isLeading).toBe(true))
+  await set.close()
+  host.stop()
+
+  startHost(1_000_000)
+  set = replicaSet()
+  set.place([INFO])
+  await eventually(() => expect(set.get(INFO.groupId)?.isLeading).toBe(true))
+  expect(set.get(INFO.groupId)?.group.state.term).toBe(2)
 })
 
 test('a partition that was moved away is dropped from the database first, then from the log, then reported', async () => {

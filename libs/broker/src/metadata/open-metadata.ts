@@ -115,7 +115,7 @@ export function openMetadataGroup({
     machine: replica,
   })
   replica.attach(group)
-  if (group.log.lastIndex === 0 && firstVoters[0] === brokerId) group.campaign()
+  if (group.isSoleVoter || (group.log.lastIndex === 0 && firstVoters[0] === brokerId)) group.campaign()
 }
 
 /** The source of a broker that was added: it asks the others for the metadata, over connections of its own. */

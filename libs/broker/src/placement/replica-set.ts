@@ -228,7 +228,8 @@ export class ReplicaSet {
     this.#replicas.set(info.groupId, replica)
     this.#toOpen.delete(info.groupId)
     // A new partition need not wait for an election timeout: its preferred leader stands at once.
-    if (group.log.lastIndex === 0 && info.moveId === 0 && info.replicas[0] === brokerId) group.campaign()
+    const isNewLeader = group.log.lastIndex === 0 && info.moveId === 0 && info.replicas[0] === brokerId
+    if (isNewLeader || group.isSoleVoter) group.campaign()
   }
 
   /**

@@ -148,6 +148,12 @@ export class RaftGroup {
     return this.#core.configuration
   }
 
+  /** True when this node alone decides: no other leader can exist, so it need not wait for one before `campaign()`. */
+  get isSoleVoter(): boolean {
+    const { voters, votersOutgoing } = this.configuration
+    return voters.length === 1 && voters[0] === this.#core.id && votersOutgoing.length === 0
+  }
+
   get configurationBytes(): Uint8Array {
     return encodeConfiguration(this.#core.configuration)
   }

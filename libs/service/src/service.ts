@@ -9,7 +9,7 @@ export interface Service {
   readonly failed?: Promise<Error>
 }
 
-export interface ServiceContext {
+interface ServiceContext {
   /** The settings, named as environment variables. */
   readonly env: NodeJS.ProcessEnv
   readonly logger: Logger

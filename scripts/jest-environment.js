@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { runInContext } from 'node:vm'
 import { TestEnvironment } from 'jest-environment-node'
 
@@ -9,6 +10,17 @@ const GLOBALS = [
 ]
 
 /**
+ * Jest creates an AsyncLocalStorage for each test file and never disables it. Node 20 visits every enabled one for each new
+ * promise, so a worker would get slower with every file that it runs.
+ */
+const usedStorages = new Set()
+const { run } = AsyncLocalStorage.prototype
+AsyncLocalStorage.prototype.run = function (...args) {
+  usedStorages.add(this)
+  return run.apply(this, args)
+}
+
+/**
  * Jest runs tests in a context where every use of a global, such as `Math`, is a call into Node's C++ code. Declared as constants
  * they cost nothing.
  */
@@ -16,5 +28,11 @@ export default class Environment extends TestEnvironment {
   constructor(config, context) {
     super(config, context)
     runInContext(`const { ${GLOBALS.join(', ')} } = globalThis`, this.context)
+  }
+
+  async teardown() {
+    await super.teardown()
+    for (const storage of usedStorages) storage.disable()
+    usedStorages.clear()
   }
 }

@@ -248,12 +248,15 @@ export async function until(
 ): Promise<void> {
   const end = performance.now() + limitMs
   for (;;) {
+    const probedAt = performance.now()
     try {
       if (await probe()) return
     } catch (error) {
       if (error instanceof Ended) throw error
     }
     if (performance.now() > end) throw new Error(explain())
-    await new Promise((resolve) => setTimeout(resolve, 25))
+    // An expensive probe is repeated less often, so that it leaves the CPU to what it waits for.
+    const pauseMs = Math.min(Math.max(25, 3 * (performance.now() - probedAt)), 200)
+    await new Promise((resolve) => setTimeout(resolve, pauseMs))
   }
 }

@@ -3,14 +3,18 @@ import { cp, mkdtemp, readdir, rename, rm } from 'node:fs/promises'
 import os from 'node:os'
 import path from 'node:path'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { delay } from '@sluice/foundation'
 import type { Answer } from '../src/api.js'
 import { type Ended, sluice } from '../src/command.js'
+import { FAULT_SETTINGS } from '../src/fault-settings.js'
 import { inDatabase } from '../src/in-database.js'
 import { LocalCluster, until } from '../src/local-cluster.js'
 import { commandsOf, examplesOf } from './documented-code.js'
 
 const TOPIC = 'orders'
 const PARTITIONS = 3
+/** Pause between two requests of the producer, and of the consumer, that run during the backup. */
+const PACE_MS = 20
 
 let cluster: LocalCluster
 let folder: string
@@ -18,7 +22,7 @@ let adminKey: string
 
 beforeAll(async () => {
   folder = await mkdtemp(path.join(os.tmpdir(), 'sluice-backup-'))
-  cluster = await LocalCluster.start({ args: ['--access-control'] })
+  cluster = await LocalCluster.start({ args: ['--access-control'], env: FAULT_SETTINGS })
   adminKey = readFileSync(path.join(cluster.dataDirectory, 'admin.key'), 'utf8').trim()
 }, 120_000)
 
@@ -39,7 +43,7 @@ async function must(method: string, url: string, body?: object): Promise<Record<
 }
 
 /** The command of the manual that begins so, with the backup and the cluster of this test. */
-function documented(start: string, backup: string): Promise<Ended> {
+function documented(start: string, backup: string, env: Record<string, string> = {}): Promise<Ended> {
   const command = examplesOf('docs/operations.md')
     .flatMap(commandsOf)
     .find((one) => one.startsWith(start))
@@ -49,7 +53,7 @@ function documented(start: string, backup: string): Promise<Ended> {
     .slice(1)
     .map((word) => (word.startsWith('/backups/') ? backup : word))
     .map((word) => (word === '/var/lib/sluice' ? cluster.dataDirectory : word))
-  return sluice(args, folder, cluster.env as Record<string, string>)
+  return sluice(args, folder, { ...(cluster.env as Record<string, string>), ...env })
 }
 
 type Message = Readonly<Record<string, unknown>>
@@ -128,14 +132,14 @@ test('a backup under load brings every message and every position back after the
   const certainPositions = await positionsOf('moving')
   const steadyPositions = await positionsOf('steady')
   const load = { isOver: false }
-  const traffic = Promise.all([
-    (async () => {
-      while (!load.isOver) await publish()
-    })(),
-    (async () => {
-      while (!load.isOver) await moving.read(7)
-    })(),
-  ])
+  const traffic = Promise.all(
+    [publish, () => moving.read(7)].map(async (request) => {
+      while (!load.isOver) {
+        await request()
+        await delay(PACE_MS)
+      }
+    }),
+  )
   await until(
     () => published > 1000,
     60_000,
@@ -212,6 +216,7 @@ test('only `sluice database-url` shows a database password: no backup, log or st
   const run = (...args: string[]): Promise<Ended> =>
     sluice(args, folder, cluster.env as Record<string, string>)
   const url = (await run('database-url', '--broker', '2')).output.trim()
+  expect(url).toMatch(/^postgres:\/\/\S+@127\.0\.0\.1:/)
   const { rows } = await inDatabase(url, (client) => client.query('SELECT current_database() AS name'))
   expect(rows).toEqual([{ name: 'sluice_broker_2' }])
   await must('POST', '/broker/1/sql', { query: 'SELECT 1' })
@@ -268,7 +273,7 @@ test('a cluster that is stopped is backed up too, and nothing is written over', 
   expect([over.code, over.output]).toEqual([1, expect.stringContaining('is not empty: restore into a new')])
   const before = path.join(folder, 'before')
   await rename(cluster.dataDirectory, before)
-  expect(await documented('sluice restore /', backup)).toMatchObject({ code: 0 })
+  expect(await documented('sluice restore /', backup, { SLUICE_SINGLE: 'true' })).toMatchObject({ code: 0 })
   await cluster.up()
   expect((await allMessages()).flat().length).toBeGreaterThan(1000)
 }, 180_000)

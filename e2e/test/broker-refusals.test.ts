@@ -12,8 +12,8 @@ let cluster: LocalCluster
 let other: LocalCluster
 
 beforeAll(async () => {
-  cluster = await LocalCluster.start()
-  other = await LocalCluster.start({ brokers: 1 })
+  cluster = await LocalCluster.start({ single: true, brokers: 3 })
+  other = await LocalCluster.start({ single: true, brokers: 1 })
   await cluster.api.must('POST', '/topics', { topic_name: 'kept', partitions: 3 })
 })
 

@@ -1,66 +1,96 @@
 import { readdir, readFile } from 'node:fs/promises'
 import path from 'node:path'
-import { afterEach, expect, test } from '@jest/globals'
+import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { acknowledgedInEachDatabase } from '../src/databases.js'
 import { Api } from '../src/api.js'
+import { FAULT_SETTINGS } from '../src/fault-settings.js'
 import { LocalCluster, until } from '../src/index.js'
 import type { ClusterProcess } from '../src/local-cluster.js'
 
-let cluster: LocalCluster | undefined
-
-afterEach(async () => {
-  await cluster?.destroy()
-  cluster = undefined
-})
-
 const MIB = 1024 * 1024
 const MESSAGE = 'x'.repeat(4000)
-const CALLS = 500
-const MESSAGES_A_CALL = 10
+const MESSAGES_A_CALL = 20
+const CALLS_AT_ONCE = 10
+/** Slow enough that a broker can be killed twice in the middle of 32 MB. */
+const COPY_BYTES_PER_SECOND = 8 * MIB
 
-async function segmentsOf(running: LocalCluster, brokerId: number): Promise<string[]> {
-  const names = await readdir(path.join(running.dataDirectory, `broker-${brokerId}`, 'log'))
+let cluster: LocalCluster
+
+beforeAll(async () => {
+  cluster = await LocalCluster.start({
+    env: {
+      ...FAULT_SETTINGS,
+      BROKER_LOG_SEGMENT_BYTES: String(MIB),
+      BROKER_LOG_BYTES: String(2 * MIB),
+      BROKER_COPY_BYTES_PER_SECOND: String(COPY_BYTES_PER_SECOND),
+    },
+  })
+})
+
+afterAll(() => cluster.destroy())
+
+async function segmentsOf({ id }: ClusterProcess): Promise<string[]> {
+  const names = await readdir(path.join(cluster.dataDirectory, `broker-${id}`, 'log'))
   return names.filter((name) => name.endsWith('.seg')).sort()
 }
 
-test('a broker that was away for longer than the log is kept gets a snapshot, and everything since', async () => {
-  cluster = await LocalCluster.start({
-    env: { BROKER_LOG_SEGMENT_BYTES: String(MIB), BROKER_LOG_BYTES: String(2 * MIB) },
-  })
-  const running = cluster
-  const producer = await running.api.registerProducer('away')
+function brokerWhere(isWanted: (id: number) => boolean): ClusterProcess {
+  return cluster.processes().find(({ kind, id }) => kind === 'broker' && isWanted(id))!
+}
+
+/** Creates a topic with one batch in every database. @returns a function that publishes another batch */
+async function createTopic(topic: string): Promise<(text: string) => Promise<unknown>> {
+  const producer = await cluster.api.registerProducer(topic)
   const produce = (text: string): Promise<unknown> =>
-    running.api.must('POST', '/producer/produce', {
+    cluster.api.must('POST', '/producer/produce', {
       producer_id: producer,
-      topic_name: 'away',
+      topic_name: topic,
       messages: Array.from({ length: MESSAGES_A_CALL }, (_, i) => `${text}-${i} ${MESSAGE}`),
     })
   await produce('before')
-  const leader = await running.leaderOf('away.1')
-  const absent = running.processes().find(({ kind, id }) => kind === 'broker' && id !== leader.id)!
+  await acknowledgedInEachDatabase(cluster, [topic], MESSAGES_A_CALL)
+  return produce
+}
+
+/** Publishes, and waits until the leader has truncated its log past the point where that began. */
+async function outgrowLog(
+  leader: ClusterProcess,
+  produce: (text: string) => Promise<unknown>,
+  calls: number,
+): Promise<void> {
+  const first = (await segmentsOf(leader)).at(-1)!
+  for (let i = 0; i < calls; i += CALLS_AT_ONCE)
+    await Promise.all(Array.from({ length: CALLS_AT_ONCE }, (_, j) => produce(`${i + j}`)))
+  await until(
+    async () => (await segmentsOf(leader))[0]! > first,
+    60_000,
+    () => 'the leader keeps its log although it has grown past its bound',
+  )
+}
+
+test('a broker that was away for longer than the log is kept gets a snapshot, and everything since', async () => {
+  const calls = 250
+  const produce = await createTopic('paused')
+  const leader = await cluster.leaderOf('paused.1')
+  const absent = brokerWhere((id) => id !== leader.id)
+  const logFile = path.join(cluster.dataDirectory, 'logs', `broker-${absent.id}.log`)
+  const loggedBefore = (await readFile(logFile, 'utf8')).length
   process.kill(absent.pid, 'SIGSTOP')
   try {
-    for (let i = 0; i < CALLS; i++) await produce(`${i}`)
-    const first = (await segmentsOf(running, absent.id)).at(-1)!
-    await until(
-      async () => (await segmentsOf(running, leader.id))[0]! > first,
-      60_000,
-      () => 'the leader keeps its log although it has grown past its bound',
-    )
+    await outgrowLog(leader, produce, calls)
   } finally {
     process.kill(absent.pid, 'SIGCONT')
   }
   await produce('after')
-  const expected = (CALLS + 2) * MESSAGES_A_CALL
-  expect(await acknowledgedInEachDatabase(running, ['away'], expected)).toEqual([
+  const expected = (calls + 2) * MESSAGES_A_CALL
+  expect(await acknowledgedInEachDatabase(cluster, ['paused'], expected)).toEqual([
     expected,
     expected,
     expected,
   ])
-  const log = await readFile(path.join(running.dataDirectory, 'logs', `broker-${absent.id}.log`), 'utf8')
-  expect(log).toContain('took a snapshot of a partition')
+  expect((await readFile(logFile, 'utf8')).slice(loggedBefore)).toContain('took a snapshot of a partition')
   await produce('and on')
-  await acknowledgedInEachDatabase(running, ['away'], expected + MESSAGES_A_CALL)
+  await acknowledgedInEachDatabase(cluster, ['paused'], expected + MESSAGES_A_CALL)
 })
 
 interface CatchUp {
@@ -68,7 +98,7 @@ interface CatchUp {
   readonly bytes: number
 }
 
-async function catchUpOf(port: number): Promise<CatchUp> {
+async function catchUpOf({ port }: ClusterProcess): Promise<CatchUp> {
   const api = new Api(port)
   try {
     return (await api.must('GET', '/status'))['catch_up'] as CatchUp
@@ -78,20 +108,11 @@ async function catchUpOf(port: number): Promise<CatchUp> {
 }
 
 test('catching up goes on where it was, whichever side is killed in the middle, and brings nothing twice', async () => {
-  cluster = await LocalCluster.start({
-    env: { BROKER_LOG_SEGMENT_BYTES: String(MIB), BROKER_LOG_BYTES: String(2 * MIB) },
-  })
-  const running = cluster
-  const producer = await running.api.registerProducer('away')
-  const produce = (text: string): Promise<unknown> =>
-    running.api.must('POST', '/producer/produce', {
-      producer_id: producer,
-      topic_name: 'away',
-      messages: Array.from({ length: 20 }, (_, i) => `${text}-${i} ${MESSAGE}`),
-    })
-  await produce('before')
-  const leader = await running.leaderOf('away.1')
-  const absent = running.processes().find(({ kind, id }) => kind === 'broker' && id !== leader.id)!
+  const calls = 400
+  const produce = await createTopic('away')
+  const leader = await cluster.leaderOf('away.1')
+  const absentId = brokerWhere((id) => id !== leader.id).id
+  const absent = (): ClusterProcess => brokerWhere((id) => id === absentId)
   const lives: CatchUp[] = []
   /** Kills a broker when the one that was away has got so much since it was started. */
   const killAt = async (
@@ -100,44 +121,24 @@ test('catching up goes on where it was, whichever side is killed in the middle, 
   ): Promise<void> => {
     let seen: CatchUp | undefined
     await until(
-      async () => {
-        const { port } = running.processes().find(({ kind, id }) => kind === 'broker' && id === absent.id)!
-        seen = await catchUpOf(port)
-        return seen.bytes >= bytes
-      },
+      async () => (seen = await catchUpOf(absent())).bytes >= bytes,
       60_000,
       () => `the broker that was away has got ${seen?.bytes ?? 0} bytes`,
     )
     lives.push(seen!)
-    running.kill(await victim())
+    cluster.kill(await victim())
   }
-  process.kill(running.supervisorPid, 'SIGSTOP')
-  try {
-    running.kill(absent)
-    for (let i = 0; i < 2 * CALLS; i += 10)
-      await Promise.all(Array.from({ length: 10 }, (_, j) => produce(`${i + j}`)))
-    const first = (await segmentsOf(running, absent.id)).at(-1)!
-    await until(
-      async () => (await segmentsOf(running, leader.id))[0]! > first,
-      60_000,
-      () => 'the leader keeps its log although it has grown past its bound',
-    )
-  } finally {
-    process.kill(running.supervisorPid, 'SIGCONT')
-  }
-  await killAt(8 * MIB, () =>
-    running.processes().find(({ kind, id }) => kind === 'broker' && id === absent.id)!,
-  )
-  await killAt(8 * MIB, () => running.leaderOf('away.1'))
-  const expected = (2 * CALLS + 1) * 20
-  expect(await acknowledgedInEachDatabase(running, ['away'], expected)).toEqual([
+  await cluster.whileDown(absent(), () => outgrowLog(leader, produce, calls))
+  await killAt(4 * MIB, absent)
+  await killAt(4 * MIB, () => cluster.leaderOf('away.1'))
+  const expected = (calls + 1) * MESSAGES_A_CALL
+  expect(await acknowledgedInEachDatabase(cluster, ['away'], expected)).toEqual([
     expected,
     expected,
     expected,
   ])
-  const { port } = running.processes().find(({ kind, id }) => kind === 'broker' && id === absent.id)!
-  const last = await catchUpOf(port)
+  const last = await catchUpOf(absent())
   expect(lives[0]!.batches).toBeGreaterThan(0)
-  expect(lives[0]!.batches + last.batches).toBeLessThanOrEqual(2 * CALLS)
+  expect(lives[0]!.batches + last.batches).toBeLessThanOrEqual(calls)
   expect(lives[1]!.batches).toBeLessThan(last.batches)
 })

@@ -15,7 +15,7 @@ let cluster: LocalCluster
 let adminKey: string
 
 beforeAll(async () => {
-  cluster = await LocalCluster.start({ brokers: 1, args: ['--access-control', '--read-managers', '1'] })
+  cluster = await LocalCluster.start({ single: true, brokers: 1, args: ['--access-control'] })
   adminKey = readFileSync(path.join(cluster.dataDirectory, 'admin.key'), 'utf8').trim()
 })
 

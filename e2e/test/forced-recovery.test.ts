@@ -1,17 +1,22 @@
+import { randomUUID } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { cp, rm } from 'node:fs/promises'
 import path from 'node:path'
 import { afterEach, expect, test } from '@jest/globals'
-import { Api } from '../src/api.js'
+import { type Answer, Api } from '../src/api.js'
 import { launchOf, relaunch, sluice } from '../src/command.js'
 import { acknowledgedInEachDatabase } from '../src/databases.js'
 import { ExtraBroker } from '../src/extra-broker.js'
+import { FAULT_SETTINGS } from '../src/fault-settings.js'
 import { type ClusterProcess, LocalCluster, until } from '../src/index.js'
 import { commandsOf, examplesOf } from './documented-code.js'
 
-const QUIET_MS = 2000
+const QUIET_MS = 1000
+/** How long a request to a partition without a majority takes to fail. */
+const PRODUCE_TIMEOUT_MS = 1000
 const PARTITIONS = 4
 const MESSAGES = 200
+const BATCH = 10
 const UNCERTAIN = 'whether it was stored is not known'
 
 let cluster: LocalCluster | undefined
@@ -51,7 +56,12 @@ function brokerOf(running: LocalCluster, id: number): ClusterProcess {
 function start(brokers: number): Promise<LocalCluster> {
   return LocalCluster.start({
     brokers,
-    env: { SLUICE_RESTART_DELAY_MS: '60000', BROKER_RECOVERY_QUIET_MS: String(QUIET_MS) },
+    env: {
+      ...FAULT_SETTINGS,
+      SLUICE_RESTART_DELAY_MS: '60000',
+      BROKER_RECOVERY_QUIET_MS: String(QUIET_MS),
+      SLUICE_PRODUCE_TIMEOUT_MS: String(PRODUCE_TIMEOUT_MS),
+    },
   })
 }
 
@@ -64,16 +74,35 @@ async function destroy(running: LocalCluster, broker: ClusterProcess, copyTo?: s
   writeFileSync(directory, '')
 }
 
+/** Retries a produce request under one idempotency key, because it can time out on a busy machine. */
+async function store({ api }: LocalCluster, body: object): Promise<Answer> {
+  const headers = { 'idempotency-key': randomUUID() }
+  let response: Answer | undefined
+  await until(
+    async () => {
+      response = await api.raw('POST', '/producer/produce', JSON.stringify(body), headers)
+      return response.body['retriable'] !== true
+    },
+    60_000,
+    () => `not stored: ${JSON.stringify(response)}`,
+  )
+  expect(response).toMatchObject({ status: 200 })
+  return response!
+}
+
+/** Publishes to one partition, in several batches. @returns the id of the producer */
 async function produce(running: LocalCluster, topic: string, texts: readonly string[]): Promise<number> {
   const producer = await running.api.registerProducer(topic)
-  for (const message of texts)
-    await running.api.must('POST', '/producer/produce', {
-      producer_id: producer,
-      topic_name: topic,
-      message,
-      key: 'one partition',
-    })
+  for (let at = 0; at < texts.length; at += BATCH) {
+    const messages = texts.slice(at, at + BATCH).map((message) => ({ message, key: 'one partition' }))
+    await store(running, { producer_id: producer, topic_name: topic, messages })
+  }
   return producer
+}
+
+async function addTwoBrokers(running: LocalCluster): Promise<void> {
+  await Promise.all([4, 5].map(async () => extras.push(await ExtraBroker.start(running))))
+  for (const { port } of extras) await running.api.must('POST', '/broker', { port })
 }
 
 async function consume(running: LocalCluster, topic: string): Promise<string[]> {
@@ -235,8 +264,8 @@ test('two of three brokers are lost for good: nothing happens by itself, and an 
     60_000,
     () => `it is not said that there is no quorum: ${codes.join(', ')}`,
   )
-  expect(await attempt()).toBe('NO_QUORUM')
   const made = await plan(running, [1])
+  expect(await attempt()).toBe('NO_QUORUM')
   expect(made.output).toMatch(/GIVEN UP FOR GOOD: broker 2 .*, broker 3 /)
   expect(made.output).toMatch(/metadata +1, 2, 3 +1 +broker 1 /)
   expect(made.output).toMatch(/orders\.\d: offsets 0 to 199 are kept, the newest of 20/)
@@ -291,11 +320,7 @@ test('two of three brokers are lost for good: nothing happens by itself, and an 
   expect(returned.output).toMatch(/BROKER_FENCED/)
   expect(returned.output).toMatch(/was given up by recovery .* Start it with an empty data directory/)
 
-  for (let i = 0; i < 2; i++) {
-    const extra = await ExtraBroker.start(running)
-    extras.push(extra)
-    await running.api.must('POST', '/broker', { port: extra.port })
-  }
+  await addTwoBrokers(running)
   let rows: readonly { readonly broker_id: number; readonly replicas: number }[] = []
   await until(
     async () => {
@@ -309,25 +334,45 @@ test('two of three brokers are lost for good: nothing happens by itself, and an 
   expect(await consume(running, 'orders')).toEqual(numbered(MESSAGES + 40))
 })
 
-/** A topic `wide` with three messages in each of its partitions. @returns produces one more */
-async function threeInEach(
-  running: LocalCluster,
-  count: number,
-): Promise<(partition: number, message: string) => ReturnType<Api['post']>> {
+/** Creates the topic `wide` with three messages in each partition. @returns the id of its producer */
+async function threeInEach(running: LocalCluster, count: number): Promise<number> {
   await running.api.must('POST', '/topics', { topic_name: 'wide', partitions: count })
-  const producer = await running.api.registerProducer('wide')
-  const produceTo = (partition: number, message: string): ReturnType<Api['post']> =>
-    running.api.post('/producer/produce', { producer_id: producer, topic_name: 'wide', partition, message })
-  for (let partition = 1; partition <= count; partition++)
-    for (const message of ['a', 'b', 'c'])
-      expect(await produceTo(partition, `${partition}${message}`)).toMatchObject({ status: 200 })
-  return produceTo
+  const producer_id = await running.api.registerProducer('wide')
+  await Promise.all(
+    Array.from({ length: count }, async (_, i) => {
+      for (const letter of ['a', 'b', 'c'])
+        await store(running, {
+          producer_id,
+          topic_name: 'wide',
+          partition: i + 1,
+          message: `${i + 1}${letter}`,
+        })
+    }),
+  )
+  return producer_id
+}
+
+/** Every partition of `wide` with a surviving replica continues at offset 3, and the others reject the message. */
+async function expectFourthInEach(
+  running: LocalCluster,
+  producer_id: number,
+  { partitions, lost }: Pick<View, 'partitions'> & { readonly lost: readonly number[] },
+): Promise<void> {
+  await Promise.all(
+    partitions.map(async ({ name, replicas }) => {
+      const partition = Number(name.split('.')[1])
+      const request = { producer_id, topic_name: 'wide', partition, message: `${partition}d` }
+      if (replicas.every((id) => lost.includes(id))) {
+        const { body } = await running.api.post('/producer/produce', request)
+        expect(body).toMatchObject({ status: 'failure', retriable: true })
+      } else expect(await store(running, request)).toMatchObject({ body: { offset: 3 } })
+    }),
+  )
 }
 
 test('three of five are lost for good: partitions with a majority are left alone, those without go on with one, of one nothing is left', async () => {
   const running = (cluster = await start(5))
-  const count = 10
-  const produceTo = await threeInEach(running, count)
+  const producer = await threeInEach(running, 10)
   const { partitions } = await viewOf(brokerOf(running, 1))
   const lost = [3, 4, 5]
   // Each replica that will be left has what was acknowledged, and knows that it was.
@@ -359,13 +404,7 @@ test('three of five are lost for good: partitions with a majority are left alone
   for (const left of [1, 2]) expect(named(left).length).toBeGreaterThan(0)
   await applied(running, made.id)
 
-  for (let partition = 1; partition <= count; partition++) {
-    const { replicas } = partitions.find(({ name }) => name === `wide.${partition}`)!
-    const isGone = leftOf(replicas).length === 0
-    const answer = await produceTo(partition, `${partition}d`)
-    if (isGone) expect(answer.body).toMatchObject({ status: 'failure', retriable: true })
-    else expect(answer).toMatchObject({ status: 200, body: { offset: 3 } })
-  }
+  await expectFourthInEach(running, producer, { partitions, lost })
   const { brokers } = (await running.api.must('GET', '/brokers')) as {
     brokers: { broker_id: number; state: string }[]
   }
@@ -374,14 +413,9 @@ test('three of five are lost for good: partitions with a majority are left alone
 
 test('all who made the cluster are lost for good, and those who were added later start alone: they go on with what they have', async () => {
   const running = (cluster = await start(3))
-  for (let i = 0; i < 2; i++) {
-    const extra = await ExtraBroker.start(running)
-    extras.push(extra)
-    await running.api.must('POST', '/broker', { port: extra.port })
-  }
+  await addTwoBrokers(running)
   const added = extras.map(({ port }) => port)
-  const count = 10
-  const produceTo = await threeInEach(running, count)
+  const producer = await threeInEach(running, 10)
   // Replicas are moved to brokers that are new.
   let plan: unknown
   await until(
@@ -428,14 +462,7 @@ test('all who made the cluster are lost for good, and those who were added later
   for (const { loss } of file.partitions) expect(loss).toMatch(/^offsets 0 to 2 are kept/)
   expect(file.gone.map(({ name }) => name)).toEqual(named((left) => left === 0))
   await applied(running, made.id)
-  await Promise.all(
-    partitions.map(async ({ name, replicas }) => {
-      const partition = Number(name.split('.')[1])
-      const answer = await produceTo(partition, `${partition}d`)
-      if (leftOf(replicas).length > 0) expect(answer).toMatchObject({ status: 200, body: { offset: 3 } })
-      else expect(answer.body).toMatchObject({ status: 'failure', retriable: true })
-    }),
-  )
+  await expectFourthInEach(running, producer, { partitions, lost: founders })
 })
 
 test('a topic whose creation was stored and not answered is kept, and needs a plan of its own', async () => {

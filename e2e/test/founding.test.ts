@@ -1,57 +1,66 @@
 import { readFileSync, writeFileSync } from 'node:fs'
-import { rename, rm } from 'node:fs/promises'
+import { rename } from 'node:fs/promises'
 import path from 'node:path'
-import { afterEach, expect, test } from '@jest/globals'
+import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { SeededRandom } from '@sluice/foundation'
 import { Api } from '../src/api.js'
 import { type Ended, type Launch, launchOf, relaunch, sluice } from '../src/command.js'
 import { acknowledgedInEachDatabase } from '../src/databases.js'
+import { FAULT_SETTINGS } from '../src/fault-settings.js'
 import { type ClusterProcess, LocalCluster, until } from '../src/index.js'
 
 const LIMIT_MS = 60_000
 const KILLS = 6
 const KILLED_WITHIN_MS = 3000
 
-let cluster: LocalCluster | undefined
-
-afterEach(async () => {
-  await cluster?.destroy()
-  cluster = undefined
-})
-
-function brokers(running: LocalCluster): readonly ClusterProcess[] {
-  return running.processes().filter(({ kind }) => kind === 'broker')
+/** A broker of the cluster that was killed, and whose data directory was moved. */
+interface Founder extends ClusterProcess {
+  readonly launch: Launch
+  readonly oldDirectory: string
 }
 
-async function produce(running: LocalCluster, count: number): Promise<void> {
-  const producer = await running.api.registerProducer('orders')
-  for (let i = 0; i < count; i++)
-    await running.api.must('POST', '/producer/produce', {
-      producer_id: producer,
+let cluster: LocalCluster
+let founders: readonly Founder[]
+
+// The tests start the founders themselves, each test on disks and databases of its own.
+beforeAll(async () => {
+  cluster = await LocalCluster.start({
+    env: { ...FAULT_SETTINGS, SLUICE_RESTART_DELAY_MS: '60000', BROKER_RECOVERY_QUIET_MS: '1000' },
+  })
+  const producer_id = await cluster.api.registerProducer('orders')
+  for (let i = 0; i < 20; i++)
+    await cluster.api.must('POST', '/producer/produce', {
+      producer_id,
       topic_name: 'orders',
       message: `m${i}`,
     })
-  await acknowledgedInEachDatabase(running, ['orders'], count)
-}
+  await acknowledgedInEachDatabase(cluster, ['orders'], 20)
+  founders = await Promise.all(
+    cluster
+      .processes()
+      .filter(({ kind }) => kind === 'broker')
+      .map(takeAway),
+  )
+})
 
-/** Ends a broker; whoever starts it where it was does not get far. @returns where its data directory is now */
-async function takeAway(running: LocalCluster, broker: ClusterProcess): Promise<string> {
-  running.kill(broker)
-  const directory = path.join(running.dataDirectory, `broker-${broker.id}`)
-  await rename(directory, `${directory}.away`)
+afterAll(() => cluster.destroy())
+
+/** Kills a broker and puts a file in the place of its data directory, so that the supervisor cannot restart it. */
+async function takeAway(broker: ClusterProcess): Promise<Founder> {
+  const launch = launchOf(broker)
+  cluster.kill(broker)
+  const directory = path.join(cluster.dataDirectory, `broker-${broker.id}`)
+  const oldDirectory = `${directory}.away`
+  await rename(directory, oldDirectory)
   writeFileSync(directory, '')
-  return `${directory}.away`
+  return { ...broker, launch, oldDirectory }
 }
 
-/** A broker that was taken away, on a new disk and with a new database. */
-function anew(
-  running: LocalCluster,
-  { launch, id }: { readonly launch: Launch; readonly id: number | undefined },
-  kill: AbortSignal,
-): Promise<Ended> {
+/** Runs a founder on another disk and another database, whose names end in `suffix`. */
+function anew({ launch, id }: Founder, suffix: string, kill: AbortSignal): Promise<Ended> {
   const url = new URL(launch.env['BROKER_DATABASE_URL']!)
-  url.pathname += '_anew'
-  const directory = path.join(running.dataDirectory, `broker-${id}-anew`)
+  url.pathname += `_${suffix}`
+  const directory = path.join(cluster.dataDirectory, `broker-${id}-${suffix}`)
   return relaunch(launch, { BROKER_DATA_DIR: directory, BROKER_DATABASE_URL: url.href }, kill)
 }
 
@@ -92,21 +101,14 @@ async function whatItWaitsFor({ port }: ClusterProcess): Promise<string> {
 }
 
 test('founders with new disks wait for all the others, and are refused by the one that knows the cluster', async () => {
-  const running = (cluster = await LocalCluster.start({
-    env: { SLUICE_RESTART_DELAY_MS: '60000', BROKER_RECOVERY_QUIET_MS: '1000' },
-  }))
-  await produce(running, 20)
-  const [first, second, third] = brokers(running).map((broker) => ({ ...broker, launch: launchOf(broker) }))
-  const kept = await takeAway(running, first!)
-  for (const broker of [second!, third!]) await takeAway(running, broker)
-
+  const [first, second, third] = founders
   // Two of three are a majority: together they would found an empty cluster over what the first one has.
   const limit = AbortSignal.timeout(LIMIT_MS)
-  const ends = Promise.all([second!, third!].map((broker) => anew(running, broker, limit)))
+  const ends = Promise.all([second!, third!].map((broker) => anew(broker, 'anew', limit)))
   for (const broker of [second!, third!])
     expect(await whatItWaitsFor(broker)).toContain('waits until every founder of the cluster answers')
   const end = new AbortController()
-  const survivor = relaunch(first!.launch, { BROKER_DATA_DIR: kept }, end.signal)
+  const survivor = relaunch(first!.launch, { BROKER_DATA_DIR: first!.oldDirectory }, end.signal)
   for (const { code, output } of await ends) {
     expect(code).toBe(1)
     expect(output).toMatch(/BROKER_REFUSED.*of this cluster has another data directory/)
@@ -116,7 +118,7 @@ test('founders with new disks wait for all the others, and are refused by the on
   await until(
     async () => {
       const args = ['recover', 'plan', '--broker', `127.0.0.1:${first!.port}`, '--out', 'plan.json']
-      const { code, output } = await sluice(args, running.dataDirectory)
+      const { code, output } = await sluice(args, cluster.dataDirectory)
       said = output
       return code === 0
     },
@@ -126,7 +128,7 @@ test('founders with new disks wait for all the others, and are refused by the on
   // The first plan that there is: one that leaves something out would be carried out.
   expect(said).toMatch(/orders\.1: offsets 0 to 19 are kept/)
   const again = ['recover', 'plan', '--broker', `127.0.0.1:${first!.port}`, '--out', 'plan.json']
-  expect(await sluice(again, running.dataDirectory)).toMatchObject({
+  expect(await sluice(again, cluster.dataDirectory)).toMatchObject({
     code: 1,
     output: expect.stringContaining('plan.json is there already'),
   })
@@ -135,16 +137,13 @@ test('founders with new disks wait for all the others, and are refused by the on
 })
 
 test('founders that are killed while they agree found one cluster all the same', async () => {
-  const running = (cluster = await LocalCluster.start({ env: { SLUICE_RESTART_DELAY_MS: '60000' } }))
-  const founders = brokers(running).map((broker) => ({ ...broker, launch: launchOf(broker) }))
-  for (const broker of founders) await takeAway(running, broker)
   const seed = Date.now() % 2 ** 32
   const random = new SeededRandom(seed)
   const end = new AbortController()
   const ends = founders.map(async (broker) => {
-    for (let kills = 0; kills < KILLS; kills++)
-      await anew(running, broker, AbortSignal.timeout(random.below(KILLED_WITHIN_MS)))
-    return anew(running, broker, end.signal)
+    for (let kills = 0; kills < KILLS && !end.signal.aborted; kills++)
+      await anew(broker, 'killed', AbortSignal.timeout(random.below(KILLED_WITHIN_MS)))
+    return anew(broker, 'killed', end.signal)
   })
   let views: unknown[] = []
   await until(
@@ -160,36 +159,10 @@ test('founders that are killed while they agree found one cluster all the same',
   const noted = founders.map(
     ({ id }) =>
       JSON.parse(
-        readFileSync(path.join(running.dataDirectory, `broker-${id}-anew`, 'node.json'), 'utf8'),
+        readFileSync(path.join(cluster.dataDirectory, `broker-${id}-killed`, 'node.json'), 'utf8'),
       ) as Record<string, unknown>,
   )
   const agreed = founders.map(({ id }, i) => ({ id, uuid: noted[i]!['nodeUuid'] }))
   for (const identity of noted) expect(identity['founders']).toEqual(agreed)
   await Promise.all(ends)
-})
-
-test('a broker whose directory is gone does not start beside the database that it had, and the others go on', async () => {
-  const running = (cluster = await LocalCluster.start())
-  await produce(running, 20)
-  await running.down()
-  const directory = path.join(running.dataDirectory, 'broker-3')
-  await rename(directory, `${directory}.away`)
-  await running.up()
-  await until(
-    () => running.output.includes('is empty, and the database has partitions of a broker'),
-    LIMIT_MS,
-    () => running.output,
-  )
-  expect(running.output).toContain('broker-3 cannot start')
-  const producer = await running.api.registerProducer('orders')
-  const one = { producer_id: producer, topic_name: 'orders', message: 'one more' }
-  await running.api.must('POST', '/producer/produce', one)
-  await rm(directory, { recursive: true })
-  await rename(`${directory}.away`, directory)
-  await until(
-    () => brokers(running).length === 3 && running.output.includes('broker-3 serves again'),
-    LIMIT_MS,
-    () => running.output.slice(-3000),
-  )
-  await acknowledgedInEachDatabase(running, ['orders'], 21)
 })

@@ -1,18 +1,22 @@
 import { readFile } from 'node:fs/promises'
 import path from 'node:path'
-import { afterEach, expect, test } from '@jest/globals'
+import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { Api } from '../src/api.js'
 import { acknowledgedInEachDatabase } from '../src/databases.js'
+import { FAULT_SETTINGS } from '../src/fault-settings.js'
 import { databaseUrl, inDatabase } from '../src/in-database.js'
 import { LocalCluster, until } from '../src/index.js'
 import type { ClusterProcess } from '../src/local-cluster.js'
 
-let cluster: LocalCluster | undefined
+let cluster: LocalCluster
+let load: Load
 
-afterEach(async () => {
-  await cluster?.destroy()
-  cluster = undefined
+beforeAll(async () => {
+  cluster = await LocalCluster.start({ env: FAULT_SETTINGS })
+  load = await Load.start()
 })
+
+afterAll(() => cluster.destroy())
 
 const TOPIC = 'kept'
 const BATCH = 50
@@ -38,14 +42,13 @@ async function statusOf(broker: ClusterProcess): Promise<Record<string, unknown>
 const partitionsOf = (status: Record<string, unknown>): PartitionStatus[] =>
   status['partitions'] as PartitionStatus[]
 
-const brokersOf = (running: LocalCluster): readonly ClusterProcess[] =>
-  running.processes().filter(({ kind }) => kind === 'broker')
+const brokersOf = (): readonly ClusterProcess[] => cluster.processes().filter(({ kind }) => kind === 'broker')
 
 /** Everything is in every database, and no log has it any more. */
-async function settled(running: LocalCluster): Promise<void> {
+async function settled(): Promise<void> {
   await until(
     async () => {
-      const all = await Promise.all(brokersOf(running).map(statusOf))
+      const all = await Promise.all(brokersOf().map(statusOf))
       return all.every(
         (status) =>
           partitionsOf(status).length === 2 &&
@@ -59,10 +62,10 @@ async function settled(running: LocalCluster): Promise<void> {
   )
 }
 
-async function whole(running: LocalCluster, broker: ClusterProcess): Promise<void> {
+async function whole(broker: ClusterProcess): Promise<void> {
   await until(
     async () => {
-      const status = await statusOf(brokersOf(running).find(({ id }) => id === broker.id)!)
+      const status = await statusOf(brokersOf().find(({ id }) => id === broker.id)!)
       return status['database'] === 'ok' && partitionsOf(status).length === 2
     },
     60_000,
@@ -70,34 +73,33 @@ async function whole(running: LocalCluster, broker: ClusterProcess): Promise<voi
   )
 }
 
-const logOf = (running: LocalCluster, { id }: ClusterProcess): Promise<string> =>
-  readFile(path.join(running.dataDirectory, 'logs', `broker-${id}.log`), 'utf8')
+/** Returns a function that reads what the broker logs from now on. */
+async function followLog({ id }: ClusterProcess): Promise<() => Promise<string>> {
+  const read = (): Promise<string> =>
+    readFile(path.join(cluster.dataDirectory, 'logs', `broker-${id}.log`), 'utf8')
+  const { length } = await read()
+  return async () => (await read()).slice(length)
+}
 
 class Load {
-  readonly #running: LocalCluster
   readonly #producer: number
   readonly #consumer: number
   readonly #read: number[][] = [[], []]
   produced = 0
 
-  private constructor(running: LocalCluster, producer: number, consumer: number) {
-    this.#running = running
+  private constructor(producer: number, consumer: number) {
     this.#producer = producer
     this.#consumer = consumer
   }
 
-  static async start(running: LocalCluster): Promise<Load> {
-    await running.api.must('POST', '/topics', { topic_name: TOPIC, partitions: 2 })
-    return new Load(
-      running,
-      await running.api.registerProducer(TOPIC),
-      await running.api.registerConsumer(TOPIC),
-    )
+  static async start(): Promise<Load> {
+    await cluster.api.must('POST', '/topics', { topic_name: TOPIC, partitions: 2 })
+    return new Load(await cluster.api.registerProducer(TOPIC), await cluster.api.registerConsumer(TOPIC))
   }
 
   async produce(batches: number): Promise<void> {
     for (let i = 0; i < batches; i++) {
-      await this.#running.api.must('POST', '/producer/produce', {
+      await cluster.api.must('POST', '/producer/produce', {
         producer_id: this.#producer,
         topic_name: TOPIC,
         messages: Array.from({ length: BATCH }, (_, j) => `m${this.produced + j}`),
@@ -109,7 +111,7 @@ class Load {
   async consume(count: number): Promise<void> {
     let left = count
     while (left > 0) {
-      const body = await this.#running.api.must('POST', '/consumer/consume', {
+      const body = await cluster.api.must('POST', '/consumer/consume', {
         consumer_id: this.#consumer,
         topic_name: TOPIC,
         max_messages: left,
@@ -134,27 +136,25 @@ class Load {
 }
 
 test('a database that is dropped under a running broker is noticed and made whole from the other brokers', async () => {
-  cluster = await LocalCluster.start()
-  const running = cluster
-  const load = await Load.start(running)
   await load.produce(20)
   await load.consume(300)
-  await settled(running)
-  const broker = await running.leaderOf('kept.1')
-  await inDatabase(running.postgresUrl, (client) =>
+  await settled()
+  const broker = await cluster.leaderOf('kept.1')
+  const logged = await followLog(broker)
+  await inDatabase(cluster.postgresUrl, (client) =>
     client.query(`DROP DATABASE sluice_broker_${broker.id} WITH (FORCE)`),
   )
   await until(
-    async () => (await logOf(running, broker)).includes('the database has lost data'),
+    async () => (await logged()).includes('the database has lost data'),
     60_000,
     () => 'the loss is not noticed',
   )
   await load.produce(5)
-  await whole(running, broker)
-  await acknowledgedInEachDatabase(running, [TOPIC], load.produced)
+  await whole(broker)
+  await acknowledgedInEachDatabase(cluster, [TOPIC], load.produced)
   await until(
     () =>
-      inDatabase(databaseUrl(running, broker.id), async (client) => {
+      inDatabase(databaseUrl(cluster, broker.id), async (client) => {
         const { rows } = await client.query<{ count: string }>('SELECT count(*) FROM topics')
         return rows[0]!.count === '1'
       }),
@@ -176,13 +176,10 @@ const TABLES = [
 ]
 
 test('a broker whose database came back from an old backup, without metadata, starts from the other brokers', async () => {
-  cluster = await LocalCluster.start()
-  const running = cluster
-  const load = await Load.start(running)
   await load.produce(10)
-  await settled(running)
-  const broker = brokersOf(running).at(-1)!
-  const url = databaseUrl(running, broker.id)
+  await settled()
+  const broker = brokersOf().at(-1)!
+  const url = databaseUrl(cluster, broker.id)
   await inDatabase(url, async (client) => {
     await client.query('CREATE SCHEMA backup')
     for (const table of TABLES) await client.query(`CREATE TABLE backup.${table} AS SELECT * FROM ${table}`)
@@ -191,8 +188,8 @@ test('a broker whose database came back from an old backup, without metadata, st
   await load.consume(200)
   // As many changes as it takes for the metadata to be read from its snapshot, not from its log.
   for (let i = 0; i < 1200; i += 50)
-    await Promise.all(Array.from({ length: 50 }, () => running.api.registerProducer(TOPIC)))
-  await settled(running)
+    await Promise.all(Array.from({ length: 50 }, () => cluster.api.registerProducer(TOPIC)))
+  await settled()
   await until(
     async () => {
       const { metadata, log } = (await statusOf(broker)) as {
@@ -205,6 +202,7 @@ test('a broker whose database came back from an old backup, without metadata, st
     60_000,
     () => 'the log of the metadata is not compacted',
   )
+  const logged = await followLog(broker)
   process.kill(broker.pid, 'SIGSTOP')
   await inDatabase(url, async (client) => {
     await client.query('BEGIN')
@@ -214,28 +212,28 @@ test('a broker whose database came back from an old backup, without metadata, st
   })
   process.kill(broker.pid, 'SIGKILL')
   await until(
-    () => brokersOf(running).some(({ id, pid }) => id === broker.id && pid !== broker.pid),
+    () => brokersOf().some(({ id, pid }) => id === broker.id && pid !== broker.pid),
     60_000,
     () => 'the broker is not started again',
   )
   await load.produce(5)
-  await whole(running, broker)
-  await acknowledgedInEachDatabase(running, [TOPIC], load.produced)
-  const log = await logOf(running, broker)
+  await whole(broker)
+  await acknowledgedInEachDatabase(cluster, [TOPIC], load.produced)
+  const log = await logged()
   expect(log).toContain('the database has lost data')
   expect(log).toContain('the metadata is whole again')
   // It takes part again: it leads, and serves what it copied.
-  for (const other of brokersOf(running).filter(({ id }) => id !== broker.id)) {
-    const all = await statusOf(brokersOf(running).find(({ id }) => id === broker.id)!)
+  for (const other of brokersOf().filter(({ id }) => id !== broker.id)) {
+    const all = await statusOf(brokersOf().find(({ id }) => id === broker.id)!)
     if (partitionsOf(all).some(({ role }) => role === 'leader')) break
-    running.kill(other)
+    cluster.kill(other)
     await until(
-      () => brokersOf(running).some(({ id, pid }) => id === other.id && pid !== other.pid),
+      () => brokersOf().some(({ id, pid }) => id === other.id && pid !== other.pid),
       60_000,
       () => 'a broker is not started again',
     )
     // With two brokers away at a time there would be no majority.
-    await whole(running, other)
+    await whole(other)
   }
   await load.produce(5)
   await load.drain()

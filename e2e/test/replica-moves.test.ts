@@ -2,30 +2,23 @@ import { ClusterClient } from '@sluice/broker-client'
 import { SeededRandom, systemClock } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import { createLogger } from '@sluice/service'
-import { afterEach, expect, test } from '@jest/globals'
+import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals'
 import { Api } from '../src/api.js'
 import { BackgroundLoad, readAll } from '../src/background-load.js'
 import { messagesByPartition } from '../src/databases.js'
+import { FAULT_SETTINGS } from '../src/fault-settings.js'
 import { LocalCluster, until } from '../src/index.js'
 
 const BROKERS = [1, 2, 3, 4, 5]
 const MOVE_LIMIT_MS = 40_000
 
-let cluster: LocalCluster | undefined
-let client: ClusterClient | undefined
+let cluster: LocalCluster
+let client: ClusterClient
+let load: BackgroundLoad | undefined
 
-afterEach(async () => {
-  await client?.close()
-  await cluster?.destroy()
-  cluster = undefined
-  client = undefined
-})
-
-async function start(partitions: number): Promise<{ running: LocalCluster; load: BackgroundLoad }> {
-  const running = (cluster = await LocalCluster.start({ brokers: BROKERS.length }))
-  await running.api.must('POST', '/topics', { topic_name: 'moves', partitions })
-  const producer = await running.api.registerProducer('moves')
-  const brokers = running.processes().filter(({ kind }) => kind === 'broker')
+beforeAll(async () => {
+  cluster = await LocalCluster.start({ brokers: BROKERS.length, env: FAULT_SETTINGS })
+  const brokers = cluster.processes().filter(({ kind }) => kind === 'broker')
   const broker = new Api(brokers[0]!.port)
   const { body } = await broker.get('/status')
   broker.close()
@@ -39,44 +32,63 @@ async function start(partitions: number): Promise<{ running: LocalCluster; load:
   })
   client.start()
   await until(
-    () => client!.metadata.ready,
+    () => client.metadata.ready,
     60_000,
     () => 'the metadata is not here',
   )
-  return { running, load: new BackgroundLoad(running.api, 'moves', producer, { pauseMs: 10 }) }
+})
+
+afterEach(() => load?.stop())
+
+afterAll(async () => {
+  await client.close()
+  await cluster.destroy()
+})
+
+const partitionsOf = (topic: string): readonly PartitionInfo[] => client.metadata.state.partitionsOf(topic)
+
+async function startLoad(topic: string, partitions: number): Promise<void> {
+  await cluster.api.must('POST', '/topics', { topic_name: topic, partitions })
+  load = new BackgroundLoad(cluster.api, topic, await cluster.api.registerProducer(topic), { pauseMs: 60 })
+  await until(
+    () => partitionsOf(topic).length === partitions,
+    60_000,
+    () => `the metadata lacks ${topic}`,
+  )
 }
 
-const partitions = (): readonly PartitionInfo[] => client!.metadata.state.partitionsOf('moves')
-
 async function move(partition: PartitionInfo, target: readonly number[]): Promise<void> {
-  await client!.metadata.propose(
+  await client.metadata.propose(
     { kind: 'move-replicas', at: Date.now(), groupId: partition.groupId, target },
     { timeoutMs: 10_000, repeatable: true },
   )
 }
 
-async function settled(): Promise<void> {
+async function settled(topic: string): Promise<void> {
   await until(
-    () => partitions().every((it) => it.move === undefined && it.departing.length + it.departed.length === 0),
+    () =>
+      partitionsOf(topic).every(
+        (it) => it.move === undefined && it.departing.length + it.departed.length === 0,
+      ),
     MOVE_LIMIT_MS,
-    () => `the moves do not end: ${JSON.stringify(partitions())}`,
+    () => `the moves do not end: ${JSON.stringify(partitionsOf(topic))}`,
   )
 }
 
 /** Everything that was acknowledged is there once, on the replicas and nowhere else. */
-async function checkAll(running: LocalCluster, load: BackgroundLoad): Promise<void> {
-  const { acknowledged } = await load.stop()
-  const there = await readAll(running.api, 'moves')
+async function checkAll(topic: string): Promise<void> {
+  const { acknowledged } = await load!.stop()
+  const there = await readAll(cluster.api, topic)
   const known = new Set(there)
   expect(acknowledged.filter((message) => !known.has(message))).toEqual([])
   expect(known.size).toBe(there.length)
   const holds = (): Promise<Map<string, number>[]> =>
-    Promise.all(BROKERS.map((id) => messagesByPartition(running, id, 'moves')))
+    Promise.all(BROKERS.map((id) => messagesByPartition(cluster, id, topic)))
   let counts: Map<string, number>[] = []
   await until(
     async () => {
       counts = await holds()
-      const all = partitions().flatMap(({ name, replicas }) =>
+      const all = partitionsOf(topic).flatMap(({ name, replicas }) =>
         replicas.map((id) => counts[id - 1]!.get(name) ?? 0),
       )
       return all.reduce((sum, count) => sum + count, 0) === there.length * 3
@@ -84,7 +96,7 @@ async function checkAll(running: LocalCluster, load: BackgroundLoad): Promise<vo
     60_000,
     () => `the databases hold ${JSON.stringify(counts.map((it) => [...it]))} of ${there.length} messages`,
   )
-  for (const { name, replicas } of partitions())
+  for (const { name, replicas } of partitionsOf(topic))
     for (const id of BROKERS) {
       const isReplica = (replicas as readonly number[]).includes(id)
       expect([name, id, counts[id - 1]!.has(name)]).toEqual([name, id, isReplica])
@@ -92,30 +104,32 @@ async function checkAll(running: LocalCluster, load: BackgroundLoad): Promise<vo
 }
 
 test('a partition moves to other brokers under load, and back to where it was', async () => {
-  const { running, load } = await start(1)
+  const topic = 'moves'
+  await startLoad(topic, 1)
   const others = (): number[] =>
-    BROKERS.filter((id) => !(partitions()[0]!.replicas as readonly number[]).includes(id))
+    BROKERS.filter((id) => !(partitionsOf(topic)[0]!.replicas as readonly number[]).includes(id))
   for (let round = 0; round < 3; round++) {
-    const target = [...others(), partitions()[0]!.replicas[round]!]
-    await move(partitions()[0]!, target)
-    await settled()
-    expect(partitions()[0]!.replicas).toEqual(target)
+    const target = [...others(), partitionsOf(topic)[0]!.replicas[round]!]
+    await move(partitionsOf(topic)[0]!, target)
+    await settled(topic)
+    expect(partitionsOf(topic)[0]!.replicas).toEqual(target)
   }
-  await checkAll(running, load)
+  await checkAll(topic)
 })
 
 test('brokers are killed at any moment of moves: they end, nothing is lost or doubled, nothing is left behind', async () => {
-  const { running, load } = await start(3)
+  const topic = 'killed'
+  await startLoad(topic, 3)
   const random = new SeededRandom(Number(process.env['SLUICE_TEST_SEED'] ?? '7'))
   for (let round = 0; round < 6; round++) {
     const start = random.below(BROKERS.length)
     const target = [0, 1, 2].map((step) => BROKERS[(start + step * (1 + (round % 2))) % BROKERS.length]!)
-    for (const partition of partitions()) await move(partition, target)
+    for (const partition of partitionsOf(topic)) await move(partition, target)
     await new Promise((resolve) => setTimeout(resolve, random.below(1200)))
-    const brokers = running.processes().filter(({ kind }) => kind === 'broker')
-    running.kill(brokers[random.below(brokers.length)]!)
-    await settled()
-    for (const partition of partitions()) expect(partition.replicas).toEqual(target)
+    const brokers = cluster.processes().filter(({ kind }) => kind === 'broker')
+    cluster.kill(brokers[random.below(brokers.length)]!)
+    await settled(topic)
+    for (const partition of partitionsOf(topic)) expect(partition.replicas).toEqual(target)
   }
-  await checkAll(running, load)
+  await checkAll(topic)
 }, 360_000)

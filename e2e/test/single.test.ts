@@ -86,7 +86,7 @@ test('one small process serves the API, the console and the commands, and grows 
   } finally {
     await rm(backup, { recursive: true, force: true })
   }
-  expect(await cluster.down()).toBe(0)
+  expect(await command('stop')).toMatchObject({ code: 0, output: expect.stringContaining('--single') })
   expect(await command('status')).toMatchObject({ code: 1 })
 
   await cluster.up(3, { single: false })

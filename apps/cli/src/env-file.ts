@@ -81,10 +81,8 @@ function parseEnvFile(path: string, text: string, known: ReadonlySet<string>, is
     if (parsed.includes('\ufffd'))
       throw new Error(`${where}: the value of ${name} is not valid UTF-8. Save the file as UTF-8.`)
     settings.set(name, parsed)
-    const meant = similarSetting(name, known)
-    if (meant !== undefined) ignored.push(`${where}: ${name} is not a setting; did you mean ${meant}?`)
-    else if (PREFIX.test(name) && known.size > 0 && !known.has(name))
-      ignored.push(`${where}: ${name} is not a setting of Sluice`)
+    const mistake = nameMistake(name, known)
+    if (mistake !== undefined) ignored.push(`${where}: ${mistake}`)
     // The line ends stay, so that what is left has the same line numbers.
     return statement.replace(/[^\n]/g, '')
   })
@@ -93,6 +91,15 @@ function parseEnvFile(path: string, text: string, known: ReadonlySet<string>, is
     if (!/^\s*(#|$)/.test(line))
       ignored.push(`${path}, line ${index + 1} has no effect: a setting is written NAME=value`)
   return { settings, ignored }
+}
+
+/** Says why a name looks like a setting but is none. */
+export function nameMistake(name: string, known = knownSettings()): string | undefined {
+  const meant = similarSetting(name, known)
+  if (meant !== undefined) return `${name} is not a setting; did you mean ${meant}?`
+  return PREFIX.test(name) && known.size > 0 && !known.has(name)
+    ? `${name} is not a setting of Sluice`
+    : undefined
 }
 
 /** Empty in an installation that has no example file; no name is doubted there. */

@@ -1,4 +1,4 @@
-import { tmpdir, userInfo } from 'node:os'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { DataLock, LockHeldError } from './data-lock.js'
 
@@ -11,7 +11,7 @@ export class PortClaims {
   readonly #claims = new Map<number, DataLock>()
 
   /** @param directory the same for all clusters that shall not get in each other's way */
-  constructor(directory = join(tmpdir(), `sluice-ports-${userInfo().uid}`)) {
+  constructor(directory = join(tmpdir(), `sluice-ports-${process.getuid?.() ?? 0}`)) {
     this.#directory = directory
   }
 

@@ -1,8 +1,9 @@
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
+import { readClusterFile } from './cluster-file.js'
 import { DataLock } from './data-lock.js'
 import { dataPaths } from './data-paths.js'
-import { START_COMMAND } from './installation.js'
+import { SINGLE_COMMAND, START_COMMAND } from './installation.js'
 import { signalProcess, waitUntilGone } from './signal-process.js'
 
 /**
@@ -21,6 +22,7 @@ export async function stopCluster(
   )
   if (cluster === undefined && extras.length === 0)
     return { line: `No cluster runs in ${dataDirectory}.`, stopped: false }
+  const command = runsSingle(dataDirectory) ? SINGLE_COMMAND : START_COMMAND
   for (const pids of [extras, cluster === undefined ? [] : [cluster]]) {
     for (const pid of pids) signalProcess(pid, 'SIGTERM')
     const left = await waitUntilGone(pids, timeoutMs)
@@ -28,8 +30,18 @@ export async function stopCluster(
       return { line: `Process ${left.join(', ')} still stops after ${timeoutMs} ms.`, stopped: false }
   }
   return {
-    line: `The cluster in ${dataDirectory} has stopped; ${START_COMMAND} goes on with its data.`,
+    line: `The cluster in ${dataDirectory} has stopped; ${command} goes on with its data.`,
     stopped: true,
+  }
+}
+
+function runsSingle(dataDirectory: string): boolean {
+  try {
+    const state = readClusterFile(dataPaths(dataDirectory).clusterFile)
+    return state?.processes.some(({ hostStartedAt }) => hostStartedAt !== undefined) === true
+  } catch {
+    // A damaged state file is no reason to keep the cluster running.
+    return false
   }
 }
 

@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals'
 import { Sluice } from '@sluice/client'
 import { deferred } from '@sluice/foundation'
-import { startTestBroker, type TestBroker } from '../src/test-broker/index.js'
+import { drained, startTestBroker, type TestBroker } from '../src/test-broker/index.js'
 
 let broker: TestBroker
 let sluice: Sluice
@@ -28,16 +28,22 @@ test('drained waits for a handler that is running, and names the lag at its time
   await begun.promise
   await expect(broker.drained('slow', 'patient', { timeoutMs: 100 })).rejects.toMatchObject({
     code: 'NOT_DRAINED',
-    message: 'Group "patient" did not drain topic "slow" within 100 ms: its lag is 1 (1 in slow.1).',
+    message: expect.stringContaining(
+      'Group "patient" did not drain topic "slow" within 100 ms: its lag is 1 (1 in slow.1).',
+    ),
+  })
+  await expect(drained(sluice, 'slow', 'patient', { timeoutMs: 1 })).rejects.toMatchObject({
+    code: 'NOT_DRAINED',
   })
   finish.resolve(undefined)
+  await drained(sluice, 'slow', 'patient')
   await broker.drained('slow', 'patient')
 })
 
 test('drained waits for the group to be created, for retries, and for what handlers publish to the topic', async () => {
   await sluice.request('POST', '/topics', { topic_name: 'chain', partitions: 4 })
   await sluice.publish('chain', 0)
-  const drained = broker.drained('chain', 'links')
+  const waiting = broker.drained('chain', 'links')
   const handled: number[] = []
   const failed = new Set<number>()
   void sluice.work('chain', { group: 'links', onError: () => undefined }, async (message) => {
@@ -49,7 +55,7 @@ test('drained waits for the group to be created, for retries, and for what handl
     if (n < 29) await sluice.publish('chain', n + 1, { key: `link-${n}` })
     handled.push(n)
   })
-  await drained
+  await waiting
   expect(handled).toHaveLength(30)
 })
 
@@ -73,6 +79,7 @@ test("brokers start side by side under fake timers, take their own settings, and
     ...process.env,
     DATABASE_URL: 'postgres://127.0.0.1:1/app',
     SLUICE_PORT: 'none',
+    HOME: undefined,
   })
   const key = 'k'.repeat(40)
   const [open, guarded] = await Promise.all([
@@ -90,10 +97,17 @@ test("brokers start side by side under fake timers, take their own settings, and
   await expect(open.drained('orders', 'none')).rejects.toMatchObject({ code: 'STOPPED' })
 })
 
+test.each([{ brokers: 0 }, { port: 70_000 }])('the option %j is rejected by its name', async (options) => {
+  await expect(startTestBroker(options)).rejects.toMatchObject({
+    code: 'INVALID_ARGUMENT',
+    message: expect.stringContaining(`${Object.keys(options)[0]!} must be an integer`),
+  })
+})
+
 test.each([
-  [() => ({ brokers: 0 }), 'SLUICE_BROKER_COUNT must be an integer from 1 to 99'],
-  [() => ({ port: Number(new URL(broker.url).port) }), 'is in use'],
-  [() => ({ env: { DATABASE_URL: 'postgres://127.0.0.1:1/app' } }), 'runs its own PostgreSQL'],
+  [() => ({ env: { SLUICE_MESAGE_BYTES_MAX: '1' } }), 'did you mean SLUICE_MESSAGE_BYTES_MAX?'],
+  [() => ({ port: Number(new URL(broker.url).port) }), 'leave out `port`'],
+  [() => ({ env: { DATABASE_URL: 'postgres://127.0.0.1:1/app' } }), 'Remove DATABASE_URL from env'],
   [() => ({ env: { SLUICE_MESSAGE_BYTES_MAX: 'large' } }), 'SLUICE_MESSAGE_BYTES_MAX must be an integer'],
 ])('a start that fails says why (%#)', async (options, reason) => {
   await expect(startTestBroker(options())).rejects.toMatchObject({

@@ -5,6 +5,8 @@ export const HBA_FILE = 'sluice_hba.conf'
 
 /** Without these a crash may lose or ruin data: for tests. */
 const CARELESS = { fsync: 'off', synchronous_commit: 'off', full_page_writes: 'off' }
+/** Keeps shared memory in the data directory: a temporary server that is killed never starts again to free it. */
+const TEMPORARY = { dynamic_shared_memory_type: 'mmap' }
 
 /**
  * Command line settings. The log tells of warnings and of what ends the server; statements and values
@@ -42,7 +44,7 @@ export function serverSettings({
     log_min_error_statement: 'panic',
     log_timezone: 'UTC',
     timezone: 'UTC',
-    ...(durable ? {} : CARELESS),
+    ...(durable ? {} : { ...CARELESS, ...TEMPORARY }),
   }
   return Object.entries(settings).flatMap(([name, value]) => ['-c', `${name}=${value}`])
 }

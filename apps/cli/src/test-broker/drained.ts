@@ -1,8 +1,12 @@
-import { type Sluice, SluiceError } from '@sluice/client'
 import { delay, messageOf } from '@sluice/foundation'
 import type { DrainedRequest } from './messages.js'
+import { TestBrokerError } from './test-broker-error.js'
 
 const POLL_MS = 10
+
+interface Client {
+  request(method: 'GET', path: string): Promise<Readonly<Record<string, unknown>>>
+}
 
 interface GroupTopic {
   readonly topic: string
@@ -15,10 +19,10 @@ interface GroupTopic {
  * Waits until the group has no lag in the topic. Partitions are read one by one, and a handler may publish to one that was
  * read already, so two readings in a row must agree.
  *
- * @throws Error that says what is left at the timeout
+ * @throws TestBrokerError NOT_DRAINED, which says what is left at the timeout
  */
 export async function awaitDrained(
-  sluice: Pick<Sluice, 'request'>,
+  sluice: Client,
   { topic, group, timeoutMs }: Omit<DrainedRequest, 'id'>,
 ): Promise<void> {
   const deadline = performance.now() + timeoutMs
@@ -34,7 +38,8 @@ export async function awaitDrained(
     drainedAt = ends
     if (isFirstSight) continue
     if (performance.now() >= deadline)
-      throw new Error(
+      throw new TestBrokerError(
+        'NOT_DRAINED',
         `Group "${group}" did not drain topic "${topic}" within ${timeoutMs} ms: ${describe(position)}.`,
       )
     await delay(POLL_MS)
@@ -42,15 +47,11 @@ export async function awaitDrained(
 }
 
 /** @throws Error when the group does not consume the topic, or its lag cannot be read */
-async function readPosition(
-  sluice: Pick<Sluice, 'request'>,
-  topic: string,
-  group: string,
-): Promise<GroupTopic> {
+async function readPosition(sluice: Client, topic: string, group: string): Promise<GroupTopic> {
   const response = await sluice
     .request('GET', `/groups/${encodeURIComponent(group)}`)
     .catch((error: unknown) => {
-      const isMissing = error instanceof SluiceError && error.code === 'GROUP_NOT_FOUND'
+      const isMissing = (error as { readonly code?: unknown }).code === 'GROUP_NOT_FOUND'
       throw isMissing ? new Error('no worker has joined a group of that name') : error
     })
   const topics = response['topics'] as readonly GroupTopic[]
@@ -66,5 +67,5 @@ function describe(position: GroupTopic | string): string {
   const lagging = position.partitions
     .filter(({ lag }) => lag > 0)
     .map(({ partition, lag }) => `${lag} in ${partition}`)
-  return `its lag is ${position.lag} (${lagging.join(', ')})${position.paused ? ', and it is paused' : ''}`
+  return `its lag is ${position.lag} (${lagging.join(', ')})${position.paused ? ', and it is paused' : '. A message counts until it is acknowledged, also while its handler runs or it waits for a retry'}`
 }

@@ -1,5 +1,8 @@
 /// <reference lib="esnext.disposable" preserve="true" />
+import { inspect } from 'node:util'
 import { BrokerProcess } from './broker-process.js'
+import { awaitDrained } from './drained.js'
+import type { DrainedRequest } from './messages.js'
 import { TestBrokerError } from './test-broker-error.js'
 
 export { TestBrokerError, type TestBrokerErrorCode } from './test-broker-error.js'
@@ -15,6 +18,11 @@ export interface TestBrokerOptions {
   readonly onLog?: ((line: string) => void) | undefined
 }
 
+export interface DrainedOptions {
+  /** Default 30,000. */
+  readonly timeoutMs?: number | undefined
+}
+
 export interface TestBroker {
   /** Such as `http://127.0.0.1:41234`. */
   readonly url: string
@@ -22,14 +30,9 @@ export interface TestBroker {
    * Resolves when the group has no lag in the topic: each message is acknowledged or dead-lettered. It also waits for the group
    * to be created.
    *
-   * @param options.timeoutMs default 30,000
    * @throws TestBrokerError NOT_DRAINED, with what is left; INVALID_ARGUMENT, STOPPED, CRASHED
    */
-  readonly drained: (
-    topic: string,
-    group: string,
-    options?: { readonly timeoutMs?: number | undefined },
-  ) => Promise<void>
+  readonly drained: (topic: string, group: string, options?: DrainedOptions) => Promise<void>
   /**
    * Resolves when the broker's processes and files are gone. May be called twice.
    * @throws TestBrokerError CRASHED when the broker had ended before
@@ -45,39 +48,59 @@ const DRAINED_TIMEOUT_MS_MAX = 2 ** 31 - 1
  * Starts a real, empty Sluice with its own PostgreSQL, in a temporary folder. It runs in a child process, where fake timers
  * and mocks do not reach it, and which cleans up when this process ends in any way.
  *
- * @throws TestBrokerError START_FAILED, with nothing left running
+ * @throws TestBrokerError INVALID_ARGUMENT; START_FAILED, with nothing left running
  */
 export async function startTestBroker(options: TestBrokerOptions = {}): Promise<TestBroker> {
   const { port, brokers, env, onLog } = options
   const child = new BrokerProcess(
     {
       ...env,
-      ...(port === undefined ? {} : { SLUICE_PORT: String(port) }),
-      ...(brokers === undefined ? {} : { SLUICE_BROKER_COUNT: String(brokers) }),
+      ...(port === undefined ? {} : { SLUICE_PORT: String(checkInteger('port', port, 65_535)) }),
+      ...(brokers === undefined ? {} : { SLUICE_BROKER_COUNT: String(checkInteger('brokers', brokers, 99)) }),
     },
     onLog,
   )
   const stop = (): Promise<void> => child.stop()
   return {
     url: await child.started(),
-    drained: async (topic, group, { timeoutMs = DRAINED_TIMEOUT_MS } = {}) => {
-      if (!isName(topic) || !isName(group))
-        throw new TestBrokerError(
-          'INVALID_ARGUMENT',
-          'drained() takes the name of a topic and the name of a group.',
-        )
-      if (!Number.isInteger(timeoutMs) || timeoutMs < 1 || timeoutMs > DRAINED_TIMEOUT_MS_MAX)
-        throw new TestBrokerError(
-          'INVALID_ARGUMENT',
-          `timeoutMs must be an integer from 1 to ${DRAINED_TIMEOUT_MS_MAX}, not ${timeoutMs}.`,
-        )
-      await child.request({ topic, group, timeoutMs })
-    },
+    drained: async (topic, group, wait) => child.request(drainedRequest(topic, group, wait)),
     stop,
     [Symbol.asyncDispose]: stop,
   }
 }
 
-function isName(value: unknown): boolean {
-  return typeof value === 'string' && value !== ''
+/**
+ * As `broker.drained`, for a test that has only the URL of a broker, such as one from a global setup. It needs real timers.
+ * @param sluice a client of that broker
+ */
+export async function drained(
+  sluice: { request(method: 'GET', path: string): Promise<Readonly<Record<string, unknown>>> },
+  topic: string,
+  group: string,
+  options?: DrainedOptions,
+): Promise<void> {
+  if (typeof (sluice as Partial<typeof sluice> | undefined)?.request !== 'function')
+    throw new TestBrokerError('INVALID_ARGUMENT', 'The first argument of drained() is a Sluice client.')
+  await awaitDrained(sluice, drainedRequest(topic, group, options))
+}
+
+function drainedRequest(
+  topic: string,
+  group: string,
+  { timeoutMs = DRAINED_TIMEOUT_MS }: DrainedOptions = {},
+): Omit<DrainedRequest, 'id'> {
+  if (![topic, group].every((name) => typeof name === 'string' && name !== ''))
+    throw new TestBrokerError(
+      'INVALID_ARGUMENT',
+      'drained() takes the name of a topic and the name of a group.',
+    )
+  return { topic, group, timeoutMs: checkInteger('timeoutMs', timeoutMs, DRAINED_TIMEOUT_MS_MAX) }
+}
+
+function checkInteger(name: string, value: number, max: number): number {
+  if (Number.isInteger(value) && value >= 1 && value <= max) return value
+  throw new TestBrokerError(
+    'INVALID_ARGUMENT',
+    `${name} must be an integer from 1 to ${max}, not ${inspect(value)}.`,
+  )
 }

@@ -1,5 +1,4 @@
 import { rmSync } from 'node:fs'
-import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { Sluice } from '@sluice/client'
 import { messageOf, systemClock } from '@sluice/foundation'
@@ -9,9 +8,11 @@ import { adminKeyOf } from '../admin-key.js'
 import type { Cluster } from '../cluster.js'
 import { dataPaths } from '../data-paths.js'
 import { databaseOpener } from '../database-opener.js'
+import { nameMistake } from '../env-file.js'
 import { explainFailure } from '../failure-text.js'
 import { ProcessStartError } from '../managed-process.js'
-import { freePort } from '../ports.js'
+import { freePort, listenRefusal } from '../ports.js'
+import { portProblem } from '../public-port.js'
 import { installedScripts } from '../scripts.js'
 import { type ClusterSettings, readSettings } from '../settings.js'
 import { runCluster } from '../start-command.js'
@@ -21,6 +22,7 @@ import { type BrokerMessage, type DrainedRequest, START_ID } from './messages.js
 
 /** Another program may take a free port between its choice and its use. */
 const PORT_ATTEMPTS_MAX = 3
+const NOT_FOR_TESTS = ['DATABASE_URL', 'SLUICE_DATABASE_URLS', 'SLUICE_DATA_DIR']
 
 const stopping = new AbortController()
 const stop = (): void => stopping.abort(new Error('stopping'))
@@ -28,7 +30,7 @@ for (const event of ['disconnect', 'SIGINT', 'SIGTERM', 'SIGHUP'] as const) proc
 if (!process.connected) stop()
 
 const env = {
-  SLUICE_CACHE_DIR: join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'sluice'),
+  SLUICE_CACHE_DIR: defaultCacheDirectory(),
   BROKER_DATABASE_MAY_BE_OFF: 'fsync,full_page_writes',
   SLUICE_STOP_TIMEOUT_MS: '1000',
   ...(process.env as Record<string, string>),
@@ -37,6 +39,7 @@ const terminal = new Terminal(process.stdout, systemClock, { colour: false })
 let cluster: Cluster | undefined
 
 try {
+  checkSettingNames()
   await runIn(makeFolder())
 } catch (error) {
   const message = explainFailure(error).join('\n')
@@ -45,6 +48,23 @@ try {
   process.exitCode = 1
 }
 process.exit()
+
+/** Empty, which means no cache, for a user without a home directory. */
+function defaultCacheDirectory(): string {
+  const { XDG_CACHE_HOME: cache = '', HOME: home = '' } = process.env
+  if (cache !== '') return join(cache, 'sluice')
+  return home === '' ? '' : join(home, '.cache/sluice')
+}
+
+/** @throws Error for a setting that would have no effect, or would leave data behind */
+function checkSettingNames(): void {
+  for (const name of Object.keys(env)) {
+    if (NOT_FOR_TESTS.includes(name))
+      throw new Error(`A test broker has its own PostgreSQL and its own folder. Remove ${name} from env.`)
+    const mistake = nameMistake(name)
+    if (mistake !== undefined) throw new Error(mistake)
+  }
+}
 
 function makeFolder(): string {
   const path = makeTemporaryFolder('test-broker')
@@ -64,10 +84,10 @@ async function runIn(dataDir: string): Promise<void> {
       { SLUICE_PORT: String(await freePort()), ...env },
       { single: true, dataDir },
     )
-    if (settings.databaseUrls.length > 0)
-      throw new Error(
-        'A test broker runs its own PostgreSQL. Remove DATABASE_URL and SLUICE_DATABASE_URLS from env.',
-      )
+    const { host, port } = settings
+    const refusal = await listenRefusal(host, port)
+    if (refusal !== undefined)
+      throw new Error(portProblem(refusal, host, port, 'leave out `port` to get a free one'))
     try {
       return await run(settings)
     } catch (error) {

@@ -95,10 +95,12 @@ class Change {
   /** Two brokers, by the API; they get their share by themselves. */
   async add(extras: ExtraBroker[]): Promise<void> {
     await this.#step('two brokers are added', async () => {
-      for (const id of [4, 5]) {
-        const extra = await ExtraBroker.start(this.#cluster)
-        extras.push(extra)
-        const { broker_id: given } = await this.#cluster.api.must('POST', '/broker', { port: extra.port })
+      const ids = [4, 5]
+      await Promise.all(ids.map(async () => extras.push(await ExtraBroker.start(this.#cluster))))
+      for (const [i, id] of ids.entries()) {
+        const { broker_id: given } = await this.#cluster.api.must('POST', '/broker', {
+          port: extras[i]!.port,
+        })
         if (given !== id) this.faults.push(`the broker that came became ${String(given)}, not ${id}`)
       }
       await this.#even([1, 2, 3, 4, 5])

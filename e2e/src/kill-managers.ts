@@ -29,6 +29,8 @@ export interface KillManagersResult {
 const TOPIC = 'killed'
 const PARTITION_MESSAGES_MAX = 1000
 const RECOVERY_LIMIT_MS = 30_000
+/** So many messages are acknowledged before each round, however slow the machine is. */
+const MESSAGES_BEFORE_ROUND = 150
 
 interface Place {
   readonly partition: string
@@ -95,7 +97,7 @@ interface Lane {
 export async function runKillManagers(options: KillManagersOptions): Promise<KillManagersResult> {
   const cluster = await LocalCluster.start({
     args: ['--write-managers', '2', '--load-balancers', '2'],
-    env: { SLUICE_PARTITION_MESSAGES_MAX: String(PARTITION_MESSAGES_MAX) },
+    env: { SLUICE_RESTART_DELAY_MS: '200', SLUICE_PARTITION_MESSAGES_MAX: String(PARTITION_MESSAGES_MAX) },
   })
   const faults: string[] = []
   const ports = cluster
@@ -119,7 +121,8 @@ export async function runKillManagers(options: KillManagersOptions): Promise<Kil
       reader.run(stop.signal),
       register(client, stop.signal),
     ]
-    const kills = await killInTurn(cluster, options, faults)
+    const acknowledged = (): number => lanes.reduce((sum, one) => sum + one.acknowledged.size, 0)
+    const kills = await killInTurn(cluster, options, acknowledged, faults)
     stop.abort()
     await Promise.all(running)
     await reader.drain()
@@ -130,7 +133,7 @@ export async function runKillManagers(options: KillManagersOptions): Promise<Kil
       calls: client.calls,
       retried: client.retried,
       duplicatesSuppressed: suppressed,
-      messages: lanes.reduce((sum, { acknowledged }) => sum + acknowledged.size, 0),
+      messages: acknowledged(),
       delivered: reader.delivered.length,
       longestCallMs: client.longestMs,
       faults,
@@ -148,11 +151,18 @@ function lane(name: string, perCall: number, key: string | undefined): Lane {
 async function killInTurn(
   cluster: LocalCluster,
   { rounds, everyMs }: KillManagersOptions,
+  acknowledged: () => number,
   faults: string[],
 ): Promise<number> {
   let kills = 0
   for (let round = 0; round < rounds; round++) {
+    const enough = acknowledged() + MESSAGES_BEFORE_ROUND
     await delay(everyMs / 2)
+    await until(
+      () => acknowledged() >= enough,
+      RECOVERY_LIMIT_MS,
+      () => `too few messages were acknowledged before round ${round + 1}`,
+    ).catch((error: unknown) => faults.push(messageOf(error)))
     const targets = ['write-manager', 'load-balancer'].map((kind) => cluster.process(kind, round % 2))
     for (const target of targets) cluster.kill(target)
     kills += targets.length

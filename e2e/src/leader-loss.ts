@@ -81,7 +81,7 @@ function countReordered(acknowledged: readonly string[], stored: readonly string
 
 /** Kills the leader of a partition under load, for producers that wait for it alone and for those that wait for a majority. */
 export async function runLeaderLoss({ kills }: { readonly kills: number }): Promise<readonly LossRun[]> {
-  const cluster = await LocalCluster.start()
+  const cluster = await LocalCluster.start({ args: ['--read-managers', '1'] })
   try {
     return [await killLeaders(cluster, 'leader', kills), await killLeaders(cluster, 'quorum', kills)]
   } finally {

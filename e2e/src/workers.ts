@@ -17,8 +17,8 @@ export interface WorkersOptions {
   readonly deaths: number
   /** Every so many messages there is one on which each worker fails; 0: none. */
   readonly poisonEvery: number
-  /** With so many keys, each of which is to keep its order; 0: without. */
-  readonly keys: number
+  /** One topic for each entry, all consumed at the same time: its number of keys, each kept in order; 0: no keys. */
+  readonly keys: readonly number[]
 }
 
 export interface WorkersResult {
@@ -36,10 +36,17 @@ interface Delivered {
   readonly delivery_count: number
 }
 
-const TOPIC = 'jobs'
 /** Workers, leaders and read managers that die cost a message several deliveries, and are not to use them up. */
 const DELIVERIES_MAX = 6
 const LIMIT_MS = 120_000
+
+interface JobTopic {
+  readonly name: string
+  readonly keys: number
+  readonly consumer: number
+  /** How many of its messages can be done; the others become dead letters. */
+  readonly good: number
+}
 
 /** Workers that share one consumer, each message acknowledged by itself, while processes die. */
 class Workers {
@@ -50,20 +57,39 @@ class Workers {
   readonly faults: string[] = []
   redelivered = 0
   readonly #api: Api
-  readonly #consumer: number
+  readonly #topic: JobTopic
   readonly #options: WorkersOptions
   readonly #stop: AbortSignal
   #deaths: number
 
-  constructor(api: Api, consumer: number, options: WorkersOptions, stop: AbortSignal) {
+  constructor(api: Api, topic: JobTopic, options: WorkersOptions, stop: AbortSignal) {
     this.#api = api
-    this.#consumer = consumer
+    this.#topic = topic
     this.#options = options
     this.#stop = stop
     this.#deaths = options.deaths
   }
 
-  async work(): Promise<void> {
+  /** Runs the workers until they are stopped. */
+  async run(): Promise<void> {
+    await Promise.all(Array.from({ length: this.#options.workers }, () => this.#work()))
+  }
+
+  /** Waits until every message is done or a dead letter. */
+  async finish(startedMs: number): Promise<WorkersResult> {
+    const { name, good } = this.#topic
+    const { done, faults } = this
+    await until(
+      () => done.size >= good,
+      LIMIT_MS,
+      () => `${good - done.size} messages were not done`,
+    ).catch((error: unknown) => faults.push(messageOf(error)))
+    const perSecond = Math.round((good * 1000) / (performance.now() - startedMs))
+    const deadLetters = await deadLettersOf(this.#api, name, this.#options.messages - good, faults)
+    return { done: done.size, redelivered: this.redelivered, deadLetters, perSecond, faults }
+  }
+
+  async #work(): Promise<void> {
     const { messagesMax } = this.#options
     while (!this.#stop.aborted) {
       const askedAt = performance.now()
@@ -101,7 +127,8 @@ class Workers {
 
   /** The last message before this one that has the same key and can be done. */
   #earlierOf(message: string): string | undefined {
-    const { keys, poisonEvery } = this.#options
+    const { keys } = this.#topic
+    const { poisonEvery } = this.#options
     if (keys === 0) return undefined
     let number = Number(message.split('-')[1]) - keys
     while (isPoison(number, poisonEvery)) number -= keys
@@ -120,7 +147,7 @@ class Workers {
 
   #call(path: string, body: object): Promise<Answer | undefined> {
     return this.#api
-      .post(path, { consumer_id: this.#consumer, topic_name: TOPIC, ...body })
+      .post(path, { consumer_id: this.#topic.consumer, topic_name: this.#topic.name, ...body })
       .catch(() => undefined)
   }
 }
@@ -129,60 +156,60 @@ function isPoison(number: number, every: number): boolean {
   return every > 0 && number >= 0 && number % every === 0
 }
 
-export async function runWorkers(options: WorkersOptions): Promise<WorkersResult> {
+/** @returns one result for each entry of `options.keys` */
+export async function runWorkers(options: WorkersOptions): Promise<readonly WorkersResult[]> {
   const cluster = await LocalCluster.start({ args: ['--read-managers', '2'] })
   const { api } = cluster
   const processCount = cluster.processes().length
   const stop = new AbortController()
   try {
-    await api.must('POST', '/topics', { topic_name: TOPIC, partitions: options.partitions })
-    const producer = await api.registerProducer(TOPIC)
-    const { consumer_id: consumer } = await api.must('POST', '/consumer/register', {
-      topic_name: TOPIC,
-      ack: 'each',
-      lease_ms: 5000,
-      deliveries_max: DELIVERIES_MAX,
-      order: options.keys > 0 ? 'key' : 'any',
-    })
-    const { keys, poisonEvery } = options
-    const texts = Array.from(
-      { length: options.messages },
-      (_, n) => `${isPoison(n, poisonEvery) ? 'poison' : 'job'}-${n}`,
-    )
-    for (let at = 0; at < texts.length; at += 100) {
-      const messages = texts
-        .slice(at, at + 100)
-        .map((message, i) => (keys > 0 ? { message, key: `key-${(at + i) % keys}` } : message))
-      await api.must('POST', '/producer/produce', { producer_id: producer, topic_name: TOPIC, messages })
-    }
-    const good = texts.filter((text) => text.startsWith('job'))
-    const workers = new Workers(api, consumer as number, options, stop.signal)
+    const topics: JobTopic[] = []
+    for (const [i, keys] of options.keys.entries())
+      topics.push(await fillTopic(api, `jobs-${i + 1}`, keys, options))
+    const pools = topics.map((topic) => new Workers(api, topic, options, stop.signal))
     const startedMs = performance.now()
-    const working = Array.from({ length: options.workers }, () => workers.work())
+    const working = pools.map((pool) => pool.run())
     for (let kill = 0; kill < options.kills; kill++) {
       await delay(1000)
-      await killTwo(cluster, `${TOPIC}.${(kill % options.partitions) + 1}`, processCount)
+      const { name } = topics[kill % topics.length]!
+      await killTwo(cluster, `${name}.${(kill % options.partitions) + 1}`, processCount)
     }
-    const faults = workers.faults
-    await until(
-      () => workers.done.size >= good.length,
-      LIMIT_MS,
-      () => `${good.length - workers.done.size} messages were not done`,
-    ).catch((error: unknown) => faults.push(messageOf(error)))
-    const seconds = (performance.now() - startedMs) / 1000
-    const deadLetters = await deadLettersOf(api, texts.length - good.length, faults)
+    const results = await Promise.all(pools.map((pool) => pool.finish(startedMs)))
     stop.abort()
     await Promise.all(working)
-    return {
-      done: workers.done.size,
-      redelivered: workers.redelivered,
-      deadLetters,
-      perSecond: Math.round(good.length / seconds),
-      faults,
-    }
+    return results
   } finally {
     stop.abort()
     await cluster.destroy()
+  }
+}
+
+/** Creates a topic with its consumer, and publishes all its messages. */
+async function fillTopic(api: Api, name: string, keys: number, options: WorkersOptions): Promise<JobTopic> {
+  await api.must('POST', '/topics', { topic_name: name, partitions: options.partitions })
+  const producer = await api.registerProducer(name)
+  const { consumer_id: consumer } = await api.must('POST', '/consumer/register', {
+    topic_name: name,
+    ack: 'each',
+    lease_ms: 5000,
+    deliveries_max: DELIVERIES_MAX,
+    order: keys > 0 ? 'key' : 'any',
+  })
+  const texts = Array.from(
+    { length: options.messages },
+    (_, n) => `${isPoison(n, options.poisonEvery) ? 'poison' : 'job'}-${n}`,
+  )
+  for (let at = 0; at < texts.length; at += 100) {
+    const messages = texts
+      .slice(at, at + 100)
+      .map((message, i) => (keys > 0 ? { message, key: `key-${(at + i) % keys}` } : message))
+    await api.must('POST', '/producer/produce', { producer_id: producer, topic_name: name, messages })
+  }
+  return {
+    name,
+    keys,
+    consumer: consumer as number,
+    good: texts.filter((text) => text.startsWith('job')).length,
   }
 }
 
@@ -201,14 +228,14 @@ async function killTwo(cluster: LocalCluster, partition: string, processCount: n
 }
 
 /** @returns how many there are, each once */
-async function deadLettersOf(api: Api, expected: number, faults: string[]): Promise<number> {
+async function deadLettersOf(api: Api, topic: string, expected: number, faults: string[]): Promise<number> {
   if (expected === 0) return 0
   const found: string[] = []
   let consumer: number | undefined
   await until(
     async () => {
-      consumer ??= await api.registerConsumer(`${TOPIC}.dead`)
-      const query = `consumer_id=${consumer}&topic_name=${TOPIC}.dead&max_messages=1000&wait_ms=500`
+      consumer ??= await api.registerConsumer(`${topic}.dead`)
+      const query = `consumer_id=${consumer}&topic_name=${topic}.dead&max_messages=1000&wait_ms=500`
       const { body } = await api.get(`/consumer/consume?${query}`)
       for (const { message } of (body['messages'] ?? []) as readonly Delivered[]) found.push(message)
       return found.length >= expected
@@ -236,7 +263,7 @@ async function main(): Promise<void> {
       'messages-max': { type: 'string', default: '4' },
     },
   })
-  const { faults, ...numbers } = await runWorkers({
+  const [result] = await runWorkers({
     messages: Number(values.messages),
     workers: Number(values.workers),
     workMs: Number(values['work-ms']),
@@ -245,8 +272,9 @@ async function main(): Promise<void> {
     messagesMax: Number(values['messages-max']),
     deaths: Number(values.deaths),
     poisonEvery: Number(values['poison-every']),
-    keys: Number(values.keys),
+    keys: [Number(values.keys)],
   })
+  const { faults, ...numbers } = result!
   console.log(JSON.stringify(numbers))
   console.log(faults.length === 0 ? 'the promise was kept' : faults.slice(0, 30).join('\n'))
   if (faults.length > 0) process.exitCode = 1

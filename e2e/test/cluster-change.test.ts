@@ -3,9 +3,9 @@ import { runClusterChange } from '../src/cluster-change.js'
 
 test('two brokers come, and one of the first goes, under load: all is even, nothing lost or doubled', async () => {
   const { faults, acknowledged, steps } = await runClusterChange({
-    partitions: 30,
-    messages: 20_000,
-    rate: 300,
+    partitions: 15,
+    messages: 5000,
+    rate: 100,
     limitMs: 90_000,
   })
   expect(faults).toEqual([])

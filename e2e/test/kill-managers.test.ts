@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals'
 import { runKillManagers } from '../src/kill-managers.js'
 
 test('write managers and load balancers killed in turn: no call fails twice, nothing is stored or delivered twice', async () => {
-  const result = await runKillManagers({ rounds: 4, everyMs: 4000 })
+  const result = await runKillManagers({ rounds: 4, everyMs: 500 })
   expect(result.faults).toEqual([])
   expect(result.kills).toBe(8)
   expect(result.retried).toBeGreaterThan(0)

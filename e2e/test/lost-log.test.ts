@@ -1,17 +1,23 @@
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import path from 'node:path'
-import { afterEach, expect, test } from '@jest/globals'
+import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { delay } from '@sluice/foundation'
+import { eventually } from '@sluice/foundation/testing'
 import { acknowledgedInEachDatabase } from '../src/databases.js'
+import { FAULT_SETTINGS } from '../src/fault-settings.js'
 import { type ClusterProcess, LocalCluster, until } from '../src/index.js'
 
-let cluster: LocalCluster | undefined
+let cluster: LocalCluster
 
-afterEach(async () => {
-  await cluster?.destroy()
-  cluster = undefined
+beforeAll(async () => {
+  cluster = await LocalCluster.start({ env: FAULT_SETTINGS })
 })
 
+afterAll(() => cluster.destroy())
+
 const MESSAGES_A_CALL = 20
+/** Shorter than a Raft tick, so that the recovering broker always has a partition that is new. */
+const TOPIC_EVERY_MS = 80
 
 interface Status {
   readonly lostLog: { readonly lost: string; readonly groups: number } | null
@@ -32,12 +38,18 @@ async function changeLog(directory: string, change: (bytes: Buffer, end: number)
   await writeFile(file, change(bytes, end))
 }
 
-/** One after the other without a pause. @returns how many */
-async function makeTopics({ api }: LocalCluster, stop: AbortSignal): Promise<number> {
+/** Creates topics until it is stopped. @returns how many */
+async function createTopics(prefix: string, stop: AbortSignal): Promise<number> {
   let count = 0
-  for (; !stop.aborted; count++) await api.must('POST', '/topics', { topic_name: `meanwhile-${count}` })
+  for (; !stop.aborted; count++)
+    await Promise.all([
+      cluster.api.must('POST', '/topics', { topic_name: `${prefix}-${count}` }),
+      delay(TOPIC_EVERY_MS),
+    ])
   return count
 }
+
+const brokers = (): readonly ClusterProcess[] => cluster.processes().filter(({ kind }) => kind === 'broker')
 
 const DAMAGES: readonly { readonly name: string; readonly damage: (directory: string) => Promise<void> }[] = [
   {
@@ -57,51 +69,50 @@ const DAMAGES: readonly { readonly name: string; readonly damage: (directory: st
 
 test.each(DAMAGES)(
   'a broker whose log $name is told by the others what it may have forgotten, and votes again',
-  async ({ damage }) => {
-    cluster = await LocalCluster.start({ env: { SLUICE_RESTART_DELAY_MS: '2500' } })
-    const running = cluster
-    const producer = await running.api.registerProducer('lost')
+  async ({ name, damage }) => {
+    const topic = name.replaceAll(' ', '-')
+    const producer = await cluster.api.registerProducer(topic)
     let sent = 0
     const produce = async (): Promise<void> => {
-      await running.api.must('POST', '/producer/produce', {
+      await cluster.api.must('POST', '/producer/produce', {
         producer_id: producer,
-        topic_name: 'lost',
+        topic_name: topic,
         messages: Array.from({ length: MESSAGES_A_CALL }, () => `message ${sent++}`),
       })
     }
     for (let i = 0; i < 40; i++) await produce()
-    const damaged = await running.leaderOf('lost.1')
-    const directory = path.join(running.dataDirectory, `broker-${damaged.id}`, 'log')
-    await running.whileDown(damaged, () => damage(directory))
+    const damaged = await cluster.leaderOf(`${topic}.1`)
+    const logFile = path.join(cluster.dataDirectory, 'logs', `broker-${damaged.id}.log`)
+    const loggedBefore = (await readFile(logFile, 'utf8')).length
+    await cluster.whileDown(damaged, async () => {
+      await damage(path.join(cluster.dataDirectory, `broker-${damaged.id}`, 'log'))
+      for (let i = 0; i < 10; i++) await produce()
+    })
     // Partitions that are made meanwhile are nobody's to remember, and must not keep the broker from coming to an end.
     const grown = new AbortController()
-    const growing = makeTopics(running, grown.signal)
-    for (let i = 0; i < 10; i++) await produce()
-    const again = (): ClusterProcess =>
-      running.processes().find(({ kind, id }) => kind === 'broker' && id === damaged.id)!
+    const growing = createTopics(topic, grown.signal)
     await until(
-      async () => (await statusOf(again())).lostLog === null,
+      async () => (await statusOf(damaged)).lostLog === null,
       60_000,
-      () => `the broker has not recovered:\n${running.output.slice(-3000)}`,
-    )
-    grown.abort()
+      () => `the broker has not recovered:\n${cluster.output.slice(-3000)}`,
+    ).finally(() => grown.abort())
     expect(await growing).toBeGreaterThan(0)
-    const log = await readFile(path.join(running.dataDirectory, 'logs', `broker-${damaged.id}.log`), 'utf8')
-    expect(log).toContain('the log has lost what was durable')
-    expect(log).toContain('everything that the log had lost is here again')
-    expect(await acknowledgedInEachDatabase(running, ['lost'], sent)).toEqual([sent, sent, sent])
+    const logged = async (): Promise<string> => (await readFile(logFile, 'utf8')).slice(loggedBefore)
+    await eventually(async () => {
+      expect(await logged()).toContain('the log has lost what was durable')
+      expect(await logged()).toContain('everything that the log had lost is here again')
+    }, 60_000)
+    expect(await acknowledgedInEachDatabase(cluster, [topic], sent)).toEqual([sent, sent, sent])
 
     // Its vote is needed, and its copy of everything: one of the others dies.
-    const leader = await running.leaderOf('lost.1')
-    const other = running
-      .processes()
-      .find(({ kind, id }) => kind === 'broker' && id !== damaged.id && id !== leader.id)!
-    running.kill(leader.id === damaged.id ? other : leader)
+    const leader = await cluster.leaderOf(`${topic}.1`)
+    const victim = leader.id === damaged.id ? brokers().find(({ id }) => id !== damaged.id)! : leader
+    await cluster.whileDown(victim, produce)
     await until(
-      () => produce().then(() => true),
+      async () => (await statusOf(victim)).lostLog === null && brokers().length === 3,
       60_000,
-      () => 'nothing is taken without the other broker',
+      () => `${victim.name} is not restarted`,
     )
-    await acknowledgedInEachDatabase(running, ['lost'], sent)
+    expect(await acknowledgedInEachDatabase(cluster, [topic], sent)).toEqual([sent, sent, sent])
   },
 )

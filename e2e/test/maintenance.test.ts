@@ -1,5 +1,6 @@
 import { afterEach, expect, test } from '@jest/globals'
 import { BackgroundLoad, readAll } from '../src/background-load.js'
+import { FAULT_SETTINGS } from '../src/fault-settings.js'
 import { LocalCluster, until } from '../src/index.js'
 
 const PARTITIONS = 9
@@ -25,11 +26,11 @@ afterEach(async () => {
 })
 
 test('a broker in maintenance hands its leaderships over, restarts included, and takes them again when it ends', async () => {
-  const running = (cluster = await LocalCluster.start())
+  const running = (cluster = await LocalCluster.start({ env: FAULT_SETTINGS }))
   const { api } = running
   await api.must('POST', '/topics', { topic_name: 'kept', partitions: PARTITIONS })
   const producer = await api.registerProducer('kept')
-  load = new BackgroundLoad(api, 'kept', producer, { pauseMs: 20 })
+  load = new BackgroundLoad(api, 'kept', producer, { pauseMs: 50 })
   const row = async (): Promise<BrokerRow> => {
     const rows = (await api.must('GET', '/brokers'))['brokers'] as BrokerRow[]
     return rows.find(({ broker_id: id }) => id === 2)!

@@ -13,15 +13,16 @@ afterEach(async () => {
 })
 
 test('beside brokers of version 0.2.0 `acks: leader` waits for the majority, and commands of later levels are rejected', async () => {
-  cluster = await MixedCluster.start(releasedBuild('0.2.0'), process.env['SLUICE_TEST_POSTGRES_URL'] ?? '')
-  const topic_name = 'orders'
-  await cluster.api.must('POST', '/topics', { name: topic_name, partitions: PARTITIONS })
-  const producer_id = await cluster.api.registerProducer(topic_name)
+  cluster = await MixedCluster.create(process.env['SLUICE_TEST_POSTGRES_URL'] ?? '', 1)
   const [writeManager] = cluster.writeManagers
-  await cluster.replace(writeManager!, currentBuild())
-  await cluster.replace(cluster.broker(1), currentBuild())
+  await cluster.up(releasedBuild('0.2.0'), [...cluster.brokers, writeManager!])
   const api = new Api(writeManager!.plan.port)
   try {
+    const topic_name = 'orders'
+    await api.must('POST', '/topics', { name: topic_name, partitions: PARTITIONS })
+    const producer_id = await api.registerProducer(topic_name)
+    await cluster.replace(writeManager!, currentBuild())
+    await cluster.replace(cluster.broker(1), currentBuild())
     for (let partition = 1; partition <= PARTITIONS; partition++) {
       const call = { producer_id, topic_name, partition, message: 'm', acks: 'leader' }
       expect(await api.must('POST', '/producer/produce', call)).toMatchObject({

@@ -217,8 +217,12 @@ test('a cluster is upgraded one process after the other under load, one broker g
   await running.broker(3).start(current)
   await movesOn(busy, await ledBy(running, busy, current))
 
+  await until(
+    () => busy.acknowledged > 1000,
+    60_000,
+    () => `only ${busy.acknowledged} messages were acknowledged`,
+  )
   expect(await busy.finish()).toEqual([])
-  expect(busy.acknowledged).toBeGreaterThan(1000)
   expect(busy.delivered).toEqual([busy.acknowledged, busy.acknowledged])
   await allInDatabases(running, busy)
 }, 400_000)
@@ -228,7 +232,7 @@ test.each(RELEASES)(
   async ({ version, featureLevel }) => {
     const [released, later] = [releasedBuild(version), laterBuild()]
     try {
-      const running = await MixedCluster.start(released, POSTGRES_URL)
+      const running = await MixedCluster.start(released, POSTGRES_URL, 1)
       cluster = running
       const { api } = running
       await api.must('POST', '/topics', { name: TOPIC, partitions: PARTITIONS })
@@ -237,8 +241,8 @@ test.each(RELEASES)(
       await movesOn(busy, await ledBy(running, busy, released))
       const consumeNacked = version === '0.3.0' ? await stallFlushes(running) : undefined
 
-      await Promise.all(running.processes().map((process) => process.stop()))
-      await Promise.all(running.processes().map((process) => process.start(later)))
+      await running.stop()
+      await running.up(later)
       await movesOn(busy, await ledBy(running, busy, later))
       expect((await api.get('/settings')).body['feature_level']).toBe(featureLevel)
       await everyCall(running, 'never-raised')

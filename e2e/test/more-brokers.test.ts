@@ -1,6 +1,7 @@
 import { afterEach, expect, test } from '@jest/globals'
 import { readAll } from '../src/background-load.js'
 import { sluice } from '../src/command.js'
+import { FAULT_SETTINGS } from '../src/fault-settings.js'
 import { LocalCluster, until } from '../src/index.js'
 
 const LIMIT_MS = 60_000
@@ -19,7 +20,7 @@ async function brokerIds(running: LocalCluster): Promise<number[]> {
 }
 
 test('a cluster of one broker is started with three, and later with two: it has as many, and its messages', async () => {
-  const running = (cluster = await LocalCluster.start({ brokers: 1 }))
+  const running = (cluster = await LocalCluster.start({ brokers: 1, env: FAULT_SETTINGS }))
   const { api, dataDirectory } = running
   await api.must('POST', '/topics', { topic_name: 'orders', replication_factor: 1 })
   const producer = await api.registerProducer('orders')

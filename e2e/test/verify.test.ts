@@ -1,11 +1,10 @@
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { afterEach, expect, test } from '@jest/globals'
 import { Api } from '../src/api.js'
+import { type Ended, sluice } from '../src/command.js'
 import { acknowledgedInEachDatabase } from '../src/databases.js'
+import { FAULT_SETTINGS } from '../src/fault-settings.js'
 import { databaseUrl, inDatabase } from '../src/in-database.js'
 import { LocalCluster, until } from '../src/index.js'
-import { CLI } from '../src/cli-program.js'
 
 let cluster: LocalCluster | undefined
 
@@ -14,13 +13,8 @@ afterEach(async () => {
   cluster = undefined
 })
 
-async function verify(running: LocalCluster): Promise<{ readonly code: number; readonly output: string }> {
-  const child = spawn(process.execPath, [CLI, 'verify', '--data-dir', running.dataDirectory])
-  let output = ''
-  child.stdout.on('data', (chunk: Buffer) => (output += chunk.toString()))
-  child.stderr.on('data', (chunk: Buffer) => (output += chunk.toString()))
-  const [code] = (await once(child, 'close')) as [number]
-  return { code, output }
+function verify({ dataDirectory }: LocalCluster): Promise<Ended> {
+  return sluice(['verify', '--data-dir', dataDirectory], dataDirectory)
 }
 
 const FLIP = `UPDATE record_batches SET bytes = set_bit(bytes, 1000, 1 - get_bit(bytes, 1000)) WHERE base_offset = 100`
@@ -50,7 +44,7 @@ async function wholeTopic(running: LocalCluster): Promise<void> {
 }
 
 test('verify says what is the same, finds what was changed behind a broker, and has it repaired from the majority', async () => {
-  cluster = await LocalCluster.start({ env: { BROKER_REPLICA_CHECK_MS: '3600000' } })
+  cluster = await LocalCluster.start({ env: { ...FAULT_SETTINGS, BROKER_REPLICA_CHECK_MS: '3600000' } })
   const running = cluster
   await produced(running)
   const before = await verify(running)
@@ -93,7 +87,7 @@ test('verify says what is the same, finds what was changed behind a broker, and 
 })
 
 test('what differs is found and repaired without being asked', async () => {
-  cluster = await LocalCluster.start({ env: { BROKER_REPLICA_CHECK_MS: '50' } })
+  cluster = await LocalCluster.start({ single: true, brokers: 3, env: { BROKER_REPLICA_CHECK_MS: '50' } })
   const running = cluster
   await produced(running)
   const broker = running

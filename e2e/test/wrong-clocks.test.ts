@@ -12,7 +12,7 @@ const DAY_MS = 86_400_000
 const LIMIT_MS = 60_000
 
 test('clients whose clocks are wrong neither stop retention nor have unread messages deleted or passed over', async () => {
-  cluster = await LocalCluster.start({ env: { BROKER_RETENTION_CHECK_MS: '200' } })
+  cluster = await LocalCluster.start({ single: true, brokers: 1, env: { BROKER_RETENTION_CHECK_MS: '200' } })
   const { api } = cluster
   const register = async (topic: string, retentionMs: number): Promise<number> => {
     await api.must('POST', '/topics', { topic_name: topic, retention_ms: retentionMs })

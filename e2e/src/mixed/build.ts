@@ -14,6 +14,8 @@ import {
 } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { FEATURES } from '@sluice/metadata'
+import { buildSync } from 'esbuild'
 import { CLI } from '../cli-program.js'
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
@@ -32,7 +34,9 @@ const LATER_VERSION = '0.99.0'
 /** The feature level that `laterBuild` has reached. */
 export const LATER_LEVEL = 99
 
-export type App = 'broker' | 'write-manager' | 'read-manager' | 'load-balancer'
+const APPS = ['broker', 'write-manager', 'read-manager', 'load-balancer'] as const
+
+export type App = (typeof APPS)[number]
 
 /** One version of Sluice, compiled. */
 export interface Build {
@@ -49,41 +53,41 @@ export function currentBuild(): Build {
   return { ...buildAt(ROOT), root: path.resolve(CLI, '../../../..') }
 }
 
-/** Unpacks the archived build of a release, unless an earlier test has. */
+/** Unpacks and bundles the archived build of a release, unless an earlier test has. */
 export function releasedBuild(version: Release['version']): Build {
   const archive = path.join(ROOT, `e2e/fixtures/sluice-${version}.tgz`)
   const hash = createHash('sha256').update(readFileSync(archive)).digest('hex').slice(0, 16)
-  const root = path.join(UNPACKED, hash)
+  const root = path.join(UNPACKED, `${version}-${hash}`)
   if (!existsSync(root)) unpack(archive, root)
   return buildAt(root)
 }
 
 /**
- * This build as if it were two versions later, with levels of its own that bring nothing. To be deleted when it was
- * used.
+ * The bundled programs as if they were two versions later, with feature levels that bring nothing. The caller deletes
+ * the copy.
  */
 export function laterBuild(): Build {
   mkdirSync(UNPACKED, { recursive: true })
   const root = mkdtempSync(path.join(UNPACKED, 'later-'))
-  for (const folder of ['libs', 'apps'])
-    for (const name of readdirSync(path.join(ROOT, folder)))
-      for (const part of ['package.json', 'dist'])
-        cpSync(path.join(ROOT, folder, name, part), path.join(root, folder, name, part), { recursive: true })
-  cpSync(path.join(ROOT, 'migrations'), path.join(root, 'migrations'), { recursive: true })
-  cpSync(path.join(ROOT, 'package.json'), path.join(root, 'package.json'))
-  linkPackages(root)
-  const { version } = currentBuild()
-  for (const file of ['package.json', 'libs/foundation/dist/build-version.js'])
-    rewrite(path.join(root, file), version, LATER_VERSION)
-  rewrite(path.join(root, 'libs/metadata/dist/entities/feature-level.js'), /max: \d+/, `max: ${LATER_LEVEL}`)
+  const current = currentBuild()
+  for (const folder of ['apps', 'migrations'])
+    cpSync(path.join(current.root, folder), path.join(root, folder), { recursive: true })
+  writeFileSync(path.join(root, 'package.json'), JSON.stringify({ type: 'module', version: LATER_VERSION }))
+  rewrite(root, `"${current.version}"`, `"${LATER_VERSION}"`)
+  const { min, max } = FEATURES
+  rewrite(root, new RegExp(`min: ?${min}, ?max: ?${max}\\b`), `min: ${min}, max: ${LATER_LEVEL}`)
   return buildAt(root)
 }
 
-function rewrite(file: string, from: string | RegExp, to: string): void {
-  const text = readFileSync(file, 'utf8')
-  const changed = text.replace(from, to)
-  if (changed === text) throw new Error(`${file} has no ${String(from)}`)
-  writeFileSync(file, changed)
+/** Changes a constant in the bundled code that the programs share. */
+function rewrite(root: string, from: string | RegExp, to: string): void {
+  const folder = path.join(root, 'apps/shared/dist')
+  const found = readdirSync(folder)
+    .map((name) => path.join(folder, name))
+    .map((file) => ({ file, parts: readFileSync(file, 'utf8').split(from) }))
+    .filter(({ parts }) => parts.length > 1)
+  if (found.length === 0) throw new Error(`no file in ${folder} contains ${String(from)}`)
+  for (const { file, parts } of found) writeFileSync(file, parts.join(to))
 }
 
 function buildAt(root: string): Build {
@@ -103,12 +107,30 @@ function unpack(archive: string, root: string): void {
   const draft = mkdtempSync(path.join(UNPACKED, 'draft-'))
   execFileSync('tar', ['-xzf', archive, '-C', draft])
   linkPackages(draft)
+  bundle(buildAt(draft))
   try {
     renameSync(draft, root)
   } catch (error) {
     rmSync(draft, { recursive: true, force: true })
     if (!existsSync(root)) throw error
   }
+}
+
+/** Replaces each program by a bundle, as the package of a release has them: they start in less than half the time. */
+function bundle(build: Build): void {
+  buildSync({
+    entryPoints: APPS.map((app) => scriptOf(build, app)),
+    outdir: path.join(build.root, 'apps'),
+    allowOverwrite: true,
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+    external: ['@node-rs/crc32', 'pg-native'],
+    banner: {
+      js: "import{createRequire as makeRequire}from'node:module';const require=makeRequire(import.meta.url);",
+    },
+    logLevel: 'error',
+  })
 }
 
 function linkPackages(root: string): void {

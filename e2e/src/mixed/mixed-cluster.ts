@@ -11,7 +11,6 @@ import { MixedProcess } from './mixed-process.js'
 
 const HOST = '127.0.0.1'
 const BROKERS = [1, 2, 3]
-const MANAGERS = [1, 2]
 
 export interface LedPartition {
   readonly name: string
@@ -33,8 +32,9 @@ export class MixedCluster {
     readonly dataDirectory: string
     readonly postgresUrl: string
     readonly ports: readonly number[]
+    readonly managerCount: number
   }) {
-    const { dataDirectory, postgresUrl } = parts
+    const { dataDirectory, postgresUrl, managerCount } = parts
     const ports = [...parts.ports]
     const clusterId = randomBytes(16).toString('hex')
     this.dataDirectory = dataDirectory
@@ -63,7 +63,8 @@ export class MixedCluster {
     )
     const seeds = seats.map(({ port }) => `${HOST}:${port}`).join(',')
     const managers = (app: 'write-manager' | 'read-manager', prefix: string): readonly MixedProcess[] =>
-      MANAGERS.map((id) => {
+      Array.from({ length: managerCount }, (_, i) => {
+        const id = i + 1
         const port = ports.shift()!
         const own = {
           [`${prefix}_HOST`]: HOST,
@@ -95,19 +96,34 @@ export class MixedCluster {
     this.api = new Api(port)
   }
 
-  static async start(build: Build, postgresUrl: string): Promise<MixedCluster> {
+  /** Plans a cluster with `managerCount` managers of each kind, and starts nothing. */
+  static async create(postgresUrl: string, managerCount: number): Promise<MixedCluster> {
     const dataDirectory = await mkdtemp(path.join(os.tmpdir(), 'sluice-mixed-'))
-    const count = BROKERS.length + 2 * MANAGERS.length + 1
+    const count = BROKERS.length + 2 * managerCount + 1
     const ports = await Promise.all(Array.from({ length: count }, () => freePort()))
-    const cluster = new MixedCluster({ dataDirectory, postgresUrl, ports })
+    return new MixedCluster({ dataDirectory, postgresUrl, ports, managerCount })
+  }
+
+  static async start(build: Build, postgresUrl: string, managerCount = 2): Promise<MixedCluster> {
+    const cluster = await MixedCluster.create(postgresUrl, managerCount)
     try {
-      // The brokers of the first hour need a majority to be ready; the others wait for them.
-      await Promise.all(cluster.processes().map((process) => process.start(build)))
+      await cluster.up(build)
     } catch (error) {
       await cluster.destroy()
       throw error
     }
     return cluster
+  }
+
+  /** Starts processes at the same time: the brokers need a majority to be ready, and the others wait for them. */
+  async up(build: Build, processes = this.processes()): Promise<void> {
+    await Promise.all(processes.map((process) => process.start(build)))
+  }
+
+  /** Stops every process gracefully, each before those that it sends requests to. */
+  async stop(): Promise<void> {
+    for (const tier of [[this.loadBalancer], [...this.writeManagers, ...this.readManagers], this.brokers])
+      await Promise.all(tier.map((process) => process.stop()))
   }
 
   processes(): readonly MixedProcess[] {
@@ -164,7 +180,7 @@ export class MixedCluster {
 
   async destroy(): Promise<void> {
     this.api.close()
-    await Promise.all(this.processes().map((process) => process.stop()))
+    await Promise.all(this.processes().map((process) => process.stop('SIGKILL')))
     await inDatabase(this.#postgresUrl, async (client) => {
       for (const name of this.#databases) await client.query(`DROP DATABASE IF EXISTS ${name} WITH (FORCE)`)
     })

@@ -5,7 +5,7 @@ import type { ConsumerHistory, SentMessage, WrongAnswer } from '../chaos/history
 import { ProducerLane } from '../chaos/producer-lane.js'
 
 const LANES = 6
-const PACE_MS = 15
+const PACE_MS = 60
 const DRAIN_LIMIT_MS = 60_000
 
 /** Producers and consumers that go on whatever is restarted: what is not answered is sent again under its id. */
@@ -56,6 +56,7 @@ export class MixedLoad {
           topic,
           consumerId,
           ack: i % 2 === 0 ? 'auto' : 'manual',
+          paceMs: PACE_MS,
           random: new SeededRandom(i),
           onWrongAnswer,
         }),

@@ -61,14 +61,14 @@ export class MixedProcess {
     return child.exitCode
   }
 
-  /** As an operator stops it; it is killed when that takes too long. */
-  async stop(): Promise<void> {
+  /** Sends the signal and waits for the exit; kills the process when that takes too long. */
+  async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
     const child = this.#child
     this.build = undefined
     if (child === undefined || hasEnded(child)) return
     const timer = setTimeout(() => child.kill('SIGKILL'), STOP_LIMIT_MS)
     const ended = new Promise((resolve) => child.once('exit', resolve))
-    child.kill('SIGTERM')
+    child.kill(signal)
     await ended
     clearTimeout(timer)
   }

@@ -12,6 +12,8 @@ import { type GivenAnswer, send } from './sent-request.js'
 export interface RequestsOptions {
   readonly requests: number
   readonly seed: number
+  /** Runs the three brokers and the managers in one process. */
+  readonly single?: boolean
   readonly say?: (text: string) => void
 }
 
@@ -32,8 +34,13 @@ const READY_CHECK_EVERY = 100
 const FAULTS_MAX = 100
 
 /** Sends generated requests to a cluster of its own, and compares every answer with the OpenAPI document. */
-export async function runRequests({ requests, seed, say }: RequestsOptions): Promise<RequestsResult> {
-  const cluster = await LocalCluster.start({ args: ['--access-control'] })
+export async function runRequests({
+  requests,
+  seed,
+  single = false,
+  say,
+}: RequestsOptions): Promise<RequestsResult> {
+  const cluster = await LocalCluster.start({ single, brokers: 3, args: ['--access-control'] })
   const closing = await closingServer()
   const agent = new http.Agent({ keepAlive: true })
   try {

@@ -72,7 +72,11 @@ class Typist {
 
 beforeAll(async () => {
   const counts = ['--write-managers', '--read-managers', '--load-balancers'].flatMap((kind) => [kind, '3'])
-  cluster = await LocalCluster.start({ brokers: 3, args: counts, env: { SLUICE_PRODUCE_TIMEOUT_MS: '3000' } })
+  cluster = await LocalCluster.start({
+    brokers: 3,
+    args: counts,
+    env: { SLUICE_RESTART_DELAY_MS: '200', SLUICE_PRODUCE_TIMEOUT_MS: '3000' },
+  })
   opened.push({ stop: () => cluster.destroy() })
   const balancers = cluster.processes().filter(({ kind }) => kind === 'load-balancer')
   const addresses = balancers.map(({ port }) => `http://127.0.0.1:${port}`)

@@ -39,14 +39,14 @@ describe('the packed library', () => {
     directory = await mkdtemp(join(tmpdir(), 'raft-packed-'))
     const project = join(directory, 'project')
     await mkdir(project)
-    const packages = ['libs/foundation', 'libs/raft', 'node_modules/@msgpack/msgpack']
-    for (const name of packages) {
+    const pack = ['pack', '--pack-destination', directory]
+    await Promise.all([
+      run('npm', [...pack, '--workspace', 'libs/foundation', '--workspace', 'libs/raft'], { cwd: ROOT }),
       // What a dependency does before it is published needs its own tools.
-      const scripts = name.startsWith('libs/') ? [] : ['--ignore-scripts']
-      await run('npm', ['pack', '--pack-destination', directory, ...scripts], { cwd: join(ROOT, name) })
-    }
+      run('npm', [...pack, '--ignore-scripts'], { cwd: join(ROOT, 'node_modules/@msgpack/msgpack') }),
+    ])
     const files = (await readdir(directory)).filter((name) => name.endsWith('.tgz'))
-    expect(files).toHaveLength(packages.length)
+    expect(files).toHaveLength(3)
     await writeFile(join(project, 'package.json'), '{ "private": true, "type": "module" }')
     await writeFile(join(project, 'main.js'), PROGRAM)
     const install = ['install', '--offline', '--no-audit', '--no-fund', ...files.map((name) => `../${name}`)]

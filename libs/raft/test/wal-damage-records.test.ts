@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict'
 import { beforeAll, expect, test } from '@jest/globals'
 import { WalCorruptError } from '../src/wal/errors.js'
 import { BATCH_HEADER_BYTES, decodeSegmentHeader, parseSegmentFileName } from '../src/wal/format.js'
@@ -139,7 +140,7 @@ test('any flipped bit of any file is damage, or changes nothing, or makes the ve
         continue
       }
       const isInLast = name === last && at >= lastStart && at < lastEnd
-      expect(await describeWal(wal)).toEqual(isInLast ? whole.stateAt(lastScan.lsns.at(-2)!) : whole.final)
+      assert.deepEqual(await describeWal(wal), isInLast ? whole.stateAt(lastScan.lsns.at(-2)!) : whole.final)
       seen[isInLast ? 'torn' : 'same'] += 1
     }
     expect(seen.torn).toBe(name === last ? (lastEnd - lastStart) * 8 : 0)
@@ -154,7 +155,7 @@ test('any file cut short anywhere is damage, or has the batches that are whole',
       if (wal instanceof WalCorruptError) continue
       const kept = lastScan.ends.filter((end) => end <= size).length
       const state = name === last ? whole.stateAt(lastScan.lsns[kept - 1]!) : whole.final
-      expect(await describeWal(wal)).toEqual(state)
+      assert.deepEqual(await describeWal(wal), state)
     }
   }
 })

@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict'
 import { beforeAll, describe, expect, test } from '@jest/globals'
 import { WalCorruptError } from '../src/wal/errors.js'
 import { decodeSegmentHeader, SEGMENT_HEADER_BYTES, segmentFileName } from '../src/wal/format.js'
@@ -113,19 +114,19 @@ describe('three small batches, the last one the end of the log', () => {
       const at = bit >>> 3
       const wal = await openChanged(open, flip(bit))
       if (wal instanceof WalCorruptError) {
-        expect(at).toBeLessThan(open.starts[2]!)
+        assert.ok(at < open.starts[2]!, `bit ${bit} is reported as damage`)
         seen.damage += 1
         continue
       }
       const state = await describeWal(wal)
       if (at >= open.starts[2]! && at < open.end) {
-        expect(state).toEqual(open.states[2])
-        expect(wal.report.tornBytesCut).toBeGreaterThan(0)
+        assert.deepEqual(state, open.states[2])
+        assert.notEqual(wal.report.tornBytesCut, 0)
         seen.torn += 1
       } else {
         // Only the header's padding and the zeros behind the last batch mean nothing.
-        expect(at >= open.end || (at >= 60 && at < SEGMENT_HEADER_BYTES)).toBe(true)
-        expect(state).toEqual(open.states[3])
+        assert.ok(at >= open.end || (at >= 60 && at < SEGMENT_HEADER_BYTES), `bit ${bit} goes unnoticed`)
+        assert.deepEqual(state, open.states[3])
         seen.nothing += 1
       }
     }
@@ -180,10 +181,10 @@ test('in a segment that is not the last no flipped bit and no lost end loses any
   const check = async (wal: Wal | WalCorruptError): Promise<void> => {
     if (wal instanceof WalCorruptError) {
       outcomes.damage += 1
-      expect(wal.file).toContain(FIRST)
+      assert.equal(wal.file, `/simulated/${FIRST}`)
     } else {
       outcomes.whole += 1
-      expect(await describeWal(wal)).toEqual(two.states[5])
+      assert.deepEqual(await describeWal(wal), two.states[5])
     }
   }
   for (let bit = 0; bit < two.files.get(FIRST)!.length * 8; bit++)

@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict'
 import { crc32 } from 'node:zlib'
 import { SeededRandom } from '@sluice/foundation'
 import { describe, expect, test } from '@jest/globals'
@@ -31,7 +32,9 @@ const bench = new WalBench()
 const FIRST = segmentFileName(1)
 
 function randomBytes(random: SeededRandom, sizeBytes: number): Buffer {
-  return Buffer.from(Array.from({ length: sizeBytes }, () => random.below(256)))
+  const bytes = Buffer.allocUnsafe(sizeBytes)
+  for (let at = 0; at < sizeBytes; at++) bytes[at] = random.below(256)
+  return bytes
 }
 
 /** Every byte of arrays that the records hold; views of the input count as well. */
@@ -74,15 +77,15 @@ describe('records', () => {
       const records = decode(body, 1)
       if (records instanceof RecordError) continue
       decoded += 1
-      expect(bytesIn(records)).toBeLessThanOrEqual(body.length)
+      assert.ok(bytesIn(records) <= body.length, `record ${i} takes more memory than its bytes`)
     }
     expect(decoded).toBeGreaterThan(5000)
   })
 
   test('of random headers are refused', () => {
     const random = new SeededRandom(12)
-    for (let i = 0; i < 20_000; i++)
-      expect(decode(randomBytes(random, 12 + random.below(60)), 1)).toBeInstanceOf(RecordError)
+    const bodies = Array.from({ length: 20_000 }, () => randomBytes(random, 12 + random.below(60)))
+    expect(bodies.filter((body) => !(decode(body, 1) instanceof RecordError))).toEqual([])
   })
 
   test('that count more than they have room for are refused before memory is taken', () => {
@@ -134,11 +137,13 @@ describe('records', () => {
 describe('headers and file names', () => {
   test('of random bytes are told with a reason', () => {
     const random = new SeededRandom(13)
+    const types = new Set<string>()
     for (let i = 0; i < 20_000; i++) {
       const bytes = randomBytes(random, random.below(100))
-      expect(typeof decodeSegmentHeader(bytes)).toBe('string')
-      expect(typeof decodeBatchHeader(viewOf(bytes), 0, bytes.length)).toBe('string')
+      types.add(typeof decodeSegmentHeader(bytes))
+      types.add(typeof decodeBatchHeader(viewOf(bytes), 0, bytes.length))
     }
+    expect([...types]).toEqual(['string'])
   })
 
   test('a batch that claims more than its file has is none', () => {
@@ -225,7 +230,7 @@ test('a log whose batches are changed and given right checksums is opened or ref
     try {
       wal = await bench.openOn(SimulatedDisk.of([[FIRST, sealed(bytes)]]), { segmentBytes: 4096 })
     } catch (error) {
-      expect(error).toBeInstanceOf(WalError)
+      if (!(error instanceof WalError)) throw error
       seen.refused += 1
       continue
     }

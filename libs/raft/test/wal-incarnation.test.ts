@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict'
 import { SeededRandom } from '@sluice/foundation'
 import { afterEach, expect, test } from '@jest/globals'
 import { type Entry, EntryKind } from '../src/core/types.js'
@@ -29,13 +30,13 @@ function tagged(incarnation: number, from: number, count: number): Entry[] {
 /** Throws when anything of the group is of another incarnation than its uuid says. */
 async function checkPure(log: GroupLog): Promise<number> {
   const incarnation = log.uuid[0]!
-  expect(log.name).toBe(`incarnation ${incarnation}`)
+  assert.equal(log.name, `incarnation ${incarnation}`)
   expect([0, incarnation]).toContain(log.hardState.term)
   expect([0, incarnation]).toContain(log.compactedTerm)
   if (log.lastIndex > log.compactedIndex)
     for (const { index, term, data } of await log.read(log.compactedIndex + 1, log.lastIndex, 1 << 20)) {
-      expect(term).toBe(incarnation)
-      expect(Buffer.from(data).toString()).toBe(`incarnation ${incarnation}, entry ${index}`)
+      assert.equal(term, incarnation)
+      assert.equal(Buffer.from(data).toString(), `incarnation ${incarnation}, entry ${index}`)
     }
   const configurations = [
     ...log.configurationEntries().map(({ data }) => data),

@@ -1,18 +1,20 @@
 import { type ChildProcess, spawn } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { BUILD_VERSION } from '@sluice/foundation'
+import { CLI } from '../src/cli-program.js'
 import { LocalCluster, until } from '../src/local-cluster.js'
-
-const COMMANDS = fileURLToPath(new URL('../../node_modules/.bin', import.meta.url))
+import { ROOT } from './documented-code.js'
 
 let cluster: LocalCluster
 let directory: string
 beforeAll(async () => {
   directory = mkdtempSync(path.join(os.tmpdir(), 'sluice-command-line-'))
-  cluster = await LocalCluster.start()
+  mkdirSync(path.join(directory, 'bin'))
+  symlinkSync(CLI, path.join(directory, 'bin/sluice'))
+  cluster = await LocalCluster.start({ single: true, brokers: 1 })
 }, 120_000)
 afterAll(async () => {
   await cluster.destroy()
@@ -31,7 +33,7 @@ function begin(script: string): { readonly child: ChildProcess; readonly ended: 
     cwd: directory,
     env: {
       ...process.env,
-      PATH: `${COMMANDS}:${process.env['PATH'] ?? ''}`,
+      PATH: `${directory}/bin:${process.env['PATH'] ?? ''}`,
       SLUICE_URL: `http://127.0.0.1:${cluster.port}`,
       XDG_STATE_HOME: directory,
     },
@@ -55,13 +57,9 @@ async function answer(script: string): Promise<string> {
   return out
 }
 
-async function countOf(topic: string): Promise<number> {
-  const { body } = await cluster.api.post('/consumer/register', { topic_name: topic })
-  const { body: lag } = await cluster.api.get(
-    `/consumer/lag?consumer_id=${String(body['consumer_id'])}&topic_name=${topic}`,
-  )
-  return Number(lag['lag'])
-}
+test('npm links the command in a checkout of the repository', async () => {
+  expect(await answer(`"${ROOT}/node_modules/.bin/sluice" --version`)).toBe(`${BUILD_VERSION}\n`)
+})
 
 test('messages of the command line, of standard input and of a file come back in order', async () => {
   expect(await answer("sluice produce orders 'first order'")).toBe(
@@ -109,11 +107,12 @@ test('a file whose sending is killed and stopped goes on with --resume, and ever
   const lines = Array.from({ length: 40_000 }, (_, i) => `line ${i}`)
   writeFileSync(path.join(directory, 'lines.txt'), lines.join('\n'))
   await answer('sluice topic create lines --partitions 3')
+  const watcher = { consumer_id: await cluster.api.registerConsumer('lines'), topic_name: 'lines' }
   const command = 'exec sluice produce lines --file lines.txt --rate 8000'
   const stopBehind = async (flags: string, count: number, signal: NodeJS.Signals): Promise<Ended> => {
     const { child, ended } = begin(`${command} ${flags}`)
     await until(
-      async () => (await countOf('lines')) >= count,
+      async () => Number((await cluster.api.must('GET', '/size', watcher))['size']) >= count,
       60_000,
       () => `there are no ${count} messages`,
     )

@@ -1,4 +1,4 @@
-import { execFile } from 'node:child_process'
+import { execFile, type PromiseWithChild } from 'node:child_process'
 import {
   chmodSync,
   existsSync,
@@ -62,13 +62,11 @@ const LANGUAGES_RUN = ['sh', 'js', 'sql', 'console']
 const isRunHere = (command: string): boolean =>
   ![...RUN_ELSEWHERE.map(([pattern]) => pattern), ...NOT_RUN].some((pattern) => pattern.test(command))
 
+const PAGES = pagesOf()
 /** The shell commands in the code blocks of all pages. */
-function allCommands(): readonly string[] {
-  return pagesOf()
-    .flatMap(examplesOf)
-    .filter(({ language }) => ['sh', 'console'].includes(language))
-    .flatMap(commandsOf)
-}
+const COMMANDS = PAGES.flatMap(examplesOf)
+  .filter(({ language }) => ['sh', 'console'].includes(language))
+  .flatMap(commandsOf)
 
 /** What the page has to run here. */
 function runnableOf(page: string): readonly Example[] {
@@ -90,7 +88,7 @@ let cluster: LocalCluster
 let folder: string
 
 /** Runs something as a person would who has the package in the folder. */
-function run(command: string, ...args: readonly string[]): Promise<Output> {
+function run(command: string, ...args: readonly string[]): PromiseWithChild<Output> {
   const env = {
     ...process.env,
     PATH: `${folder}/bin:${process.env['PATH']}`,
@@ -105,7 +103,7 @@ function run(command: string, ...args: readonly string[]): Promise<Output> {
 
 describe('the examples of', () => {
   beforeAll(async () => {
-    cluster = await LocalCluster.start()
+    cluster = await LocalCluster.start({ single: true, brokers: 1 })
     folder = mkdtempSync(path.join(tmpdir(), 'sluice-examples-'))
     for (const name of ['bin', 'node_modules', 'output']) mkdirSync(path.join(folder, name))
     symlinkSync(path.join(ROOT, 'libs/client'), path.join(folder, 'node_modules/sluice'))
@@ -126,43 +124,40 @@ describe('the examples of', () => {
     rmSync(folder, { recursive: true, force: true })
   })
 
-  test.each(pagesOf().filter((page) => runnableOf(page).length > 0))(
-    '%s do what the page says',
-    async (page) => {
-      const { api } = cluster
-      const here = await addressesHere()
-      // Every page begins with the same topics: one with messages, and one where messages are that failed too often.
-      const producer = await api.registerProducer('orders')
-      const messages = Array.from({ length: 30 }, (_, id) => ({
-        message: JSON.stringify({ id }),
-        partition: 1,
-      }))
-      await api.must('POST', '/producer/produce', { producer_id: producer, topic: 'orders', messages })
-      await api.must('POST', '/topics', { topic: 'orders.dead' })
-      let said = `{"producer_id":${producer}}`
-      const runCommand = async (command: string): Promise<void> => {
-        said += (await run('bash', '-e', '-o', 'pipefail', '-c', command)).stdout
-        // The API says in its answer what went wrong.
-        const [, failure] = /"status":"failure".*?"message":"(.*?)"/.exec(said) ?? []
-        expect({ command, failure }).toEqual({ command, failure: undefined })
+  test.each(PAGES.filter((page) => runnableOf(page).length > 0))('%s do what the page says', async (page) => {
+    const { api } = cluster
+    const here = await addressesHere()
+    // Every page begins with the same topics: one with messages, and one where messages are that failed too often.
+    const producer = await api.registerProducer('orders')
+    const messages = Array.from({ length: 30 }, (_, id) => ({
+      message: JSON.stringify({ id }),
+      partition: 1,
+    }))
+    await api.must('POST', '/producer/produce', { producer_id: producer, topic: 'orders', messages })
+    await api.must('POST', '/topics', { topic: 'orders.dead' })
+    let said = `{"producer_id":${producer}}`
+    const runCommand = async (command: string): Promise<void> => {
+      said += (await run('bash', '-e', '-o', 'pipefail', '-c', command)).stdout
+      // The API says in its answer what went wrong.
+      const [, failure] = /"status":"failure".*?"message":"(.*?)"/.exec(said) ?? []
+      expect({ command, failure }).toEqual({ command, failure: undefined })
+    }
+    for (const example of runnableOf(page)) {
+      const text = here(example.text)
+      if (example.language === 'js') await runProgram(text, producer)
+      else if (example.language === 'sql')
+        await inDatabase(databaseUrl(cluster, 1), (client) => client.query(`BEGIN; ${text}; ROLLBACK`))
+      else {
+        const commands = commandsOf({ ...example, text }).filter(isRunHere)
+        // What is started in the background ends with its shell.
+        if (/ &$/m.test(text)) await runCommand(commands.join('\n'))
+        else for (const command of commands) await runCommand(withIdsOf(said, command))
       }
-      for (const example of runnableOf(page)) {
-        const text = here(example.text)
-        if (example.language === 'js') await runProgram(text)
-        else if (example.language === 'sql')
-          await inDatabase(databaseUrl(cluster, 1), (client) => client.query(`BEGIN; ${text}; ROLLBACK`))
-        else {
-          const commands = commandsOf({ ...example, text }).filter(isRunHere)
-          // What is started in the background ends with its shell.
-          if (/ &$/m.test(text)) await runCommand(commands.join('\n'))
-          else for (const command of commands) await runCommand(withIdsOf(said, command))
-        }
-      }
-      const { topics } = await api.must('GET', '/topics')
-      for (const topic of topics as readonly string[])
-        expect(await api.raw('DELETE', `/topics/${topic}`, undefined)).toMatchObject({ status: 200 })
-    },
-  )
+    }
+    const { topics } = await api.must('GET', '/topics')
+    for (const topic of topics as readonly string[])
+      expect(await api.raw('DELETE', `/topics/${topic}`, undefined)).toMatchObject({ status: 200 })
+  })
 })
 
 /** The addresses of the pages, as they are here. */
@@ -175,26 +170,28 @@ async function addressesHere(): Promise<(text: string) => string> {
   return (text) => text.replaceAll(/\b(8080|7001|500[123])\b/g, (port) => String(ports.get(port)))
 }
 
-async function runProgram(text: string): Promise<void> {
+async function runProgram(text: string, producer: number): Promise<void> {
   writeFileSync(path.join(folder, 'example.mjs'), text)
-  // One that works until it is told to stop is told so.
-  const isEndless = text.includes("process.once('SIGTERM'")
-  const program = isEndless ? ['timeout', '--preserve-status', '5'] : []
-  await run('env', ...program, process.execPath, 'example.mjs')
+  const isWorker = text.includes("process.once('SIGTERM'")
+  const job = { producer_id: producer, topic: 'orders', message: '{"id":30}' }
+  if (isWorker) await cluster.api.must('POST', '/producer/produce', job)
+  const running = run(process.execPath, 'example.mjs')
+  // A worker runs until it is stopped. Its first output shows that it has handled a message.
+  if (isWorker) running.child.stdout!.once('data', () => running.child.kill('SIGTERM'))
+  const { stdout } = await running
+  if (isWorker) expect(stdout).not.toBe('')
 }
 
 test.each(RUN_ELSEWHERE)('the documented command %s is run by %s', (pattern, file, code) => {
-  expect(allCommands()).toContainEqual(expect.stringMatching(pattern))
+  expect(COMMANDS).toContainEqual(expect.stringMatching(pattern))
   expect(textOf(file)).toContain(code)
 })
 
 test('the `sluice` commands that are not run here have only subcommands and options that exist', async () => {
-  const commands = allCommands()
-    .filter((command) => !isRunHere(command))
-    .flatMap(
-      (command) =>
-        /(?:^|\s)sluice ([a-z][^#>|\n]*)/.exec(command.replace(/^(sudo|kubectl|helm) [^]*/, ''))?.[1] ?? [],
-    )
+  const commands = COMMANDS.filter((command) => !isRunHere(command)).flatMap(
+    (command) =>
+      /(?:^|\s)sluice ([a-z][^#>|\n]*)/.exec(command.replace(/^(sudo|kubectl|helm) [^]*/, ''))?.[1] ?? [],
+  )
   expect(commands.length).toBeGreaterThan(5)
   // The parser rejects the first option that it does not know, before the command does anything.
   const errors = await twoAtATime(commands, async (command) => {
@@ -205,7 +202,7 @@ test('the `sluice` commands that are not run here have only subcommands and opti
 })
 
 test('every command is in a block that names its language', () => {
-  const unnamed = pagesOf().flatMap((page) =>
+  const unnamed = PAGES.flatMap((page) =>
     examplesOf(page)
       .filter(
         ({ language, text }) => language === '' && /^(\$|(curl|docker|node|npm|npx|sluice) )/m.test(text),
@@ -294,24 +291,38 @@ function outputOf(command: string, env = process.env): Promise<Output> {
 
 test('what the pages run with npm is there, and takes the options that are given there', async () => {
   const pattern = /\bnpm run ([\w:-]+)(?: -w ([\w/]+))?(?: -- ([^`|#\n]+))?/g
-  // One run for those that have the same options, whatever these are set to.
-  const optionsOf = (run: string): string => run.replaceAll(/(?<= --[\w-]+) +[^-\s]\S*/g, '').trim()
-  const found = pagesOf().flatMap((page) => [...textOf(page).matchAll(pattern)])
-  const runs = new Map(found.map((run) => [run[1] === 'jest' ? run[0] : optionsOf(run[0]), run]))
-  expect(runs.size).toBeGreaterThan(20)
-  const wrong = await twoAtATime([...runs.values()], async ([command, script, workspace = '.', args]) => {
+  const runs = PAGES.flatMap((page) => [...textOf(page).matchAll(pattern)])
+  expect(new Set(runs.map(([command]) => command.trim())).size).toBeGreaterThan(20)
+  const problems: string[] = []
+  /** The arguments of all documented runs of a program, which are tried in one start. */
+  const argsByProgram = new Map<string, Set<string>>()
+  for (const [command, script, workspace = '.', args] of runs) {
     const { scripts } = JSON.parse(textOf(`${workspace}/package.json`)) as { scripts: Record<string, string> }
     const program = scripts[script!]?.split(' && ').at(-1)
-    if (program === undefined) return `${command}: there is no such script`
-    if (args === undefined || args.includes('…')) return undefined
-    if (script === 'jest') return isThere(args.trim()) ? undefined : `${command}: there is no such test`
-    // The program refuses the first option that it does not know, before it does anything.
-    const { stderr: said } = await outputOf(`cd ${workspace} && ${program} ${args} --no-such-option`)
-    const [, refused] = /unknown option '(.*?)'/i.exec(said) ?? []
-    return refused === '--no-such-option' ? undefined : `${command}: ${said}`
+    if (program === undefined) problems.push(`${command}: there is no such script`)
+    else if (args === undefined || args.includes('…')) continue
+    else if (script !== 'jest') {
+      const start = `cd ${workspace} && ${program}`
+      argsByProgram.set(start, (argsByProgram.get(start) ?? new Set<string>()).add(args.trim()))
+    } else if (!isThere(args.trim())) problems.push(`${command}: there is no such test`)
+  }
+  await twoAtATime([...argsByProgram], async ([start, documented]) => {
+    if ((await usageProblemOf(`${start} ${[...documented].join(' ')}`)) === undefined) return
+    // Options of different runs may exclude each other.
+    for (const args of documented) {
+      const problem = await usageProblemOf(`${start} ${args}`)
+      if (problem !== undefined) problems.push(problem)
+    }
   })
-  expect(wrong.filter((reason) => reason !== undefined)).toEqual([])
+  expect(problems).toEqual([])
 })
+
+/** A program rejects the first option that it does not know, before it does anything. */
+async function usageProblemOf(command: string): Promise<string | undefined> {
+  const { stderr } = await outputOf(`${command} --no-such-option`)
+  const [, rejected] = /unknown option '(.*?)'/i.exec(stderr) ?? []
+  return rejected === '--no-such-option' ? undefined : `${command}: ${stderr}`
+}
 
 /** @param start of the path of a file or folder */
 function isThere(start: string): boolean {

@@ -38,6 +38,15 @@ async function printed(...args: readonly string[]): Promise<string> {
   return output
 }
 
+/** Polls the API, which is much cheaper than starting a command again and again. */
+function untilAudited(query: string, pattern: RegExp): Promise<void> {
+  return until(
+    async () => pattern.test(JSON.stringify(await cluster.api.must('GET', `/audit-events?${query}`))),
+    LIMIT_MS,
+    () => `no audit event with ${query} matches ${String(pattern)}`,
+  )
+}
+
 interface Finding {
   readonly code: string
   readonly subject: string
@@ -71,11 +80,8 @@ test('a broker is added, gets its share, and is removed again, and the trail tel
     'Broker 4 is part of the cluster',
   )
   expect(await printed('broker', 'list')).toMatch(new RegExp(`^4 +127.0.0.1:${extra.port} +alive`, 'm'))
-  await until(
-    async () => (await printed('events', '--kind', 'plan-ended')).includes('done'),
-    LIMIT_MS,
-    () => 'broker 4 does not get its share',
-  )
+  await untilAudited('kind=plan-ended', /done/)
+  expect(await printed('events', '--kind', 'plan-ended')).toContain('done')
   const moves = JSON.parse(await printed('events', '--kind', 'replicas-moved', '--json')) as {
     readonly audit_events: readonly { readonly subject: string }[]
   }
@@ -150,7 +156,8 @@ test('a view shows leaders and what groups have left; a message says why it came
   })
   expect(view['groups']).toEqual([{ group: 'billing', topic: 'orders', lag: 1 }])
   expect(await printed('watch', '--count', '1')).toMatch(/^orders\.1 +broker [123] +1 /m)
-  // The databases have it within five seconds.
+  // The databases store the nack with the next message, or else after five seconds.
+  await api.must('POST', '/producer/produce', { producer_id: producer, ...place, message: 'two' })
   await until(
     async () => (await printed('why', 'orders.1/0')).includes('gave it back, and said: no \\u001b[31mstock'),
     LIMIT_MS,
@@ -205,6 +212,7 @@ test('the doctor finds a broker that is missing, and one of another cluster in i
   await cluster.whileDown(target, async () => {
     const missing = { code: 'broker-missing', subject: 'broker/3' }
     expect(await diagnose()).toContainEqual(expect.objectContaining(missing))
+    await untilAudited('subject=broker/3', /broker-dead/)
     await until(
       async () => (await printed('why', 'broker/3')).includes('Broker 3 counts as dead since'),
       LIMIT_MS,

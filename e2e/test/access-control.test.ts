@@ -12,17 +12,21 @@ import { guardedCalls } from '@sluice/contracts/testing'
 import { EventStream } from '@sluice/foundation/testing'
 import { WebSocket } from 'ws'
 import { type Answer, Api } from '../src/api.js'
+import { CLI } from '../src/cli-program.js'
 import { sluice } from '../src/command.js'
 import { LocalCluster } from '../src/local-cluster.js'
-import { commandsOf, examplesOf, ROOT } from './documented-code.js'
+import { commandsOf, examplesOf } from './documented-code.js'
 
+/** The flags of the next `sluice start`. */
+const flags = ['--access-control']
 let cluster: LocalCluster
 let directory: string
 let adminKey: string
 
 beforeAll(async () => {
   directory = await mkdtemp(path.join(os.tmpdir(), 'sluice-access-'))
-  cluster = await LocalCluster.start({ args: ['--access-control'] })
+  // Separate processes, because their command lines and logs are searched for the key.
+  cluster = await LocalCluster.start({ brokers: 1, args: flags })
   adminKey = readFileSync(path.join(cluster.dataDirectory, 'admin.key'), 'utf8').trim()
 }, 120_000)
 
@@ -262,7 +266,7 @@ test('the commands of the page about security do what it says', async () => {
     .flatMap(commandsOf)
     .filter((command) => !command.includes('sluice start'))
   expect(commands).toHaveLength(2)
-  const program = `"${process.execPath}" "${path.join(ROOT, 'apps/cli/dist/main.js')}"`
+  const program = `"${process.execPath}" "${CLI}"`
   for (const command of commands) {
     const env = { ...process.env, SLUICE_DATA_DIR: cluster.dataDirectory }
     // Fails unless the exit code is 0.
@@ -300,6 +304,7 @@ test('only its user can read the first key and the password for queries, which a
 test('access control stays on when the cluster is started again without the flag', async () => {
   await cluster.down()
   const again = path.join(cluster.dataDirectory, 'admin.key')
+  flags.length = 0
   await cluster.up()
   expect(readFileSync(again, 'utf8').trim()).toBe(adminKey)
   expect((await call('GET', '/topics')).status).toBe(401)

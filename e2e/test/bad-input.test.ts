@@ -7,7 +7,7 @@ let consumer: number
 let producerOfSmall: number
 
 beforeAll(async () => {
-  cluster = await LocalCluster.start()
+  cluster = await LocalCluster.start({ single: true, brokers: 1 })
   producer = await cluster.api.registerProducer('good')
   consumer = await cluster.api.registerConsumer('good')
   await cluster.api.must('POST', '/topics', { name: 'other' })

@@ -24,7 +24,11 @@ let complaints: string[] = []
 
 beforeAll(async () => {
   await once(site.listen(0, '127.0.0.1'), 'listening')
-  cluster = await LocalCluster.start({ brokers: 3, env: { SLUICE_ALLOWED_ORIGINS: siteAt('127.0.0.1') } })
+  cluster = await LocalCluster.start({
+    single: true,
+    brokers: 3,
+    env: { SLUICE_ALLOWED_ORIGINS: siteAt('127.0.0.1') },
+  })
   browser = await openBrowser()
 }, 90_000)
 

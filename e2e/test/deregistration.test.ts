@@ -4,7 +4,7 @@ import { LocalCluster, until } from '../src/local-cluster.js'
 
 let cluster: LocalCluster
 beforeAll(async () => {
-  cluster = await LocalCluster.start()
+  cluster = await LocalCluster.start({ single: true, brokers: 3 })
 }, 120_000)
 afterAll(() => cluster.destroy())
 
@@ -16,6 +16,8 @@ test('producers and consumers that are deregistered leave nothing behind', async
   const query = `consumer_id=${consumer.consumer_id}&topic_name=orders`
   await api.must('POST', '/producer/produce', { ...producer, message: 'one' })
   await api.must('GET', `/consumer/consume?${query}`)
+  // The databases store the position with the next message, or else after five seconds.
+  await api.must('POST', '/producer/produce', { ...producer, message: 'unread' })
   const positions = (brokerId: number): Promise<number> =>
     inDatabase(databaseUrl(cluster, brokerId), async (client) => {
       const { rows } = await client.query<{ count: number }>(

@@ -8,7 +8,11 @@ import { LocalCluster } from '../src/index.js'
 let cluster: LocalCluster
 
 beforeAll(async () => {
-  cluster = await LocalCluster.start({ env: { SLUICE_ALLOWED_HOSTS: 'proxy.test' } })
+  cluster = await LocalCluster.start({
+    single: true,
+    brokers: 1,
+    env: { SLUICE_ALLOWED_HOSTS: 'proxy.test' },
+  })
 })
 
 afterAll(() => cluster.destroy())

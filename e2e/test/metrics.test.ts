@@ -1,22 +1,27 @@
-import { afterEach, expect, test } from '@jest/globals'
+import { afterAll, beforeAll, describe, expect, test } from '@jest/globals'
 import { LocalCluster, until } from '../src/index.js'
-import { type Sample, scrape, total } from '../src/scrape.js'
+import { metricNames, type Sample, scrape, total } from '../src/scrape.js'
+import { textOf } from './documented-code.js'
 
-let cluster: LocalCluster | undefined
-
-afterEach(async () => {
-  await cluster?.destroy()
-  cluster = undefined
+let cluster: LocalCluster
+beforeAll(async () => {
+  cluster = await LocalCluster.start({ env: { SLUICE_RESTART_DELAY_MS: '60000' } })
 })
+afterAll(() => cluster.destroy())
+
+/** Metrics that a file names, with what Prometheus adds to the names of histograms taken off. */
+function namedIn(file: string): readonly string[] {
+  const names = Array.from(textOf(file).matchAll(/\bsluice_\w+/g), ([name]) =>
+    name.replace(/_(bucket|sum|count)$/, ''),
+  )
+  return [...new Set(names)].sort()
+}
 
 /** Scrapes until the numbers are as wanted. */
-async function eventually(
-  running: LocalCluster,
-  isSo: (samples: readonly Sample[]) => boolean,
-): Promise<void> {
+async function eventually(isSo: (samples: readonly Sample[]) => boolean): Promise<void> {
   let samples: readonly Sample[] = []
   await until(
-    async () => isSo((samples = await scrape(running, 'broker'))),
+    async () => isSo((samples = await scrape(cluster, 'broker'))),
     30_000,
     () =>
       samples
@@ -26,59 +31,74 @@ async function eventually(
   )
 }
 
-test('processes tell what was published, delivered and left, and what the loss of brokers does', async () => {
-  cluster = await LocalCluster.start({ env: { SLUICE_RESTART_DELAY_MS: '60000' } })
-  const { api } = cluster
-  await api.must('POST', '/topics', { topic: 'orders', partitions: 3 })
-  const producer = await api.registerProducer('orders')
-  const registered = await api.must('POST', '/consumer/register', {
-    topic: 'orders',
-    ack: 'each',
-    group: 'billing',
+describe('the steps from a new cluster to one that has lost two brokers', () => {
+  test('processes have every metric that board, alerts and documents name, and no other; Prometheus finds them all', async () => {
+    const known = await metricNames(cluster)
+    for (const file of ['deploy/monitoring/alerts.yml', 'deploy/monitoring/grafana-board.json']) {
+      const named = namedIn(file)
+      expect(named.length).toBeGreaterThan(10)
+      expect({ file, unknown: named.filter((name) => !known.has(name)) }).toEqual({ file, unknown: [] })
+    }
+    expect(namedIn('docs/monitoring.md')).toEqual([...known].sort())
+
+    const [group] = (await (await fetch(`http://127.0.0.1:${cluster.port}/metrics/targets`)).json()) as {
+      targets: string[]
+    }[]
+    const running = cluster.processes().filter(({ kind }) => kind !== 'postgres')
+    expect(group!.targets.toSorted()).toEqual(running.map(({ port }) => `127.0.0.1:${port}`).sort())
   })
-  const messages = Array.from({ length: 30 }, (_, i) => ({ message: `m${i}`, partition: (i % 3) + 1 }))
-  await api.must('POST', '/producer/produce', { producer_id: producer, topic: 'orders', messages })
-  const reader = { consumer_id: registered['consumer_id'], topic: 'orders' }
-  const consumed = await api.must('POST', '/consumer/consume', { ...reader, max_messages: 4 })
-  const [first] = consumed['messages'] as { ack_id: string }[]
-  await api.must('POST', '/consumer/ack', { ...reader, ack_ids: [first!.ack_id] })
 
-  const all = await scrape(cluster)
-  const kinds = new Set(all.map(({ labels }) => labels['component']))
-  expect([...kinds].sort()).toEqual(['broker', 'load-balancer', 'read-manager', 'write-manager'])
-  const produced = { operation: 'produce', outcome: 'success' }
-  expect(
-    total(all, 'sluice_request_duration_seconds_count', { ...produced, component: 'load-balancer' }),
-  ).toBe(1)
-  expect(
-    total(all, 'sluice_request_duration_seconds_count', { ...produced, component: 'write-manager' }),
-  ).toBe(1)
-  expect(total(all, 'sluice_published_messages_total')).toBe(30)
-  expect(total(all, 'sluice_batch_messages_count')).toBe(3)
-  expect(total(all, 'sluice_topic_published_messages_total', { topic: 'orders' })).toBe(30)
-  expect(total(all, 'sluice_delivered_messages_total')).toBe(4)
-  expect(total(all, 'sluice_topic_read_messages_total', { topic: 'orders' })).toBe(4)
-  expect(total(all, 'sluice_settled_messages_total', { settlement: 'acknowledge' })).toBe(1)
-  expect(total(all, 'sluice_log_sync_duration_seconds_count')).toBeGreaterThan(0)
-  expect(total(all, 'sluice_elections_total')).toBeGreaterThanOrEqual(3)
+  test('processes tell what was published, delivered and left, and what the loss of brokers does', async () => {
+    const { api } = cluster
+    await api.must('POST', '/topics', { topic: 'orders', partitions: 3 })
+    const producer = await api.registerProducer('orders')
+    const registered = await api.must('POST', '/consumer/register', {
+      topic: 'orders',
+      ack: 'each',
+      group: 'billing',
+    })
+    const messages = Array.from({ length: 30 }, (_, i) => ({ message: `m${i}`, partition: (i % 3) + 1 }))
+    await api.must('POST', '/producer/produce', { producer_id: producer, topic: 'orders', messages })
+    const reader = { consumer_id: registered['consumer_id'], topic: 'orders' }
+    const consumed = await api.must('POST', '/consumer/consume', { ...reader, max_messages: 4 })
+    const [first] = consumed['messages'] as { ack_id: string }[]
+    await api.must('POST', '/consumer/ack', { ...reader, ack_ids: [first!.ack_id] })
 
-  const left = { topic: 'orders', group: 'billing' }
-  await eventually(
-    cluster,
-    (now) =>
-      total(now, 'sluice_consumer_lag_messages', left) === 29 &&
-      total(now, 'sluice_consumer_leased_messages', left) === 3 &&
-      total(now, 'sluice_partitions', { role: 'leader' }) === 3 &&
-      total(now, 'sluice_under_replicated_partitions') === 0,
-  )
-  const [one, other] = cluster.processes().filter(({ kind }) => kind === 'broker')
-  cluster.kill(one!)
-  await eventually(
-    cluster,
-    (now) =>
-      total(now, 'sluice_partitions', { role: 'leader' }) === 3 &&
-      total(now, 'sluice_under_replicated_partitions') === 3,
-  )
-  cluster.kill(other!)
-  await eventually(cluster, (now) => total(now, 'sluice_partitions', { role: 'leaderless' }) === 3)
-}, 180_000)
+    const all = await scrape(cluster)
+    const kinds = new Set(all.map(({ labels }) => labels['component']))
+    expect([...kinds].sort()).toEqual(['broker', 'load-balancer', 'read-manager', 'write-manager'])
+    const produced = { operation: 'produce', outcome: 'success' }
+    expect(
+      total(all, 'sluice_request_duration_seconds_count', { ...produced, component: 'load-balancer' }),
+    ).toBe(1)
+    expect(
+      total(all, 'sluice_request_duration_seconds_count', { ...produced, component: 'write-manager' }),
+    ).toBe(1)
+    expect(total(all, 'sluice_published_messages_total')).toBe(30)
+    expect(total(all, 'sluice_batch_messages_count')).toBe(3)
+    expect(total(all, 'sluice_topic_published_messages_total', { topic: 'orders' })).toBe(30)
+    expect(total(all, 'sluice_delivered_messages_total')).toBe(4)
+    expect(total(all, 'sluice_topic_read_messages_total', { topic: 'orders' })).toBe(4)
+    expect(total(all, 'sluice_settled_messages_total', { settlement: 'acknowledge' })).toBe(1)
+    expect(total(all, 'sluice_log_sync_duration_seconds_count')).toBeGreaterThan(0)
+    expect(total(all, 'sluice_elections_total')).toBeGreaterThanOrEqual(3)
+
+    const left = { topic: 'orders', group: 'billing' }
+    await eventually(
+      (now) =>
+        total(now, 'sluice_consumer_lag_messages', left) === 29 &&
+        total(now, 'sluice_consumer_leased_messages', left) === 3 &&
+        total(now, 'sluice_partitions', { role: 'leader' }) === 3 &&
+        total(now, 'sluice_under_replicated_partitions') === 0,
+    )
+    const [one, other] = cluster.processes().filter(({ kind }) => kind === 'broker')
+    cluster.kill(one!)
+    await eventually(
+      (now) =>
+        total(now, 'sluice_partitions', { role: 'leader' }) === 3 &&
+        total(now, 'sluice_under_replicated_partitions') === 3,
+    )
+    cluster.kill(other!)
+    await eventually((now) => total(now, 'sluice_partitions', { role: 'leaderless' }) === 3)
+  })
+})

@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events'
 import { delay } from '@sluice/foundation'
 import { EventStream } from '@sluice/foundation/testing'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
@@ -6,7 +7,10 @@ import { StreamReaders } from '../src/stream-readers.js'
 
 let cluster: LocalCluster
 beforeAll(async () => {
-  cluster = await LocalCluster.start({ args: ['--read-managers', '2'] })
+  cluster = await LocalCluster.start({
+    args: ['--read-managers', '2'],
+    env: { SLUICE_RESTART_DELAY_MS: '100' },
+  })
 }, 120_000)
 afterAll(() => cluster.destroy())
 
@@ -74,41 +78,71 @@ test('a client that connects again with the last id misses no message, whatever 
 const LEASE_MS = 5000
 const JOBS = Array.from({ length: 500 }, (_, n) => `job-${n}`)
 
-test.each([[{}], [{ order: 'time', window_ms: 100 }], [{ order: 'partition' }]])(
-  'readers share a consumer with %j: no message is lost with a reader or a read manager, and none has two readers',
-  async (terms) => {
-    const { api, port } = cluster
-    const topic_name = `jobs-${Object.values(terms).join('-')}`
-    await api.must('POST', '/topics', { topic_name, partitions: 3 })
-    const producer_id = await api.registerProducer(topic_name)
-    const registration = { topic_name, ack: 'each', lease_ms: LEASE_MS, ...terms }
-    const { consumer_id } = await api.must('POST', '/consumer/register', registration)
-    const consumer = { consumer_id: Number(consumer_id), topic_name }
-    const readers = new StreamReaders({ api, port, consumer, leaseMs: LEASE_MS })
-    const stop = new AbortController()
-    const reading = [
-      { name: 'one', kind: 'events' },
-      { name: 'two', kind: 'web-socket' },
-      { name: 'three', kind: 'events', diesAfter: 100 },
-      { name: 'four', kind: 'web-socket', diesAfter: 150 },
-    ] as const
-    const running = reading.map((reader) => readers.read(reader, stop.signal))
-    const areDone = (count: number): Promise<void> =>
+/** The other jobs are published just before a read manager is killed, so that they are in flight. */
+const EARLY_JOB_COUNT = 300
+const READERS = [
+  { name: 'one', kind: 'events' },
+  { name: 'two', kind: 'web-socket' },
+  { name: 'three', kind: 'events', diesAfter: 100 },
+  { name: 'four', kind: 'web-socket', diesAfter: 150 },
+] as const
+
+interface SharedConsumer {
+  readonly topic: string
+  readonly readers: StreamReaders
+  readonly publish: (jobs: readonly string[]) => Promise<void>
+  readonly areDone: (count: number) => Promise<void>
+}
+
+/** Creates a topic and a consumer that acknowledges each message. */
+async function sharedConsumer(terms: object): Promise<SharedConsumer> {
+  const { api, port } = cluster
+  const topic_name = `jobs-${Object.values(terms).join('-')}`
+  await api.must('POST', '/topics', { topic_name, partitions: 3 })
+  const producer_id = await api.registerProducer(topic_name)
+  const registration = { topic_name, ack: 'each', lease_ms: LEASE_MS, ...terms }
+  const { consumer_id } = await api.must('POST', '/consumer/register', registration)
+  const consumer = { consumer_id: Number(consumer_id), topic_name }
+  const readers = new StreamReaders({ api, port, consumer, leaseMs: LEASE_MS })
+  return {
+    topic: topic_name,
+    readers,
+    publish: async (jobs) => {
+      for (let at = 0; at < jobs.length; at += 50)
+        await api.must('POST', '/producer/produce', {
+          producer_id,
+          topic_name,
+          messages: jobs.slice(at, at + 50),
+        })
+    },
+    areDone: (count) =>
       until(
         () => readers.done.size >= count,
         60_000,
-        () => `${readers.done.size} messages are done`,
-      )
-    for (let at = 0; at < JOBS.length; at += 50) {
-      const messages = JOBS.slice(at, at + 50)
-      await api.must('POST', '/producer/produce', { producer_id, topic_name, messages })
-    }
-    await areDone(200)
+        () => `${readers.done.size} messages of ${topic_name} are done`,
+      ),
+  }
+}
+
+// The three consumers run side by side, because each mostly waits for leases to expire.
+test('readers share a consumer in any order: no message is lost with a reader or a read manager, and none has two readers', async () => {
+  const orders = [{}, { order: 'time', window_ms: 100 }, { order: 'partition' }]
+  const consumers = await Promise.all(orders.map(sharedConsumer))
+  const stop = new AbortController()
+  setMaxListeners(consumers.length * READERS.length, stop.signal)
+  const running = consumers.flatMap(({ readers }) =>
+    READERS.map((reader) => readers.read(reader, stop.signal)),
+  )
+  try {
+    await Promise.all(consumers.map(({ publish }) => publish(JOBS.slice(0, EARLY_JOB_COUNT))))
+    await Promise.all(consumers.map(({ areDone }) => areDone(200)))
+    await Promise.all(consumers.map(({ publish }) => publish(JOBS.slice(EARLY_JOB_COUNT))))
     cluster.kill(cluster.process('read-manager'))
-    await areDone(JOBS.length)
+    await Promise.all(consumers.map(({ areDone }) => areDone(JOBS.length)))
+  } finally {
     stop.abort()
     await Promise.all(running)
-    expect(readers.faults).toEqual([])
-  },
-  150_000,
-)
+  }
+  for (const { topic, readers } of consumers)
+    expect({ topic, faults: readers.faults }).toEqual({ topic, faults: [] })
+})

@@ -19,7 +19,7 @@ const TOTAL = CLOCKS_OFF_MS.length * EACH
 
 let cluster: LocalCluster
 beforeAll(async () => {
-  cluster = await LocalCluster.start({ brokers: 1 })
+  cluster = await LocalCluster.start({ single: true, brokers: 1 })
 }, 120_000)
 afterAll(() => cluster.destroy())
 

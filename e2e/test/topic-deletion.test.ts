@@ -49,7 +49,7 @@ async function gone(running: LocalCluster): Promise<void> {
 }
 
 test('a topic under load is deleted: calls hear of it, nothing is left, and its name begins anew, crashes included', async () => {
-  cluster = await LocalCluster.start()
+  cluster = await LocalCluster.start({ single: true, brokers: 3 })
   const running = cluster
   const { api } = running
   await api.must('POST', '/topics', { topic_name: 'a', partitions: 4 })

@@ -16,7 +16,11 @@ interface Message {
 }
 
 test('under load a topic grows and shrinks: each key in order, each message once, closed partitions go when read', async () => {
-  cluster = await LocalCluster.start({ env: { SLUICE_CLOSED_PARTITION_GRACE_MS: '1000' } })
+  cluster = await LocalCluster.start({
+    single: true,
+    brokers: 3,
+    env: { SLUICE_CLOSED_PARTITION_GRACE_MS: '1000' },
+  })
   const running = cluster
   const { api } = running
   await api.must('POST', '/topics', { topic_name: 'a', partitions: 2, growth: 'messages', growth_limit: 200 })
@@ -60,7 +64,11 @@ test('under load a topic grows and shrinks: each key in order, each message once
   const patch = (body: unknown) => api.raw('PATCH', '/topics/a', JSON.stringify(body))
   expect((await patch({ growth: 'off', partitions: 6 })).body).toMatchObject({ growth: 'off' })
   expect(await count()).toBe(6)
-  await new Promise((resolve) => setTimeout(resolve, 1000))
+  await until(
+    () => new Set(read.map(({ partition }) => partition)).size === 6,
+    60_000,
+    () => 'not all six partitions receive messages',
+  )
   expect((await patch({ partitions: 2 })).body).toMatchObject({ partitions: ['a.1', 'a.2'] })
   await until(
     async () => ((await topic())['closing'] as string[]).length === 0,

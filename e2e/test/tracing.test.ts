@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from '@jest/globals'
 import { Sluice } from '@sluice/client'
-import { LocalCluster, until } from '../src/local-cluster.js'
+import { type ClusterOptions, LocalCluster, until } from '../src/local-cluster.js'
 import { TraceCollector } from '../src/trace-collector.js'
 
 const closers: (() => void | Promise<void>)[] = []
@@ -9,12 +9,14 @@ afterEach(async () => {
 })
 
 async function tracedCluster(
-  options: { readonly answers?: boolean },
-  env: NodeJS.ProcessEnv = {},
+  collectorOptions: { readonly answers?: boolean },
+  { env, ...options }: ClusterOptions,
 ): Promise<{ readonly cluster: LocalCluster; readonly collector: TraceCollector }> {
-  const collector = await TraceCollector.start(options)
+  const collector = await TraceCollector.start(collectorOptions)
   closers.push(() => collector.close())
   const cluster = await LocalCluster.start({
+    brokers: 1,
+    ...options,
     env: { OTEL_EXPORTER_OTLP_ENDPOINT: collector.url, OTEL_BSP_SCHEDULE_DELAY: '100', ...env },
   })
   closers.push(() => cluster.destroy())
@@ -27,7 +29,7 @@ const UNSAMPLED_TRACE = 'c0ffee1916cd43dd8448eb211c80319c'
 const parentOf = (trace: string, flags = '01'): string => `00-${trace}-00f067aa0ba902b7-${flags}`
 
 test('a message is traced from the call of its producer to its commit, and its delivery names that trace', async () => {
-  const { cluster, collector } = await tracedCluster({}, { OTEL_SERVICE_NAME: 'orders-broker' })
+  const { cluster, collector } = await tracedCluster({}, { env: { OTEL_SERVICE_NAME: 'orders-broker' } })
   const { api } = cluster
   const producer = await api.registerProducer('orders')
   const consumer = await api.registerConsumer('orders')
@@ -75,7 +77,7 @@ test('a message is traced from the call of its producer to its commit, and its d
 }, 90_000)
 
 test('messages of the client library belong to the traces that their headers name', async () => {
-  const { cluster, collector } = await tracedCluster({})
+  const { cluster, collector } = await tracedCluster({}, { single: true })
   const sluice = new Sluice(`http://127.0.0.1:${cluster.port}`, {
     headers: () => ({ traceparent: parentOf(TRACE) }),
   })
@@ -91,7 +93,10 @@ test('messages of the client library belong to the traces that their headers nam
 }, 90_000)
 
 test('a collector that never answers holds up no call, and no stop', async () => {
-  const { cluster, collector } = await tracedCluster({ answers: false }, { OTEL_BSP_MAX_QUEUE_SIZE: '10' })
+  const { cluster, collector } = await tracedCluster(
+    { answers: false },
+    { single: true, env: { OTEL_BSP_MAX_QUEUE_SIZE: '10' } },
+  )
   const producer = await cluster.api.registerProducer('orders')
   const consumer = await cluster.api.registerConsumer('orders')
   const messages = Array.from({ length: 200 }, (_, i) => `m${i}`)

@@ -4,8 +4,14 @@ import { RpcMethod } from '@sluice/contracts'
 import { type Running, runWriteManager } from './running-write-manager.js'
 
 let running: Running
+/** A cluster that a test started itself, which stopping the manager leaves running. */
+let cluster: FakeCluster | undefined
 
-afterEach(() => running.stop())
+afterEach(async () => {
+  await running.stop()
+  await cluster?.close()
+  cluster = undefined
+})
 
 async function produceTo(topic: string): Promise<(more: object, id?: number) => Promise<Answer>> {
   const producer = await running.register(topic)
@@ -58,7 +64,7 @@ test('a repeated call is told that the quorum has its message, because it waited
 })
 
 test('while brokers of the previous version may be there, calls wait for the quorum and say so', async () => {
-  const cluster = await FakeCluster.start(3, { featureLevel: 3 })
+  cluster = await FakeCluster.start(3, { featureLevel: 3 })
   running = await runWriteManager({}, cluster)
   const produce = await produceTo('A')
   expect(await produce({ acks: 'leader' })).toMatchObject({ status: 200, body: { durability: 'quorum' } })

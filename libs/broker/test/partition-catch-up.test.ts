@@ -3,7 +3,6 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import { RpcMethod } from '@sluice/contracts'
 import { encodeSparseBatch, stampBatch, toOffset } from '@sluice/domain'
 import { systemClock } from '@sluice/foundation'
-import { eventually } from '@sluice/foundation/testing'
 import { CopiedBatches } from '@sluice/persistence'
 import type { SnapshotSource } from '@sluice/raft'
 import { sql } from 'kysely'
@@ -44,15 +43,17 @@ afterEach(async () => {
 
 async function produce(replica: SingleReplica, texts: readonly string[]): Promise<void> {
   for (const text of texts) await replica.replica.produce(batchOf([`${text}a`, `${text}b ${LARGE}`]))
-  await eventually(() => expect(replica.replica.flushedIndex).toBe(replica.replica.appliedIndex))
+  await replica.flushed()
 }
 
 /** Puts an empty batch in the place of some, as compaction does when all of them have newer messages. */
-async function compactedAt({ replica }: SingleReplica, first: number, end: number): Promise<void> {
+async function compactedAt(partition: SingleReplica, first: number, end: number): Promise<void> {
+  const { replica } = partition
   const bytes = encodeSparseBatch({ records: [], offsetCount: end - first, maxTimestamp: 5 })
   stampBatch(bytes, toOffset(first), 1)
   await replica.compact(bytes, replica.projection())
-  await eventually(() => expect(replica.hasFlushedCompaction).toBe(true))
+  await partition.flushed()
+  expect(replica.hasFlushedCompaction).toBe(true)
 }
 
 /** A catch-up of a process that was just started. */
@@ -116,7 +117,7 @@ describe('a replica that lacks part of a partition', () => {
     await produce(from, ['6', '7'])
     const move = { kind: 'grant', consumerId: 4, requestId: requestId(1), from: 0, to: 7, holder: 1 } as const
     await from.replica.moveCursor(move)
-    await eventually(() => expect(from.replica.flushedIndex).toBe(from.replica.appliedIndex))
+    await from.flushed()
     const second = catchUp()
     await bringUp(second, await snapshot())
     expect(second.counters).toMatchObject({ batches: 2, kept: 10 })
@@ -140,7 +141,7 @@ describe('a replica that lacks part of a partition', () => {
     await produce(from, ['1', '2'])
     await bringUp(catchUp(), await snapshot())
     await from.replica.resolveKeys([requestId(7)])
-    await eventually(() => expect(from.replica.flushedIndex).toBe(from.replica.appliedIndex))
+    await from.flushed()
     const second = catchUp()
     await bringUp(second, await snapshot())
     expect(second.counters).toEqual({ batches: 0, bytes: 0, kept: 4 })
@@ -243,7 +244,7 @@ describe('a replica that lacks part of a partition', () => {
   test('is sent the batch in which the partition starts whole', async () => {
     await produce(from, ['1', '2', '3', '4'])
     await from.replica.trim(3)
-    await eventually(() => expect(from.replica.flushedIndex).toBe(from.replica.appliedIndex))
+    await from.flushed()
     const source = await snapshot()
     diesAt = 1
     await expect(bringUp(catchUp(), source)).rejects.toThrow('the connection broke')

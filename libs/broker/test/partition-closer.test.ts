@@ -75,6 +75,7 @@ test('a closing partition takes no messages, and goes a while after its consumer
   await closer.round()
   expect(isThere()).toBe(true)
   clock.advance(1)
+  await one.flushed()
   await eventually(async () => {
     await closer.round()
     expect(isThere()).toBe(false)

@@ -1,6 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import { BUILD_VERSION } from '@sluice/foundation'
-import { eventually } from '@sluice/foundation/testing'
 import type { SnapshotSource } from '@sluice/raft'
 import { DatabaseSnapshots } from '../src/copying/database-snapshots.js'
 import { readPartitionHead, readPartitionSnapshot } from '../src/copying/partition-snapshot.js'
@@ -33,7 +32,7 @@ async function filled(): Promise<SnapshotSource> {
     holder: 1,
   })
   await from.replica.resolveKeys([requestId(2)])
-  await eventually(() => expect(from.replica.flushedIndex).toBe(from.replica.appliedIndex))
+  await from.flushed()
   return snapshots(from).open(from.replica.info, () => CONFIGURATION)
 }
 
@@ -62,7 +61,7 @@ describe('a snapshot of a partition', () => {
   test('makes another broker’s database the same, whatever was there before', async () => {
     const source = await filled()
     await to.replica.produce(batchOf(['something else']))
-    await eventually(() => expect(to.replica.flushedIndex).toBe(to.replica.appliedIndex))
+    await to.flushed()
     const state = await snapshots(to).restore(to.replica.info, source)
     expect(state.appliedIndex).toBe(from.replica.appliedIndex)
     const { configuration, logConfiguration, ...stored } = (await to.store.load(to.database, 2))!
@@ -88,7 +87,7 @@ describe('a snapshot of a partition', () => {
     const source = await filled()
     const before = await contentOf(source, 3000)
     await from.replica.produce(batchOf(['later']))
-    await eventually(() => expect(from.replica.flushedIndex).toBe(from.replica.appliedIndex))
+    await from.flushed()
     expect(await contentOf(source, 3000)).toEqual(before)
   })
 

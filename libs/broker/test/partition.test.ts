@@ -255,8 +255,7 @@ describe('produce that comes again', () => {
       await one.replica.resolveKeys([requestId(4)])
       // A batch takes what waits along; else positions and keys go every five seconds.
       await one.replica.produce(batchUnderIds(2n, [['b', 5]])).catch(() => undefined)
-      if (source === 'the database')
-        await eventually(() => expect(one.replica.flushedIndex).toBe(one.replica.appliedIndex))
+      if (source === 'the database') await one.flushed()
       await one.close()
       one.databaseFault = undefined
       await one.open()
@@ -556,7 +555,8 @@ describe('deleted messages', () => {
     const again = await one.fetches.fetch(request({ requestId: id }))
     expect(again).toMatchObject({ from: 6, to: 7, skipped: 4 })
     expect(await one.fetches.fetch(request())).toMatchObject({ from: 7, skipped: 0 })
-    await eventually(async () => expect(await one.messagesInDatabase()).toEqual(values.slice(6)))
+    await one.flushed()
+    expect(await one.messagesInDatabase()).toEqual(values.slice(6))
     await one.close()
     await one.open({ ...LIMITS, recentBytesMax })
     expect(one.replica.logStart).toBe(6)

@@ -1,22 +1,13 @@
-import { randomBytes } from 'node:crypto'
 import { mkdtemp, rm } from 'node:fs/promises'
 import os from 'node:os'
 import path from 'node:path'
 import { encodeRecordBatch, type GroupId, type BrokerId, type TopicName } from '@sluice/domain'
-import { SeededRandom, systemClock } from '@sluice/foundation'
+import { delay, invariant, SeededRandom, systemClock } from '@sluice/foundation'
 import { eventually, ManualClock } from '@sluice/foundation/testing'
 import { FEATURES, type PartitionInfo } from '@sluice/metadata'
 import { DuplicateBudget, type PartitionDelta, RecentBudget } from '@sluice/partition'
-import {
-  BatchReader,
-  CRASH_SAFETY_SETTINGS,
-  type Database,
-  ensureDatabase,
-  type LoadBatches,
-  migrate,
-  openDatabase,
-  PartitionStore,
-} from '@sluice/persistence'
+import { type BatchReader, type Database, type LoadBatches, PartitionStore } from '@sluice/persistence'
+import { createTestDatabase, type TestDatabase } from '@sluice/persistence/testing'
 import { type NodeId, openWal, type RaftGroupId, RaftHost, type Wal } from '@sluice/raft'
 import { pino } from 'pino'
 import { DatabaseSnapshots } from '../src/copying/database-snapshots.js'
@@ -83,34 +74,26 @@ export class SingleReplica {
   flusher!: PartitionFlusher
   #host!: RaftHost
   #wal!: Wal
+  readonly #testDatabase: TestDatabase
+  #isFlushAwaited = false
 
-  private constructor(directory: string, database: Database, reader: BatchReader, info: PartitionInfo) {
+  private constructor(directory: string, testDatabase: TestDatabase, info: PartitionInfo) {
     this.directory = directory
     this.info = info
-    this.database = database
-    this.reader = reader
+    this.#testDatabase = testDatabase
+    this.database = testDatabase.db
+    this.reader = testDatabase.reader
   }
 
   /** @param server default the one of the test run */
   static async start(
     limits: Limits = LIMITS,
-    server: string = process.env['SLUICE_TEST_POSTGRES_URL'] ?? '',
+    server?: string,
     info: PartitionInfo = INFO,
   ): Promise<SingleReplica> {
-    const url = new URL(server)
-    url.pathname = `/broker_${randomBytes(6).toString('hex')}`
-    await ensureDatabase(url.href)
-    const database = await openDatabase({
-      url: url.href,
-      poolMax: 3,
-      applicationName: 'test',
-      // The server of the tests is thrown away.
-      mayBeOff: CRASH_SAFETY_SETTINGS,
-    })
-    await migrate(database)
-    const reader = new BatchReader({ url: url.href, poolMax: 2, applicationName: 'test' })
+    const testDatabase = await createTestDatabase(server)
     const directory = await mkdtemp(path.join(os.tmpdir(), 'sluice-broker-'))
-    const made = new SingleReplica(directory, database, reader, info)
+    const made = new SingleReplica(directory, testDatabase, info)
     await made.open(limits)
     return made
   }
@@ -139,6 +122,7 @@ export class SingleReplica {
     this.flusher = new PartitionFlusher({
       store: { flush: (deltas, load) => this.#flush(deltas, load) },
       clock: systemClock,
+      linger: (ms, signal) => delay(this.#isFlushAwaited ? 0 : ms, signal),
       logger: pino({ level: 'silent' }),
     })
     this.flusher.onStale((replica) => this.stale.push(replica))
@@ -193,9 +177,20 @@ export class SingleReplica {
 
   async destroy(): Promise<void> {
     await this.close()
-    await this.reader.close()
-    await this.database.destroy()
+    await this.#testDatabase.drop()
     await rm(this.directory, { recursive: true })
+  }
+
+  /** Waits until the database has every applied entry. Meanwhile the flusher does not linger for more entries. */
+  async flushed(): Promise<void> {
+    this.#isFlushAwaited = true
+    try {
+      await eventually(() =>
+        invariant(this.replica.flushedIndex === this.replica.appliedIndex, 'every applied entry is flushed'),
+      )
+    } finally {
+      this.#isFlushAwaited = false
+    }
   }
 
   /** As if the database had been emptied. */

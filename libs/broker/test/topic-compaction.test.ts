@@ -1,7 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import type { FetchRequest, LeaseRequest } from '@sluice/contracts'
 import { decodeRecords, encodeRecordBatch, toOffset, withAppendTime } from '@sluice/domain'
-import { eventually } from '@sluice/foundation/testing'
 import type { TopicSettings } from '@sluice/metadata'
 import { pino } from 'pino'
 import { TopicCompaction } from '../src/upkeep/topic-compaction.js'
@@ -44,10 +43,9 @@ async function produce(...values: readonly string[]): Promise<void> {
 
 async function flushed(): Promise<void> {
   const { nextOffset } = one.replica
-  await eventually(() => {
-    expect(one.replica.flushedOffset).toBe(nextOffset)
-    expect(one.replica.hasFlushedCompaction).toBe(true)
-  })
+  await one.flushed()
+  expect(one.replica.flushedOffset).toBe(nextOffset)
+  expect(one.replica.hasFlushedCompaction).toBe(true)
 }
 
 /** What a broker does after ten minutes. */

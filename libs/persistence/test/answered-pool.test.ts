@@ -4,7 +4,7 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import { eventually } from '@sluice/foundation/testing'
 import { CRASH_SAFETY_SETTINGS, type Database, openDatabase } from '@sluice/persistence'
 import { sql } from 'kysely'
-import { baseUrl } from './test-database.js'
+import { baseUrl } from '../src/testing/test-database.js'
 
 /** Passes connections on to PostgreSQL, until the machine vanishes: then it says nothing, and ends nothing. */
 class Machine {

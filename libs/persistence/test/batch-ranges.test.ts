@@ -3,7 +3,7 @@ import { BatchRanges, BatchSlices, PartitionStore, retentionStart } from '@sluic
 import type { ResidentBatch } from '@sluice/partition'
 import { sql } from 'kysely'
 import { batchAt, delta, record } from './delta.js'
-import { createTestDatabase, type TestDatabase } from './test-database.js'
+import { createTestDatabase, type TestDatabase } from '../src/testing/test-database.js'
 
 const store = new PartitionStore()
 const ranges = new BatchRanges()

@@ -3,7 +3,7 @@ import { readBatchHeader, withDedupEntries } from '@sluice/domain'
 import { BatchSlices, PartitionSnapshots, PartitionStore } from '@sluice/persistence'
 import { sql } from 'kysely'
 import { batchAt, delta, record } from './delta.js'
-import { createTestDatabase, type TestDatabase } from './test-database.js'
+import { createTestDatabase, type TestDatabase } from '../src/testing/test-database.js'
 
 const store = new PartitionStore()
 /** Everything is full: every call opens a slice. */

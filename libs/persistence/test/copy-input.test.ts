@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import { PartitionStore } from '@sluice/persistence'
 import { sql } from 'kysely'
 import { batchAt, delta, record } from './delta.js'
-import { createTestDatabase, type TestDatabase } from './test-database.js'
+import { createTestDatabase, type TestDatabase } from '../src/testing/test-database.js'
 
 const store = new PartitionStore()
 let database: TestDatabase

@@ -10,7 +10,7 @@ import {
   openDatabase,
 } from '@sluice/persistence'
 import { sql } from 'kysely'
-import { baseUrl, onServer, urlOf } from './test-database.js'
+import { baseUrl, onServer, urlOf } from '../src/testing/test-database.js'
 
 const NAME = `made "here" ${process.pid}`
 const url = urlOf(baseUrl(), encodeURIComponent(NAME))

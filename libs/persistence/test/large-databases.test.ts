@@ -15,7 +15,7 @@ import {
 } from '@sluice/persistence'
 import { sql } from 'kysely'
 import { BASE_TIME, batchAt, delta, record } from './delta.js'
-import { createTestDatabase, type TestDatabase } from './test-database.js'
+import { createTestDatabase, type TestDatabase } from '../src/testing/test-database.js'
 
 /** More than one statement deletes or moves. */
 const MANY = 5_200

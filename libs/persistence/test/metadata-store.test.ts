@@ -3,7 +3,7 @@ import type { BrokerId } from '@sluice/domain'
 import { DEFAULT_SETTINGS, type MetadataCommand, MetadataState, parseMetadataCommand } from '@sluice/metadata'
 import { MetadataLostError, MetadataStore } from '@sluice/persistence'
 import { sql } from 'kysely'
-import { createTestDatabase, type TestDatabase } from './test-database.js'
+import { createTestDatabase, type TestDatabase } from '../src/testing/test-database.js'
 
 const store = new MetadataStore()
 let database: TestDatabase

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { LeftoverBatches, PartitionRemovals, PartitionStore } from '@sluice/persistence'
 import { sql } from 'kysely'
 import { batchAt, delta, record } from './delta.js'
-import { createTestDatabase, type TestDatabase } from './test-database.js'
+import { createTestDatabase, type TestDatabase } from '../src/testing/test-database.js'
 
 let database: TestDatabase
 

@@ -4,7 +4,7 @@ import { DUPLICATE_WINDOW_CALLS, type FencedKey, type PartitionDelta } from '@sl
 import { PartitionStore, StaleDeltaError } from '@sluice/persistence'
 import { sql } from 'kysely'
 import { BASE_TIME, batchAt, delta, record } from './delta.js'
-import { createTestDatabase, type TestDatabase } from './test-database.js'
+import { createTestDatabase, type TestDatabase } from '../src/testing/test-database.js'
 
 const store = new PartitionStore()
 let database: TestDatabase

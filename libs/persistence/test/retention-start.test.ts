@@ -3,7 +3,7 @@ import { withDedupEntries } from '@sluice/domain'
 import { PartitionStore, retentionStart } from '@sluice/persistence'
 import { sql } from 'kysely'
 import { BASE_TIME, batchAt, delta, record } from './delta.js'
-import { createTestDatabase, type TestDatabase } from './test-database.js'
+import { createTestDatabase, type TestDatabase } from '../src/testing/test-database.js'
 
 const store = new PartitionStore()
 let database: TestDatabase

@@ -11,7 +11,7 @@ import {
 import fc from 'fast-check'
 import { sql } from 'kysely'
 import { delta } from './delta.js'
-import { baseUrl, onServer, urlOf } from './test-database.js'
+import { baseUrl, onServer, urlOf } from '../src/testing/test-database.js'
 
 const TEXT = fc.string({
   unit: fc.constantFrom('a', '\0', '\ud800', '\udc00', '😀', 'é', '€', '\\', 'u0000', '"', '\x01'),

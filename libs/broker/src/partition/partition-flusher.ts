@@ -48,6 +48,7 @@ export class PartitionFlusher {
   readonly #store: DeltaStore
   readonly #clock: Clock
   readonly #logger: Logger
+  readonly #linger: typeof delay
   readonly #dirty = new Set<PartitionReplica>()
   /** In the order of their next retry. */
   readonly #rejected = new Map<PartitionReplica, Rejected>()
@@ -63,9 +64,16 @@ export class PartitionFlusher {
   #failing = false
   #onStale: (replica: PartitionReplica) => void = () => undefined
 
-  constructor(parts: { readonly store: DeltaStore; readonly clock: Clock; readonly logger: Logger }) {
+  constructor(parts: {
+    readonly store: DeltaStore
+    readonly clock: Clock
+    readonly logger: Logger
+    /** Waits for more entries to join a transaction. Default `delay`. */
+    readonly linger?: typeof delay
+  }) {
     this.#store = parts.store
     this.#clock = parts.clock
+    this.#linger = parts.linger ?? delay
     this.#logger = parts.logger.child({ component: 'flusher' })
   }
 
@@ -176,7 +184,7 @@ export class PartitionFlusher {
     ) {
       const hasWaited = waitedMs >= gatherMs || (waitedMs > 0 && this.#bytes >= GATHERED_BYTES)
       if (hasWaited && this.#bytes > 0) return
-      await delay(GATHER_MS, this.#stopped.signal).catch(() => undefined)
+      await this.#linger(GATHER_MS, this.#stopped.signal).catch(() => undefined)
     }
   }
 

@@ -1,10 +1,12 @@
-import { createHash } from 'node:crypto'
-import { readdirSync, readFileSync } from 'node:fs'
+import { randomBytes } from 'node:crypto'
 import { invariant } from '@sluice/foundation'
-import { BatchReader, CRASH_SAFETY_SETTINGS, type Database, migrate, openDatabase } from '@sluice/persistence'
 import pg from 'pg'
+import { BatchReader } from '../batch-reader.js'
+import { CRASH_SAFETY_SETTINGS } from '../crash-safety.js'
+import { type Database, openDatabase } from '../database.js'
+import { migrate } from '../migrations.js'
 
-/** A database of one test file, with all tables. */
+/** A migrated, empty database for one test or test file. */
 export interface TestDatabase {
   readonly url: string
   readonly db: Database
@@ -14,16 +16,19 @@ export interface TestDatabase {
   drop(): Promise<void>
 }
 
-const MIGRATIONS = new URL('../../../migrations/', import.meta.url)
+/** Every test run has its own server, so the template is never outdated. */
+const TEMPLATE = 'migrated_template'
 const LOCK_KEY = 741_852
 
-/** Clones a template that the first test file of a run migrates. */
-export async function createTestDatabase(): Promise<TestDatabase> {
-  const base = baseUrl()
-  const name = `test_${process.pid}_${performance.now().toString(36).replace('.', '_')}`
+/**
+ * Clones a template, which the first caller on a server migrates.
+ * @param base URL of the server; by default that of the test run
+ */
+export async function createTestDatabase(base: string = baseUrl()): Promise<TestDatabase> {
+  const name = `test_${randomBytes(6).toString('hex')}`
   await onServer(base, async (client) => {
-    const template = await ensureTemplate(client, base)
-    await client.query(`CREATE DATABASE ${name} TEMPLATE ${template} STRATEGY FILE_COPY`)
+    await ensureTemplate(client, base)
+    await client.query(`CREATE DATABASE ${name} TEMPLATE ${TEMPLATE} STRATEGY FILE_COPY`)
   })
   const url = urlOf(base, name)
   const opened: Database[] = []
@@ -75,21 +80,17 @@ export async function onServer(base: string, use: (client: pg.Client) => Promise
 }
 
 /** Test files run in several processes: one of them makes the template, the others wait. */
-async function ensureTemplate(client: pg.Client, base: string): Promise<string> {
-  const hash = createHash('sha256')
-  for (const file of readdirSync(MIGRATIONS).sort()) hash.update(readFileSync(new URL(file, MIGRATIONS)))
-  const template = `template_${hash.digest('hex').slice(0, 16)}`
+async function ensureTemplate(client: pg.Client, base: string): Promise<void> {
   await client.query('SELECT pg_advisory_lock($1)', [LOCK_KEY])
-  const { rowCount } = await client.query('SELECT FROM pg_database WHERE datname = $1', [template])
+  const { rowCount } = await client.query('SELECT FROM pg_database WHERE datname = $1', [TEMPLATE])
   if (rowCount === 0) {
-    const draft = `${template}_draft`
+    const draft = `${TEMPLATE}_draft`
     await client.query(`DROP DATABASE IF EXISTS ${draft} WITH (FORCE)`)
     await client.query(`CREATE DATABASE ${draft} TEMPLATE template0 ENCODING 'UTF8'`)
     const db = await openTestDatabase(urlOf(base, draft), 1)
     await migrate(db)
     await db.destroy()
-    await client.query(`ALTER DATABASE ${draft} RENAME TO ${template}`)
+    await client.query(`ALTER DATABASE ${draft} RENAME TO ${TEMPLATE}`)
   }
   await client.query('SELECT pg_advisory_unlock($1)', [LOCK_KEY])
-  return template
 }

@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict'
 import { describe, expect, test } from '@jest/globals'
 import { SeededRandom, TurnoverList, TurnoverMap } from '../src/index.js'
 
@@ -13,7 +14,7 @@ describe('a map for what comes and goes', () => {
         map.set(key, value)
         model.set(key, value)
       } else {
-        expect(map.delete(key)).toBe(model.get(key))
+        assert.equal(map.delete(key), model.get(key))
         model.delete(key)
       }
       if (random.below(5000) === 0) {
@@ -21,8 +22,8 @@ describe('a map for what comes and goes', () => {
         model.clear()
       }
       const other = random.below(50)
-      expect(map.get(other)).toBe(model.get(other))
-      expect(map.size).toBe(model.size)
+      assert.equal(map.get(other), model.get(other))
+      assert.equal(map.size, model.size)
     }
     expect([...map]).toEqual([...model])
     expect([...map.values()]).toEqual([...model.values()])

@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict'
 import type { KeyOutcome } from '@sluice/domain'
 import { describe, expect, test } from '@jest/globals'
 import { DuplicateBudget } from '../src/duplicate-budget.js'
@@ -59,8 +60,8 @@ test.each([1, 2, 3])('it answers as a plain list would, whatever comes (seed %i)
       window.add(one, known)
       list.push({ id: one, known, age: 0 })
     }
-    expect(window.get(one)).toEqual(list.findLast((entry) => entry.id === one)?.known)
-    expect(window.size).toBe(list.length)
+    assert.deepEqual(window.get(one), list.findLast((entry) => entry.id === one)?.known)
+    assert.equal(window.size, list.length)
   }
   expect(budget.taken).toBe(list.length)
 })

@@ -33,6 +33,15 @@ const NOTHING_NEEDED = {
   onLog: () => undefined,
 }
 
+/** Spares `initdb` to the tests that only need a data directory. */
+const TEMPLATE = {
+  cacheDirectory: process.env['SLUICE_CACHE_DIR']!,
+  key: 'empty',
+  fill: () => Promise.resolve(),
+}
+/** For the tests of how `initdb` creates a data directory. */
+const BY_INITDB = { template: undefined }
+
 let folder: string
 let dataDirectory: string
 let servers: PostgresServer[]
@@ -53,7 +62,7 @@ afterEach(async () => {
 })
 
 async function start(options: Partial<PostgresOptions> = {}): Promise<PostgresServer> {
-  const server = await startPostgres({ dataDirectory, durable: false, ...options })
+  const server = await startPostgres({ dataDirectory, durable: false, template: TEMPLATE, ...options })
   servers.push(server)
   return server
 }
@@ -74,7 +83,8 @@ async function startInOtherProcess(): Promise<{ parent: ChildProcess; pid: numbe
   const script = `
     const [module, dataDirectory] = process.argv.slice(1)
     const { startPostgres } = await import(module)
-    const server = await startPostgres({ dataDirectory, durable: false })
+    const template = { ...${JSON.stringify(TEMPLATE)}, fill: async () => undefined }
+    const server = await startPostgres({ dataDirectory, durable: false, template })
     console.log(JSON.stringify({ pid: server.pid, port: server.port }))
     setInterval(() => undefined, 1000)`
   const module = path.resolve(import.meta.dirname, '../dist/index.js')
@@ -105,7 +115,7 @@ function signalReaches(pid: number): boolean {
 describe('a server of our own', () => {
   test('answers on the loopback interface, in UTF-8 and UTC, and keeps its data over a restart', async () => {
     const logFile = path.join(folder, 'server.log')
-    const first = await start({ logFile })
+    const first = await start({ ...BY_INITDB, logFile })
     await first.createDatabase('it "is" ours')
     await first.createDatabase('it "is" ours')
     await query(first, 'CREATE TABLE kept AS SELECT 42 AS answer', 'it "is" ours')
@@ -126,7 +136,7 @@ describe('a server of our own', () => {
   })
 
   test('that is durable keeps what was committed when it is killed', async () => {
-    const first = await start({ durable: true })
+    const first = await start({ ...BY_INITDB, durable: true })
     expect(await query(first, 'SHOW fsync')).toEqual([{ fsync: 'on' }])
     await query(first, 'CREATE TABLE kept AS SELECT 42 AS answer')
     process.kill(first.pid, 'SIGKILL')
@@ -183,7 +193,7 @@ describe('authentication', () => {
   }
 
   test('a new server requires a random password, which other users cannot read', async () => {
-    const server = await start()
+    const server = await start(BY_INITDB)
     await expectPasswordRequired(server)
     expect(readFileSync(fileOf('pg_hba.conf'), 'utf8')).not.toMatch(/^[^#]*trust$/m)
     expect(readFileSync(fileOf('sluice.password'), 'utf8')).toBe(`${server.password}\n`)
@@ -319,7 +329,7 @@ describe('the server is', () => {
   })
 
   test('the one of the npm package, when it is asked for', async () => {
-    const server = await start({ binaryDirectory: (await embeddedDirectory())! })
+    const server = await start({ ...BY_INITDB, binaryDirectory: (await embeddedDirectory())! })
     expect(await query(server, 'SHOW server_version_num')).toEqual([
       { server_version_num: expect.stringMatching(/^18/) },
     ])
@@ -351,7 +361,7 @@ describe('what a start finds is cleaned up', () => {
 
   test('a folder that only its owner can enter, whoever that is', async () => {
     chmodSync(folder, 0o700)
-    const first = await start()
+    const first = await start(BY_INITDB)
     await query(first, 'CREATE TABLE kept AS SELECT 42 AS answer')
     await first.stop()
     const second = await start()

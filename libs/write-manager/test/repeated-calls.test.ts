@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import { FakeCluster } from '@sluice/broker-client/testing'
 import { RpcMethod } from '@sluice/contracts'
@@ -363,10 +364,10 @@ test('one more bucket moves only what goes into it', () => {
   for (let i = 0; i < 20_000; i++) {
     const seed = Math.imul(i + 1, 0x9e3779b1) >>> 0
     let before = jumpHash(seed, 1)
-    expect(before).toBe(0)
+    assert.equal(before, 0)
     for (let buckets = 2; buckets <= 10; buckets++) {
       const now = jumpHash(seed, buckets)
-      if (now !== before) expect(now).toBe(buckets - 1)
+      if (now !== before) assert.equal(now, buckets - 1)
       before = now
     }
     counts[before]!++

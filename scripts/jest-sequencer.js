@@ -1,0 +1,23 @@
+import Sequencer from '@jest/test-sequencer'
+
+/** Files that run long, whatever their size: drills, simulations, and tests that wait for servers or timeouts. */
+const LONG = [
+  /e2e\/test\/(real-input|forced-recovery|documented-examples|backup|mixed-.+|package)\.test/,
+  /e2e\/test\/(cluster-change|gap-drill|kill-.+|leader-loss|leaving-readers|requests|workers)\.test/,
+  /(examples\/.+\/(failover|proof)|bench\/bench)\.test/,
+  /(postgres-server|sim|simulation|wal-crash|wal-decode|client\/test\/publish|log-server\/test\/http)\.test/,
+]
+
+const rankOf = ({ path }) => (LONG.some((pattern) => pattern.test(path)) ? 0 : 1)
+
+/**
+ * Starts long files first, so that no worker is left alone with one at the end. Jest does that by the durations of the last run,
+ * but in a fresh clone it knows only the sizes of the files.
+ */
+export default class LongFirstSequencer extends Sequencer {
+  sort(tests) {
+    const sorted = super.sort(tests)
+    if (sorted.every(({ duration }) => duration !== undefined)) return sorted
+    return sorted.toSorted((a, b) => rankOf(a) - rankOf(b))
+  }
+}

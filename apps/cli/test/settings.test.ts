@@ -12,6 +12,7 @@ describe('the settings', () => {
       clusterUrl: '',
       accessKey: '',
       brokerCount: 3,
+      isSingle: false,
       readManagerCount: 2,
       writeManagerCount: 1,
       loadBalancerCount: 1,

@@ -1,0 +1,108 @@
+/** Measures the start time, idle memory, disk usage and stop time of an empty Sluice, as the package runs it. Linux only. */
+import { execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { chmodSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
+import { createInterface } from 'node:readline'
+import { fileURLToPath } from 'node:url'
+import { freePort } from '@sluice/e2e'
+import { delay } from '@sluice/foundation'
+import { median } from './statistics.js'
+import { tableLines } from './table.js'
+
+const ROOT = fileURLToPath(new URL('../../', import.meta.url))
+const ROUNDS = 3
+const IDLE_MS = 3000
+const READY = 'Sluice is ready'
+
+const TEST_PROGRAM = `
+  import { startTestBroker } from 'sluice/testing'
+  const broker = await startTestBroker()
+  process.once('SIGTERM', () => broker.stop().then(() => process.exit()))
+  setInterval(() => {}, 1000)
+  console.log('${READY}')`
+
+interface Footprint {
+  readonly readySeconds: number
+  readonly memoryMegabytes: number
+  readonly diskMegabytes: number
+  readonly stopSeconds: number
+}
+
+/** The proportional set size of a process and its descendants, which counts shared pages once. */
+function memoryKilobytes(pid: string): number {
+  const own = /^Pss: +(\d+)/m.exec(readFileSync(`/proc/${pid}/smaps_rollup`, 'utf8'))![1]
+  const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? []
+  return children.reduce((sum, child) => sum + memoryKilobytes(child), Number(own))
+}
+
+async function measure(args: readonly string[], env: NodeJS.ProcessEnv): Promise<Footprint> {
+  const folder = mkdtempSync(path.join(tmpdir(), 'sluice-footprint-'))
+  // PostgreSQL runs as another user when this process is root.
+  chmodSync(folder, 0o755)
+  const place = { TMPDIR: folder, SLUICE_DATA_DIR: `${folder}/data`, SLUICE_PORT: String(await freePort()) }
+  const startedMs = performance.now()
+  const child = spawn(process.execPath, args, {
+    cwd: ROOT,
+    env: { ...process.env, ...place, ...env },
+    stdio: ['ignore', 'pipe', 'inherit'],
+  })
+  const exited = once(child, 'exit')
+  try {
+    const ready = new Promise<boolean>((resolve) =>
+      createInterface(child.stdout)
+        .on('line', (line) => line.includes(READY) && resolve(true))
+        .on('close', () => resolve(false)),
+    )
+    if (!(await ready)) throw new Error(`${args.join(' ')} exited before it was ready`)
+    const readySeconds = (performance.now() - startedMs) / 1000
+    await delay(IDLE_MS)
+    const memoryMegabytes = memoryKilobytes(String(child.pid)) / 1024
+    const diskMegabytes = Number.parseInt(execFileSync('du', ['-sm', folder], { encoding: 'utf8' }))
+    const stoppedMs = performance.now()
+    child.kill('SIGTERM')
+    await exited
+    return {
+      readySeconds,
+      memoryMegabytes,
+      diskMegabytes,
+      stopSeconds: (performance.now() - stoppedMs) / 1000,
+    }
+  } finally {
+    child.kill('SIGTERM')
+    await exited
+    rmSync(folder, { recursive: true, force: true })
+  }
+}
+
+const caches = mkdtempSync(path.join(tmpdir(), 'sluice-footprint-caches-'))
+chmodSync(caches, 0o755)
+const testBroker = ['--input-type=module', '-e', TEST_PROGRAM]
+const forms: readonly (readonly [name: string, args: readonly string[]])[] = [
+  ['sluice start', ['bin/sluice.js', 'start']],
+  ['sluice start --single', ['bin/sluice.js', 'start', '--single']],
+  ['test broker, first use', testBroker],
+  ['test broker, later uses', testBroker],
+]
+const samples = forms.map((): Footprint[] => [])
+try {
+  for (let round = 0; round < ROUNDS; round++)
+    for (const [i, [, args]] of forms.entries())
+      samples[i]!.push(
+        await measure(args, args === testBroker ? { SLUICE_CACHE_DIR: `${caches}/${round}` } : {}),
+      )
+} finally {
+  rmSync(caches, { recursive: true, force: true })
+}
+const rows = forms.map(([name], i) => {
+  const of = (field: keyof Footprint): number => median(samples[i]!.map((sample) => sample[field]))
+  return [
+    name,
+    `${of('readySeconds').toFixed(1)} s`,
+    `${of('memoryMegabytes').toFixed(0)} MB`,
+    `${of('diskMegabytes').toFixed(0)} MB`,
+    `${of('stopSeconds').toFixed(1)} s`,
+  ]
+})
+process.stdout.write(`${tableLines(['', 'ready after', 'memory', 'disk', 'stop'], rows).join('\n')}\n`)

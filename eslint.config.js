@@ -64,6 +64,7 @@ export default tseslint.config(
         {
           assertFunctionNames: [
             'expect',
+            'assert.*',
             'expectBroken',
             'expectDelivered',
             'expectRefusal',

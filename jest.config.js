@@ -1,14 +1,15 @@
 /** The one test of a whole cluster that `npm test` runs. */
 const CLUSTER = ['e2e/test/real-input.test.ts']
 
-/** Faults in clusters of several processes, exhaustive crash tests, and packaging. */
+/** Faults in clusters of several processes, exhaustive crash tests and simulations, and packaging. */
 const SLOW = [
   'e2e/test/!(chaos-*).test.ts',
   'examples/chat/test/{chat-client,failover}.test.ts',
   'examples/logging/test/{nodes,proof}.test.ts',
   'loadtest/test/bench/bench.test.ts',
+  'apps/log-server/test/simulation.test.ts',
   'libs/broker/test/database-crash.test.ts',
-  'libs/raft/test/{example-atm,packed,readme,snapshot-crash,wal-crash,wal-damage,wal-damage-records,wal-decode,wal-incarnation}.test.ts',
+  'libs/raft/test/{example-atm,packed,readme,sim,snapshot-crash,wal-crash,wal-damage,wal-damage-records,wal-decode,wal-incarnation}.test.ts',
 ]
 
 /** The packages whose tests use a real PostgreSQL server. */

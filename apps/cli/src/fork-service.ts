@@ -19,7 +19,7 @@ export const forkService: Launcher = ({ kind, script, args, env }, onLine) => {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       detached: true,
     })
-    watch(child, onLine, ended.resolve)
+    watch(child, onLine, (how) => ended.resolve(how))
   } catch (error) {
     // The system has no room for another process just now, for example.
     onLine(messageOf(error), true)

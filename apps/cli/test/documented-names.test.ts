@@ -78,9 +78,10 @@ const OF_OPENTELEMETRY = /^OTEL_/
 test('every setting and error code that a page names exists', () => {
   const settings = readFileSync(join(root, '.env.example'), 'utf8').matchAll(/^#?([A-Z][A-Z\d_]*)=/gm)
   const codes = readFileSync(join(root, 'docs/api.md'), 'utf8').matchAll(/^\| `([A-Z_]+)` +\| \d{3} /gm)
-  const ofLibrary = readFileSync(join(root, 'libs/client/src/sluice-error.ts'), 'utf8').matchAll(
-    /\| '([A-Z_]+)'/g,
-  )
+  const ofLibrary = [
+    'libs/client/src/sluice-error.ts',
+    'apps/cli/src/test-broker/test-broker-error.ts',
+  ].flatMap((file) => [...readFileSync(join(root, file), 'utf8').matchAll(/[|=] '([A-Z_]+)'/g)])
   const known = new Set([...settings, ...codes, ...ofLibrary].map(([, name]) => name!).concat(OTHERS))
   const named = pages
     .filter(({ file }) => !file.startsWith('libs/'))

@@ -65,7 +65,8 @@ describe('a group is forced once the metadata names the same replicas', () => {
     const cluster = new Cluster()
     cluster.begin()
     cluster.recover()
-    const view = { now: AT, knowsTheDead: false, metadataMembers: [1, 2], by: 'broker 1' }
+    // A recovery delays plans for one minute.
+    const view = { now: AT + 60_000, knowsTheDead: false, metadataMembers: [1, 2], by: 'broker 1' }
     const partition = () => cluster.state.partitionByGroup(cluster.groupId)
     for (let i = 0; i < 20 && partition()?.move === undefined; i++)
       cluster.do(nextAction(cluster.state, view)!)

@@ -55,7 +55,8 @@ async function introducedClient(node: TestNode): Promise<RawClient> {
   client.socket.write(wire(helloFrame()))
   await eventually(() => expect(framesOf(client)).toHaveLength(1))
   client.socket.write(wire({ kind: FrameKind.PROOF, payload: EMPTY }))
-  await eventually(() => expect(framesOf(client)).toHaveLength(2))
+  // Pings may follow the proof before this looks.
+  await eventually(() => expect(framesOf(client)[1]?.kind).toBe(FrameKind.PROOF))
   client.socket.write(wire({ kind: FrameKind.READY, payload: EMPTY }))
   await eventually(() => expect(node.isConnectedTo(9)).toBe(true))
   return client

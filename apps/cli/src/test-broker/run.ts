@@ -89,7 +89,8 @@ async function runIn(dataDir: string): Promise<void> {
     if (refusal !== undefined)
       throw new Error(portProblem(refusal, host, port, 'leave out `port` to get a free one'))
     try {
-      return await run(settings)
+      await run(settings)
+      return
     } catch (error) {
       if (!(error instanceof ProcessStartError && error.portTaken) || attempt === PORT_ATTEMPTS_MAX)
         throw error

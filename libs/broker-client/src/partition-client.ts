@@ -5,7 +5,12 @@ import {
   decodeFetchAnswer,
   decodeHeldRanges,
   decodeIsEmptyAnswer,
+  type DeadBacklog,
   decodeJson,
+  encodeResolveDeadCall,
+  type LeaseCounts,
+  type ResolveDeadOutcome,
+  type ResolveDeadRequest,
   decodeLeaseAnswer,
   decodeOffsetsAnswer,
   decodePosition,
@@ -272,6 +277,64 @@ export class PartitionClient {
       kind: 'change',
     })
     return decodeRanges(answer)
+  }
+
+  /**
+   * Leases only messages whose attempts are used up, for the move to the dead-letter topic.
+   * @throws BrokerError UNSUPPORTED_VERSION from a broker of version 0.3.0
+   */
+  async leaseDead(groupId: GroupId, request: LeaseRequest, { timeoutMs }: CallTime): Promise<LeaseAnswer> {
+    const answer = await this.#leader(groupId).call({
+      method: RpcMethod.LEASE_DEAD,
+      payload: encodeLeaseCall({ groupId, ...request }),
+      timeoutMs,
+      repeatable: true,
+      kind: 'question',
+    })
+    return decodeLeaseAnswer(answer)
+  }
+
+  /** Asks every broker where `leaseDead` would return messages. Brokers that fail or are too old are left out. */
+  async findDead({ timeoutMs }: CallTime): Promise<readonly DeadBacklog[]> {
+    const responses = await Promise.allSettled(
+      this.#metadata.state.brokers().map(async ({ id }) => {
+        const address = this.#metadata.addressOf(id)
+        if (address === undefined) return []
+        const link = this.#parts.links.to(address)
+        return decodeJson(
+          await link.request(RpcMethod.FIND_DEAD, new Uint8Array(0), { timeoutMs }),
+        ) as DeadBacklog[]
+      }),
+    )
+    return responses.flatMap((response) => (response.status === 'fulfilled' ? response.value : []))
+  }
+
+  /** Redrives or discards dead letters of one consumer. Needs `DELIVERY_STATES_LEVEL`. @returns one outcome for each offset */
+  async resolveDead(
+    groupId: GroupId,
+    request: ResolveDeadRequest,
+    { timeoutMs }: CallTime,
+  ): Promise<readonly ResolveDeadOutcome[]> {
+    const answer = await this.#leader(groupId).call({
+      method: RpcMethod.RESOLVE_DEAD,
+      payload: encodeResolveDeadCall({ groupId, ...request }),
+      timeoutMs,
+      repeatable: true,
+      kind: 'change',
+    })
+    return decodeJson(answer) as ResolveDeadOutcome[]
+  }
+
+  /** @throws BrokerError UNSUPPORTED_VERSION from a broker of version 0.3.0 */
+  async leaseCounts(groupId: GroupId, consumerId: number, { timeoutMs }: CallTime): Promise<LeaseCounts> {
+    const answer = await this.#leader(groupId).call({
+      method: RpcMethod.LEASE_COUNTS,
+      payload: encodeOffsetsCall({ groupId, consumerId }),
+      timeoutMs,
+      repeatable: true,
+      kind: 'question',
+    })
+    return decodeJson(answer) as LeaseCounts
   }
 
   /** Deletes the messages before `logStart`. */

@@ -214,6 +214,16 @@ export {
   encodeLeaseChosenCall,
   type LeaseChosenRequest,
 } from './calls/lease-chosen.js'
+export {
+  type DeadBacklog,
+  decodeResolveDeadCall,
+  encodeResolveDeadCall,
+  RESOLVED_DEAD_MAX,
+  type ResolveDeadCall,
+  type ResolveDeadOutcome,
+  type ResolveDeadRequest,
+} from './calls/dead-letters.js'
+export type { LeaseCounts } from './calls/lease-counts.js'
 export { decodeTrimCall, encodeTrimCall, type TrimCall } from './calls/trim.js'
 export { parseRedrive, type RedriveRequest } from './redrive-request.js'
 export { type BrowsePlace, type BrowseRequest, parseBrowse } from './browse-request.js'

@@ -12,6 +12,8 @@ export interface LeaseTerms {
   readonly order?: LeaseOrder
   /** With `time`: messages that arrive within this time are delivered in the order of their times. */
   readonly windowMs?: number
+  /** With `key` or `partition`: a dead letter blocks its key or partition until it is redriven or discarded. */
+  readonly parksDead?: true
 }
 
 /**

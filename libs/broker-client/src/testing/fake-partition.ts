@@ -331,6 +331,8 @@ export class FakePartition {
   }
 
   #settle({ consumerId, settlement, messages }: SettleCall): readonly LeasedRange[] {
+    if (settlement.kind === 'release' || settlement.kind === 'reject' || settlement.kind === 'park')
+      throw new BrokerError('UNSUPPORTED_VERSION', `The fake cannot ${settlement.kind} messages.`)
     const now = Date.now() + this.aheadMs
     const refused = this.#changeLeases(
       settlement.kind === 'acknowledge'

@@ -244,6 +244,8 @@ export class MessageLeases {
         return { kind: 'extend', until: until(settlement.forMs) }
       case 'return':
         return { kind: 'extend', until: until(settlement.afterMs), error: settlement.error }
+      default:
+        throw new BrokerError('UNSUPPORTED_VERSION', `This broker cannot ${settlement.kind} messages.`)
     }
   }
 

@@ -1,4 +1,4 @@
-import type { LeaseOrder } from '@sluice/domain'
+import { BrokerError, type LeaseOrder } from '@sluice/domain'
 import { BinaryReader, BinaryWriter } from './binary.js'
 
 /** Asks for messages that nobody else is given until they are acknowledged or their lease ends. */
@@ -20,10 +20,14 @@ export interface LeaseRequest {
   /** Steps over messages that were deleted before the consumer read them; else that is OFFSET_OUT_OF_RANGE. */
   readonly skipDeleted: boolean
   readonly order: LeaseOrder
+  /** A dead letter blocks its key or partition, so no later message of the partition is leased together with it. */
+  readonly parksDead?: boolean
 }
 
 export interface LeaseCall extends LeaseRequest {
   readonly groupId: number
+  /** The read manager is of version 0.3.0, which rejects a response with `hasMore` and `death`. Set by the decoder. */
+  readonly isLegacy?: boolean
 }
 
 /** How messages were delivered, this time included. */
@@ -39,6 +43,11 @@ export interface DeliveryHistory {
 export interface LeasedPart extends DeliveryHistory {
   readonly from: number
   readonly to: number
+  /**
+   * Details of messages that belong in the dead-letter topic, which are those with `deliveries` above the request's
+   * `deliveriesMax`. Absent from brokers of version 0.3.0.
+   */
+  readonly death?: { readonly attempts: number; readonly stack: string }
 }
 
 export interface LeaseAnswer {
@@ -47,6 +56,8 @@ export interface LeaseAnswer {
   readonly skipped: number
   /** The next message is delivered for the last time, and waits for a reader that has no others. */
   readonly lastWaits: boolean
+  /** The broker stopped at its work limit while it stepped over blocked messages, so the partition may not be empty. */
+  readonly hasMore?: boolean
   /** The batches that hold the messages, in order, each of them once. */
   readonly batches: readonly Uint8Array[]
 }
@@ -56,6 +67,8 @@ const SKIP_DELETED = 2
 const BY_KEY = 4
 const BY_PARTITION = 8
 const HAS_OTHERS = 16
+const READS_DETAILS = 32
+const PARKS_DEAD = 64
 
 export function encodeLeaseCall(call: LeaseCall): Uint8Array {
   return new BinaryWriter(49)
@@ -70,8 +83,10 @@ export function encodeLeaseCall(call: LeaseCall): Uint8Array {
     .u8(flagsOf(call)).bytes
 }
 
-function flagsOf({ lookupOnly, skipDeleted, hasOthers, order }: LeaseCall): number {
+function flagsOf({ lookupOnly, skipDeleted, hasOthers, order, parksDead }: LeaseCall): number {
   return (
+    READS_DETAILS |
+    (parksDead === true ? PARKS_DEAD : 0) |
     (lookupOnly ? LOOKUP_ONLY : 0) |
     (skipDeleted ? SKIP_DELETED : 0) |
     (hasOthers ? HAS_OTHERS : 0) |
@@ -99,16 +114,23 @@ export function decodeLeaseCall(bytes: Uint8Array): LeaseCall {
     lookupOnly: (flags & LOOKUP_ONLY) !== 0,
     skipDeleted: (flags & SKIP_DELETED) !== 0,
     hasOthers: (flags & HAS_OTHERS) !== 0,
+    ...((flags & PARKS_DEAD) === 0 ? {} : { parksDead: true }),
+    ...((flags & READS_DETAILS) === 0 ? { isLegacy: true } : {}),
     order: (flags & BY_KEY) !== 0 ? 'key' : (flags & BY_PARTITION) !== 0 ? 'partition' : 'any',
   }
 }
 
-export function encodeLeaseAnswer({ parts, skipped, lastWaits, batches }: LeaseAnswer): Uint8Array {
+/** @param isLegacy leaves out the details, which follow the batches */
+export function encodeLeaseAnswer(answer: LeaseAnswer, isLegacy = false): Uint8Array {
+  const { parts, skipped, lastWaits, hasMore = false, batches } = answer
+  const deaths = parts.flatMap(({ death }, part) => (death === undefined ? [] : [{ part, ...death }]))
+  const hasDetails = !isLegacy && (hasMore || deaths.length > 0)
   const errors = parts.map(({ error }) => Buffer.from(error))
   let size = 8 + 1 + 4 + 4
   for (const [i, { deliveredAt }] of parts.entries())
     size += 2 * 8 + 3 * 4 + deliveredAt.length * 8 + errors[i]!.length
   for (const batch of batches) size += 4 + batch.length
+  if (hasDetails) size += deaths.reduce((sum, { stack }) => sum + 12 + Buffer.byteLength(stack), 1)
   const writer = new BinaryWriter(size)
     .natural(skipped)
     .u8(lastWaits ? 1 : 0)
@@ -120,6 +142,9 @@ export function encodeLeaseAnswer({ parts, skipped, lastWaits, batches }: LeaseA
   }
   writer.u32(batches.length)
   for (const batch of batches) writer.u32(batch.length).raw(batch)
+  if (!hasDetails) return writer.bytes
+  writer.u8(hasMore ? 1 : 0)
+  for (const { part, attempts, stack } of deaths) writer.u32(part).u32(attempts).text(stack)
   return writer.bytes
 }
 
@@ -137,6 +162,12 @@ export function decodeLeaseAnswer(bytes: Uint8Array): LeaseAnswer {
   }
   const batches: Uint8Array[] = []
   for (let count = reader.u32(); count > 0; count--) batches.push(reader.bytes(reader.u32()))
-  reader.end()
-  return { parts, skipped, lastWaits, batches }
+  const hasMore = reader.remaining > 0 && reader.u8() !== 0
+  while (reader.remaining > 0) {
+    const [at, attempts, stack] = [reader.u32(), reader.u32(), reader.text()]
+    const part = parts[at]
+    if (part === undefined) throw new BrokerError('INVALID_REQUEST', `A lease response has no part ${at}.`)
+    parts[at] = { ...part, death: { attempts, stack } }
+  }
+  return { parts, skipped, lastWaits, batches, ...(hasMore ? { hasMore } : {}) }
 }

@@ -59,6 +59,14 @@ export const RpcMethod = {
   SQL: 37,
   /** The next batch has messages that are traced; nothing is stored by it. */
   TRACED_BATCH: 40,
+  /** LEASE of only those messages whose attempts are used up. */
+  LEASE_DEAD: 41,
+  /** Asks one broker for the partitions that it leads in which LEASE_DEAD would return messages. */
+  FIND_DEAD: 42,
+  /** Redrives or discards dead letters in the partition that they came from. */
+  RESOLVE_DEAD: 43,
+  /** Counts the unfinished messages of a consumer by state. */
+  LEASE_COUNTS: 44,
 } as const
 export type RpcMethod = (typeof RpcMethod)[keyof typeof RpcMethod]
 

@@ -17,6 +17,12 @@ export type Settlement =
   | { readonly kind: 'extend'; readonly forMs: number }
   /** Others are given them after this time. Milliseconds. */
   | { readonly kind: 'return'; readonly afterMs: number; readonly error: string }
+  /** No user code saw them: they are free at once, and this delivery does not count. Needs `DELIVERY_STATES_LEVEL`. */
+  | { readonly kind: 'release' }
+  /** They failed and get no further attempt: LEASE_DEAD returns them at once. Needs `DELIVERY_STATES_LEVEL`. */
+  | { readonly kind: 'reject'; readonly error: string; readonly stack: string }
+  /** They are in the dead-letter topic, and block their key or partition until RESOLVE_DEAD. Needs `DELIVERY_STATES_LEVEL`. */
+  | { readonly kind: 'park' }
 
 export interface SettleRequest {
   readonly consumerId: number
@@ -28,17 +34,19 @@ export interface SettleCall extends SettleRequest {
   readonly groupId: number
 }
 
-const SETTLEMENTS = ['acknowledge', 'extend', 'return'] as const
+const SETTLEMENTS = ['acknowledge', 'extend', 'return', 'release', 'reject', 'park'] as const
 
 export function encodeSettleCall({ groupId, consumerId, settlement, messages }: SettleCall): Uint8Array {
-  const error = Buffer.from(settlement.kind === 'return' ? settlement.error : '')
-  const writer = new BinaryWriter(17 + error.length + rangesBytes(messages))
+  const error = Buffer.from('error' in settlement ? settlement.error : '')
+  const stackBytes = settlement.kind === 'reject' ? 4 + Buffer.byteLength(settlement.stack) : 0
+  const writer = new BinaryWriter(17 + error.length + stackBytes + rangesBytes(messages))
     .u32(groupId)
     .u32(consumerId)
     .u8(SETTLEMENTS.indexOf(settlement.kind))
     .u32(millisecondsOf(settlement))
     .u32(error.length)
     .raw(error)
+  if (settlement.kind === 'reject') writer.text(settlement.stack)
   writeRanges(writer, messages)
   return writer.bytes
 }
@@ -54,6 +62,7 @@ export function decodeSettleCall(bytes: Uint8Array): SettleCall {
   const kind = SETTLEMENTS[reader.u8()]
   const ms = reader.u32()
   const error = Buffer.from(reader.bytes(reader.u32())).toString('utf8')
+  const stack = kind === 'reject' ? reader.text() : ''
   const messages = readRanges(reader)
   reader.end()
   switch (kind) {
@@ -61,7 +70,11 @@ export function decodeSettleCall(bytes: Uint8Array): SettleCall {
       return { ...ids, messages, settlement: { kind, forMs: ms } }
     case 'return':
       return { ...ids, messages, settlement: { kind, afterMs: ms, error } }
+    case 'reject':
+      return { ...ids, messages, settlement: { kind, error, stack } }
     case 'acknowledge':
+    case 'release':
+    case 'park':
       return { ...ids, messages, settlement: { kind } }
     default:
       throw new BrokerError('INVALID_REQUEST', 'leases are settled in an unknown way')

@@ -71,6 +71,9 @@ export const SHARED_DEDUP_IDS_LEVEL = 5
 /** From this level on, the settings record when the level was raised. */
 export const RAISE_TIME_LEVEL = 5
 
+/** From this level on, leased messages can be released, rejected, parked and redriven to one consumer. */
+export const DELIVERY_STATES_LEVEL = 5
+
 /** What a broker says that it can; one that says nothing is of the first version. */
 export const FIRST_FEATURES: FeatureRange = { min: 1, max: 1 }
 

@@ -8,7 +8,14 @@ export class DeliveryCounts {
   /** As JSON. */
   deliveredBytes = 0
   /** By what their readers said. */
-  readonly settled: Record<Settlement['kind'], number> = { acknowledge: 0, return: 0, extend: 0 }
+  readonly settled: Record<Settlement['kind'], number> = {
+    acknowledge: 0,
+    return: 0,
+    extend: 0,
+    release: 0,
+    reject: 0,
+    park: 0,
+  }
   /** Messages that were moved to a dead-letter topic. */
   deadLetters = 0
   /** Tries to move one that failed, and are repeated. */

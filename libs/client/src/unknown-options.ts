@@ -1,0 +1,58 @@
+/** The options that a method takes. */
+export interface OptionNames {
+  /** As the warning names it, such as `work()`. */
+  readonly method: string
+  readonly known: ReadonlySet<string>
+  /** Names from other libraries, each with the sentence that says what to write here. */
+  readonly hints: Readonly<Record<string, string>>
+}
+
+/** A program that passes arbitrary objects as options must not fill memory or the terminal. */
+const WARNINGS_MAX = 100
+/** A name with more typos than this gets no suggestion. */
+const TYPOS_MAX = 2
+
+const warned = new Set<string>()
+
+/**
+ * Emits one process warning for each unknown option of a method, naming the option that was probably meant. It does not throw,
+ * because programs written for earlier versions may pass such options.
+ */
+export function warnOfUnknownOptions(options: object, names: OptionNames): void {
+  for (const name in options) {
+    if (names.known.has(name) || (options as Record<string, unknown>)[name] === undefined) continue
+    const problem = `${names.method} ignores the unknown option "${name}".`
+    if (warned.has(problem) || warned.size >= WARNINGS_MAX) continue
+    warned.add(problem)
+    process.emitWarning(`${problem} ${adviceFor(name, names)}`, {
+      type: 'SluiceWarning',
+      code: 'SLUICE_UNKNOWN_OPTION',
+    })
+  }
+}
+
+function adviceFor(name: string, { known, hints }: OptionNames): string {
+  if (Object.hasOwn(hints, name)) return hints[name]!
+  const plain = name.replaceAll(/[_-]/g, '').toLowerCase()
+  const [closest] = Array.from(known, (option) => ({
+    option,
+    typos: typosBetween(plain, option.toLowerCase()),
+  }))
+    .filter(({ typos }) => typos <= Math.min(TYPOS_MAX, plain.length / 2))
+    .sort((a, b) => a.typos - b.typos)
+  return closest === undefined
+    ? `Its options are ${[...known].join(', ')}.`
+    : `Did you mean "${closest.option}"?`
+}
+
+/** The Levenshtein distance. */
+function typosBetween(a: string, b: string): number {
+  let row = Array.from({ length: b.length + 1 }, (_, j) => j)
+  for (let i = 0; i < a.length; i++) {
+    const next = [i + 1]
+    for (let j = 0; j < b.length; j++)
+      next.push(Math.min(next[j]! + 1, row[j + 1]! + 1, row[j]! + (a[i] === b[j] ? 0 : 1)))
+    row = next
+  }
+  return row[b.length]!
+}

@@ -1,55 +1,24 @@
 import type { Answer } from './calls/call.js'
-import { type ClusterAddress, parseAddress } from './calls/cluster-address.js'
+import { parseAddresses } from './calls/cluster-address.js'
 import { ClusterCalls } from './calls/cluster-calls.js'
 import { createTopic } from './calls/create-topic.js'
 import type { Message } from './consume/message.js'
 import { subscription, type SubscribeOptions, type SubscriptionParts } from './consume/subscription.js'
 import { type Handler, work, type WorkOptions } from './consume/worker.js'
-import type { Published, PublishOptions } from './publish/outgoing-message.js'
+import { type EncodedMessage, encodeMessage, type Published } from './publish/outgoing-message.js'
+import { type Messages, publishAll } from './publish/publish-all.js'
+import { checkHeaders, checkPublishOptions, PUBLISH_ALL_OPTIONS, PUBLISH_OPTIONS, type PublishOptions } from './publish/publish-options.js'
 import { QueueBytes } from './publish/queue-bytes.js'
 import { registerProducer, TopicProducer } from './publish/topic-producer.js'
-import { SluiceError } from './sluice-error.js'
+import { shown } from './shown.js'
+import { invalidMessage, SluiceError } from './sluice-error.js'
+import { checkSluiceOptions, type SluiceOptions } from './sluice-options.js'
 import type { StandardSchema } from './standard-schema.js'
-import type { TopicOptions } from './topic-options.js'
-import { type Messages, type Topic, typedTopic } from './topic.js'
-
-export interface SluiceOptions {
-  /** Access key, for a cluster with access control. Default: what SLUICE_KEY says. */
-  readonly key?: string | undefined
-  /**
-   * How long a call is repeated while the cluster cannot serve it, milliseconds. Default 60,000, at most 300,000. Ten seconds
-   * at most while nothing has ever answered: the address may be wrong.
-   */
-  readonly timeoutMs?: number | undefined
-  /** Messages in one produce call at most, 1 to 10,000. Default 1000. */
-  readonly batchMessagesMax?: number | undefined
-  /** Bytes in one produce call at most; a larger message travels alone. Default 512 KiB. */
-  readonly batchBytesMax?: number | undefined
-  /** How long a message may wait for others to travel with, milliseconds. Default 0: only for those of the same moment. */
-  readonly batchWaitMs?: number | undefined
-  /** Bytes that may wait to be published, of all topics together. Beyond it `publish` fails with QUEUE_FULL. Default 64 MiB. */
-  readonly queueBytesMax?: number | undefined
-  /** Producers of `createProducer` by topic, so that the `id` of a message counts over restarts. */
-  readonly producers?: Readonly<Record<string, number>> | undefined
-  /** Headers for every message, asked for when it is published: for tracing, for example. */
-  readonly headers?: (() => Readonly<Record<string, string>>) | undefined
-  /**
-   * What is to be added to this machine's clock, as an NTP client says, −86,400,000 to 86,400,000 milliseconds. It travels with
-   * messages that have a `timestamp`, for readers that want them in the order of time. Default 0.
-   */
-  readonly clockOffsetMs?: number | undefined
-  /**
-   * Path of a file with certificates (PEM) of those who may certify the cluster, for an address that begins with `https:`.
-   * Default: those that Node trusts.
-   */
-  readonly caFile?: string | undefined
-  /** Told of every failure after which a call is made again. */
-  readonly onRetry?: ((error: SluiceError) => void) | undefined
-}
+import { topicFieldsOf, type TopicOptions } from './topic-options.js'
+import type { OptionNames } from './unknown-options.js'
+import { type Topic, typedTopic } from './topic.js'
 
 const TIMEOUT_MS = 60_000
-/** The cluster knows a repeated call for ten minutes. */
-const TIMEOUT_MS_MAX = 300_000
 const BATCH_MESSAGES_MAX = 1000
 /** `publishAll` has this many batches of messages waiting at most. */
 const BATCHES_AHEAD = 4
@@ -76,14 +45,13 @@ export class Sluice {
   /**
    * Connects when it is first used.
    * @param addresses of a load balancer, or of several: the next one serves when one does not
+   * @throws TypeError, RangeError for an invalid address or option value
    */
   constructor(addresses: string | URL | readonly (string | URL)[], options: SluiceOptions = {}) {
-    const { timeoutMs = TIMEOUT_MS, queueBytesMax = 64 * KIB * KIB } = options
-    if (!(timeoutMs > 0 && timeoutMs <= TIMEOUT_MS_MAX))
-      throw new RangeError(`timeoutMs must be a number up to ${TIMEOUT_MS_MAX}, not ${timeoutMs}`)
-    this.#options = options
+    this.#options = checkSluiceOptions(options)
+    const { key, timeoutMs = TIMEOUT_MS, queueBytesMax = 64 * KIB * KIB } = this.#options
     this.#timeoutMs = timeoutMs
-    this.#calls = new ClusterCalls(parseAddresses(addresses, options.key), options)
+    this.#calls = new ClusterCalls(parseAddresses(addresses, key), this.#options)
     this.#queueBytes = new QueueBytes(queueBytesMax)
   }
 
@@ -91,13 +59,13 @@ export class Sluice {
    * Stores a message, and makes the topic when there is none. Messages that are published without waiting travel together,
    * and each partition keeps their order.
    *
-   * @param value a string or bytes are sent as they are, everything else as JSON
+   * @param value a string or bytes are sent as they are, everything else as JSON. A value that JSON cannot represent is rejected.
    * @returns once the message is on the disks of a majority
    * @throws SluiceError whose `outcome` says whether the message may be stored nevertheless
    */
   async publish(topic: string, value: unknown, options: PublishOptions = {}): Promise<Published> {
     // Queued before anything is awaited: the order of the calls is the order of the messages.
-    return this.#producerOf(topic).publish(value, this.#withHeaders(options))
+    return this.#producerOf(topic).publish(this.#encode(value, options, PUBLISH_OPTIONS))
   }
 
   /**
@@ -106,33 +74,13 @@ export class Sluice {
    * @returns how many were stored
    * @throws SluiceError of the first message that failed; the source is not read further, and others may be stored
    */
-  async publishAll(topic: string, messages: Messages): Promise<number> {
-    const openMax = BATCHES_AHEAD * (this.#options.batchMessagesMax ?? BATCH_MESSAGES_MAX)
-    let storedCount = 0
-    let openCount = 0
-    let failure: { readonly error: unknown } | undefined
-    /** Called when a message is through, and when the last one is. */
-    let wake: (() => void) | undefined
-    const isFailed = (): boolean => failure !== undefined
-    const through = (): void => {
-      openCount--
-      if (openCount <= openMax / 2) wake?.()
-    }
-    for await (const { value, ...options } of messages) {
-      if (isFailed()) break
-      openCount++
-      void this.publish(topic, value, options)
-        .then(
-          () => storedCount++,
-          (error: unknown) => (failure ??= { error }),
-        )
-        .then(through)
-      if (openCount >= openMax) await new Promise<void>((resolve) => (wake = resolve))
-      await this.#queueBytes.room()
-    }
-    while (openCount > 0) await new Promise<void>((resolve) => (wake = resolve))
-    if (isFailed()) throw failure!.error
-    return storedCount
+  publishAll(topic: string, messages: Messages): Promise<number> {
+    return publishAll(messages, {
+      encode: (message) => this.#encode(message.value, message, PUBLISH_ALL_OPTIONS),
+      publish: (message) => this.#producerOf(topic).publish(message),
+      queueBytes: this.#queueBytes,
+      inFlightMax: BATCHES_AHEAD * (this.#options.batchMessagesMax ?? BATCH_MESSAGES_MAX),
+    })
   }
 
   /**
@@ -165,19 +113,8 @@ export class Sluice {
   }
 
   /** Makes a topic. @returns false when there was one of that name, which stays as it is */
-  createTopic(name: string, options: TopicOptions = {}): Promise<boolean> {
-    const { partitions, partitionsMax, replicationFactor, acks } = options
-    const { retentionMs, retentionBytes, retentionByKey } = options
-    const body = {
-      topic_name: name,
-      partitions,
-      partitions_max: partitionsMax,
-      replication_factor: replicationFactor,
-      retention_ms: retentionMs,
-      retention_bytes: retentionBytes,
-      retention_by_key: retentionByKey,
-      acks,
-    }
+  async createTopic(name: string, options: TopicOptions = {}): Promise<boolean> {
+    const body = { topic_name: name, ...topicFieldsOf(options) }
     return createTopic(this.#calls, body, { deadline: this.#deadline() })
   }
 
@@ -220,8 +157,9 @@ export class Sluice {
     if (this.#closing.signal.aborted) throw closed()
     const known = this.#producers.get(topic)
     if (known !== undefined) return known
+    if (typeof topic !== 'string') throw invalidMessage(`the topic must be a name, not ${shown(topic)}`)
     const {
-      batchMessagesMax = 1000,
+      batchMessagesMax = BATCH_MESSAGES_MAX,
       batchBytesMax = 512 * KIB,
       batchWaitMs = 0,
       producers = {},
@@ -238,9 +176,11 @@ export class Sluice {
     return producer
   }
 
-  #withHeaders(options: PublishOptions): PublishOptions {
-    const common = this.#options.headers?.()
-    return common === undefined ? options : { ...options, headers: { ...common, ...options.headers } }
+  #encode(value: unknown, options: PublishOptions, names: OptionNames): EncodedMessage {
+    checkPublishOptions(options, names)
+    const common = this.#options.headers?.() ?? undefined
+    if (common !== undefined) checkHeaders(common)
+    return encodeMessage(value, options, common)
   }
 
   #deadline(): number {
@@ -250,13 +190,4 @@ export class Sluice {
 
 function closed(): SluiceError {
   return new SluiceError('CLOSED', 'this Sluice object is closed', { retriable: false, outcome: 'no' })
-}
-
-function parseAddresses(
-  addresses: string | URL | readonly (string | URL)[],
-  key: string | undefined,
-): readonly ClusterAddress[] {
-  const list = typeof addresses === 'string' || addresses instanceof URL ? [addresses] : addresses
-  if (list.length === 0) throw new TypeError('a Sluice object needs the address of a cluster')
-  return list.map((address) => parseAddress(address, key))
 }

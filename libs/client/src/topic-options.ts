@@ -1,3 +1,7 @@
+import { shown } from './shown.js'
+import { SluiceError } from './sluice-error.js'
+import { type OptionNames, warnOfUnknownOptions } from './unknown-options.js'
+
 /** What a new topic is like. */
 export interface TopicOptions {
   /** 1 to 64. The messages of a key stay in one of them for good, so a topic with keys is made with as many as it will need. */
@@ -17,4 +21,50 @@ export interface TopicOptions {
    * another one has it. Default `quorum`.
    */
   readonly acks?: 'quorum' | 'leader' | undefined
+}
+
+const FIELDS: Readonly<Record<keyof TopicOptions, string>> = {
+  partitions: 'partitions',
+  partitionsMax: 'partitions_max',
+  replicationFactor: 'replication_factor',
+  retentionMs: 'retention_ms',
+  retentionBytes: 'retention_bytes',
+  retentionByKey: 'retention_by_key',
+  acks: 'acks',
+}
+
+const NAMES: OptionNames = {
+  method: 'createTopic()',
+  known: new Set(Object.keys(FIELDS)),
+  hints: {
+    numPartitions: 'Use "partitions".',
+    replicas: 'Use "replicationFactor".',
+    ttl: 'Use "retentionMs".',
+    maxAge: 'Use "retentionMs".',
+    compact: 'Use "retentionByKey".',
+    cleanupPolicy: 'Use "retentionByKey".',
+  },
+}
+
+/**
+ * The options as fields of `POST /topics`, where the cluster checks them.
+ * @throws SluiceError INVALID_REQUEST for what would reach the cluster as no value at all
+ */
+export function topicFieldsOf(options: TopicOptions): Readonly<Record<string, unknown>> {
+  const given: unknown = options
+  if (typeof given !== 'object' || given === null)
+    throw invalid(`createTopic() expects options such as { partitions: 3 }, not ${shown(given)}`)
+  warnOfUnknownOptions(options, NAMES)
+  const fields: Record<string, unknown> = {}
+  for (const [name, field] of Object.entries(FIELDS)) {
+    const value = (options as Record<string, unknown>)[name]
+    if (Number.isNaN(value) || ['bigint', 'function', 'symbol'].includes(typeof value))
+      throw invalid(`${name} cannot be ${shown(value)}`)
+    fields[field] = value
+  }
+  return fields
+}
+
+function invalid(message: string): SluiceError {
+  return new SluiceError('INVALID_REQUEST', message, { retriable: false, outcome: 'no' })
 }

@@ -1,7 +1,10 @@
 import type { Handler, WorkOptions } from './consume/worker.js'
 import type { Message } from './consume/message.js'
 import type { SubscribeOptions } from './consume/subscription.js'
-import type { OutgoingMessage, Published, PublishOptions } from './publish/outgoing-message.js'
+import type { OutgoingMessage, Published } from './publish/outgoing-message.js'
+import { checkOutgoing, type Messages } from './publish/publish-all.js'
+import type { PublishOptions } from './publish/publish-options.js'
+import { jsonOf } from './publish/value-json.js'
 import { invalidMessage } from './sluice-error.js'
 import { type StandardSchema, validate } from './standard-schema.js'
 
@@ -31,9 +34,6 @@ export interface Topic<Input, Output = Input> {
   work(options: WorkOptions, handler: Handler<TypedMessage<Output>>): Promise<void>
 }
 
-export type Messages<Value = unknown> =
-  Iterable<OutgoingMessage<Value>> | AsyncIterable<OutgoingMessage<Value>>
-
 /** The untyped calls that a typed topic is made of. */
 export interface TopicCalls {
   publish(topic: string, value: unknown, options?: PublishOptions): Promise<Published>
@@ -51,9 +51,13 @@ export function typedTopic<Input, Output>(
   const encode = (value: Input): string => {
     const result = validate(schema, value)
     if ('problem' in result) throw invalidMessage(`the value does not fit topic ${name}: ${result.problem}`)
-    const text = JSON.stringify(value) as string | undefined
-    if (text === undefined) throw invalidMessage(`a value of type ${typeof value} cannot be published`)
-    return text
+    const json = jsonOf(value)
+    const readBack = validate(schema, JSON.parse(json))
+    if ('value' in readBack) return json
+    throw invalidMessage(
+      `consumers of topic ${name} could not read the value, because its JSON does not fit the schema: ${readBack.problem}. ` +
+        'Use a schema that accepts the JSON form, such as z.coerce.date() for a Date.',
+    )
   }
   return {
     name,
@@ -69,7 +73,7 @@ async function* encodeAll<Value>(
   messages: Messages<Value>,
   encode: (value: Value) => string,
 ): AsyncGenerator<OutgoingMessage, void, undefined> {
-  for await (const { value, ...options } of messages) yield { ...options, value: encode(value) }
+  for await (const message of messages) yield { ...message, value: encode(checkOutgoing(message).value) }
 }
 
 async function* typedMessages<Output>(

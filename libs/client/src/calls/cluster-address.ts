@@ -5,23 +5,46 @@ export interface ClusterAddress {
   readonly authorization: string | undefined
 }
 
+/** @throws TypeError unless `addresses` is one valid address, or a list of at least one */
+export function parseAddresses(addresses: unknown, key: string | undefined): readonly ClusterAddress[] {
+  const isList = typeof addresses === 'object' && addresses !== null && Symbol.iterator in addresses
+  const list = isList ? [...(addresses as Iterable<unknown>)] : [addresses]
+  if (list.length === 0) throw new TypeError('a Sluice object needs the address of a cluster')
+  return list.map((address) => {
+    if (typeof address === 'string' || address instanceof URL) return parseAddress(address, key)
+    // An object may hold a password, so only its type is named.
+    const given = address === undefined || address === null ? String(address) : `of type ${typeof address}`
+    throw new TypeError(`the address is ${given}; pass a string such as http://127.0.0.1:8080`)
+  })
+}
+
 /**
  * @param key an access key. Default: name and password of the address, else the key in SLUICE_KEY
  * @throws TypeError with a sentence when the text is no such address
  */
-export function parseAddress(text: string | URL, key: string | undefined): ClusterAddress {
+function parseAddress(text: string | URL, key: string | undefined): ClusterAddress {
+  if (/[,;\s]\s*https?:\/\//.test(String(text).trim()))
+    throw new TypeError('the address contains several URLs; pass them as an array')
   const url = URL.canParse(String(text)) ? new URL(text) : undefined
   if (url === undefined || !/^https?:$/.test(url.protocol))
     throw new TypeError(
       `"${withoutCredentials(String(text))}" is not an address such as http://127.0.0.1:8080`,
     )
   const { username, password } = url
-  const credentials = [username, password].map(decodeURIComponent).join(':')
+  const credentials = [username, password].map(decodeCredential).join(':')
   // Node's fetch refuses addresses that hold a password.
   const basic =
     username === '' && password === '' ? undefined : `Basic ${Buffer.from(credentials).toString('base64')}`
   const authorization = bearer(key) ?? basic ?? bearer(process.env['SLUICE_KEY'])
   return { base: `${url.origin}${url.pathname.replace(/\/*$/, '/')}`, authorization }
+}
+
+function decodeCredential(text: string): string {
+  try {
+    return decodeURIComponent(text)
+  } catch {
+    throw new TypeError('the user name or password in the address is not percent-encoded; write % as %25')
+  }
 }
 
 /** Works on text that is no URL, too. */

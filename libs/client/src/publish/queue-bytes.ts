@@ -23,16 +23,17 @@ export class QueueBytes {
 
   giveBack(bytes: number): void {
     this.#usedBytes -= bytes
-    if (!this.#hasRoom) return
     for (const wake of this.#waiters.splice(0)) wake()
   }
 
-  /** Resolves once half of the bytes are free. */
-  async room(): Promise<void> {
-    while (!this.#hasRoom) await new Promise<void>((resolve) => this.#waiters.push(resolve))
+  /** True when `publishAll` may queue a message. It stops at half of the bound, which leaves room for `publish`. */
+  hasRoomFor(bytes: number): boolean {
+    if (this.#usedBytes === 0) return true
+    return this.#usedBytes <= this.#bytesMax / 2 && this.#usedBytes + bytes <= this.#bytesMax
   }
 
-  get #hasRoom(): boolean {
-    return this.#usedBytes <= this.#bytesMax / 2
+  /** Resolves when bytes are next freed. */
+  freed(): Promise<void> {
+    return new Promise((resolve) => this.#waiters.push(resolve))
   }
 }

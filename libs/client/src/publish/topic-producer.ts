@@ -1,6 +1,7 @@
 import type { ClusterCalls } from '../calls/cluster-calls.js'
 import { SluiceError } from '../sluice-error.js'
-import { encodeMessage, type Published, type PublishOptions } from './outgoing-message.js'
+import type { EncodedMessage, Published } from './outgoing-message.js'
+import type { PublishOptions } from './publish-options.js'
 import type { QueueBytes } from './queue-bytes.js'
 
 interface BatchLimits {
@@ -25,11 +26,7 @@ export interface TopicProducerParts {
 }
 
 /** A message that waits for its place. */
-interface Waiting {
-  /** As the API takes it. */
-  readonly json: string
-  readonly acks: PublishOptions['acks']
-  readonly sizeBytes: number
+interface Waiting extends EncodedMessage {
   /** Monotonic time after which it is not sent again, milliseconds. */
   readonly deadline: number
   readonly resolve: (place: Published) => void
@@ -68,16 +65,14 @@ export class TopicProducer {
     this.#producerId = parts.producerId
   }
 
-  /** Queues the message at once. @throws SluiceError INVALID_MESSAGE, QUEUE_FULL */
-  publish(value: unknown, options: PublishOptions): Promise<Published> {
+  /** Queues the message at once. @throws SluiceError QUEUE_FULL */
+  publish({ json, sizeBytes, acks }: EncodedMessage): Promise<Published> {
     const { queueBytes, limits } = this.#parts
-    const json = encodeMessage(value, options)
-    const sizeBytes = Buffer.byteLength(json)
     queueBytes.take(sizeBytes)
     this.#queuedCount++
     return new Promise((resolve, reject) => {
       const deadline = performance.now() + limits.timeoutMs
-      this.#queue.push({ json, acks: options.acks, sizeBytes, deadline, resolve, reject })
+      this.#queue.push({ json, acks, sizeBytes, deadline, resolve, reject })
       if (!this.#isRunning) void this.#run()
       else if (this.#queue.length >= limits.batchMessagesMax) this.#hurry?.()
     })

@@ -1,3 +1,6 @@
+import { toTimestamp } from '@sluice/contracts'
+import { memberSource } from './member-source.js'
+
 /** A message as the API takes it. */
 export interface MessageFields {
   readonly message?: string
@@ -36,14 +39,14 @@ function messageOfJson(text: string, { key: commonKey, headers: common }: LineFo
   const fields = parseObject(text)
   const unknown = Object.keys(fields).find((name) => !JSON_FIELDS.has(name) && !PLACE_FIELDS.has(name))
   if (unknown !== undefined)
-    throw new Error(`there is no field ${JSON.stringify(unknown)}; there are ${[...JSON_FIELDS].join(', ')}`)
+    throw new Error(`there is no field ${JSON.stringify(unknown)}; there are ${[...JSON_FIELDS].join(', ')}. ` + 'To publish each line as it is, leave out --json')
   const { value, value_base64: valueBytes, key = commonKey, key_base64: keyBytes, timestamp } = fields
   if ((value === undefined) === (valueBytes === undefined))
     throw new Error('a message has either a value or a value_base64')
   const headers = { ...common, ...headersOf(fields['headers']) }
   return {
     ...(valueBytes === undefined
-      ? { message: typeof value === 'string' ? value : JSON.stringify(value) }
+      ? { message: typeof value === 'string' ? value : memberSource(text, 'value') }
       : { message_base64: bytesOf('value_base64', valueBytes) }),
     ...(keyBytes === undefined
       ? key === undefined || key === null
@@ -51,20 +54,26 @@ function messageOfJson(text: string, { key: commonKey, headers: common }: LineFo
         : { key: textOf('key', key) }
       : { key_base64: bytesOf('key_base64', keyBytes) }),
     ...(Object.keys(headers).length === 0 ? {} : { headers }),
-    ...(timestamp === undefined ? {} : { timestamp: timeOf(timestamp) }),
+    ...(timestamp === undefined || timestamp === null ? {} : { timestamp: toTimestamp(timestamp, 'timestamp') }),
   }
 }
 
 const JSON_FIELDS = new Set(['value', 'value_base64', 'key', 'key_base64', 'headers', 'timestamp'])
+const JSON_LINES = '--json reads JSON Lines: one object such as {"value":…} per line'
 
 function parseObject(text: string): Readonly<Record<string, unknown>> {
+  const line = text.trim()
+  if (line.startsWith('['))
+    throw new Error(`this begins a JSON array, but ${JSON_LINES}. jq -c '.[] | {value: .}' converts an array of values`)
+  if (line === '{')
+    throw new Error(`this begins an object that spans several lines, but ${JSON_LINES}. jq -c converts it`)
   let value: unknown
   try {
     value = JSON.parse(text)
   } catch (error) {
     throw new Error(`this is not JSON: ${(error as Error).message}`, { cause: error })
   }
-  if (typeof value === 'object' && value !== null && !Array.isArray(value))
+  if (typeof value === 'object' && value !== null)
     return value as Readonly<Record<string, unknown>>
   throw new Error('this is no object such as {"value":"…","key":"…"}')
 }
@@ -86,9 +95,4 @@ function bytesOf(field: string, value: unknown): string {
   const text = textOf(field, value)
   if (text.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(text)) return text
   throw new Error(`${field} is not base64`)
-}
-
-function timeOf(value: unknown): number {
-  if (Number.isSafeInteger(value) && (value as number) >= 0) return value as number
-  throw new Error('timestamp must be milliseconds since 1970')
 }

@@ -1,0 +1,63 @@
+import { shown } from '../shown.js'
+import { invalidMessage } from '../sluice-error.js'
+import type { EncodedMessage, OutgoingMessage, Published } from './outgoing-message.js'
+import type { QueueBytes } from './queue-bytes.js'
+
+export type Messages<Value = unknown> =
+  Iterable<OutgoingMessage<Value>> | AsyncIterable<OutgoingMessage<Value>>
+
+export interface PublishAllParts {
+  readonly encode: (message: OutgoingMessage) => EncodedMessage
+  /** Queues the message before it returns. */
+  readonly publish: (message: EncodedMessage) => Promise<Published>
+  readonly queueBytes: QueueBytes
+  /** The source is paused while this many of its messages are in flight. */
+  readonly inFlightMax: number
+}
+
+/**
+ * Publishes an iterable of any length, with backpressure. Settles when none of its messages is in flight.
+ * @returns the number of messages that were published
+ * @throws the first error of a message or of the source
+ */
+export async function publishAll(messages: Messages, parts: PublishAllParts): Promise<number> {
+  const { encode, publish, queueBytes, inFlightMax } = parts
+  let publishedCount = 0
+  let inFlightCount = 0
+  const errors: unknown[] = []
+  let wake: (() => void) | undefined
+  const drained = (): Promise<void> => new Promise((resolve) => (wake = resolve))
+  const onSettled = (): void => {
+    if (--inFlightCount <= inFlightMax / 2) wake?.()
+  }
+  const onPublished = (): void => {
+    publishedCount++
+    onSettled()
+  }
+  const onFailed = (error: unknown): void => {
+    errors.push(error)
+    onSettled()
+  }
+  try {
+    for await (const message of messages) {
+      const encoded = encode(checkOutgoing(message))
+      // No await separates the last check from `publish`, so a concurrent call cannot take the room.
+      while (!queueBytes.hasRoomFor(encoded.sizeBytes)) await queueBytes.freed()
+      if (errors.length > 0) break
+      publish(encoded).then(onPublished, onFailed)
+      if (++inFlightCount >= inFlightMax) await drained()
+    }
+  } catch (error) {
+    errors.push(error)
+  }
+  while (inFlightCount > 0) await drained()
+  if (errors.length > 0) throw errors[0]
+  return publishedCount
+}
+
+/** @throws SluiceError INVALID_MESSAGE when the source yields a bare value */
+export function checkOutgoing<Value>(message: OutgoingMessage<Value>): OutgoingMessage<Value> {
+  const given: unknown = message
+  if (typeof given === 'object' && given !== null && 'value' in given) return message
+  throw invalidMessage(`publishAll() expects objects such as { value, key }, not ${shown(given)}`)
+}

@@ -1,0 +1,109 @@
+import { types } from 'node:util'
+import { shown } from '../shown.js'
+import { invalidMessage } from '../sluice-error.js'
+import { type OptionNames, warnOfUnknownOptions } from '../unknown-options.js'
+import { tagOf } from './value-json.js'
+
+export interface PublishOptions {
+  /** Messages of one key go to one partition and keep their order. */
+  readonly key?: string | Uint8Array | undefined
+  /** Texts that travel beside the value. */
+  readonly headers?: Readonly<Record<string, string>> | undefined
+  /** When it happened, a date or milliseconds since 1970. The time of arrival, if it is left out. */
+  readonly timestamp?: Date | number | undefined
+  /** Number of the partition, or its name such as `orders.2`. The key decides if it is left out, else partitions take turns. */
+  readonly partition?: number | string | undefined
+  /**
+   * Your name for the message, up to 200 characters: another message with it is not stored again for ten minutes. After a
+   * restart this holds when {@link SluiceOptions.producers} names the producer.
+   */
+  readonly id?: string | undefined
+  /**
+   * `leader`: resolves as soon as the leader of the partition has the message on its disk, which is faster. The message is
+   * lost if that broker dies before another one has it. `quorum`: resolves when a majority has it. What the topic says, if it
+   * is left out, else `quorum`. A message that travels with others waits as long as the most careful of them.
+   */
+  readonly acks?: 'quorum' | 'leader' | undefined
+}
+
+const NO_DELAY = 'Messages cannot be delayed when they are published; "retryDelayMs" of work() delays retries.'
+const USE_DEDUP_KEY = 'Use "id" to deduplicate messages.'
+const USE_KEY = 'Use "key" to keep related messages in order.'
+
+export const PUBLISH_OPTIONS: OptionNames = {
+  method: 'publish()',
+  known: new Set<keyof PublishOptions>(['key', 'headers', 'timestamp', 'partition', 'id', 'acks']),
+  hints: {
+    delay: NO_DELAY,
+    delayMs: NO_DELAY,
+    attempts: 'Set "deliveriesMax" in the options of work().',
+    retries: 'Set "deliveriesMax" in the options of work().',
+    backoff: 'Set "retryDelayMs" and "retryBackoff" in the options of work().',
+    jobId: USE_DEDUP_KEY,
+    messageId: USE_DEDUP_KEY,
+    msgID: USE_DEDUP_KEY,
+    idempotencyKey: USE_DEDUP_KEY,
+    deduplication: USE_DEDUP_KEY,
+    groupId: USE_KEY,
+    orderingKey: USE_KEY,
+    partitionKey: USE_KEY,
+    attributes: 'Use "headers".',
+    ttl: 'Set "retentionMs" in the options of createTopic().',
+  },
+}
+
+export const PUBLISH_ALL_OPTIONS: OptionNames = {
+  method: 'publishAll()',
+  known: new Set(['value', ...PUBLISH_OPTIONS.known]),
+  hints: PUBLISH_OPTIONS.hints,
+}
+
+/**
+ * Rejects option values that would reach the cluster changed, or not at all. `null` counts as absent. The cluster checks ranges
+ * and lengths.
+ * @throws SluiceError INVALID_MESSAGE
+ */
+export function checkPublishOptions(options: unknown, names: OptionNames): void {
+  if (typeof options !== 'object' || options === null)
+    throw invalidMessage(`${names.method} expects an object such as { key: 'a' }, not ${shown(options)}`)
+  warnOfUnknownOptions(options, names)
+  const { key, headers, partition, id, acks } = options as Record<keyof PublishOptions, unknown>
+  if (isGiven(key) && typeof key !== 'string' && bytesOf(key) === undefined)
+    throw invalid('key', 'a string or bytes', key)
+  if (isGiven(headers)) checkHeaders(headers)
+  if (isGiven(partition) && typeof partition !== 'string' && !Number.isInteger(partition))
+    throw invalid('partition', 'the number or the name of a partition', partition)
+  if (isGiven(id) && typeof id !== 'string') throw invalid('id', 'a string', id)
+  if (isGiven(acks) && acks !== 'quorum' && acks !== 'leader') throw invalid('acks', "'quorum' or 'leader'", acks)
+}
+
+/** @throws SluiceError INVALID_MESSAGE */
+export function checkHeaders(headers: unknown): void {
+  if (tagOf(headers) !== 'Object')
+    throw invalid('headers', 'a plain object (Object.fromEntries converts a Map or Headers)', headers)
+  const fields = headers as Record<string, unknown>
+  for (const name in fields) {
+    const value = fields[name]
+    // JSON writes a Date or a URL as a string.
+    if (isGiven(value) && typeof value !== 'string' && !isWrittenAsString(value))
+      throw invalid(`the header ${name}`, 'a string', value)
+  }
+}
+
+/** A view of the bytes of an `ArrayBuffer`, a `DataView` or a typed array; `undefined` for any other value. */
+export function bytesOf(value: unknown): Buffer | undefined {
+  if (ArrayBuffer.isView(value)) return Buffer.from(value.buffer, value.byteOffset, value.byteLength)
+  return types.isAnyArrayBuffer(value) ? Buffer.from(value) : undefined
+}
+
+function isWrittenAsString(value: unknown): boolean {
+  return typeof (value as { toJSON?: () => unknown }).toJSON?.() === 'string'
+}
+
+function isGiven(value: unknown): boolean {
+  return value !== undefined && value !== null
+}
+
+function invalid(name: string, expected: string, value: unknown): Error {
+  return invalidMessage(`${name} must be ${expected}, not ${shown(value)}`)
+}

@@ -185,11 +185,11 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'An acknowledgement of single messages is answered, and changes nothing.',
     changes: [
       {
-        file: 'libs/partition/dist/leases.js',
-        find: `if (operation.kind === 'acknowledge')
-        return [];`,
-        replace: `if (operation.kind === 'acknowledge')
-        return [grant];`,
+        file: 'libs/partition/dist/leases/lease-table.js',
+        find: `if (settlement.kind === 'acknowledge')
+        return undefined;`,
+        replace: `if (settlement.kind === 'acknowledge')
+        return range;`,
       },
     ],
     faults: ['kill-read-manager'],
@@ -200,10 +200,10 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'An acknowledgement of one message counts for its neighbours, which the worker has as well.',
     changes: [
       {
-        file: 'libs/partition/dist/leases.js',
-        find: 'pieces.push(piece);',
+        file: 'libs/partition/dist/leases/lease-table.js',
+        find: 'this.#cutOut(lease, from, to), settlement)',
         replace:
-          "pieces.push(operation.kind === 'acknowledge' ? { ...piece, from: grant.from, to: grant.to } : piece);",
+          "settlement.kind === 'acknowledge' ? this.#cutOut(lease, 0, Infinity) : this.#cutOut(lease, from, to), settlement)",
       },
     ],
     faults: ['kill-read-manager', 'kill-one'],
@@ -214,7 +214,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'Messages are given to the next worker when most of their time is still left.',
     changes: [
       {
-        file: 'libs/partition/dist/leases.js',
+        file: 'libs/partition/dist/leases/lease.js',
         find: 'return until <= now ||',
         replace: 'return until <= now + 2500 ||',
       },
@@ -227,9 +227,9 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'A message does not wait for the one before it that has its key.',
     changes: [
       {
-        file: 'libs/partition/dist/leases.js',
-        find: 'if (lease?.key === key && to > logStart)',
-        replace: 'if (false)',
+        file: 'libs/partition/dist/leases/consumer-leases.js',
+        find: 'return this.#index.firstOfKey(key) !== undefined;',
+        replace: 'return false;',
       },
     ],
     faults: ['kill-read-manager', 'kill-one'],

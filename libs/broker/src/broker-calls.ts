@@ -1,5 +1,6 @@
 import {
   type BrokerStatus,
+  type DeadBacklog,
   decodeArrivalsCall,
   decodeAwaitCall,
   decodeAwaitLeaseCall,
@@ -14,6 +15,7 @@ import {
   decodeProduceCall,
   decodeReadCall,
   decodeReleaseCall,
+  decodeResolveDeadCall,
   decodeResolveKeysCall,
   decodeSeekCall,
   decodeSettleCall,
@@ -32,6 +34,7 @@ import {
   encodeRanges,
   encodeResolveKeysAnswer,
   type LeaseAnswer,
+  type LeaseCall,
   parseMetadataFollowCall,
   type PositionAnswer,
   RpcMethod,
@@ -55,6 +58,8 @@ import type { ReplicaSet } from './placement/replica-set.js'
 const FETCH_BYTES_MAX = 8 * 1024 * 1024
 /** New metadata is not held back for longer. */
 const GATHER_MS_MAX = 100
+/** Entries in one response of FIND_DEAD. */
+const DEAD_BACKLOGS_MAX = 10_000
 
 /** What a broker that is part of a cluster answers to managers and other brokers. */
 export class BrokerCalls {
@@ -118,14 +123,24 @@ export class BrokerCalls {
       case RpcMethod.RELEASE:
         return this.#release(payload)
       case RpcMethod.LEASE:
-        return this.#lease(payload)
+        return this.#lease(payload, 'lease')
+      case RpcMethod.LEASE_DEAD:
+        return this.#lease(payload, 'leaseDead')
+      case RpcMethod.FIND_DEAD:
+        return encodeJson(this.#findDead())
+      case RpcMethod.RESOLVE_DEAD:
+        return this.#resolveDead(payload)
+      case RpcMethod.LEASE_COUNTS: {
+        const { groupId, consumerId } = decodeOffsetsCall(payload)
+        return encodeJson(await this.#leases(groupId).counts(consumerId))
+      }
       case RpcMethod.ARRIVALS: {
         const call = decodeArrivalsCall(payload)
         return encodeArrivalsAnswer(await this.#reading(this.#inOrder(call.groupId).arrivals(call)))
       }
       case RpcMethod.LEASE_CHOSEN: {
         const call = decodeLeaseChosenCall(payload)
-        return this.#leased(call.groupId, await this.#reading(this.#inOrder(call.groupId).lease(call)))
+        return this.#leased(call, await this.#reading(this.#inOrder(call.groupId).lease(call)))
       }
       case RpcMethod.SETTLE:
         return this.#settle(payload)
@@ -238,22 +253,49 @@ export class BrokerCalls {
     return encodeJson({})
   }
 
-  async #lease(payload: Uint8Array): Promise<Uint8Array> {
+  async #lease(payload: Uint8Array, method: 'lease' | 'leaseDead'): Promise<Uint8Array> {
     const call = decodeLeaseCall(payload)
     const request = { ...call, bytesMax: Math.min(call.bytesMax, FETCH_BYTES_MAX) }
     if (request.messagesMax < 1)
       throw new BrokerError('INVALID_REQUEST', 'a lease is of at least one message')
-    try {
-      return this.#leased(call.groupId, await this.#leases(call.groupId).lease(request))
-    } catch (error) {
-      throw storageFailure(error)
-    }
+    return this.#leased(call, await this.#reading(this.#leases(call.groupId)[method](request)))
   }
 
-  #leased(groupId: number, answer: LeaseAnswer): Uint8Array {
+  #leased({ groupId, isLegacy }: Pick<LeaseCall, 'groupId' | 'isLegacy'>, answer: LeaseAnswer): Uint8Array {
     const count = answer.parts.reduce((sum, { from, to }) => sum + to - from, 0)
     this.#parts.replicas.get(groupId)?.wasRead(count)
-    return encodeLeaseAnswer(answer)
+    return encodeLeaseAnswer(answer, isLegacy)
+  }
+
+  #findDead(): readonly DeadBacklog[] {
+    const { replicas, metadata } = this.#parts
+    const found: DeadBacklog[] = []
+    for (const replica of replicas.all())
+      for (const consumerId of replica.isLeading && replica.hasLeaseTable
+        ? replica.leasingConsumerIds()
+        : []) {
+        const terms = metadata.state.consumer(consumerId)?.leases
+        if (
+          terms === undefined ||
+          replica.committedLeases(consumerId).nextDead(terms.deliveriesMax) === undefined
+        )
+          continue
+        if (found.push({ groupId: replica.info.groupId, consumerId }) === DEAD_BACKLOGS_MAX) return found
+      }
+    return found
+  }
+
+  async #resolveDead(payload: Uint8Array): Promise<Uint8Array> {
+    const call = decodeResolveDeadCall(payload)
+    const replica = this.#replica(call.groupId)
+    const consumer = this.#parts.metadata.state.consumer(call.consumerId)
+    if (consumer?.leases === undefined || consumer.topic !== replica.info.topic)
+      throw new BrokerError(
+        'CONSUMER_NOT_FOUND',
+        `Consumer ${call.consumerId} has no leases in ${replica.info.name}.`,
+        { outcome: 'no' },
+      )
+    return encodeJson(await this.#reading(this.#leases(call.groupId).resolveDead(call, consumer.leases)))
   }
 
   async #isEmpty(payload: Uint8Array): Promise<Uint8Array> {

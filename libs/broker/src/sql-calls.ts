@@ -12,6 +12,7 @@ const TABLES = [
     'messages',
     'partition_state',
     'consumer_cursors',
+    'consumer_leases',
     'producer_sequences',
     'fenced_keys',
   ],

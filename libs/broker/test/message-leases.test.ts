@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import type { LeaseAnswer, LeasedRange, LeaseRequest, Settlement } from '@sluice/contracts'
 import { decodeRecords, encodeRecordBatch } from '@sluice/domain'
 import { SeededRandom } from '@sluice/foundation'
-import { batchOf, requestId as id, SingleReplica } from './single-replica.js'
+import { batchOf, LIMITS, requestId as id, SingleReplica } from './single-replica.js'
 
 const CONSUMER = 1
 const LEASE_MS = 1000
@@ -267,5 +267,152 @@ describe('messages under lease', () => {
       }
       partition.clock.advance(random.below(LEASE_MS / 4))
     }
+  })
+
+  const byKey = { order: 'key', messagesMax: 8, deliveriesMax: 2 } as const
+  const ACK = { kind: 'acknowledge' } as const
+  const leaseDead = (call: number): Promise<LeaseAnswer> =>
+    partition.leases.leaseDead({
+      consumerId: CONSUMER,
+      requestId: id(call),
+      holder: 1,
+      bytesMax: 100_000,
+      leaseMs: LEASE_MS,
+      lookupOnly: false,
+      skipDeleted: true,
+      hasOthers: false,
+      ...byKey,
+    })
+  const resolve = (action: 'redrive' | 'discard', ...offsets: readonly number[]) =>
+    partition.leases.resolveDead({ consumerId: CONSUMER, action, offsets }, byKey)
+  const restart = async (): Promise<void> => {
+    await partition.flushed()
+    await partition.close()
+    await partition.open()
+  }
+
+  test('of other keys are found after a long backlog, in requests of bounded work, and the backlog survives a restart', async () => {
+    const backlog = keyedBatch(Array.from({ length: 2000 }, (_, i) => 'ab'.charAt(i % 2)))
+    for (let i = 0; i < 30; i++) {
+      await partition.replica.produce(backlog)
+      await partition.flushed()
+    }
+    await partition.replica.produce(keyedBatch(['c']))
+    expect(await take(1, byKey)).toEqual(['a', 'b'])
+    expect(await lease(2, byKey)).toMatchObject({ parts: [], hasMore: true })
+    expect(await take(3, byKey)).toEqual(['c'])
+    await restart()
+    expect(await partition.leases.counts(CONSUMER)).toMatchObject({
+      leased: 3,
+      blocked: 59_998,
+      undelivered: 59_998,
+    })
+    await settle(ACK, [[1, 1]])
+    expect((await lease(4, byKey)).parts).toMatchObject([{ from: 3, to: 4, deliveries: 1 }])
+  })
+
+  test('that were released have used no attempt, however often the release is retried', async () => {
+    await produce('a', 'b')
+    await take(1, { messagesMax: 2 })
+    for (let i = 0; i < 2; i++) expect(await settle({ kind: 'release' }, [[1, 1]])).toEqual([])
+    expect((await lease(2)).parts).toMatchObject([{ from: 1, deliveries: 1 }])
+  })
+
+  test('that were rejected or expired for the last time are leased for the dead-letter topic with their real attempts', async () => {
+    await produce('a', 'b', 'c')
+    await take(1, { messagesMax: 3 })
+    await settle({ kind: 'reject', error: 'no\0', stack: 'at f' }, [[1, 2]])
+    await settle({ kind: 'return', afterMs: 0, error: '' }, [[1, 0]])
+    expect(await take(2, { deliveriesMax: 2 })).toEqual(['a'])
+    await restart()
+    const rejected = { from: 2, deliveries: 3, error: 'no\0', death: { attempts: 1, stack: 'at f' } }
+    expect((await leaseDead(3)).parts).toMatchObject([rejected])
+    partition.clock.advance(LEASE_MS)
+    expect((await leaseDead(4)).parts).toMatchObject([
+      rejected,
+      { from: 0, deliveries: 3, death: { attempts: 2 } },
+    ])
+  })
+
+  test('that are parked block their key until they are redriven or discarded', async () => {
+    await partition.replica.produce(keyedBatch(['a1', 'a2', 'b1', 'b2']))
+    await take(1, byKey)
+    await settle({ kind: 'reject', error: '', stack: '' }, [
+      [1, 0],
+      [1, 2],
+    ])
+    await leaseDead(2)
+    await settle({ kind: 'park' }, [
+      [2, 0],
+      [2, 2],
+    ])
+    partition.clock.advance(LEASE_MS)
+    expect([await take(3, byKey), (await leaseDead(4)).parts]).toEqual([[], []])
+    expect([await resolve('redrive', 0), await resolve('discard', 2)]).toEqual([['done'], ['done']])
+    expect(await take(5, byKey)).toEqual(['a1', 'b2'])
+  })
+
+  test('that are redriven wait for the message of their key that is in flight, and survive a late mover and a retry', async () => {
+    await partition.replica.produce(keyedBatch(['a1', 'a2', 'b1']))
+    await take(1, byKey)
+    await settle({ kind: 'reject', error: '', stack: '' }, [
+      [1, 0],
+      [1, 2],
+    ])
+    await leaseDead(2)
+    await settle(ACK, [[2, 0]])
+    expect(await take(3, byKey)).toEqual(['a2'])
+    expect(await resolve('redrive', 0, 2, 99)).toEqual(['done', 'done', 'deleted'])
+    expect(await settle(ACK, [[2, 2]])).toHaveLength(1)
+    expect(await take(4, byKey)).toEqual(['b1'])
+    await resolve('redrive', 0, 2)
+    await settle(ACK, [[3, 1]])
+    expect((await lease(5, byKey)).parts).toMatchObject([{ from: 0, deliveries: 1 }])
+  })
+
+  test('that retention deletes while they back off, are blocked or have expired are reported without a next message', async () => {
+    await partition.replica.produce(keyedBatch(['a1', 'a2', 'b1', 'c1']))
+    await take(1, byKey)
+    await settle({ kind: 'return', afterMs: 60_000, error: '' }, [[1, 0]])
+    await partition.replica.trim(4)
+    await settle(ACK, [[1, 3]])
+    partition.clock.advance(LEASE_MS)
+    await expect(lease(2, { ...byKey, skipDeleted: false })).rejects.toMatchObject({
+      code: 'OFFSET_OUT_OF_RANGE',
+    })
+    expect(await lease(3, byKey)).toMatchObject({ parts: [], skipped: 3 })
+    expect(await lease(3, { ...byKey, holder: 1 })).toMatchObject({ parts: [], skipped: 3 })
+    expect(await lease(4, byKey)).toMatchObject({ parts: [], skipped: 0 })
+    expect(await resolve('redrive', 0)).toEqual(['deleted'])
+  })
+
+  test('of many keys share one log entry', async () => {
+    await partition.replica.produce(keyedBatch([...'abcdefgh']))
+    const before = partition.replica.appliedIndex
+    expect(await take(1, byKey)).toHaveLength(8)
+    expect(partition.replica.appliedIndex).toBe(before + 1)
+  })
+
+  test('stay in the format of version 0.3.0 at feature level 4, and continue at level 5', async () => {
+    await partition.close()
+    await partition.open({ ...LIMITS, featureLevel: () => 4 })
+    await partition.replica.produce(keyedBatch(['a1', 'b1', 'a2', 'b2']))
+    expect(await take(1, byKey)).toEqual(['a1', 'b1'])
+    await expect(settle({ kind: 'release' }, [[1, 0]])).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
+    await partition.flushed()
+    const states = async () =>
+      (
+        await partition.database
+          .selectFrom('consumer_leases')
+          .select('state')
+          .orderBy('first_offset')
+          .execute()
+      ).map(({ state }) => state)
+    expect(await states()).toEqual([])
+    await restart()
+    await settle(ACK, [[1, 0]])
+    await restart()
+    expect(await states()).toEqual(['leased', 'blocked', 'blocked'])
+    expect(await take(2, byKey)).toEqual(['a2'])
   })
 })

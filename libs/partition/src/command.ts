@@ -2,7 +2,7 @@ import { BrokerError } from '@sluice/domain'
 import { BUILD_VERSION, unreachable, unwrittenBytes } from '@sluice/foundation'
 import { COMPACT_CURSORS, decodeCompactCursors, decodeReturn, RETURN } from './compact-cursors.js'
 import type { CursorOperation, FirstCursorOperation } from './cursor-operation.js'
-import { decodeLease, LEASE } from './lease-entry.js'
+import { decodeLeases, LEASE, LEASES } from './leases/lease-entry.js'
 import { readRequestId, REQUEST_ID_BYTES as ID_BYTES, writeRequestId } from './request-id.js'
 
 /**
@@ -17,8 +17,9 @@ import { readRequestId, REQUEST_ID_BYTES as ID_BYTES, writeRequestId } from './r
  *     cursors : 2 | the same without holders, ops 1 and 2 only; read, no longer written
  *     cursors : 6 | the same operations in a compact form, see `compact-cursors.ts`
  *     return  : 7 | one operation of a kind of its own, see there
- *     lease   : 8 | one operation for a consumer that acknowledges each message, see `lease-entry.ts`
+ *     lease   : 8 | one operation for a consumer that acknowledges each message, see `leases/lease-entry.ts`
  *     compact : 9 | one record batch, in the place of all that have its offsets
+ *     leases  : 10 | several such operations
  *     close   : 16 | nothing
  *
  * Little endian. Each kind has the feature level that it came with: see `entry-level.ts`.
@@ -144,7 +145,7 @@ export function decodePartitionCommand(bytes: Uint8Array): PartitionCommand {
   if (bytes[0] === CLOSE && bytes.length === 1) return { kind: 'close' }
   if (bytes[0] === COMPACT_CURSORS) return { kind: 'cursors', operations: decodeCompactCursors(bytes) }
   if (bytes[0] === RETURN) return { kind: 'cursors', operations: [decodeReturn(bytes)] }
-  if (bytes[0] === LEASE) return { kind: 'cursors', operations: [decodeLease(bytes)] }
+  if (bytes[0] === LEASE || bytes[0] === LEASES) return { kind: 'cursors', operations: decodeLeases(bytes) }
   // The frequent kinds come first: a view of a small array makes V8 move its bytes out of the heap.
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   if (bytes[0] === TRIM && bytes.length === TRIM_BYTES)

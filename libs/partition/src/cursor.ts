@@ -1,7 +1,6 @@
 import { unreachable } from '@sluice/foundation'
-import type { CursorOperation, LeasedMessages } from './cursor-operation.js'
+import type { FirstCursorOperation, ReturnOperation } from './cursor-operation.js'
 import { IndexedCursor } from './indexed-cursor.js'
-import { lease, setAside, settle, unlease } from './leases.js'
 import type { CursorGrant, CursorRow } from './rows.js'
 
 /**
@@ -29,8 +28,6 @@ export interface CursorOutcome {
   readonly skipped: number
   /** The oldest delivery, which is remembered no more since this one is. */
   readonly forgotten?: CursorGrant
-  /** Messages that the call does not have under lease, and that are not done. */
-  readonly refused?: readonly LeasedMessages[]
 }
 
 /** The next unread messages of a consumer. */
@@ -100,13 +97,8 @@ export function countUnread(
  * Changes what one consumer was given. A request that is repeated gets what it got and moves nothing.
  * A grant that does not start at the next unread message gets nothing: somebody moved it in between.
  */
-export function moveCursor(
-  known: CursorRow | undefined,
-  operation: CursorOperation,
-  logStart: number,
-): CursorOutcome {
-  const row = known ?? blankCursor(operation.consumerId)
-  const earlier = 'requestId' in operation ? grantOf(row, operation.requestId) : undefined
+export function moveCursor(row: CursorRow, operation: CursorMove, logStart: number): CursorOutcome {
+  const earlier = grantOf(row, operation.requestId)
   switch (operation.kind) {
     case 'grant':
       return earlier === undefined ? give(row, operation, logStart) : unchanged(row, earlier)
@@ -115,30 +107,16 @@ export function moveCursor(
     case 'hold':
       return earlier === undefined ? nothing(row, row.cursor) : hold(row, earlier, operation.holder)
     case 'release':
-      return earlier === undefined ? endLease(row, operation) : release(row, earlier, operation)
+      return earlier === undefined ? nothing(row, row.cursor) : release(row, earlier, operation)
     case 'return':
       return takeBack(row, operation)
-    case 'lease': {
-      const leased = lease(row, operation, logStart)
-      return leased === undefined ? nothing(row, row.cursor) : changed(leased, operation)
-    }
-    case 'forget':
-      return changed({ ...row, cursor: 0, grants: [] }, { from: 0, to: 0 })
-    case 'set-aside': {
-      const waiting = setAside(row, operation, logStart)
-      return waiting === undefined ? nothing(row, row.cursor) : changed(waiting, operation)
-    }
-    case 'acknowledge':
-    case 'extend': {
-      const { row: settled, refused } = settle(row, operation)
-      return { ...changed(settled, { from: row.cursor, to: row.cursor }), refused }
-    }
     default:
       return unreachable(operation)
   }
 }
 
-type Operation<K extends CursorOperation['kind']> = Extract<CursorOperation, { kind: K }>
+type CursorMove = FirstCursorOperation | ReturnOperation
+type Operation<K extends CursorMove['kind']> = Extract<CursorMove, { kind: K }>
 
 function give(row: CursorRow, operation: Operation<'grant'>, logStart: number): CursorOutcome {
   const { requestId, from, to, holder } = operation
@@ -188,14 +166,8 @@ function hold(row: CursorRow, held: CursorGrant, holder: number): CursorOutcome 
   return changed({ ...row, grants }, held)
 }
 
-/** For a consumer that acknowledges each message. */
-function endLease(row: CursorRow, operation: Operation<'release'>): CursorOutcome {
-  const free = unlease(row, operation, (holder) => isHeldBy(holder, operation))
-  return free === undefined ? nothing(row, row.cursor) : changed(free, { from: row.cursor, to: row.cursor })
-}
-
 /** Whether the call that releases something is the one that has it. */
-function isHeldBy(held: number | undefined, { holder, orEarlier }: Operation<'release'>): boolean {
+export function isHeldBy(held: number | undefined, { holder, orEarlier }: Operation<'release'>): boolean {
   return held === holder || (orEarlier && held !== undefined && held < holder)
 }
 

@@ -8,6 +8,8 @@ export const RETURN_LEVEL = 4
 export const LEASE_LEVEL = 4
 /** From here on topics can keep the newest message of each key only. */
 export const COMPACTION_LEVEL = 4
+/** From this level on, lease operations share entries, and each lease is stored in a row of its own. */
+export const LEASE_TABLE_LEVEL = 5
 
 /** The feature level that a kind of entry came with, by its first byte: see `PartitionCommand`. */
 const LEVELS: ReadonlyMap<number, number> = new Map([
@@ -20,6 +22,7 @@ const LEVELS: ReadonlyMap<number, number> = new Map([
   [7, RETURN_LEVEL],
   [8, LEASE_LEVEL],
   [9, COMPACTION_LEVEL],
+  [10, LEASE_TABLE_LEVEL],
   [16, 2],
 ])
 

@@ -19,12 +19,8 @@ export {
   joinCompactCursors,
 } from './compact-cursors.js'
 export { isBlank, type Unread } from './cursor.js'
-export type {
-  CursorOperation,
-  FirstCursorOperation,
-  LeasedMessages,
-  LeaseOperation,
-} from './cursor-operation.js'
+export type { MoveOutcome } from './consumer.js'
+export type { CursorOperation, FirstCursorOperation } from './cursor-operation.js'
 export { DuplicateBudget } from './duplicate-budget.js'
 export { DUPLICATE_WINDOW_CALLS } from './duplicate-window.js'
 export {
@@ -32,18 +28,19 @@ export {
   COMPACT_CURSORS_LEVEL,
   COMPACTION_LEVEL,
   LEASE_LEVEL,
+  LEASE_TABLE_LEVEL,
   RETURN_LEVEL,
 } from './entry-level.js'
-export { encodeLease } from './lease-entry.js'
 export { GroupMembers } from './group-members.js'
 export {
-  type FreeMessages,
-  type HeldMessages,
-  type Leasable,
-  LEASE_ERROR_MAX,
-  LEASE_MS_MAX,
-  LEASED_MESSAGES_MAX,
-} from './leases.js'
+  type Available,
+  CONSUMER_LEASE_BYTES_MAX,
+  type ConsumerLeases,
+  isDead,
+} from './leases/consumer-leases.js'
+export { encodeLease, joinLeases } from './leases/lease-entry.js'
+export type { KeyBacklog, LeaseOperation, Settlement as LeaseSettlement } from './leases/lease-operation.js'
+export { type DeliveryHistory, type Lease, LEASE_MS_MAX } from './leases/lease.js'
 export { NewestOfKeys } from './newest-of-keys.js'
 export { type BatchIdentity } from './producer-sequence.js'
 export { type AppendPlan, type EarlierGrant, LeaderProjection } from './projection.js'
@@ -54,7 +51,6 @@ export type {
   CursorGrant,
   CursorRow,
   FencedKey,
-  Lease,
   PartitionDelta,
   PartitionSnapshot,
   ResidentBatch,
@@ -62,4 +58,4 @@ export type {
   StoredBatch,
   StoredDedupEntries,
 } from './rows.js'
-export { type Applied, type MoveOutcome, PartitionState } from './state.js'
+export { type Applied, PartitionState } from './state.js'

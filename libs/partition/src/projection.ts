@@ -1,18 +1,11 @@
 import type { DedupEntry, KeyOutcome } from '@sluice/domain'
 import { invariant, TurnoverMap } from '@sluice/foundation'
+import { Consumer } from './consumer.js'
 import type { CursorOperation } from './cursor-operation.js'
-import { grantOf, moveCursor, type Unread, unreadOf } from './cursor.js'
-import {
-  countLeased,
-  type FreeMessages,
-  freeOf,
-  hasOpenKey,
-  hasOtherLease,
-  type Leasable,
-  leasableOf,
-} from './leases.js'
+import { blankCursor, grantOf, type Unread, unreadOf } from './cursor.js'
+import { ConsumerLeases } from './leases/consumer-leases.js'
 import { type BatchIdentity, advanceSequence, judgeSequence } from './producer-sequence.js'
-import type { CursorGrant, CursorRow, SequenceRow } from './rows.js'
+import type { CursorGrant, SequenceRow } from './rows.js'
 import type { PartitionState } from './state.js'
 
 export type AppendPlan =
@@ -46,7 +39,7 @@ export class LeaderProjection {
   #logStart: number
   /** A close is on its way, or applied. */
   #isClosed: boolean
-  readonly #cursors = new TurnoverMap<number, Ahead<CursorRow>>()
+  readonly #cursors = new TurnoverMap<number, Ahead<Consumer>>()
   readonly #sequences = new TurnoverMap<bigint, Ahead<SequenceRow>>()
   readonly #keys = new TurnoverMap<string, { readonly index: number; readonly known: KeyOutcome }>()
   // In log order; what is applied is removed from the front.
@@ -128,22 +121,32 @@ export class LeaderProjection {
   /** The start of the log moves to `logStart`, never back. */
   trimmed(index: number, logStart: number): void {
     this.#logStart = Math.max(this.#logStart, logStart)
-    this.#pending.push({ index, consumerIds: [], producerId: -1n })
+    const consumerIds = [
+      ...new Set([
+        ...this.#state.leasingConsumers.keys(),
+        ...this.#pending.flatMap((entry) => entry.consumerIds),
+      ]),
+    ]
+    for (const consumerId of consumerIds) this.#ahead(consumerId, index).trim(this.#logStart)
+    this.#pending.push({ index, consumerIds, producerId: -1n })
   }
 
   /** The consumer's next unread messages, counting what is on its way. */
   unread(consumerId: number): Unread {
-    return unreadOf(this.#cursorRow(consumerId), this.#logStart)
+    return unreadOf(this.#consumer(consumerId)?.row, this.#logStart)
   }
 
-  /** What a consumer that acknowledges each message can be given at this time, counting what is on its way. */
-  leasable(consumerId: number, now: number): Leasable {
-    return leasableOf(this.#cursorRow(consumerId), { logStart: this.#logStart, now })
-  }
-
-  /** The same for a consumer that is given messages in an order of its own. */
-  free(consumerId: number, now: number): FreeMessages {
-    return freeOf(this.#cursorRow(consumerId), { logStart: this.#logStart, now })
+  /** The leases of a consumer, including the operations in flight. @param now in milliseconds since the epoch */
+  leases(consumerId: number, now: number): ConsumerLeases {
+    const consumer = this.#consumer(consumerId)
+    const cursor = consumer?.row.cursor ?? 0
+    return new ConsumerLeases({
+      cursor,
+      table: consumer?.table,
+      logStart: this.#logStart,
+      now,
+      partitionBytes: this.#state.leaseBytes,
+    })
   }
 
   /** Index of the newest entry on its way; 0 when there is none. */
@@ -151,24 +154,9 @@ export class LeaderProjection {
     return this.#pending.at(-1)?.index ?? 0
   }
 
-  /** Whether the consumer has a message of the key that is not done. */
-  hasOpenKey(consumerId: number, key: number): boolean {
-    return hasOpenKey(this.#cursorRow(consumerId), key, this.#logStart)
-  }
-
-  /** Whether messages of the consumer rest, or calls other than this one have some, counting what is on its way. */
-  hasOtherLease(consumerId: number, requestId: string, now: number): boolean {
-    return hasOtherLease(this.#cursorRow(consumerId), requestId, { logStart: this.#logStart, now })
-  }
-
-  /** How many messages the call has under lease, counting what is on its way. */
-  countLeased(consumerId: number, requestId: string): number {
-    return countLeased(this.#cursorRow(consumerId), requestId)
-  }
-
   /** What the request was given before, and the entry that gives it (0: applied). */
   earlierGrant(consumerId: number, requestId: string): EarlierGrant | undefined {
-    const grant = grantOf(this.#cursorRow(consumerId), requestId)
+    const grant = grantOf(this.#consumer(consumerId)?.row, requestId)
     if (grant === undefined) return undefined
     return { ...grant, index: this.cursorIndex(consumerId) }
   }
@@ -179,10 +167,8 @@ export class LeaderProjection {
   }
 
   moved(index: number, operations: readonly CursorOperation[]): void {
-    for (const operation of operations) {
-      const { row } = moveCursor(this.#cursorRow(operation.consumerId), operation, this.#logStart)
-      this.#cursors.set(operation.consumerId, { index, row })
-    }
+    for (const operation of operations)
+      this.#ahead(operation.consumerId, index).apply(operation, this.#logStart)
     this.#pending.push({ index, consumerIds: operations.map((o) => o.consumerId), producerId: -1n })
   }
 
@@ -205,7 +191,17 @@ export class LeaderProjection {
     return this.#isClosed ? { kind: 'closed' } : { kind: 'append', baseOffset: this.#nextOffset }
   }
 
-  #cursorRow(consumerId: number): CursorRow | undefined {
-    return this.#cursors.get(consumerId)?.row ?? this.#state.cursorRow(consumerId)
+  #consumer(consumerId: number): Consumer | undefined {
+    return this.#cursors.get(consumerId)?.row ?? this.#state.consumer(consumerId)
+  }
+
+  /** Returns this projection's own copy of a consumer, which it keeps until the entry at `index` is applied. */
+  #ahead(consumerId: number, index: number): Consumer {
+    const row =
+      this.#cursors.get(consumerId)?.row ??
+      this.#state.consumer(consumerId)?.copy() ??
+      new Consumer(blankCursor(consumerId))
+    this.#cursors.set(consumerId, { index, row })
+    return row
   }
 }

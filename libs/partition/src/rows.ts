@@ -1,7 +1,8 @@
 import type { DedupEntry } from '@sluice/domain'
+import type { Lease } from './leases/lease.js'
 
-/** What is known of messages that a consumer was given and acknowledges one by one. */
-export interface Lease {
+/** A lease as feature level 4 stores it. */
+interface StoredLease {
   /** Nobody else is given them before this time, of the leader's clock. Milliseconds since 1970. */
   readonly until: number
   /** How often they were delivered. */
@@ -34,7 +35,7 @@ export interface CursorGrant {
   /** Released: whoever asks next is given these messages before those at the cursor. */
   readonly released?: true
   /** With `released`: the messages are given to others only when the lease has ended. */
-  readonly lease?: Lease
+  readonly lease?: StoredLease
 }
 
 /** A consumer's position in one partition. One at 0 without grants says nothing, and is not stored. */
@@ -44,6 +45,10 @@ export interface CursorRow {
   readonly cursor: number
   /** The newest grants, oldest first, and those that were released; bounded. */
   readonly grants: readonly CursorGrant[]
+  /** From feature level 5 on: all leases of the consumer in a snapshot, and those that changed in a delta. */
+  readonly leases?: readonly Lease[]
+  /** In a delta: the first offsets of the leases to delete before `leases` are written. */
+  readonly removedLeases?: readonly number[] | 'all'
 }
 
 /** What one batch producer has stored in one partition, for duplicate suppression. */

@@ -9,18 +9,14 @@ import {
 } from '@sluice/domain'
 import { invariant, unreachable } from '@sluice/foundation'
 import { decodePartitionCommand } from './command.js'
+import { Consumer, type MoveOutcome } from './consumer.js'
 import type { CursorOperation } from './cursor-operation.js'
-import { blankCursor, countUnread, type CursorOutcome, moveCursor, type Unread, unreadOf } from './cursor.js'
+import { blankCursor, type Unread } from './cursor.js'
 import type { DuplicateBudget } from './duplicate-budget.js'
 import { DUPLICATE_WINDOW_CALLS, DuplicateWindow } from './duplicate-window.js'
-import {
-  hasOtherLease,
-  heldBy,
-  type HeldMessages,
-  type Leasable,
-  leasableOf,
-  nextLeaseEnd,
-} from './leases.js'
+import { ConsumerLeases } from './leases/consumer-leases.js'
+import { LEASES } from './leases/lease-entry.js'
+import { loadRow, rowWithChanges, wholeRow } from './leases/stored-leases.js'
 import { advanceSequence } from './producer-sequence.js'
 import type {
   AppliedBatch,
@@ -48,8 +44,8 @@ export type Applied =
   | { readonly kind: 'fenced' }
   | { readonly kind: 'closed' }
 
-/** What a cursor operation was given: [from, to), behind `skipped` deleted messages that it never got. */
-export type MoveOutcome = Omit<CursorOutcome, 'row' | 'changed'>
+/** Stands in for every consumer that has no position. It is never changed. */
+const NEW_CONSUMER = new Consumer(blankCursor(0))
 
 /**
  * One partition as its log makes it: the same entries give the same state on every replica.
@@ -62,7 +58,10 @@ export class PartitionState {
   #logStart: number
   #isClosed: boolean
   #appendedAt: number
-  readonly #cursors = new Map<number, CursorRow>()
+  readonly #consumers = new Map<number, Consumer>()
+  readonly #leasing = new Map<number, Consumer>()
+  /** Set by the first lease entry of feature level 5, after which no broker of version 0.3.0 reads this partition's rows. */
+  #hasLeaseRows = false
   readonly #sequences = new Map<bigint, SequenceRow>()
   readonly #duplicates: DuplicateWindow
 
@@ -71,7 +70,7 @@ export class PartitionState {
   #batches: AppliedBatch[] = []
   #batchBytes = 0
   #compacted: AppliedBatch[] = []
-  readonly #movedCursors = new Set<number>()
+  readonly #movedConsumers = new Map<number, Consumer>()
   readonly #movedSequences = new Set<bigint>()
   readonly #expiredSequences = new Set<bigint>()
   #fenced: FencedKey[] = []
@@ -87,7 +86,14 @@ export class PartitionState {
     this.#isClosed = snapshot?.isClosed ?? false
     this.#appendedAt = snapshot?.appendedAt ?? 0
     this.#drainedIndex = this.#appliedIndex
-    for (const row of snapshot?.cursors ?? []) this.#cursors.set(row.consumerId, row)
+    for (const stored of snapshot?.cursors ?? []) {
+      const { row, table } = loadRow(stored)
+      const consumer = new Consumer(row, table)
+      // A row of feature level 4 may list messages that retention has deleted.
+      consumer.trim(this.#logStart)
+      this.#keep(consumer)
+      this.#hasLeaseRows ||= (stored.leases ?? []).length > 0
+    }
     for (const row of snapshot?.sequences ?? []) this.#sequences.set(row.producerId, row)
     this.#recall(snapshot)
   }
@@ -122,7 +128,7 @@ export class PartitionState {
   }
 
   cursorRow(consumerId: number): CursorRow | undefined {
-    return this.#cursors.get(consumerId)
+    return this.#consumers.get(consumerId)?.row
   }
 
   /** What became of the messages that were sent under an id, as far as that is remembered. */
@@ -135,39 +141,50 @@ export class PartitionState {
     this.#duplicates.grow()
   }
 
+  /** Returns the consumer, which the caller must not change. */
+  consumer(consumerId: number): Consumer | undefined {
+    return this.#consumers.get(consumerId)
+  }
+
   /** The consumer's next unread messages. */
   unread(consumerId: number): Unread {
-    return unreadOf(this.#cursors.get(consumerId), this.#logStart)
+    return (this.#consumers.get(consumerId) ?? NEW_CONSUMER).unread(this.#logStart)
   }
 
   /** Every consumer that has a position. */
   consumerIds(): Iterable<number> {
-    return this.#cursors.keys()
+    return this.#consumers.keys()
   }
 
-  /** What a consumer that acknowledges each message can be given at this time. */
-  leasable(consumerId: number, now: number): Leasable {
-    return leasableOf(this.#cursors.get(consumerId), { logStart: this.#logStart, now })
+  /** The consumers that have unfinished messages before their cursor. */
+  get leasingConsumers(): ReadonlyMap<number, Consumer> {
+    return this.#leasing
   }
 
-  /** Whether messages of the consumer rest, or calls have some. */
-  hasLease(consumerId: number, now: number): boolean {
-    return hasOtherLease(this.#cursors.get(consumerId), undefined, { logStart: this.#logStart, now })
+  /** The estimated size of all leases. It is infinite until the log shows that every replica stores them row by row. */
+  readonly leaseBytes = (): number => {
+    if (!this.#hasLeaseRows) return Infinity
+    let bytes = 0
+    for (const { table } of this.#leasing.values()) bytes += table!.index.counts.bytes
+    return bytes
   }
 
-  /** What some calls of the consumer have. */
-  heldBy(consumerId: number, requestIds: ReadonlySet<string>, now: number): readonly HeldMessages[] {
-    return heldBy(this.#cursors.get(consumerId), requestIds, { logStart: this.#logStart, now })
+  /** @param now the leader's time, in milliseconds since the epoch */
+  leases(consumerId: number, now: number): ConsumerLeases {
+    const { row, table } = this.#consumers.get(consumerId) ?? NEW_CONSUMER
+    return new ConsumerLeases({
+      cursor: row.cursor,
+      table,
+      logStart: this.#logStart,
+      now,
+      partitionBytes: this.leaseBytes,
+    })
   }
 
-  /** When the next lease of the consumer ends after `now`, if there is one. */
-  nextLeaseEnd(consumerId: number, now: number): number | undefined {
-    return nextLeaseEnd(this.#cursors.get(consumerId), now)
-  }
-
-  /** How many messages the consumer has not been given. */
+  /** How many messages the consumer has not finished. */
   countUnread(consumerId: number): number {
-    return countUnread(this.#cursors.get(consumerId), { logStart: this.#logStart, end: this.#nextOffset })
+    const consumer = this.#consumers.get(consumerId) ?? NEW_CONSUMER
+    return consumer.countUnread({ logStart: this.#logStart, end: this.#nextOffset })
   }
 
   sequenceRow(producerId: bigint): SequenceRow | undefined {
@@ -193,6 +210,7 @@ export class PartitionState {
         this.#compact(index, term, command.batch)
         return { kind: 'compacted' }
       case 'cursors':
+        this.#hasLeaseRows ||= bytes[0] === LEASES
         return {
           kind: 'cursors',
           operations: command.operations,
@@ -232,7 +250,7 @@ export class PartitionState {
       ...(this.#compacted.length === 0
         ? {}
         : { compacted: this.#compacted.filter((batch) => batch.lastOffset >= this.#logStart) }),
-      cursors: Array.from(this.#movedCursors, (id) => this.#cursors.get(id) ?? blankCursor(id)),
+      cursors: Array.from(this.#movedConsumers.values(), (consumer) => this.#changesOf(consumer)),
       sequences: Array.from(this.#movedSequences, (id) => this.#sequences.get(id)!),
       expiredSequences: [...this.#expiredSequences],
       ...(this.#fenced.length > 0 ? { fenced: this.#fenced.slice(-DUPLICATE_WINDOW_CALLS) } : {}),
@@ -244,7 +262,7 @@ export class PartitionState {
     this.#batches = []
     this.#batchBytes = 0
     this.#compacted = []
-    this.#movedCursors.clear()
+    this.#movedConsumers.clear()
     this.#movedSequences.clear()
     this.#expiredSequences.clear()
     return delta
@@ -258,7 +276,9 @@ export class PartitionState {
       logStart: this.#logStart,
       ...(this.#appendedAt > 0 ? { appendedAt: this.#appendedAt } : {}),
       ...(this.#isClosed ? { isClosed: true } : {}),
-      cursors: [...this.#cursors.values()],
+      cursors: Array.from(this.#consumers.values(), ({ row, table }) =>
+        table === undefined ? row : wholeRow(row, table, !this.#hasLeaseRows),
+      ),
       sequences: [...this.#sequences.values()],
     }
   }
@@ -370,17 +390,39 @@ export class PartitionState {
       `the log cannot start at ${logStart}, behind its end ${this.#nextOffset}`,
     )
     this.#logStart = Math.max(this.#logStart, logStart)
+    for (const consumer of this.#leasing.values()) if (consumer.trim(this.#logStart)) this.#moved(consumer)
     return this.#logStart
   }
 
   #move(operation: CursorOperation): MoveOutcome {
-    const outcome = moveCursor(this.#cursors.get(operation.consumerId), operation, this.#logStart)
+    const { consumerId } = operation
+    // One that was forgotten since the last drain still knows which of its leases the database has.
+    const consumer =
+      this.#consumers.get(consumerId) ??
+      this.#movedConsumers.get(consumerId) ??
+      new Consumer(blankCursor(consumerId))
+    const outcome = consumer.apply(operation, this.#logStart)
     if (operation.kind === 'lease') this.#appendedAt = Math.max(this.#appendedAt, operation.at)
-    if (outcome.changed) {
-      if (operation.kind === 'forget') this.#cursors.delete(operation.consumerId)
-      else this.#cursors.set(operation.consumerId, outcome.row)
-      this.#movedCursors.add(operation.consumerId)
-    }
+    if (outcome.changed) this.#moved(consumer)
+    if (operation.kind === 'forget') this.#consumers.delete(consumerId)
     return outcome
+  }
+
+  #moved(consumer: Consumer): void {
+    this.#movedConsumers.set(consumer.row.consumerId, consumer)
+    this.#keep(consumer)
+  }
+
+  #keep(consumer: Consumer): void {
+    const { row, table } = consumer
+    this.#consumers.set(row.consumerId, consumer)
+    if (table === undefined) return
+    if (table.index.isEmpty) this.#leasing.delete(row.consumerId)
+    else this.#leasing.set(row.consumerId, consumer)
+  }
+
+  #changesOf({ row, table }: Consumer): CursorRow {
+    if (table === undefined) return row
+    return this.#hasLeaseRows ? rowWithChanges(row, table) : wholeRow(row, table, true)
   }
 }

@@ -14,6 +14,7 @@ import {
   encodeCompacted,
   encodeCursors,
   encodeLease,
+  joinLeases,
   encodeReturn,
   encodeTrim,
   encodeFence,
@@ -45,7 +46,7 @@ const LEASES: readonly (readonly [hex: string, operation: LeaseOperation])[] = [
   [`0303ac0201${ids.requestId}05ac02`, { kind: 'extend', consumerId: 3, until: 300, messages: MESSAGES }],
   [
     `0403ac0202c3a901${ids.requestId}05ac02`,
-    { kind: 'extend', consumerId: 3, until: 300, error: 'é', messages: MESSAGES },
+    { kind: 'nack', consumerId: 3, until: 300, error: 'é', messages: MESSAGES },
   ],
   [
     `0503${ids.requestId}05060700ac02ffffffff0f`,
@@ -55,6 +56,35 @@ const LEASES: readonly (readonly [hex: string, operation: LeaseOperation])[] = [
   [`080305ac02`, { kind: 'set-aside', consumerId: 3, from: 5, to: 300 }],
   [`060305ac0200`, { kind: 'set-aside', consumerId: 3, from: 5, to: 300, key: 0 }],
 ]
+const LEASES_OF_LEVEL_5: typeof LEASES = [
+  [
+    `0903${ids.requestId}05060700ac02`,
+    { kind: 'lease', ...ids, from: 5, to: 6, holder: 7, at: 0, until: 300, isDead: true },
+  ],
+  [`0a0301${ids.requestId}05ac02`, { kind: 'unlease', consumerId: 3, messages: MESSAGES }],
+  [
+    `0b0302c3a9017301${ids.requestId}05ac02`,
+    { kind: 'reject', consumerId: 3, error: 'é', stack: 's', messages: MESSAGES },
+  ],
+  [`0c0301${ids.requestId}05ac02`, { kind: 'park', consumerId: 3, messages: MESSAGES }],
+  [
+    '0d0305080209020002040101',
+    {
+      kind: 'block',
+      consumerId: 3,
+      from: 5,
+      to: 8,
+      keys: [
+        { key: 9, offsets: [5, 7] },
+        { key: 4, offsets: [6] },
+      ],
+    },
+  ],
+  [`0e03${ids.requestId}07`, { kind: 'report-skipped', ...ids, holder: 7 }],
+  ['0f0305', { kind: 'redrive', consumerId: 3, offset: 5 }],
+  ['10030509', { kind: 'redrive', consumerId: 3, offset: 5, key: 9 }],
+]
+const ALL_LEASES = [...LEASES, ...LEASES_OF_LEVEL_5]
 const ID = ids.requestId
 const WIDE_ID = `03000000${ID}`
 
@@ -152,6 +182,20 @@ const GOLDEN: readonly Golden[] = [
     hex: `09${Buffer.from(batch()).toString('hex')}`,
     command: { kind: 'compact', batch: batch() },
     encoded: () => encodeCompacted(batch()),
+  },
+  ...LEASES_OF_LEVEL_5.map(([hex, operation]): Golden => ({
+    kind: 10,
+    level: 5,
+    hex: `0a${hex}`,
+    command: { kind: 'cursors', operations: [operation] },
+    encoded: () => encodeLease(operation),
+  })),
+  {
+    kind: 10,
+    level: 5,
+    hex: `0a${ALL_LEASES.map(([hex]) => hex).join('')}`,
+    command: { kind: 'cursors', operations: ALL_LEASES.map(([, operation]) => operation) },
+    encoded: () => joinLeases(ALL_LEASES.map(([, operation]) => encodeLease(operation))),
   },
   { kind: 16, level: 2, hex: '10', command: { kind: 'close' }, encoded: () => encodeClose() },
 ]

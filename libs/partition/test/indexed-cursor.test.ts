@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals'
 import fc from 'fast-check'
-import type { CursorOperation } from '../src/cursor-operation.js'
+import type { FirstCursorOperation } from '../src/cursor-operation.js'
 import { blankCursor, grantOf, moveCursor, unreadOf } from '../src/cursor.js'
 import type { CursorRow } from '../src/rows.js'
 
@@ -9,7 +9,7 @@ const CONSUMER = 7
 /** Ids whose numbers differ by a multiple of 50 end alike, so they have the same hash. */
 const idOf = (n: number): string => n.toString(16).padStart(16, '0') + String(n % 50).padStart(16, '0')
 
-function grant(row: CursorRow, n: number, logStart = 0): CursorOperation {
+function grant(row: CursorRow, n: number, logStart = 0): FirstCursorOperation {
   const { from } = unreadOf(row, logStart)
   return { kind: 'grant', consumerId: CONSUMER, requestId: idOf(n), from, to: from + 1, holder: 1 }
 }
@@ -51,7 +51,7 @@ test('a replica that restarts before every operation decides the same as one tha
         const earlier = Math.max(next - 1 - back, 0)
         const call = { consumerId: CONSUMER, requestId: idOf(earlier) }
         if (kind === 'trim') logStart = Math.max(logStart, row.cursor - back + 3)
-        const operation: CursorOperation =
+        const operation: FirstCursorOperation =
           kind === 'release'
             ? { kind, ...call, from: 0, holder: 2, orEarlier: true }
             : kind === 'hold'

@@ -6,6 +6,7 @@ import { BatchRows, type RunningTotals } from './batch-rows.js'
 import { int4Array, int8Array, textArray } from './binary-array.js'
 import { newestSlice } from './batch-slices.js'
 import { markCompacted, replaceBatches } from './compacted-batches.js'
+import { writeLeases } from './consumer-leases.js'
 import { writeFencedKeys } from './fenced-keys.js'
 import { encodeGrants } from './stored-grants.js'
 import type { Tables } from './tables.js'
@@ -253,6 +254,7 @@ async function writeCursors(
   deltas: readonly PartitionDelta[],
 ): Promise<void> {
   const moved = deltas.flatMap(({ groupId, cursors }) => cursors.map((cursor) => ({ groupId, ...cursor })))
+  await writeLeases(transaction, moved)
   const blank = moved.filter(isBlank)
   if (blank.length > 0)
     await sql`

@@ -36,7 +36,12 @@ export async function removePartition(transaction: Transaction<Tables>, groupId:
     INSERT INTO leftover_batches (group_id, slice)
     SELECT DISTINCT group_id, slice FROM batch_ranges WHERE group_id = ${groupId}
     ON CONFLICT DO NOTHING`.execute(transaction)
-  for (const table of ['consumer_cursors', 'producer_sequences', 'partition_state'] as const)
+  for (const table of [
+    'consumer_cursors',
+    'consumer_leases',
+    'producer_sequences',
+    'partition_state',
+  ] as const)
     await transaction.deleteFrom(table).where('group_id', '=', groupId).execute()
 }
 

@@ -1,6 +1,7 @@
 import type { PartitionDelta, PartitionSnapshot, SequenceRow, StoredDedupEntries } from '@sluice/partition'
 import { type RawBuilder, sql, type SqlBool } from 'kysely'
 import { CopiedBatches } from './copied-batches.js'
+import { readLeases } from './consumer-leases.js'
 import type { Database } from './database.js'
 import { inMemory, type LoadBatches, writeDeltas } from './delta-writer.js'
 import { readFencedKeys } from './fenced-keys.js'
@@ -58,6 +59,7 @@ export class PartitionStore {
         if (states.length === 0) return found
         const ids = states.map((state) => state.group_id)
         const cursors = byGroup(await readCursors(transaction, ids))
+        const leasesOf = await readLeases(transaction, ids)
         const sequences = byGroup(await readSequences(transaction, ids))
         const fenced = await readFencedKeys(transaction, ids)
         for (const state of states)
@@ -73,11 +75,17 @@ export class PartitionStore {
             ...(state.closed ? { isClosed: true } : {}),
             ...(state.configuration === null ? {} : { configuration: state.configuration }),
             ...(state.log_configuration === null ? {} : { logConfiguration: state.log_configuration }),
-            cursors: (cursors.get(state.group_id) ?? []).map((row) => ({
-              consumerId: row.consumer_id,
-              cursor: row.cursor,
-              grants: decodeGrants(row.grants),
-            })),
+            cursors: (cursors.get(state.group_id) ?? []).map(
+              ({ consumer_id: consumerId, cursor, grants }) => {
+                const leases = leasesOf(state.group_id, consumerId)
+                return {
+                  consumerId,
+                  cursor,
+                  grants: decodeGrants(grants),
+                  ...(leases === undefined ? {} : { leases }),
+                }
+              },
+            ),
             sequences: (sequences.get(state.group_id) ?? []).map((row) => ({
               producerId: BigInt(row.producer_id),
               epoch: row.epoch,

@@ -60,6 +60,13 @@ export interface Tables {
     cursor: number
     grants: unknown
   }
+  consumer_leases: {
+    group_id: number
+    consumer_id: number
+    first_offset: number
+    state: string
+    lease: string
+  }
   producer_sequences: {
     group_id: number
     /** Of 64 bits: select it as text. */

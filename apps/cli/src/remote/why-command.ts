@@ -59,7 +59,7 @@ async function explain(
     case 'message': {
       const { topic, number, offset } = subject
       const databases = directory === undefined ? [] : brokerDatabases(directory)
-      const record = await deliveryRecords(databases, topic, number)
+      const record = await deliveryRecords(databases, { topic, number, offset })
       if (record === undefined && directory !== undefined)
         throw new NothingKnownError(
           `no database of a broker has the partition ${topic}.${number}: there is none, or PostgreSQL does not answer`,

@@ -169,7 +169,7 @@ export class FakePartition {
   }
 
   #isEmpty({ consumerId, isLeased, skipDeleted }: IsEmptyCall): boolean {
-    if (isLeased) return this.#state.leasable(consumerId, Date.now() + this.aheadMs).from >= this.end
+    if (isLeased) return this.#state.leases(consumerId, Date.now() + this.aheadMs).next().from >= this.end
     const { from, skipped } = this.#state.unread(consumerId)
     return from >= this.end && (skipped === 0 || skipDeleted)
   }
@@ -298,17 +298,16 @@ export class FakePartition {
 
   #lease(call: LeaseCall): LeaseAnswer {
     const { consumerId, requestId, holder, messagesMax, leaseMs, lookupOnly, hasOthers, order } = call
-    const projection = (): LeaderProjection => new LeaderProjection(this.#state)
-    if (projection().countLeased(consumerId, requestId) > 0)
+    const leases = () => this.#state.leases(consumerId, Date.now() + this.aheadMs)
+    if (leases().hasReceived(requestId))
       this.#move({ kind: 'release', consumerId, requestId, from: 0, holder, orEarlier: true })
     const parts: LeasedPart[] = []
-    const isHeld =
-      order === 'partition' && projection().hasOtherLease(consumerId, requestId, Date.now() + this.aheadMs)
+    const isHeld = order === 'partition' && leases().isBusy(requestId)
     let room = lookupOnly || isHeld ? 0 : messagesMax
     let lastWaits = false
     while (room > 0) {
       const at = Date.now() + this.aheadMs
-      const { from, until, earlier } = projection().leasable(consumerId, at)
+      const { from, to: until, earlier } = leases().next()
       const isLast = isLastDelivery((earlier?.deliveries ?? 0) + 1, call.deliveriesMax)
       const to = Math.min(from + (isLast ? 1 : room), until, this.end)
       if (from >= to) break
@@ -340,7 +339,7 @@ export class FakePartition {
         : settlement.kind === 'extend'
           ? { kind: 'extend', consumerId, messages, until: now + settlement.forMs }
           : {
-              ...{ kind: 'extend', consumerId, messages, until: now + settlement.afterMs },
+              ...{ kind: 'nack', consumerId, messages, until: now + settlement.afterMs },
               error: settlement.error,
             },
     )
@@ -358,8 +357,8 @@ export class FakePartition {
     const deadline = Date.now() + waitMs
     const isFree = (): boolean => {
       const now = Date.now() + this.aheadMs
-      if (isOrdered && this.#state.hasLease(consumerId, now)) return false
-      return new LeaderProjection(this.#state).leasable(consumerId, now).from < this.end
+      if (isOrdered && this.#state.leases(consumerId, now).isBusy()) return false
+      return this.#state.leases(consumerId, now).next().from < this.end
     }
     while (!isFree() && !this.#isClosed && Date.now() < deadline)
       await this.#nextChange(Math.min(deadline - Date.now(), 20))
@@ -369,7 +368,7 @@ export class FakePartition {
   async #held({ consumerId, requestIds, whileCount, waitMs }: HeldCall): Promise<Uint8Array> {
     const deadline = Date.now() + waitMs
     const find = (): readonly HeldRange[] =>
-      this.#state.heldBy(consumerId, new Set(requestIds), Date.now() + this.aheadMs)
+      this.#state.leases(consumerId, Date.now() + this.aheadMs).heldBy(requestIds)
     const isSame = (held: readonly HeldRange[]): boolean =>
       held.reduce((sum, { from, to }) => sum + to - from, 0) >= Math.max(whileCount, 1) &&
       held.every(({ leftMs }) => leftMs > 0)

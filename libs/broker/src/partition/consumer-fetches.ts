@@ -107,7 +107,8 @@ export class PartitionFetches {
     this.#fences.released(this.#groupId, request)
     const projection = this.#replica.projection()
     const earlier = projection.earlierGrant(request.consumerId, request.requestId)
-    if (earlier === undefined && projection.countLeased(request.consumerId, request.requestId) === 0) {
+    const leases = projection.leases(request.consumerId, this.#replica.appendTime)
+    if (earlier === undefined && !leases.hasReceived(request.requestId)) {
       const forgotten = this.#forgottenOf(request, request)
       if (forgotten !== undefined) return this.#giveBack(request, forgotten, request.from)
       // Perhaps released by this very call before its answer was lost: true only once it is committed.

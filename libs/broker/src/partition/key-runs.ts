@@ -1,48 +1,82 @@
 import { keyHashes, offsetsIn } from '@sluice/domain'
+import type { KeyBacklog } from '@sluice/partition'
 import type { MessageRange } from './partition-reader.js'
 
-/** Messages in a row that have the same key, or none. Those that were compacted away count as messages without one. */
+/** Consecutive messages that have the same key, or none. Those that were compacted away count as messages without one. */
 export interface KeyRun {
   readonly key: number | undefined
   readonly to: number
 }
 
-/** The keys of the messages that one call goes through; each batch is read once. */
+/** The key hashes of a batch's messages, by their distance from its first message. */
+interface BatchKeys {
+  readonly first: number
+  readonly keys: readonly (number | undefined)[]
+}
+
+/** Lives as long as the batch is in memory, so that the requests which lease its messages hash them once. */
+const keysOfBatches = new WeakMap<Uint8Array, BatchKeys>()
+
+function keysOf(batch: Uint8Array): BatchKeys {
+  const known = keysOfBatches.get(batch)
+  if (known !== undefined) return known
+  const offsets = offsetsIn(batch, 0, Number.MAX_SAFE_INTEGER)
+  const first = offsets[0] ?? 0
+  const keys: (number | undefined)[] = []
+  for (const [i, key] of keyHashes(batch).entries()) keys[offsets[i]! - first] = key
+  keysOfBatches.set(batch, { first, keys })
+  return { first, keys }
+}
+
+/** The keys of a range of messages. */
 export class KeyRuns {
-  #from = 0
-  /** In order, without gaps. */
-  #runs: KeyRun[] = []
-  #passed = 0
+  readonly #from: number
+  readonly #to: number
+  readonly #batches: readonly BatchKeys[]
+  /** The batch of the last lookup. Callers go forwards. */
+  #place = 0
 
-  /** Forgets what was read before. */
-  read({ from, to, batches }: MessageRange): void {
+  constructor({ from, to, batches }: MessageRange) {
     this.#from = from
-    this.#runs = []
-    this.#passed = 0
-    for (const batch of batches) {
-      const keys = keyHashes(batch)
-      for (const [i, offset] of offsetsIn(batch, 0, Number.MAX_SAFE_INTEGER).entries()) {
-        if (offset < from || offset >= to) continue
-        this.#add(undefined, offset)
-        this.#add(keys[i], offset + 1)
-      }
+    this.#to = to
+    this.#batches = batches.map(keysOf).filter(({ keys }) => keys.length > 0)
+  }
+
+  has(offset: number): boolean {
+    return this.#from <= offset && offset < this.#to
+  }
+
+  /** Returns the run that starts at `from`, up to `end` at most. */
+  runAt(from: number, end: number): KeyRun {
+    const key = this.keyAt(from)
+    let to = from + 1
+    while (to < Math.min(end, this.#to) && this.keyAt(to) === key) to++
+    return { key, to }
+  }
+
+  /** Groups the messages from `from` on by key, up to `end` or the first message that is not blocked. */
+  blockedAt(
+    from: number,
+    end: number,
+    isBlocked: (key: number) => boolean,
+  ): { readonly to: number; readonly keys: readonly KeyBacklog[] } {
+    const backlogs = new Map<number, number[]>()
+    let to = from
+    for (; to < Math.min(end, this.#to); to++) {
+      const key = this.keyAt(to)
+      if (key === undefined) break
+      const offsets = backlogs.get(key)
+      if (offsets !== undefined) offsets.push(to)
+      else if (isBlocked(key)) backlogs.set(key, [to])
+      else break
     }
-    this.#add(undefined, to)
+    return { to, keys: Array.from(backlogs, ([key, offsets]) => ({ key, offsets })) }
   }
 
-  /** `undefined` when the message at `from` was not read. */
-  at(from: number): KeyRun | undefined {
-    if (from < this.#from) return undefined
-    this.#from = from
-    // Callers go forwards.
-    while (this.#passed < this.#runs.length && this.#runs[this.#passed]!.to <= from) this.#passed++
-    return this.#runs[this.#passed]
-  }
-
-  #add(key: number | undefined, to: number): void {
-    const last = this.#runs.at(-1)
-    if (to === (last?.to ?? this.#from)) return
-    if (last !== undefined && last.key === key) this.#runs[this.#runs.length - 1] = { key, to }
-    else this.#runs.push({ key, to })
+  keyAt(offset: number): number | undefined {
+    while (this.#place > 0 && this.#batches[this.#place]!.first > offset) this.#place--
+    while ((this.#batches[this.#place + 1]?.first ?? Infinity) <= offset) this.#place++
+    const batch = this.#batches[this.#place]
+    return batch?.keys[offset - batch.first]
   }
 }

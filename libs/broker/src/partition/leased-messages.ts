@@ -1,10 +1,19 @@
 import type { LeaseAnswer, LeasedPart } from '@sluice/contracts'
 import { invariant } from '@sluice/foundation'
-import type { Lease, MoveOutcome } from '@sluice/partition'
+import type { DeliveryHistory, MoveOutcome } from '@sluice/partition'
 import type { MessageRange } from './partition-reader.js'
 
 /** Parts of one answer; more of them come with the next call. */
 const PARTS_MAX = 256
+
+interface Delivery {
+  readonly earlier: DeliveryHistory | undefined
+  readonly now: number
+  /** The messages belong in the dead-letter topic. */
+  readonly isDead: boolean
+  /** Set when the lease is not counted as a delivery. Read managers recognise dead messages by a count above this limit. */
+  readonly deliveriesMax?: number
+}
 
 /** What one call is given, in parts that were delivered equally often. */
 export class LeasedMessages {
@@ -13,6 +22,8 @@ export class LeasedMessages {
   bytes = 0
   /** The next message is delivered for the last time, and waits for a reader that has no others. */
   lastWaits = false
+  /** The request reached its work limit before it found a message. */
+  hasMore = false
   readonly #parts: LeasedPart[] = []
   readonly #batches = new Set<Uint8Array>()
   readonly #planned: {
@@ -30,48 +41,40 @@ export class LeasedMessages {
     return this.#parts.length >= PARTS_MAX
   }
 
-  add(
-    { from, to, batches, count }: MessageRange,
-    lease: {
-      readonly earlier: Lease | undefined
-      readonly now: number
-      readonly skipped: number
-      readonly isDead: boolean
-      readonly decided: Promise<MoveOutcome>
-    },
+  /** Notes an operation that must be committed before the response is sent. */
+  proposed(
+    { from, to }: { readonly from: number; readonly to: number },
+    { skipped, decided }: { readonly skipped: number; readonly decided: Promise<MoveOutcome> },
   ): void {
-    const { earlier, now, skipped, isDead, decided } = lease
-    this.#parts.push({
-      ...{ from, to },
-      deliveries: (earlier?.deliveries ?? 0) + 1,
-      deliveredAt: [...(earlier?.deliveredAt ?? []), now],
-      error: earlier?.error ?? '',
-    })
+    // `committed` reports a failure. Until then the request may wait for other things.
+    decided.catch(() => undefined)
+    this.#skipped += skipped
+    this.#planned.push({ from, to, decided })
+  }
+
+  add({ from, to, batches, count }: MessageRange, { earlier, now, isDead, deliveriesMax }: Delivery): void {
+    const { deliveries = 0, deliveredAt = [], error = '', stack = '' } = earlier ?? {}
+    const part = { from, to, deliveries: deliveries + 1, deliveredAt: [...deliveredAt, now], error }
+    this.#parts.push(
+      deliveriesMax === undefined
+        ? part
+        : { ...part, deliveries: deliveriesMax + 1, death: { attempts: deliveries, stack } },
+    )
     if (isDead) this.deadCount += count
     else this.liveCount += count
-    this.#skipped += skipped
     for (const batch of batches) {
       if (!this.#batches.has(batch)) this.bytes += batch.length
       this.#batches.add(batch)
     }
-    this.#planned.push({ from, to, decided })
-  }
-
-  /** Messages that wait for an earlier one of their key, or that were all compacted away. */
-  setAside(
-    { from, to }: { readonly from: number; readonly to: number },
-    { skipped, decided }: { readonly skipped: number; readonly decided: Promise<MoveOutcome> },
-  ): void {
-    this.#skipped += skipped
-    this.#planned.push({ from, to, decided })
   }
 
   /** @throws BrokerError when a lease may not have been committed */
   async committed(): Promise<void> {
-    const outcomes = await Promise.allSettled(this.#planned.map(({ decided }) => decided))
+    const planned = this.#planned.splice(0)
+    const outcomes = await Promise.allSettled(planned.map(({ decided }) => decided))
     for (const [i, outcome] of outcomes.entries()) {
       if (outcome.status === 'rejected') throw outcome.reason
-      const { from, to } = this.#planned[i]!
+      const { from, to } = planned[i]!
       invariant(
         outcome.value.from === from && outcome.value.to === to,
         'a lease is applied as it was planned',
@@ -81,6 +84,7 @@ export class LeasedMessages {
 
   answer(): LeaseAnswer {
     const { lastWaits } = this
-    return { parts: this.#parts, skipped: this.#skipped, lastWaits, batches: [...this.#batches] }
+    const answer = { parts: this.#parts, skipped: this.#skipped, lastWaits, batches: [...this.#batches] }
+    return this.hasMore ? { ...answer, hasMore: true } : answer
   }
 }

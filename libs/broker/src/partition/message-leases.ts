@@ -5,20 +5,27 @@ import type {
   IsEmptyAnswer,
   IsEmptyRequest,
   LeaseAnswer,
+  LeaseCounts,
   LeasedRange,
   LeaseRequest,
+  ResolveDeadOutcome,
+  ResolveDeadRequest,
   SettleCall,
   Settlement,
 } from '@sluice/contracts'
-import { BrokerError, isLastDelivery } from '@sluice/domain'
-import { type Clock, invariant } from '@sluice/foundation'
-import { LEASE_MS_MAX, type LeaseOperation } from '@sluice/partition'
-import { settleGaps } from './compacted-gaps.js'
-import { behindTheStart } from './consumer-fetches.js'
+import { BrokerError, type LeaseTerms } from '@sluice/domain'
+import type { Clock } from '@sluice/foundation'
+import {
+  CONSUMER_LEASE_BYTES_MAX,
+  LEASE_MS_MAX,
+  LEASE_TABLE_LEVEL,
+  type LeaseSettlement,
+} from '@sluice/partition'
+import { takeBack } from './lease-cleanup.js'
 import type { FetchFences } from './fetch-fences.js'
-import { type KeyRun, KeyRuns } from './key-runs.js'
-import { LeasedMessages } from './leased-messages.js'
-import { gapsIn, PAGES_PER_READ, type PartitionReader } from './partition-reader.js'
+import { KeyRuns } from './key-runs.js'
+import { confirmedLeases, confirmEmpty, LeasePass } from './lease-pass.js'
+import type { PartitionReader } from './partition-reader.js'
 import type { PartitionReplica } from './partition-replica.js'
 
 /** What the partitions that a broker leads have in common for consumers that acknowledge each message. */
@@ -28,9 +35,11 @@ export interface LeaseParts {
   readonly clock: Clock
 }
 
+const NOTHING: LeaseAnswer = { parts: [], skipped: 0, lastWaits: false, batches: [] }
+
 /**
- * The messages of one partition's leader that each go to one reader at a time, until they are settled. The time of leases
- * is that of appends: it does not go back with a clock, which would keep messages from all readers for as long.
+ * Serves the consumers with per-message acknowledgement on a partition's leader. Leases use the time of appends, which does not
+ * go back when the clock does.
  */
 export class MessageLeases {
   readonly #replica: PartitionReplica
@@ -42,39 +51,35 @@ export class MessageLeases {
   }
 
   /**
-   * Gives the next messages that are free to one call. What an earlier try of the call has is taken back first:
-   * its answer did not arrive.
-   * @throws BrokerError OFFSET_OUT_OF_RANGE, MANAGER_UNAVAILABLE when another try of the call has taken over
+   * Leases the next messages to a request. What an earlier attempt of the request received is taken back first.
+   * @throws BrokerError OFFSET_OUT_OF_RANGE; MANAGER_UNAVAILABLE when another attempt has taken over
    */
   async lease(request: LeaseRequest): Promise<LeaseAnswer> {
-    const { consumerId, requestId, holder } = request
-    this.#pass(request)
-    if (this.#replica.projection().countLeased(consumerId, requestId) > 0)
-      await this.#replica.moveCursor({
-        kind: 'release',
-        ...{ consumerId, requestId, holder, from: 0, orEarlier: true },
-      })
-    if (request.lookupOnly) {
-      await this.#replica.barrier()
-      return NOTHING
-    }
-    const leased = new LeasedMessages()
-    try {
-      await this.#leaseFree(request, leased)
-    } finally {
-      await leased.committed()
-    }
-    return leased.answer()
+    this.#parts.fences.pass(this.#replica.info.groupId, request)
+    const takingBack = takeBack(this.#replica, request)
+    if (takingBack !== undefined) await takingBack
+    if (!request.lookupOnly) return new LeasePass(this.#replica, this.#parts, request).leaseNext()
+    await this.#replica.barrier()
+    return NOTHING
   }
 
-  /** Whether no message is free for the consumer. */
+  /** Leases the messages whose attempts are used up. Below feature level 5 only `lease` returns them. */
+  async leaseDead(request: LeaseRequest): Promise<LeaseAnswer> {
+    if (!this.#replica.hasLeaseTable) return NOTHING
+    await takeBack(this.#replica, request)
+    return new LeasePass(this.#replica, this.#parts, request).leaseDead()
+  }
+
+  /** Whether `lease` would return nothing, and report no deleted messages. */
   async isEmpty({ consumerId }: Pick<IsEmptyRequest, 'consumerId'>): Promise<IsEmptyAnswer> {
-    const { from } = this.#replica.projection().leasable(consumerId, this.#replica.appendTime)
-    const isEmpty = from >= this.#replica.nextOffset && (await this.#confirmEmpty(consumerId))
-    return { isEmpty, end: this.#replica.nextOffset }
+    const replica = this.#replica
+    const leases = replica.projection().leases(consumerId, replica.appendTime)
+    const hasNews =
+      leases.next().from < replica.nextOffset || leases.skipped > 0 || leases.abandoned().length > 0
+    return { isEmpty: !hasNews && (await confirmEmpty(replica, consumerId)), end: replica.nextOffset }
   }
 
-  /** @returns messages that the calls do not have any more, and that are not done */
+  /** @returns the messages that their requests no longer hold, and that are not finished */
   async settle({
     consumerId,
     settlement,
@@ -83,38 +88,90 @@ export class MessageLeases {
     const { refused = [] } = await this.#replica.moveCursor({
       consumerId,
       messages,
-      ...this.#operationOf(settlement),
+      ...this.#toOperation(settlement),
     })
     return refused
   }
 
-  /** Resolves with true when the consumer can be given a message, with false when it could not for so long. */
+  /** Redrives or discards messages that were dead-lettered. @throws BrokerError UNSUPPORTED_VERSION */
+  async resolveDead(
+    { consumerId, action, offsets }: ResolveDeadRequest,
+    { order, deliveriesMax }: Pick<LeaseTerms, 'order' | 'deliveriesMax'>,
+  ): Promise<readonly ResolveDeadOutcome[]> {
+    const replica = this.#replica
+    if (!replica.hasLeaseTable)
+      throw new BrokerError(
+        'UNSUPPORTED_VERSION',
+        `A ${action} for one group needs feature level ${LEASE_TABLE_LEVEL}.`,
+        { outcome: 'no' },
+      )
+    await confirmedLeases(replica, consumerId)
+    const keys = new Map<number, number | undefined>()
+    for (const offset of offsets.filter((one) => one < replica.nextOffset)) {
+      const range = await this.#parts.reader.readExactly(replica, offset, offset + 1)
+      if (range?.count === 1) keys.set(offset, order === 'key' ? new KeyRuns(range).keyAt(offset) : undefined)
+    }
+    const proposed: Promise<unknown>[] = []
+    const resolve = (offset: number): ResolveDeadOutcome => {
+      const projection = replica.projection()
+      const leases = projection.leases(consumerId, replica.appendTime)
+      const key = keys.get(offset)
+      const lease = leases.find(offset, key)
+      // The mover may not have settled a dead letter yet that it has stored. A message with attempts left is being retried.
+      const isDead =
+        lease !== undefined &&
+        lease.state !== 'blocked' &&
+        (lease.isDead === true || lease.deliveries > deliveriesMax)
+      if (action === 'discard') {
+        if (!isDead) return 'done'
+        const messages = [{ requestId: lease.requestId, from: offset, to: offset + 1 }]
+        proposed.push(replica.moveCursor({ kind: 'acknowledge', consumerId, messages }))
+        return 'done'
+      }
+      if (!keys.has(offset) || offset < projection.logStart) return 'deleted'
+      if (offset >= leases.cursor || (lease !== undefined && !isDead)) return 'done'
+      if (lease === undefined && leases.counts.bytes >= CONSUMER_LEASE_BYTES_MAX) return 'full'
+      proposed.push(
+        replica.moveCursor({ kind: 'redrive', consumerId, offset, ...(key === undefined ? {} : { key }) }),
+      )
+      return 'done'
+    }
+    const outcomes = offsets.map(resolve)
+    await Promise.all([...proposed, confirmedLeases(replica, consumerId)])
+    return outcomes
+  }
+
+  async counts(consumerId: number): Promise<LeaseCounts> {
+    const { counts, cursor } = await confirmedLeases(this.#replica, consumerId)
+    const { untried, leased, blocked, parked, 'backing-off': backingOff } = counts
+    return { undelivered: untried + this.#replica.nextOffset - cursor, leased, backingOff, blocked, parked }
+  }
+
+  /** Resolves with true when the consumer can lease a message, and with false after `waitMs`. */
   async awaitFree({ consumerId, waitMs, isOrdered }: Omit<AwaitLeaseCall, 'groupId'>): Promise<boolean> {
     const { clock } = this.#parts
     const deadline = clock.monotonic() + waitMs
     for (;;) {
       this.#replica.projection()
-      const now = this.#replica.appendTime
-      const isHeld = isOrdered && this.#replica.hasLease(consumerId, now)
-      if (!isHeld && this.#replica.committedLeasable(consumerId, now).from < this.#replica.nextOffset)
-        return true
+      const leases = this.#replica.committedLeases(consumerId)
+      if (leases.abandoned().length > 0) return true
+      if (!(isOrdered && leases.isBusy()) && leases.next().from < this.#replica.nextOffset) return true
       const leftMs = deadline - clock.monotonic()
       if (leftMs <= 0) return false
-      const leaseEnd = this.#replica.nextLeaseEnd(consumerId, now) ?? Number.POSITIVE_INFINITY
-      await this.#replica.awaitNews(consumerId, Math.min(leftMs, Math.max(leaseEnd - now, 1)))
+      const expiresInMs = (leases.nextExpiry() ?? Infinity) - this.#replica.appendTime
+      await this.#replica.awaitNews(consumerId, Math.min(leftMs, Math.max(expiresInMs, 1)))
     }
   }
 
-  /** What some calls have: at once, or when they have fewer messages, or when the time for one of them is over. */
+  /** Returns what some requests hold: at once, or when they hold fewer messages, or when one of their leases expires. */
   async held({ consumerId, requestIds, whileCount, waitMs }: HeldRequest): Promise<readonly HeldRange[]> {
     const { clock } = this.#parts
     const deadline = clock.monotonic() + waitMs
-    const calls = new Set(requestIds)
     for (;;) {
       this.#replica.projection()
-      const held = this.#replica.heldBy(consumerId, calls, this.#replica.appendTime)
+      const held = this.#replica.committedLeases(consumerId).heldBy(requestIds)
       let count = 0
-      let nextEndMs = Number.POSITIVE_INFINITY
+      let nextEndMs = Infinity
       for (const { from, to, leftMs } of held) {
         count += to - from
         nextEndMs = Math.min(nextEndMs, leftMs)
@@ -125,145 +182,19 @@ export class MessageLeases {
     }
   }
 
-  async #leaseFree(request: LeaseRequest, leased: LeasedMessages): Promise<void> {
-    const { consumerId, requestId, holder } = request
-    const keys = new KeyRuns()
-    for (let loads = 0; ;) {
-      this.#pass(request)
-      const projection = this.#replica.projection()
-      // A repeated try that runs beside this one has taken back what this one got.
-      if (projection.countLeased(consumerId, requestId) !== leased.count) throw overtaken()
-      if (leased.isFull || leased.bytes >= request.bytesMax) return
-      const now = this.#replica.appendTime
-      if (request.order === 'partition' && projection.hasOtherLease(consumerId, requestId, now)) {
-        if (leased.count === 0) await this.#replica.barrier()
-        return
-      }
-      const { from, until, earlier, skipped } = projection.leasable(consumerId, now)
-      if (from >= this.#replica.nextOffset) {
-        if (leased.count > 0 || (await this.#confirmEmpty(consumerId))) return
-        continue
-      }
-      if (skipped > 0 && !request.skipDeleted) {
-        if (leased.count > 0) return
-        await this.#confirmBehind(consumerId)
-        continue
-      }
-      let run: KeyRun | undefined
-      if (request.order === 'key' && earlier === undefined) {
-        run = keys.at(from)
-        if (run === undefined) {
-          await this.#readKeys(keys, from, Math.min(until - from, KEYS_AT_ONCE))
-          continue
-        }
-        const { key } = run
-        if (key !== undefined && projection.hasOpenKey(consumerId, key)) {
-          const waiting = { from, to: Math.min(run.to, until) }
-          const decided = this.#replica.moveCursor({ kind: 'set-aside', consumerId, ...waiting, key })
-          leased.setAside(waiting, { skipped, decided })
-          continue
-        }
-      }
-      const deliveries = earlier?.deliveries ?? 0
-      // Messages that have failed too often are not for the reader, and take none of its room.
-      const isDead = deliveries >= request.deliveriesMax
-      const isLast = isLastDelivery(deliveries + 1, request.deliveriesMax)
-      const room = isDead ? DEAD_MAX - leased.deadCount : request.messagesMax - leased.liveCount
-      if (room <= 0) return
-      if (isLast && (leased.liveCount > 0 || request.hasOthers)) {
-        leased.lastWaits = true
-        return
-      }
-      // Nothing is awaited between the look at what is free and the lease: others would be given the same.
-      const endOfAlike =
-        run === undefined ? Number.POSITIVE_INFINITY : run.key === undefined ? run.to : from + 1
-      const bounds = {
-        messagesMax: Math.min(isLast ? 1 : room, until - from),
-        bytesMax: request.bytesMax - leased.bytes,
-        // Of new messages not more than there is room for, however far apart they are.
-        end: earlier === undefined ? endOfAlike : until,
-      }
-      const { range, missing } = this.#parts.reader.peek(this.#replica, from, bounds)
-      if (missing !== undefined && (range === undefined || loads < PAGES_PER_READ)) {
-        loads++
-        await this.#parts.reader.load(this.#replica, missing)
-        continue
-      }
-      invariant(range !== undefined, `offset ${from} is committed`)
-      const decided = this.#replica.moveCursor({
-        kind: 'lease',
-        ...{ consumerId, requestId, holder, from, to: range.to },
-        at: now,
-        until: now + Math.min(request.leaseMs, LEASE_MS_MAX),
-        ...(run?.key === undefined ? {} : { key: run.key }),
-      })
-      settleGaps(this.#replica, request, gapsIn(range))
-      if (range.count === 0) {
-        leased.setAside(range, { skipped, decided })
-        continue
-      }
-      leased.add(range, { earlier, now, skipped, isDead, decided })
-      if (isLast) return
-    }
-  }
-
-  async #readKeys(keys: KeyRuns, from: number, messagesMax: number): Promise<void> {
-    const { reader } = this.#parts
-    const { range, missing } = reader.peek(this.#replica, from, { messagesMax, bytesMax: KEYS_BYTES })
-    if (range !== undefined) keys.read(range)
-    else await reader.load(this.#replica, missing!)
-  }
-
-  /** "Nothing is free" is said only by a leader that is known to lead still, with nothing on its way that could fail. */
-  async #confirmEmpty(consumerId: number): Promise<boolean> {
-    const onItsWay = this.#replica.projection().cursorIndex(consumerId)
-    await this.#replica.barrier()
-    await this.#replica.appliedTo(onItsWay)
-    const { from } = this.#replica.committedLeasable(consumerId, this.#replica.appendTime)
-    return from >= this.#replica.nextOffset
-  }
-
-  /** Returns when the consumer has lost nothing, or not yet. @throws BrokerError OFFSET_OUT_OF_RANGE */
-  async #confirmBehind(consumerId: number): Promise<void> {
-    await this.#replica.appliedTo(this.#replica.projection().cursorIndex(consumerId))
-    await this.#replica.barrier()
-    const { from, skipped } = this.#replica.committedLeasable(consumerId, this.#replica.appendTime)
-    if (skipped > 0) throw behindTheStart(this.#replica, { position: from - skipped })
-  }
-
-  #operationOf(
-    settlement: Settlement,
-  ):
-    | Omit<Extract<LeaseOperation, { readonly kind: 'acknowledge' }>, 'consumerId' | 'messages'>
-    | Omit<Extract<LeaseOperation, { readonly kind: 'extend' }>, 'consumerId' | 'messages'> {
-    const until = (ms: number): number => this.#replica.appendTime + Math.min(ms, LEASE_MS_MAX)
+  #toOperation(settlement: Settlement): LeaseSettlement {
+    const after = (ms: number): number => this.#replica.appendTime + Math.min(ms, LEASE_MS_MAX)
     switch (settlement.kind) {
-      case 'acknowledge':
-        return { kind: 'acknowledge' }
       case 'extend':
-        return { kind: 'extend', until: until(settlement.forMs) }
+        return { kind: 'extend', until: after(settlement.forMs) }
       case 'return':
-        return { kind: 'extend', until: until(settlement.afterMs), error: settlement.error }
-      default:
-        throw new BrokerError('UNSUPPORTED_VERSION', `This broker cannot ${settlement.kind} messages.`)
+        return { kind: 'nack', until: after(settlement.afterMs), error: settlement.error }
+      case 'release':
+        return { kind: 'unlease' }
+      case 'acknowledge':
+      case 'reject':
+      case 'park':
+        return settlement
     }
   }
-
-  #pass(request: LeaseRequest): void {
-    this.#parts.fences.pass(this.#replica.info.groupId, request)
-  }
-}
-
-const NOTHING: LeaseAnswer = { parts: [], skipped: 0, lastWaits: false, batches: [] }
-/** Messages whose keys are looked at in one go, and their size, about. */
-const KEYS_AT_ONCE = 1000
-const KEYS_BYTES = 1024 * 1024
-/** Messages of one answer that have failed too often. */
-const DEAD_MAX = 100
-
-function overtaken(): BrokerError {
-  return new BrokerError('MANAGER_UNAVAILABLE', 'this consume call is answered elsewhere', {
-    component: 'read-manager',
-    outcome: 'no',
-  })
 }

@@ -11,6 +11,8 @@ import {
   encodeLease,
   encodeReturn,
   joinCompactCursors,
+  joinLeases,
+  LEASE_TABLE_LEVEL,
 } from '@sluice/partition'
 import type { Entry, ProposeResult, RaftGroup } from '@sluice/raft'
 import { PendingProposals } from './pending-proposals.js'
@@ -36,13 +38,28 @@ interface Proposer {
 
 /** An entry that still takes cursor operations. */
 interface SharedEntry extends Proposed {
+  readonly form: SharedForm
   readonly moves: Uint8Array[]
+  bytesLeft: number
+}
+
+/** A kind of entry that several operations share. */
+interface SharedForm {
+  readonly bytesMax: number
+  /** Joins entries of one operation each. The result is not larger than they are together. */
+  readonly join: (moves: readonly Uint8Array[]) => Uint8Array
 }
 
 /** Further cursor operations of a turn begin another entry. */
 export const MOVES_PER_ENTRY_MAX = 256
 
-/** Puts the commands of a partition's leader into its log. Deliveries, releases and seeks of one turn share an entry. */
+const CURSORS: SharedForm = {
+  bytesMax: compactCursorsBytesMax(MOVES_PER_ENTRY_MAX),
+  join: joinCompactCursors,
+}
+const LEASES: SharedForm = { bytesMax: 32 * 1024, join: joinLeases }
+
+/** Puts the commands of a partition's leader into its log. The cursor and lease operations of one turn share entries. */
 export class PartitionProposals {
   readonly #replica: Proposer
   readonly #featureLevel: () => number
@@ -62,19 +79,21 @@ export class PartitionProposals {
 
   /** @throws BrokerError NOT_LEADER, OVERLOADED, UNSUPPORTED_VERSION */
   move(operation: CursorOperation): ProposedMove {
+    const level = this.#featureLevel()
     switch (operation.kind) {
       case 'return':
         return this.#alone(encodeReturn(operation))
-      case 'lease':
-      case 'set-aside':
-      case 'forget':
-      case 'acknowledge':
-      case 'extend':
-        return this.#alone(encodeLease(operation))
-      default:
-        return this.#featureLevel() >= COMPACT_CURSORS_LEVEL
-          ? this.#share(encodeCompactCursors([operation]))
+      case 'grant':
+      case 'hold':
+      case 'release':
+      case 'set':
+        return level >= COMPACT_CURSORS_LEVEL
+          ? this.#share(encodeCompactCursors([operation]), CURSORS)
           : this.#alone(encodeCursors([operation]))
+      default:
+        return level >= LEASE_TABLE_LEVEL
+          ? this.#share(encodeLease(operation), LEASES)
+          : this.#alone(encodeLease(operation))
     }
   }
 
@@ -94,22 +113,24 @@ export class PartitionProposals {
   }
 
   /** @param move an entry with this operation alone */
-  #share(move: Uint8Array): ProposedMove {
-    if (this.#shared === undefined || this.#shared.moves.length === MOVES_PER_ENTRY_MAX)
-      this.#shared = this.#reserve()
-    const { index, decided, moves } = this.#shared
-    return { index, decided, place: moves.push(move) - 1 }
+  #share(move: Uint8Array, form: SharedForm): ProposedMove {
+    const open = this.#shared
+    const hasRoom =
+      open?.form === form && open.moves.length < MOVES_PER_ENTRY_MAX && move.length <= open.bytesLeft
+    const shared = (this.#shared = hasRoom ? open : this.#reserve(form, Math.max(form.bytesMax, move.length)))
+    shared.bytesLeft -= move.length
+    return { index: shared.index, decided: shared.decided, place: shared.moves.push(move) - 1 }
   }
 
-  #reserve(): SharedEntry {
+  #reserve(form: SharedForm, bytesMax: number): SharedEntry {
     const moves: Uint8Array[] = []
-    const outcome = this.#replica.group.reserve(compactCursorsBytesMax(MOVES_PER_ENTRY_MAX), () => {
+    const outcome = this.#replica.group.reserve(bytesMax, () => {
       invariant(moves.length > 0, 'an entry is reserved for an operation')
       if (this.#shared?.moves === moves) this.#shared = undefined
-      return joinCompactCursors(moves)
+      return form.join(moves)
     })
     const { index, decided } = this.#accepted(outcome)
-    return { index, decided, moves }
+    return { index, decided, moves, form, bytesLeft: bytesMax }
   }
 
   #accepted(outcome: ProposeResult): Proposed {

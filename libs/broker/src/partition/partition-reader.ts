@@ -35,6 +35,8 @@ export interface MessageRange {
 interface BoundsTo extends ReadBounds {
   /** Messages from here on are not wanted. */
   readonly end?: number
+  /** Returns the stored batches, also when few of their messages are wanted. */
+  readonly isWhole?: boolean
 }
 
 /** [from, to), where all messages were compacted away. */
@@ -232,7 +234,7 @@ function onFreed(error: unknown): readonly StoredBatch[] {
 function rangeOf(
   batches: readonly HeldBatch[],
   from: number,
-  { messagesMax, end }: Required<BoundsTo>,
+  { messagesMax, end, isWhole }: BoundsTo & { readonly end: number },
 ): MessageRange {
   const cut: Uint8Array[] = []
   let to = from
@@ -249,7 +251,7 @@ function rangeOf(
         ? (offsetsIn(bytes, to, endHere)[left - 1] ?? endHere - 1) + 1
         : Math.min(endHere, to + left)
     count += countIn(batch, to, next)
-    const isPart = next - to < (lastOffset + 1 - baseOffset) * SLICE_BELOW
+    const isPart = isWhole !== true && next - to < (lastOffset + 1 - baseOffset) * SLICE_BELOW
     cut.push(isPart ? sliceBatch(bytes, to, next - to) : bytes)
     to = next
   }

@@ -15,6 +15,7 @@ import type { PartitionInfo } from '@sluice/metadata'
 import {
   type AppliedBatch,
   batchOf,
+  type ConsumerLeases,
   type CursorOperation,
   type DuplicateBudget,
   encodeAppend,
@@ -23,8 +24,7 @@ import {
   encodeTrim,
   encodeFence,
   LeaderProjection,
-  type HeldMessages,
-  type Leasable,
+  LEASE_TABLE_LEVEL,
   type MoveOutcome,
   type PartitionDelta,
   type PartitionSnapshot,
@@ -52,7 +52,6 @@ import { DelayedReplication } from './delayed-replication.js'
 import type { EarlyAnswers } from './early-answers.js'
 import { EndWaiters } from './end-waiters.js'
 import type { LeaderCounts, TopicTraffic } from './leader-counts.js'
-import { countLeased } from './leased-count.js'
 import { withBytes } from './logged-batches.js'
 import { type PageCache, PartitionPages } from './page-cache.js'
 import { PartitionProposals } from './partition-proposals.js'
@@ -111,6 +110,11 @@ export interface RepeatedKeys {
 const FREES_MESSAGES: ReadonlySet<CursorOperation['kind']> = new Set([
   'acknowledge',
   'extend',
+  'nack',
+  'unlease',
+  'reject',
+  'park',
+  'redrive',
   'release',
   'set',
 ])
@@ -360,6 +364,11 @@ export class PartitionReplica implements StateMachine {
     return this.#limits.featureLevel() >= RETURN_LEVEL
   }
 
+  /** True when the feature level allows the lease operations of level 5. */
+  get hasLeaseTable(): boolean {
+    return this.#limits.featureLevel() >= LEASE_TABLE_LEVEL
+  }
+
   /** Moves a cursor; resolves with what the request was given, once that is committed. */
   async moveCursor(operation: CursorOperation): Promise<MoveOutcome> {
     const projection = this.projection()
@@ -404,24 +413,14 @@ export class PartitionReplica implements StateMachine {
     return this.#state.unread(consumerId)
   }
 
-  /** What a consumer that acknowledges each message can be given at this time, as far as it is committed. */
-  committedLeasable(consumerId: number, now: number): Leasable {
-    return this.#state.leasable(consumerId, now)
+  /** The committed leases of a consumer that acknowledges each message. */
+  committedLeases(consumerId: number): ConsumerLeases {
+    return this.#state.leases(consumerId, this.appendTime)
   }
 
-  /** Whether messages of a consumer rest, or calls have some, as far as it is committed. */
-  hasLease(consumerId: number, now: number): boolean {
-    return this.#state.hasLease(consumerId, now)
-  }
-
-  /** What some calls of a consumer have, as far as it is committed. */
-  heldBy(consumerId: number, requestIds: ReadonlySet<string>, now: number): readonly HeldMessages[] {
-    return this.#state.heldBy(consumerId, requestIds, now)
-  }
-
-  /** When the next lease of a consumer ends after `now`, as far as it is committed; `undefined` when none does. */
-  nextLeaseEnd(consumerId: number, now: number): number | undefined {
-    return this.#state.nextLeaseEnd(consumerId, now)
+  /** The consumers that have committed leases. */
+  leasingConsumerIds(): Iterable<number> {
+    return this.#state.leasingConsumers.keys()
   }
 
   /** Every consumer that has a position, as far as it is committed. */
@@ -436,7 +435,7 @@ export class PartitionReplica implements StateMachine {
 
   /** How many messages readers of a consumer have and have not acknowledged, as far as it is committed. */
   countLeased(consumerId: number): number {
-    return countLeased(this.#state.cursorRow(consumerId), this.appendTime)
+    return this.committedLeases(consumerId).countInFlight()
   }
 
   /** Messages were given to a read manager. */
@@ -554,7 +553,7 @@ export class PartitionReplica implements StateMachine {
       const applied = this.#state.apply(entry.index, entry.term, entry.data)
       if (applied.kind === 'appended') this.#appended(applied.batch)
       else if (applied.kind === 'compacted') this.#compactedIndex = entry.index
-      else if (applied.kind === 'trimmed') this.#recent.trim(applied.logStart)
+      else if (applied.kind === 'trimmed') this.#trimmed(applied.logStart)
       else if (applied.kind === 'cursors')
         for (const { kind, consumerId } of applied.operations)
           if (FREES_MESSAGES.has(kind)) this.#waiters.settled(consumerId)
@@ -567,6 +566,12 @@ export class PartitionReplica implements StateMachine {
     // leaders committed.
     if (this.#role === Role.LEADER && entry.term === this.#term)
       this.#projection ??= new LeaderProjection(this.#state)
+  }
+
+  #trimmed(logStart: number): void {
+    this.#recent.trim(logStart)
+    // A deleted message no longer blocks its key or partition.
+    for (const consumerId of this.#state.consumerIds()) this.#waiters.settled(consumerId)
   }
 
   #appended(batch: ResidentBatch): void {

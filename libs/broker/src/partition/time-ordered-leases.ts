@@ -2,14 +2,13 @@ import type {
   Arrival,
   ArrivalsAnswer,
   ArrivalsRequest,
-  ChosenRange,
   LeaseAnswer,
   LeaseChosenRequest,
 } from '@sluice/contracts'
 import { isLastDelivery } from '@sluice/domain'
-import { type FreeMessages, LEASE_MS_MAX } from '@sluice/partition'
+import { type Available, type ConsumerLeases, LEASE_MS_MAX } from '@sluice/partition'
 import { behindTheStart } from './consumer-fetches.js'
-import { passGaps, settleGaps } from './compacted-gaps.js'
+import { dropAbandoned, passGaps, settleGaps, takeBack } from './lease-cleanup.js'
 import type { DeliveredTimes } from './delivered-times.js'
 import { LeasedMessages } from './leased-messages.js'
 import type { LeaseParts } from './message-leases.js'
@@ -45,7 +44,8 @@ export class TimeOrderedLeases {
   async arrivals(request: ArrivalsRequest): Promise<ArrivalsAnswer> {
     const { consumerId } = request
     this.#parts.fences.pass(this.#replica.info.groupId, { ...request, lookupOnly: request.isRetry })
-    await this.#takeBack(request)
+    await takeBack(this.#replica, request)
+    await dropAbandoned(this.#replica, consumerId)
     for (;;) {
       const projection = this.#replica.projection()
       // What is on its way was appended before this time, so it has to be here first.
@@ -53,15 +53,16 @@ export class TimeOrderedLeases {
       const onItsWay = projection.newestIndex
       await this.#replica.barrier()
       await this.#replica.appliedTo(onItsWay)
-      const { free, skipped, cursor } = this.#free(consumerId)
-      if (skipped > 0 && !request.skipDeleted) throw behindTheStart(this.#replica, { position: cursor })
+      const { skipped, cursor } = this.#leases(consumerId)
+      if (skipped > 0 && !request.skipDeleted)
+        throw behindTheStart(this.#replica, { position: Math.max(this.#replica.logStart - skipped, 0) })
       const gaps: Gap[] = []
-      const arrivals = await this.#look(free, { ...request, completeTo }, gaps)
+      const arrivals = await this.#look({ ...request, completeTo }, gaps)
       if (gaps.length > 0) {
         await passGaps(this.#replica, { consumerId, now: this.#replica.appendTime }, gaps)
         continue
       }
-      const newest = await this.#newest(request, cursor, free)
+      const newest = await this.#newest(request, cursor)
       // Else some were deleted meanwhile.
       if (arrivals !== undefined && newest !== undefined) return { ...arrivals, newest, now: completeTo }
     }
@@ -72,7 +73,7 @@ export class TimeOrderedLeases {
     const { consumerId, requestId, holder } = request
     const { groupId } = this.#replica.info
     this.#parts.fences.pass(groupId, { ...request, lookupOnly: false })
-    await this.#takeBack(request)
+    await takeBack(this.#replica, request)
     const found: MessageRange[] = []
     for (const { from, to } of request.ranges) {
       const range = await this.#parts.reader.readExactly(this.#replica, from, to)
@@ -84,48 +85,52 @@ export class TimeOrderedLeases {
     const now = this.#replica.appendTime
     const until = now + Math.min(request.leaseMs, LEASE_MS_MAX)
     for (const range of found)
-      for (const piece of this.#free(consumerId).free) {
-        const [from, to] = [Math.max(piece.from, range.from), Math.min(piece.to, range.to)]
-        if (from >= to) continue
-        const { earlier } = piece
+      for (const { from, to: end, earlier } of this.#available(consumerId, range.from)) {
+        if (from >= range.to) break
+        const to = Math.min(end, range.to)
         // It came back from another reader since it was chosen. The next call sees how often it was delivered.
         if (!request.isAlone && isLastDelivery((earlier?.deliveries ?? 0) + 1, request.deliveriesMax))
           continue
-        const { cursor, skipped } = this.#free(consumerId)
-        const next = cursor + skipped
-        if (from > next) {
-          const waiting = { from: next, to: from }
-          const decided = this.#replica.moveCursor({ kind: 'set-aside', consumerId, ...waiting })
-          leased.setAside(waiting, { skipped, decided })
+        const { cursor, skipped } = this.#leases(consumerId)
+        if (from > cursor) {
+          const passed = { kind: 'set-aside', consumerId, from: cursor, to: from } as const
+          leased.proposed(passed, { skipped: 0, decided: this.#replica.moveCursor(passed) })
         }
         const decided = this.#replica.moveCursor({
-          ...{ kind: 'lease', consumerId, requestId, holder, from, to },
-          ...{ at: now, until },
+          kind: 'lease',
+          consumerId,
+          requestId,
+          holder,
+          from,
+          to,
+          at: now,
+          until,
         })
         const part = partOf(range, from, to)
         settleGaps(this.#replica, request, gapsIn(part))
-        const given = { decided, skipped: from === next ? skipped : 0 }
-        if (part.count === 0) leased.setAside(part, given)
-        else leased.add(part, { ...given, earlier, now, isDead: false })
+        leased.proposed(part, { decided, skipped })
+        if (part.count > 0) leased.add(part, { earlier, now, isDead: false })
       }
     this.#delivered.delivered(groupId, consumerId, request.newest)
     await leased.committed()
     return leased.answer()
   }
 
-  /** What an earlier try of the call has: its answer did not arrive. */
-  async #takeBack({
-    consumerId,
-    requestId,
-    holder,
-  }: Pick<LeaseChosenRequest, 'consumerId' | 'requestId' | 'holder'>): Promise<void> {
-    if (this.#replica.projection().countLeased(consumerId, requestId) === 0) return
-    const released = { consumerId, requestId, holder, from: 0, orEarlier: true }
-    await this.#replica.moveCursor({ kind: 'release', ...released })
+  #leases(consumerId: number): ConsumerLeases {
+    return this.#replica.projection().leases(consumerId, this.#replica.appendTime)
   }
 
-  #free(consumerId: number): FreeMessages {
-    return this.#replica.projection().free(consumerId, this.#replica.appendTime)
+  /** Yields what can be leased from an offset on, in offset order, each as of the moment when it is yielded. */
+  *#available(consumerId: number, offset: number): Generator<Available> {
+    for (
+      let next = this.#leases(consumerId).next(offset);
+      next.from < Infinity;
+      next = this.#leases(consumerId).next(next.to)
+    ) {
+      // Rejected messages are leased by the mover of dead letters.
+      if (next.earlier?.isDead !== true) yield next
+      if (next.earlier === undefined) return
+    }
   }
 
   /**
@@ -133,7 +138,6 @@ export class TimeOrderedLeases {
    * @returns `undefined` when messages were deleted meanwhile
    */
   async #look(
-    free: FreeMessages['free'],
     request: ArrivalsRequest & { readonly completeTo: number },
     gaps: Gap[],
   ): Promise<Pick<ArrivalsAnswer, 'arrivals' | 'completeTo'> | undefined> {
@@ -141,7 +145,7 @@ export class TimeOrderedLeases {
     const arrivals: Arrival[] = []
     let bytes = 0
     let appendedAt = 0
-    for (const { from, to, earlier } of free)
+    for (const { from, to, earlier } of this.#available(request.consumerId, 0))
       for (let at = from; at < Math.min(to, this.#replica.nextOffset);) {
         const isFull = arrivals.length >= ARRIVALS_MAX || bytes >= LOOK_BYTES_MAX
         const isCovered = appendedAt > (arrivals[0]?.appendedAt ?? appendedAt) + windowMs
@@ -176,16 +180,12 @@ export class TimeOrderedLeases {
   }
 
   /** The latest time of a message that the consumer was given; `undefined` when some were deleted meanwhile. */
-  async #newest(
-    { consumerId, windowMs }: ArrivalsRequest,
-    cursor: number,
-    free: readonly ChosenRange[],
-  ): Promise<number | undefined> {
+  async #newest({ consumerId, windowMs }: ArrivalsRequest, cursor: number): Promise<number | undefined> {
     const { groupId } = this.#replica.info
     const known = this.#delivered.get(groupId, consumerId)
     if (known !== undefined) return known
     const wasGiven = (offset: number): boolean =>
-      offset < cursor && !free.some(({ from, to }) => from <= offset && offset < to)
+      offset < cursor && this.#leases(consumerId).next(offset).from !== offset
     let newest = 0
     for (let at = Math.max(this.#replica.logStart, cursor - BEFORE_MAX); at < cursor;) {
       const bounds = { bytesMax: READ_BYTES, messagesMax: cursor - at }

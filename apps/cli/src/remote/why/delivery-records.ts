@@ -16,7 +16,7 @@ export interface ConsumerRecord {
   } | null
   /** Offset of the next message that was never delivered. */
   readonly cursor: number
-  /** Messages before the cursor that are not done. */
+  /** Messages before the cursor that are not done. They include the one that was asked for, if it is not. */
   readonly open: readonly OpenMessages[]
 }
 
@@ -33,6 +33,8 @@ interface OpenMessages {
     readonly deliveredAt: readonly number[]
     /** Present once a reader has given them back. */
     readonly error?: string
+    /** It is in the dead-letter topic, and blocks its key or partition. */
+    readonly isParked?: boolean
   }
 }
 
@@ -54,6 +56,22 @@ const CONSUMERS = `SELECT c.id::float8, c.group_name, c.ack, c.paused, c.leases,
   FROM consumers c LEFT JOIN consumer_cursors p ON p.consumer_id = c.id AND p.group_id = $1
   WHERE c.topic = $2 ORDER BY c.id LIMIT ${CONSUMERS_MAX}`
 
+/** The leases that may hold an offset: the range that starts nearest before it, and the backlogs of keys that list it. */
+const LEASES = `SELECT c.consumer_id::float8 AS consumer, l.lease
+  FROM consumer_cursors c, LATERAL (
+    (SELECT lease FROM consumer_leases WHERE (group_id, consumer_id) = (c.group_id, c.consumer_id) AND first_offset <= $2
+      ORDER BY first_offset DESC LIMIT 1)
+    UNION
+    SELECT lease FROM consumer_leases WHERE (group_id, consumer_id) = (c.group_id, c.consumer_id) AND first_offset <= $2
+      AND CASE WHEN state = 'blocked' THEN lease::jsonb -> 'offsets' @> to_jsonb($2::bigint) END
+  ) l WHERE c.group_id = $1`
+
+interface MessagePlace {
+  readonly topic: string
+  readonly number: number
+  readonly offset: number
+}
+
 interface Found {
   readonly appliedIndex: bigint
   readonly record: PartitionRecord
@@ -65,20 +83,22 @@ interface Found {
  */
 export async function deliveryRecords(
   databases: readonly BrokerDatabase[],
-  topic: string,
-  number: number,
+  message: MessagePlace,
 ): Promise<PartitionRecord | undefined> {
   let newest: Found | undefined
   for (const { database } of databases) {
     // The replicas on other brokers say the same.
-    const found = await readRecord(database, topic, number).catch(() => undefined)
+    const found = await readRecord(database, message).catch(() => undefined)
     if (found !== undefined && (newest === undefined || found.appliedIndex > newest.appliedIndex))
       newest = found
   }
   return newest?.record
 }
 
-async function readRecord(database: string, topic: string, number: number): Promise<Found | undefined> {
+async function readRecord(
+  database: string,
+  { topic, number, offset }: MessagePlace,
+): Promise<Found | undefined> {
   checkRootCertificate(database)
   const client = new pg.Client({
     connectionString: database,
@@ -94,6 +114,7 @@ async function readRecord(database: string, topic: string, number: number): Prom
     const [partition] = rows
     if (partition === undefined) return undefined
     const consumers = await client.query<ConsumerRow>(CONSUMERS, [partition.group_id, topic])
+    const leased = await readLeases(client, partition.group_id, offset)
     return {
       appliedIndex: BigInt(partition.applied_index),
       record: {
@@ -101,7 +122,7 @@ async function readRecord(database: string, topic: string, number: number): Prom
         end: partition.next_offset,
         consumers: consumers.rows.map(({ id, group_name: group, leases: terms, grants, ...rest }) => ({
           ...{ consumer: id, group, terms, ...rest },
-          open: grants.filter(({ released }) => released === true),
+          open: [...grants.filter(({ released }) => released === true), ...(leased.get(id) ?? [])],
         })),
       },
     }
@@ -109,6 +130,35 @@ async function readRecord(database: string, topic: string, number: number): Prom
     await client.end().catch(() => undefined)
   }
 }
+
+/** Returns the state of one message by consumer, from the rows that brokers write from feature level 5 on. */
+async function readLeases(
+  client: pg.Client,
+  groupId: number,
+  offset: number,
+): Promise<ReadonlyMap<number, readonly OpenMessages[]>> {
+  const found = new Map<number, readonly OpenMessages[]>()
+  if ((await client.query("SELECT WHERE to_regclass('consumer_leases') IS NOT NULL")).rowCount === 0)
+    return found
+  const { rows } = await client.query<{ consumer: number; lease: string }>(LEASES, [groupId, offset])
+  for (const { consumer, lease: json } of rows) {
+    const stored = JSON.parse(json) as StoredLease
+    if (stored.state === 'blocked' ? !stored.offsets.includes(offset) : stored.to <= offset) continue
+    const lease =
+      stored.state === 'blocked'
+        ? { until: 0, deliveries: 0, deliveredAt: [] }
+        : { ...stored, isParked: stored.state === 'parked' }
+    found.set(consumer, [{ from: offset, to: offset + 1, lease }])
+  }
+  return found
+}
+
+type StoredLease =
+  | { readonly state: 'blocked'; readonly offsets: readonly number[] }
+  | (NonNullable<OpenMessages['lease']> & {
+      readonly state: 'ready' | 'leased' | 'backing-off' | 'parked'
+      readonly to: number
+    })
 
 interface PartitionRow {
   readonly group_id: number

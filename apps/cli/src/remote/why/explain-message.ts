@@ -62,7 +62,10 @@ function explainTo(consumer: ConsumerRecord, offset: number, now: number): reado
   if (lease === undefined)
     return [`${who} gets it again: the answer with it did not reach the reader.`, ...pause]
   if (lease.deliveries === 0)
-    return [`${who} has not got it: it waits until the earlier messages of its key are done.`, ...pause]
+    return [
+      `${who} has not got it: it was released unprocessed, or it waits until the earlier messages of its key are done.`,
+      ...pause,
+    ]
   const times = lease.deliveredAt.map(timeText).join(', ')
   const limit = consumer.terms === null ? '' : ` of at most ${consumer.terms.deliveriesMax}`
   return [
@@ -84,9 +87,11 @@ function reasonOf({ terms }: ConsumerRecord, { error, deliveries, until }: Lease
   return `No reader gave it back: ${deliveries === 1 ? 'its reader' : 'a reader'} did not acknowledge it within ${limit}.`
 }
 
-function nextOf({ terms }: ConsumerRecord, { deliveries, until }: Lease, now: number): string {
+function nextOf({ terms }: ConsumerRecord, { deliveries, until, isParked }: Lease, now: number): string {
+  if (isParked === true)
+    return 'It is a dead letter, and blocks the messages after it until it is redriven or discarded.'
   if (terms !== null && deliveries >= terms.deliveriesMax && until <= now)
-    return `That was its last delivery: with the next call it goes to the topic ${terms.deadLetterTopic}.`
+    return `That was its last delivery: it goes to the topic ${terms.deadLetterTopic}.`
   if (until <= now) return 'It is free: the next call gets it.'
   return `Nobody else gets it before ${timeText(until)}: a reader has it, or it rests after it was given back.`
 }

@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto'
+import type { LeaseRequest } from '@sluice/contracts'
 import type { Gap } from './partition-reader.js'
 import type { PartitionReplica } from './partition-replica.js'
 
@@ -31,4 +32,20 @@ export async function passGaps(
   )
   settleGaps(replica, { consumerId, requestId }, gaps)
   await Promise.all(leased)
+}
+
+/** Ends the expired leases of messages that retention has deleted, so that they count as skipped. Resolves once that is committed. */
+export function dropAbandoned(replica: PartitionReplica, consumerId: number): Promise<unknown> | undefined {
+  const messages = replica.projection().leases(consumerId, replica.appendTime).abandoned()
+  if (messages.length === 0) return undefined
+  return replica.moveCursor({ kind: 'nack', consumerId, messages, until: 0, error: '' })
+}
+
+/** Undoes what an earlier attempt of a request received, because its response was lost. Returns `undefined` when that is nothing. */
+export function takeBack(
+  replica: PartitionReplica,
+  { consumerId, requestId, holder }: Pick<LeaseRequest, 'consumerId' | 'requestId' | 'holder'>,
+): Promise<unknown> | undefined {
+  if (!replica.projection().leases(consumerId, replica.appendTime).hasReceived(requestId)) return undefined
+  return replica.moveCursor({ kind: 'release', consumerId, requestId, holder, from: 0, orEarlier: true })
 }

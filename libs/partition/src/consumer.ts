@@ -1,0 +1,155 @@
+import { unreachable } from '@sluice/foundation'
+import type { CursorOperation } from './cursor-operation.js'
+import {
+  blankCursor,
+  countUnread,
+  type CursorOutcome,
+  isHeldBy,
+  moveCursor,
+  type Unread,
+  unreadOf,
+} from './cursor.js'
+import type { LeasedMessages, LeaseOperation } from './leases/lease-operation.js'
+import { LeaseTable } from './leases/lease-table.js'
+import { countOf } from './leases/lease.js'
+import type { CursorRow } from './rows.js'
+
+/** What an operation gave to its request: the messages [from, to), after `skipped` deleted ones. */
+export interface MoveOutcome extends Omit<CursorOutcome, 'row'> {
+  /** Messages of a settlement that the request no longer holds, and that are not finished. */
+  readonly refused?: readonly LeasedMessages[]
+}
+
+/** One consumer in one partition: its cursor, and its leases if it acknowledges each message. */
+export class Consumer {
+  #row: CursorRow
+  #table: LeaseTable | undefined
+
+  constructor(row: CursorRow, table?: LeaseTable) {
+    this.#row = row
+    this.#table = table
+  }
+
+  get row(): CursorRow {
+    return this.#row
+  }
+
+  get table(): LeaseTable | undefined {
+    return this.#table
+  }
+
+  /** Takes constant time. */
+  copy(): Consumer {
+    return new Consumer(this.#row, this.#table && new LeaseTable(this.#table))
+  }
+
+  unread(logStart: number): Unread {
+    const unread = unreadOf(this.#row, logStart)
+    const first = this.#table?.index.firstOffset
+    return first === undefined ? unread : { ...unread, position: first, from: Math.max(first, logStart) }
+  }
+
+  /** Counts the messages before `end` that are kept and not finished. */
+  countUnread(bounds: { readonly logStart: number; readonly end: number }): number {
+    const unread = countUnread(this.#row, bounds)
+    if (this.#table === undefined) return unread
+    const { index } = this.#table
+    const { ready, leased, blocked, parked, 'backing-off': backingOff } = index.counts
+    const deleted = index.within(0, bounds.logStart).reduce((sum, lease) => sum + countOf(lease), 0)
+    return unread + ready + leased + backingOff + blocked + parked - deleted
+  }
+
+  /** Applies retention to the leases. @returns whether any of them was deleted */
+  trim(logStart: number): boolean {
+    if (this.#table === undefined || (this.#table.index.firstOffset ?? logStart) >= logStart) return false
+    this.#table.skipped += this.#table.dropBefore(logStart)
+    return true
+  }
+
+  apply(operation: CursorOperation, logStart: number): MoveOutcome {
+    switch (operation.kind) {
+      case 'grant':
+      case 'hold':
+      case 'return':
+      case 'set':
+      case 'release': {
+        const isHolder = (holder: number | undefined): boolean =>
+          operation.kind === 'release' && isHeldBy(holder, operation)
+        if (operation.kind === 'release' && this.#table?.takeBack(operation, isHolder, logStart) === true)
+          return this.#outcome(true)
+        const outcome = moveCursor(this.#row, operation, logStart)
+        this.#row = outcome.row
+        // Read managers reject cumulative acknowledgements of a consumer with leases, so this is a seek.
+        if (operation.kind === 'set' && outcome.changed && !operation.forwardOnly) this.#table?.clear()
+        return outcome
+      }
+      default:
+        return this.#applyToLeases(operation, logStart)
+    }
+  }
+
+  #applyToLeases(operation: LeaseOperation, logStart: number): MoveOutcome {
+    if (operation.kind === 'forget') {
+      this.#row = blankCursor(operation.consumerId)
+      this.#table?.clear()
+      return this.#outcome(true)
+    }
+    const table = (this.#table ??= new LeaseTable())
+    const { cursor } = this.#row
+    switch (operation.kind) {
+      case 'lease': {
+        const { from, to } = operation
+        if (from >= cursor ? !this.#pass(operation, logStart) : from >= to || !table.leaseAgain(operation))
+          return this.#outcome(false)
+        if (from >= cursor) table.leaseNew(operation)
+        const isForClient = operation.holder > 0 && operation.isDead !== true
+        return { changed: true, from, to, skipped: isForClient ? table.report(operation) : 0 }
+      }
+      case 'set-aside':
+      case 'block': {
+        const { from, to } = operation
+        if (!this.#pass(operation, logStart)) return this.#outcome(false)
+        if (operation.kind === 'set-aside') table.setAside(from, to, operation.key)
+        else for (const backlog of operation.keys) table.block(backlog)
+        return { changed: true, from, to, skipped: 0 }
+      }
+      case 'report-skipped':
+        if (cursor < logStart) this.#moveTo(logStart, logStart)
+        return { ...this.#outcome(true), skipped: table.report(operation) }
+      case 'redrive':
+        if (operation.offset < logStart || operation.offset >= cursor) return this.#outcome(false)
+        table.redrive(operation.offset, operation.key)
+        return this.#outcome(true)
+      case 'acknowledge':
+      case 'extend':
+      case 'nack':
+      case 'unlease':
+      case 'reject':
+      case 'park': {
+        const refused = table.settle(operation, operation.messages, logStart)
+        for (const one of operation.messages)
+          if (one.to > cursor) refused.push({ ...one, from: Math.max(one.from, cursor) })
+        return { ...this.#outcome(true), refused }
+      }
+      default:
+        return unreachable(operation)
+    }
+  }
+
+  /** Moves the cursor over [from, to). @returns false, without a change, unless those are the next messages */
+  #pass({ from, to }: { readonly from: number; readonly to: number }, logStart: number): boolean {
+    if (from >= to || from !== Math.max(this.#row.cursor, logStart)) return false
+    this.#moveTo(to, logStart)
+    return true
+  }
+
+  #moveTo(cursor: number, logStart: number): void {
+    this.#table!.skipped += Math.max(logStart - this.#row.cursor, 0)
+    this.#row = { consumerId: this.#row.consumerId, cursor, grants: this.#row.grants }
+  }
+
+  #outcome(changed: boolean): MoveOutcome {
+    const { cursor } = this.#row
+    return { changed, from: cursor, to: cursor, skipped: 0 }
+  }
+}

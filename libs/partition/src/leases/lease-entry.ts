@@ -1,0 +1,257 @@
+import { BrokerError } from '@sluice/domain'
+import { unreachable } from '@sluice/foundation'
+import { readRequestId, REQUEST_ID_BYTES, writeRequestId } from '../request-id.js'
+import { VARINT_BYTES_MAX, VarintReader, writeVarint } from '../varint.js'
+import type { KeyBacklog, LeasedMessages, LeaseOperation } from './lease-operation.js'
+
+/*
+ *     lease     :  8 | operation                     feature level 4, ops 1 to 8
+ *     leases    : 10 | operation | operation | …     feature level 5
+ *     operation : op u8 | consumer | fields of the op
+ *
+ *      1 lease               request | from | to | holder | at | until
+ *      2 acknowledge         messages
+ *      3 extend              until | messages
+ *      4 nack                until | error | messages
+ *      5 lease with a key    as 1 | key
+ *      6 set aside, blocked  from | to | key
+ *      7 forget
+ *      8 set aside, ready    from | to
+ *      9 lease of the dead   as 1
+ *     10 unlease             messages
+ *     11 reject              error | stack | messages
+ *     12 park                messages
+ *     13 block               from | to | count × (key | count × distance from the previous offset, at first from `from`)
+ *     14 report skipped      request | holder
+ *     15 redrive             offset
+ *     16 redrive with a key  offset | key
+ *
+ * Every number is a varint, a request id is 16 bytes, and a string is its length and UTF-8.
+ * `messages` is count × (request | from | to).
+ */
+export const LEASE = 8
+export const LEASES = 10
+
+const Op = {
+  LEASE: 1,
+  ACKNOWLEDGE: 2,
+  EXTEND: 3,
+  NACK: 4,
+  LEASE_KEY: 5,
+  SET_ASIDE_KEY: 6,
+  FORGET: 7,
+  SET_ASIDE: 8,
+  LEASE_DEAD: 9,
+  UNLEASE: 10,
+  REJECT: 11,
+  PARK: 12,
+  BLOCK: 13,
+  REPORT_SKIPPED: 14,
+  REDRIVE: 15,
+  REDRIVE_KEY: 16,
+} as const
+
+type Field = number | string | { readonly requestId: string }
+
+/** Returns an entry with one operation. It has the form of feature level 4 unless the operation needs level 5. */
+export function encodeLease(operation: LeaseOperation): Uint8Array {
+  const [op, ...rest] = fieldsOf(operation)
+  const fields = [operation.consumerId, ...rest]
+  const bytes = new Uint8Array(fields.reduce((sum: number, field) => sum + bytesMaxOf(field), 2))
+  bytes[0] = op > Op.SET_ASIDE ? LEASES : LEASE
+  bytes[1] = op
+  let at = 2
+  for (const field of fields)
+    if (typeof field === 'number') at = writeVarint(bytes, at, field)
+    else if (typeof field === 'string') {
+      const text = Buffer.from(field)
+      at = writeVarint(bytes, at, text.length)
+      bytes.set(text, at)
+      at += text.length
+    } else {
+      writeRequestId(bytes, at, field.requestId)
+      at += REQUEST_ID_BYTES
+    }
+  return bytes.slice(0, at)
+}
+
+/** Returns one entry of feature level 5 with the operations of several, in their order. */
+export function joinLeases(entries: readonly Uint8Array[]): Uint8Array {
+  const bytes = new Uint8Array(entries.reduce((sum, { length }) => sum + length - 1, 1))
+  bytes[0] = LEASES
+  let at = 1
+  for (const entry of entries) for (let i = 1; i < entry.length; i++) bytes[at++] = entry[i]!
+  return bytes
+}
+
+function bytesMaxOf(field: Field): number {
+  if (typeof field === 'object') return REQUEST_ID_BYTES
+  return VARINT_BYTES_MAX + (typeof field === 'string' ? Buffer.byteLength(field) : 0)
+}
+
+function fieldsOf(operation: LeaseOperation): readonly [op: number, ...fields: Field[]] {
+  switch (operation.kind) {
+    case 'lease': {
+      const { from, to, holder, at, until, key, isDead } = operation
+      const fields = [operation, from, to, holder, at, until]
+      if (isDead === true) return [Op.LEASE_DEAD, ...fields]
+      return key === undefined ? [Op.LEASE, ...fields] : [Op.LEASE_KEY, ...fields, key]
+    }
+    case 'set-aside': {
+      const { from, to, key } = operation
+      return key === undefined ? [Op.SET_ASIDE, from, to] : [Op.SET_ASIDE_KEY, from, to, key]
+    }
+    case 'block': {
+      const { from, to, keys } = operation
+      const backlogs = keys.flatMap(({ key, offsets }) => [
+        key,
+        offsets.length,
+        ...offsets.map((offset, i) => offset - (offsets[i - 1] ?? from)),
+      ])
+      return [Op.BLOCK, from, to, keys.length, ...backlogs]
+    }
+    case 'report-skipped':
+      return [Op.REPORT_SKIPPED, operation, operation.holder]
+    case 'redrive':
+      return operation.key === undefined
+        ? [Op.REDRIVE, operation.offset]
+        : [Op.REDRIVE_KEY, operation.offset, operation.key]
+    case 'forget':
+      return [Op.FORGET]
+    case 'acknowledge':
+      return [Op.ACKNOWLEDGE, ...messageFields(operation.messages)]
+    case 'extend':
+      return [Op.EXTEND, operation.until, ...messageFields(operation.messages)]
+    case 'nack':
+      return [Op.NACK, operation.until, operation.error, ...messageFields(operation.messages)]
+    case 'unlease':
+      return [Op.UNLEASE, ...messageFields(operation.messages)]
+    case 'reject':
+      return [Op.REJECT, operation.error, operation.stack, ...messageFields(operation.messages)]
+    case 'park':
+      return [Op.PARK, ...messageFields(operation.messages)]
+    default:
+      return unreachable(operation)
+  }
+}
+
+function messageFields(messages: readonly LeasedMessages[]): readonly Field[] {
+  const fields: Field[] = [messages.length]
+  for (const one of messages) fields.push(one, one.from, one.to)
+  return fields
+}
+
+/** Decodes both kinds of entry. @throws BrokerError CORRUPT_BATCH */
+export function decodeLeases(bytes: Uint8Array): readonly LeaseOperation[] {
+  if (bytes[0] === LEASE && bytes[1]! > Op.SET_ASIDE)
+    throw new BrokerError('CORRUPT_BATCH', `lease operation of unknown kind ${bytes[1]}`)
+  const reader = new FieldReader(bytes)
+  const operations = [readOperation(reader)]
+  while (bytes[0] === LEASES && !reader.isAtEnd) operations.push(readOperation(reader))
+  if (!reader.isAtEnd)
+    throw new BrokerError('CORRUPT_BATCH', `a lease operation does not take ${bytes.length} bytes`)
+  return operations
+}
+
+function readOperation(reader: FieldReader): LeaseOperation {
+  const op = reader.byte()
+  const consumerId = reader.number()
+  switch (op) {
+    case Op.LEASE:
+    case Op.LEASE_KEY:
+    case Op.LEASE_DEAD: {
+      const requestId = reader.requestId()
+      const [from, to, holder, at, until] = [
+        reader.number(),
+        reader.number(),
+        reader.number(),
+        reader.number(),
+        reader.number(),
+      ]
+      const lease = { kind: 'lease', consumerId, requestId, from, to, holder, at, until } as const
+      if (op === Op.LEASE) return lease
+      return op === Op.LEASE_KEY ? { ...lease, key: reader.number() } : { ...lease, isDead: true }
+    }
+    case Op.SET_ASIDE:
+      return { kind: 'set-aside', consumerId, from: reader.number(), to: reader.number() }
+    case Op.SET_ASIDE_KEY:
+      return {
+        kind: 'set-aside',
+        consumerId,
+        from: reader.number(),
+        to: reader.number(),
+        key: reader.number(),
+      }
+    case Op.BLOCK: {
+      const [from, to] = [reader.number(), reader.number()]
+      return { kind: 'block', consumerId, from, to, keys: reader.list(() => readBacklog(reader, from)) }
+    }
+    case Op.REPORT_SKIPPED:
+      return { kind: 'report-skipped', consumerId, requestId: reader.requestId(), holder: reader.number() }
+    case Op.REDRIVE:
+      return { kind: 'redrive', consumerId, offset: reader.number() }
+    case Op.REDRIVE_KEY:
+      return { kind: 'redrive', consumerId, offset: reader.number(), key: reader.number() }
+    case Op.FORGET:
+      return { kind: 'forget', consumerId }
+    case Op.ACKNOWLEDGE:
+      return { kind: 'acknowledge', consumerId, messages: reader.messages() }
+    case Op.EXTEND:
+      return { kind: 'extend', consumerId, until: reader.number(), messages: reader.messages() }
+    case Op.NACK:
+      return {
+        kind: 'nack',
+        consumerId,
+        until: reader.number(),
+        error: reader.text(),
+        messages: reader.messages(),
+      }
+    case Op.UNLEASE:
+      return { kind: 'unlease', consumerId, messages: reader.messages() }
+    case Op.REJECT:
+      return {
+        kind: 'reject',
+        consumerId,
+        error: reader.text(),
+        stack: reader.text(),
+        messages: reader.messages(),
+      }
+    case Op.PARK:
+      return { kind: 'park', consumerId, messages: reader.messages() }
+    default:
+      throw new BrokerError('CORRUPT_BATCH', `lease operation of unknown kind ${op}`)
+  }
+}
+
+function readBacklog(reader: FieldReader, from: number): KeyBacklog {
+  let offset = from
+  return { key: reader.number(), offsets: reader.list(() => (offset += reader.number())) }
+}
+
+class FieldReader extends VarintReader {
+  readonly #bytes: Uint8Array
+
+  constructor(bytes: Uint8Array) {
+    super(bytes, 1)
+    this.#bytes = bytes
+  }
+
+  requestId(): string {
+    return readRequestId(this.#bytes, this.skip(REQUEST_ID_BYTES))
+  }
+
+  text(): string {
+    const start = this.skip(this.number())
+    return Buffer.from(this.#bytes.subarray(start, this.at)).toString('utf8')
+  }
+
+  messages(): readonly LeasedMessages[] {
+    return this.list(() => ({ requestId: this.requestId(), from: this.number(), to: this.number() }))
+  }
+
+  list<Element>(read: () => Element): readonly Element[] {
+    const elements: Element[] = []
+    for (let count = this.number(); count > 0; count--) elements.push(read())
+    return elements
+  }
+}

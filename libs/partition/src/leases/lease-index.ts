@@ -1,0 +1,202 @@
+import sortedBTree from 'sorted-btree'
+import { countOf, historyOf, isExpired, type Lease, type LeaseRange, NO_REQUEST, sizeOf } from './lease.js'
+
+const BTree = sortedBTree.default
+type Tree<Key, Value> = InstanceType<typeof BTree<Key, Value>>
+/** The leases of an index are its keys. */
+type Sorted<Element> = Tree<Element, undefined>
+
+/** Expired leases that one call of `advance` makes available. */
+const ADVANCED_MAX = 10_000
+
+const byOffset = (a: number, b: number): number => a - b
+const byUntil = (a: LeaseRange, b: LeaseRange): number => a.until - b.until || a.from - b.from
+const byRequest = (a: LeaseRange, b: LeaseRange): number =>
+  a.requestId === b.requestId ? a.from - b.from : a.requestId < b.requestId ? -1 : 1
+/** A leased message comes first, so that a redriven earlier one waits for it. */
+const rankInKey = ({ state }: Lease): number => (state === 'leased' ? 0 : 1)
+const byKey = (a: Lease, b: Lease): number =>
+  a.key! - b.key! || rankInKey(a) - rankInKey(b) || a.from - b.from
+const attemptsOf = (lease: LeaseRange): number =>
+  lease.isDead === true ? Number.MAX_SAFE_INTEGER : lease.deliveries
+const byAttempts = (a: LeaseRange, b: LeaseRange): number => attemptsOf(b) - attemptsOf(a) || a.from - b.from
+
+/** A search key for the indexes. */
+function probe(state: LeaseRange['state'], from: number, key: number, requestId = NO_REQUEST): LeaseRange {
+  return { state, from, to: from, requestId, until: 0, deliveries: 0, deliveredAt: [], key }
+}
+
+/**
+ * The leases of one consumer in one partition. Every lookup and change takes logarithmic time, and a copy takes constant time.
+ *
+ * A lease is eligible when it is not parked, and has no key or is the first of its key. Eligible leases are either `waiting`
+ * for their time or `available`. That split follows the clock and is not replicated, so no log entry may depend on it.
+ */
+export class LeaseIndex {
+  readonly #all: Tree<number, Lease>
+  readonly #keyed: Sorted<Lease>
+  readonly #leased: Sorted<LeaseRange>
+  readonly #waiting: Sorted<LeaseRange>
+  readonly #available: Tree<number, Lease>
+  /** The available leases that had an attempt, with the most attempts first. */
+  readonly #failed: Sorted<LeaseRange>
+  readonly #counts: Record<Lease['state'] | 'untried' | 'bytes', number>
+  #advancedTo: number
+
+  /** @param source is copied */
+  constructor(source?: LeaseIndex) {
+    if (source === undefined) {
+      this.#all = new BTree(undefined, byOffset)
+      this.#keyed = new BTree(undefined, byKey)
+      this.#leased = new BTree(undefined, byRequest)
+      this.#waiting = new BTree(undefined, byUntil)
+      this.#available = new BTree(undefined, byOffset)
+      this.#failed = new BTree(undefined, byAttempts)
+      this.#counts = { ready: 0, leased: 0, 'backing-off': 0, blocked: 0, parked: 0, untried: 0, bytes: 0 }
+      this.#advancedTo = 0
+      return
+    }
+    this.#all = source.#all.clone()
+    this.#keyed = source.#keyed.clone()
+    this.#leased = source.#leased.clone()
+    this.#waiting = source.#waiting.clone()
+    this.#available = source.#available.clone()
+    this.#failed = source.#failed.clone()
+    this.#counts = { ...source.#counts }
+    this.#advancedTo = source.#advancedTo
+  }
+
+  /** Messages by state, those that had no attempt yet, and the estimated size of all leases. */
+  get counts(): Readonly<Record<Lease['state'] | 'untried' | 'bytes', number>> {
+    return this.#counts
+  }
+
+  get isEmpty(): boolean {
+    return this.#all.isEmpty
+  }
+
+  get firstOffset(): number | undefined {
+    return this.#all.minKey()
+  }
+
+  /** Returns the lease that starts at this offset. */
+  at(from: number): Lease | undefined {
+    return this.#all.get(from)
+  }
+
+  /** Returns the ranges that overlap [from, to) and the blocked messages that start there, in offset order. */
+  within(from: number, to: number): readonly Lease[] {
+    const before = this.#all.nextLowerPair(from)?.[1]
+    const found = before !== undefined && before.state !== 'blocked' && before.to > from ? [before] : []
+    const leases: Lease[] = found
+    this.#all.forRange(from, to, false, (_from, lease) => void leases.push(lease))
+    return leases
+  }
+
+  /** Returns the leases that a request holds, in offset order. */
+  heldBy(requestId: string): readonly LeaseRange[] {
+    const held: LeaseRange[] = []
+    const [low, high] = [probe('leased', 0, 0, requestId), probe('leased', Infinity, 0, requestId)]
+    this.#leased.forRange(low, high, false, (lease) => void held.push(lease))
+    return held
+  }
+
+  /** Iterates over the leases that any request holds. */
+  held(): Iterable<LeaseRange> {
+    return this.#leased.keys()
+  }
+
+  firstOfKey(key: number): Lease | undefined {
+    const first = this.#keyed.nextHigherKey(probe('leased', -1, key))
+    return first?.key === key ? first : undefined
+  }
+
+  /** Returns the last lease of the key that starts before `offset`, unless that is a leased one. */
+  lastOfKey(key: number, offset = Infinity): Lease | undefined {
+    const last = this.#keyed.nextLowerKey(probe('ready', offset, key))
+    return last?.key === key && last.state !== 'leased' ? last : undefined
+  }
+
+  /** Makes the leases available whose time is over. The queries below are as of this time. */
+  advance(now: number): void {
+    // A new leader's clock may be behind the one that this replica used in an earlier term.
+    if (now < this.#advancedTo)
+      for (const lease of this.#available.valuesArray()) {
+        this.#unschedule(lease)
+        this.#schedule(lease)
+      }
+    this.#advancedTo = now
+    for (let count = 0; count < ADVANCED_MAX && !this.#waiting.isEmpty; count++) {
+      const first = this.#waiting.minKey()!
+      const lease = first.until <= now ? first : this.#waiting.maxKey()!
+      if (!isExpired(lease.until, now)) return
+      this.#waiting.delete(lease)
+      this.#makeAvailable(lease)
+    }
+  }
+
+  /** Returns the first available lease that starts at `offset` or later. */
+  nextAvailable(offset: number): Lease | undefined {
+    return this.#available.getPairOrNextHigher(offset)?.[1]
+  }
+
+  isAvailable(lease: Lease): boolean {
+    return this.#available.get(lease.from) === lease
+  }
+
+  /** Iterates over the available leases that had an attempt, with the most attempts first. */
+  failed(): Iterable<LeaseRange> {
+    return this.#failed.keys()
+  }
+
+  /** Iterates over the leases and backoffs that have not ended, with the earliest end first. */
+  waiting(): Iterable<LeaseRange> {
+    return this.#waiting.keys()
+  }
+
+  add(lease: Lease): void {
+    this.#all.set(lease.from, lease)
+    this.#count(lease, 1)
+    if (lease.state === 'leased') this.#leased.set(lease, undefined)
+    if (lease.key !== undefined) {
+      const first = this.firstOfKey(lease.key)
+      this.#keyed.set(lease, undefined)
+      if (first !== undefined && byKey(first, lease) < 0) return
+      if (first !== undefined) this.#unschedule(first)
+    }
+    this.#schedule(lease)
+  }
+
+  remove(lease: Lease): void {
+    this.#all.delete(lease.from)
+    this.#count(lease, -1)
+    if (lease.state === 'leased') this.#leased.delete(lease)
+    this.#unschedule(lease)
+    if (lease.key === undefined) return
+    this.#keyed.delete(lease)
+    const first = this.firstOfKey(lease.key)
+    if (first !== undefined && byKey(lease, first) < 0) this.#schedule(first)
+  }
+
+  #schedule(lease: Lease): void {
+    if (lease.state === 'blocked' || lease.state === 'ready') this.#makeAvailable(lease)
+    else if (lease.state !== 'parked') this.#waiting.set(lease, undefined)
+  }
+
+  #makeAvailable(lease: Lease): void {
+    this.#available.set(lease.from, lease)
+    if (lease.state !== 'blocked' && attemptsOf(lease) > 0) this.#failed.set(lease, undefined)
+  }
+
+  #unschedule(lease: Lease): void {
+    const wasAvailable = this.#available.delete(lease.from)
+    if (lease.state !== 'blocked') (wasAvailable ? this.#failed : this.#waiting).delete(lease)
+  }
+
+  #count(lease: Lease, sign: 1 | -1): void {
+    const count = sign * countOf(lease)
+    this.#counts[lease.state] += count
+    if (historyOf(lease).deliveries === 0) this.#counts.untried += count
+    this.#counts.bytes += sign * sizeOf(lease)
+  }
+}

@@ -1,0 +1,281 @@
+import { unreachable } from '@sluice/foundation'
+import { LeaseIndex } from './lease-index.js'
+import type { KeyBacklog, LeasedMessages, LeaseOperation, Settlement } from './lease-operation.js'
+import {
+  countOf,
+  type Lease,
+  LEASE_ERROR_MAX,
+  LEASE_STACK_MAX,
+  type LeaseRange,
+  NO_HISTORY,
+  NO_REQUEST,
+} from './lease.js'
+
+/** Delivery times that a message keeps. */
+const TIMES_MAX = 16
+/** Offsets in one `BlockedMessages`. Delivering a message copies the rest of them. */
+const BLOCKED_TOGETHER_MAX = 128
+
+/** How many deleted messages a request was told of. */
+export interface SkipReport {
+  readonly requestId: string
+  readonly holder: number
+  readonly count: number
+}
+
+/** The changes of a table since the last flush. */
+export interface LeaseChanges {
+  readonly written: readonly Lease[]
+  /** The first offsets of the leases to delete. */
+  readonly removed: readonly number[] | 'all'
+}
+
+type LeaseOf = Extract<LeaseOperation, { readonly kind: 'lease' }>
+
+/** The unfinished messages of one consumer in one partition, and their transitions. The same calls give the same table. */
+export class LeaseTable {
+  /** Messages that retention deleted before the consumer finished them, and that no request was told of. */
+  skipped: number
+  /** The latest report. It is made again when its response is lost. */
+  lastReport: SkipReport | undefined
+  #index: LeaseIndex
+  /** For each first offset that changed since the last flush, whether the database has it. `undefined`: all of them changed. */
+  #changed: Map<number, boolean> | undefined
+
+  /** @param source is copied in constant time */
+  constructor(source?: LeaseTable) {
+    this.#index = new LeaseIndex(source?.index)
+    this.skipped = source?.skipped ?? 0
+    this.lastReport = source?.lastReport
+  }
+
+  get index(): LeaseIndex {
+    return this.#index
+  }
+
+  get isEmpty(): boolean {
+    return this.#index.isEmpty && this.skipped === 0 && this.lastReport === undefined
+  }
+
+  add(lease: Lease): void {
+    this.#touch(lease.from, false)
+    this.#index.add(lease)
+  }
+
+  /** Returns the changes since the last call. The first call returns everything. */
+  takeChanges(): LeaseChanges {
+    const changed = this.#changed
+    this.#changed = new Map()
+    if (changed === undefined) return { written: this.#index.within(0, Infinity), removed: 'all' }
+    const written: Lease[] = []
+    const removed: number[] = []
+    for (const [from, isStored] of changed) {
+      const lease = this.#index.at(from)
+      if (lease !== undefined) written.push(lease)
+      else if (isStored) removed.push(from)
+    }
+    return { written, removed }
+  }
+
+  clear(): void {
+    this.#index = new LeaseIndex()
+    this.#changed = undefined
+    this.skipped = 0
+    this.lastReport = undefined
+  }
+
+  /** Leases messages at the cursor. */
+  leaseNew(operation: LeaseOf): void {
+    const { from, to, key } = operation
+    this.add(leased(ready(from, to, key), operation))
+  }
+
+  /** Leases messages of the table. @returns false, without a change, unless the table has all of them */
+  leaseAgain(operation: LeaseOf): boolean {
+    const { from, to } = operation
+    const found = this.#index.within(from, to)
+    const [first] = found
+    if (first?.state === 'blocked') {
+      if (first.from !== from || to !== from + 1) return false
+      this.#keepBlocked(first, first.offsets.slice(1))
+      this.add(leased(ready(from, to, first.key), operation))
+      return true
+    }
+    const ranges = found.filter((lease) => lease.state !== 'blocked')
+    const count = ranges.reduce((sum, range) => sum + Math.min(range.to, to) - Math.max(range.from, from), 0)
+    if (count !== to - from) return false
+    for (const range of ranges) this.add(leased(this.#cutOut(range, from, to), operation))
+    return true
+  }
+
+  setAside(from: number, to: number, key: number | undefined): void {
+    if (key === undefined) this.add(ready(from, to, undefined))
+    else this.block({ key, offsets: Array.from({ length: to - from }, (_, i) => from + i) })
+  }
+
+  /** @param backlog later than every message of the table */
+  block({ key, offsets }: KeyBacklog): void {
+    const last = this.#index.lastOfKey(key)
+    let all = offsets
+    if (last?.state === 'blocked' && last.offsets.length < BLOCKED_TOGETHER_MAX) {
+      this.#remove(last)
+      all = [...last.offsets, ...offsets]
+    }
+    for (let at = 0; at < all.length; at += BLOCKED_TOGETHER_MAX)
+      this.add({ state: 'blocked', from: all[at]!, key, offsets: all.slice(at, at + BLOCKED_TOGETHER_MAX) })
+  }
+
+  /** Tells a request of the skipped messages. @returns how many */
+  report({ requestId, holder }: Omit<SkipReport, 'count'>): number {
+    const count = this.skipped
+    if (count === 0) return 0
+    const earlier = this.lastReport?.requestId === requestId ? this.lastReport.count : 0
+    this.lastReport = { requestId, holder, count: earlier + count }
+    this.skipped = 0
+    return count
+  }
+
+  /**
+   * Settles the messages that no other request has received since. Finished messages stay finished.
+   * @returns the others
+   */
+  settle(settlement: Settlement, messages: readonly LeasedMessages[], logStart: number): LeasedMessages[] {
+    const refused: LeasedMessages[] = []
+    for (const { requestId, from, to } of messages)
+      for (const lease of this.#index.within(from, to)) {
+        const end = lease.state === 'blocked' ? lease.from + 1 : lease.to
+        if (lease.state !== 'blocked' && lease.requestId === requestId && maySettle(lease, settlement))
+          this.#put(settled(this.#cutOut(lease, from, to), settlement), logStart)
+        else refused.push({ requestId, from: Math.max(from, lease.from), to: Math.min(to, end) })
+      }
+    return refused
+  }
+
+  /**
+   * Undoes the deliveries of a request whose response was lost, from an offset on.
+   * @returns false when the request holds nothing
+   */
+  takeBack(
+    { requestId, from }: Omit<LeasedMessages, 'to'>,
+    isHolder: (holder: number | undefined) => boolean,
+    logStart: number,
+  ): boolean {
+    const held = this.#index.heldBy(requestId).filter(({ to, holder }) => to > from && isHolder(holder))
+    for (const range of held)
+      this.#put(settled(this.#cutOut(range, from, range.to), { kind: 'unlease' }), logStart)
+    const report = this.lastReport
+    if (report?.requestId !== requestId || from > 0 || !isHolder(report.holder)) return held.length > 0
+    this.skipped += report.count
+    this.lastReport = undefined
+    return true
+  }
+
+  redrive(offset: number, key: number | undefined): void {
+    for (const lease of this.#index.within(offset, offset + 1)) {
+      if (lease.state === 'blocked') return
+      this.#cutOut(lease, offset, offset + 1)
+    }
+    this.add(ready(offset, offset + 1, key))
+  }
+
+  /** Drops the messages before an offset, except leased ones: their worker may still finish them. @returns how many */
+  dropBefore(offset: number): number {
+    let count = 0
+    for (const lease of this.#index.within(0, offset))
+      if (lease.state === 'blocked') {
+        const kept = lease.offsets.filter((one) => one >= offset)
+        count += lease.offsets.length - kept.length
+        this.#keepBlocked(lease, kept)
+      } else if (lease.state !== 'leased') count += countOf(this.#cutOut(lease, 0, offset))
+      else if (lease.to > offset) this.add(this.#cutOut(lease, 0, offset))
+    return count
+  }
+
+  /** Adds a range that was settled. A deleted one cannot be redelivered, so it counts as skipped. */
+  #put(range: LeaseRange | undefined, logStart: number): void {
+    if (range === undefined) return
+    if (range.state !== 'leased' && range.from < logStart) this.skipped += countOf(range)
+    else this.add(range)
+  }
+
+  /** Removes the part of a range that lies in [from, to), and returns it. */
+  #cutOut(range: LeaseRange, from: number, to: number): LeaseRange {
+    this.#remove(range)
+    if (from <= range.from && range.to <= to) return range
+    if (range.from < from) this.add({ ...range, to: from })
+    if (to < range.to) this.add({ ...range, from: to })
+    return { ...range, from: Math.max(range.from, from), to: Math.min(range.to, to) }
+  }
+
+  #keepBlocked(lease: Lease & { readonly state: 'blocked' }, offsets: readonly number[]): void {
+    this.#remove(lease)
+    if (offsets.length > 0) this.add({ ...lease, from: offsets[0]!, offsets })
+  }
+
+  #remove(lease: Lease): void {
+    this.#touch(lease.from, true)
+    this.#index.remove(lease)
+    if (this.#changed?.get(lease.from) === false) this.#changed.delete(lease.from)
+  }
+
+  #touch(from: number, isStored: boolean): void {
+    if (this.#changed?.has(from) === false) this.#changed.set(from, isStored)
+  }
+}
+
+function ready(from: number, to: number, key: number | undefined): LeaseRange {
+  const range: LeaseRange = { state: 'ready', from, to, requestId: NO_REQUEST, until: 0, ...NO_HISTORY }
+  return key === undefined ? range : { ...range, key }
+}
+
+function leased(range: LeaseRange, { requestId, holder, at, until, isDead }: LeaseOf): LeaseRange {
+  if (isDead === true) return { ...range, state: 'leased', requestId, holder, until, isDead }
+  const deliveredAt = [...range.deliveredAt.slice(1 - TIMES_MAX), at]
+  return {
+    ...range,
+    state: 'leased',
+    requestId,
+    holder,
+    until,
+    deliveries: range.deliveries + 1,
+    deliveredAt,
+  }
+}
+
+/** An extension that arrives after a nack or a release must not hold the message back again. */
+function maySettle({ state }: LeaseRange, { kind }: Settlement): boolean {
+  return kind !== 'extend' || state === 'leased'
+}
+
+/** Returns `undefined` when the messages are finished. A retried settlement changes nothing. */
+function settled(range: LeaseRange, settlement: Settlement): LeaseRange | undefined {
+  if (settlement.kind === 'acknowledge') return undefined
+  if (settlement.kind === 'extend') return { ...range, until: settlement.until }
+  const { holder, ...unheld } = range
+  switch (settlement.kind) {
+    case 'nack':
+      return {
+        ...unheld,
+        state: 'backing-off',
+        until: settlement.until,
+        error: settlement.error.slice(0, LEASE_ERROR_MAX),
+      }
+    case 'unlease': {
+      if (holder === undefined) return range
+      const free = { ...unheld, state: 'ready', until: 0 } as const
+      if (range.isDead === true) return free
+      return { ...free, deliveries: range.deliveries - 1, deliveredAt: range.deliveredAt.slice(0, -1) }
+    }
+    case 'reject': {
+      const failure = {
+        error: settlement.error.slice(0, LEASE_ERROR_MAX),
+        stack: settlement.stack.slice(0, LEASE_STACK_MAX),
+      }
+      return { ...unheld, ...failure, state: 'ready', until: 0, isDead: true }
+    }
+    case 'park':
+      return { ...unheld, state: 'parked', until: 0, stack: '' }
+    default:
+      return unreachable(settlement)
+  }
+}

@@ -1,0 +1,84 @@
+/*
+ * The states of a message that a consumer with per-message acknowledgement has reached and not finished. A message after the
+ * consumer's cursor, and one that is finished, has no state.
+ *
+ *   after the cursor ── block ──▶ blocked
+ *          │                         │ lease, once no earlier message of its key is unfinished
+ *          │ lease                   ▼
+ *          └───────────────────▶  leased ── acknowledge ──▶ finished
+ *                                 │ ▲  │ ╰─ extend, or lease again after it expired
+ *                release, reject  │ │  │ nack                                  park
+ *                                 ▼ │  ▼                              leased ────────▶ parked ── discard ──▶ finished
+ *          redrive ──▶  ready ── lease ── backing-off                                    ╰─ redrive ──▶ ready
+ *
+ * A seek drops every state. Retention drops every state but `leased`, and counts the messages as skipped.
+ */
+
+/** The longest lease or backoff. A later end was set by a leader whose clock was ahead, and counts as expired. */
+export const LEASE_MS_MAX = 24 * 3_600_000
+/** Length of a handler's error message, in characters. */
+export const LEASE_ERROR_MAX = 200
+/** Length of a handler's stack trace, in characters. */
+export const LEASE_STACK_MAX = 4000
+/** The request id of messages that no request has received. */
+export const NO_REQUEST = '0'.repeat(32)
+
+/** The earlier deliveries of a message. */
+export interface DeliveryHistory {
+  /** Attempts so far. Released deliveries do not count. */
+  readonly deliveries: number
+  /** The times of the newest attempts, oldest first, in milliseconds since the epoch. */
+  readonly deliveredAt: readonly number[]
+  /** The error of the last nack. */
+  readonly error?: string
+  readonly stack?: string
+  /** The message gets no further attempt. It is leased only for the move to the dead-letter topic. */
+  readonly isDead?: true
+}
+
+export const NO_HISTORY: DeliveryHistory = { deliveries: 0, deliveredAt: [] }
+
+/** The consecutive messages [from, to), which share a state and a history. */
+export interface LeaseRange extends DeliveryHistory {
+  readonly state: 'ready' | 'leased' | 'backing-off' | 'parked'
+  readonly from: number
+  readonly to: number
+  /** The request that received them last. Only its ack ids settle them. */
+  readonly requestId: string
+  /** The attempt of that request which holds the lease. Present only while `leased`. */
+  readonly holder?: number
+  /** When the lease or the backoff ends on the leader's clock, in milliseconds since the epoch; otherwise 0. */
+  readonly until: number
+  /** The hash of the key, for a consumer with key order. A range with a key is one message. */
+  readonly key?: number
+}
+
+/** Messages of one key that were never delivered. They cost one number each, so a key can have a long backlog. */
+export interface BlockedMessages {
+  readonly state: 'blocked'
+  /** The first of `offsets`. */
+  readonly from: number
+  readonly key: number
+  /** Ascending, and never empty. */
+  readonly offsets: readonly number[]
+}
+
+export type Lease = LeaseRange | BlockedMessages
+
+export function countOf(lease: Lease): number {
+  return lease.state === 'blocked' ? lease.offsets.length : lease.to - lease.from
+}
+
+export function historyOf(lease: Lease): DeliveryHistory {
+  return lease.state === 'blocked' ? NO_HISTORY : lease
+}
+
+export function isExpired(until: number, now: number): boolean {
+  return until <= now || until > now + LEASE_MS_MAX
+}
+
+/** Estimates the size of a lease as JSON, which is also about what it takes in memory. */
+export function sizeOf(lease: Lease): number {
+  if (lease.state === 'blocked') return 100 + 10 * lease.offsets.length
+  return 200 + 14 * lease.deliveredAt.length + (lease.error?.length ?? 0) + (lease.stack?.length ?? 0)
+}

@@ -25,7 +25,7 @@ export class RunningLog {
   }
 
   static async start(...flags: readonly string[]): Promise<RunningLog> {
-    const cluster = await LocalCluster.start({ single: true, brokers: 1 })
+    const cluster = await LocalCluster.start({ single: true, brokers: 3 })
     const url = `http://127.0.0.1:${cluster.port}`
     const program = spawn(process.execPath, [PROGRAM, '--url', url, '--port', '0', ...flags])
     let output = ''

@@ -1,4 +1,12 @@
-import { authorizationOf, ManagerHeader, needsAt, type RelayedCall, relayedMethodOf } from '@sluice/contracts'
+import { randomBytes } from 'node:crypto'
+import {
+  authorizationOf,
+  ManagerHeader,
+  needsAt,
+  readCallFacts,
+  type RelayedCall,
+  relayedMethodOf,
+} from '@sluice/contracts'
 import type { Authorize } from '@sluice/service'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { type AccessControl, isForTopic } from './access-control.js'
@@ -9,6 +17,13 @@ const callers = new WeakMap<object, Caller>()
 /** Who makes the call; `undefined` without access control. */
 export function callerOf({ raw }: Pick<FastifyRequest, 'raw'>): Caller | undefined {
   return callers.get(raw)
+}
+
+/** Names the author of a change in the audit trail: the request id, which logs and the response have too, and the access key. */
+export function askerOf(request: Pick<FastifyRequest, 'headers' | 'raw'>): string {
+  const call = `request ${readCallFacts(request.headers).requestId ?? randomBytes(16).toString('hex')}`
+  const caller = callerOf(request)
+  return caller === undefined ? call : `${caller.name}, ${call}`
 }
 
 /** Load balancers ask for these with the keys of their clients, to answer calls of their own. */

@@ -207,12 +207,28 @@ const accessKeyFields = {
   burst: orNull(Type.Integer({ description: 'Calls at once after a pause' })),
 }
 
-/** By operation. */
+const ConsumerSettings = Type.Object(
+  {
+    auto_offset_reset: Type.String(),
+    lease_ms: Type.Optional(Type.Integer()),
+    deliveries_max: Type.Optional(Type.Integer()),
+    dead_letter_topic: Type.Optional(Type.String()),
+    on_dead_letter: Type.Optional(Type.String()),
+    retry_delay_ms: Type.Optional(Type.Integer()),
+    retry_backoff: Type.Optional(Type.String()),
+    retry_delay_max_ms: Type.Optional(Type.Integer()),
+    retry_jitter: Type.Optional(Type.Boolean()),
+    order: Type.Optional(Type.String()),
+    window_ms: Type.Optional(Type.Integer()),
+  },
+  { ...STRICT, description: 'The effective settings. All but auto_offset_reset need ack: each' },
+)
 const groupFields = {
   topic: Type.String(),
   consumer_id: Id('That all readers of the group share'),
   ack: Type.String(),
   paused: Type.Boolean(),
+  settings: ConsumerSettings,
 }
 const Positions = Type.Array(
   Type.Object(
@@ -281,6 +297,7 @@ export const ANSWERS = {
     consumer_id: Id('For consume calls'),
     topic: Type.String(),
     group: Type.Optional(Type.String()),
+    settings: Type.Optional(ConsumerSettings),
   }),
   listGroups: told({
     groups: Type.Array(Type.Object({ group: Type.String(), ...groupFields }, STRICT), {
@@ -301,6 +318,7 @@ export const ANSWERS = {
       ),
     ),
   }),
+  alterGroup: told({ group: Type.String(), topics: Type.Array(Type.Object(groupFields, STRICT)) }),
   deregisterConsumer: told({ consumer_id: Id('The consumer'), topic: Type.String() }),
   pauseConsumer: Paused,
   resumeConsumer: Paused,

@@ -1,8 +1,8 @@
-import { BrokerError, type LeaseTerms, toConsumerGroupName, type TopicName } from '@sluice/domain'
+import { BrokerError, toConsumerGroupName, type TopicName } from '@sluice/domain'
 import { CONSUMER_CALL_FIELDS, type ConsumerCall, consumerCallOf, memberOf } from './consumer-call.js'
-import { LEASE_TERMS_FIELDS, parseLeaseTerms } from './lease-terms.js'
+import { checkSettings, type NamedSettings, parseSettings, SETTINGS_FIELDS } from './consumer-settings.js'
 import { parsePartitionField } from './produce-request.js'
-import { RequestFields } from './request-fields.js'
+import { RequestFields, TOPIC_SPELLINGS } from './request-fields.js'
 import { toTimestamp } from './timestamp.js'
 
 /** Where a new consumer begins. */
@@ -18,12 +18,16 @@ export interface RegisterConsumerRequest {
    * a time, until it is acknowledged.
    */
   readonly ack: 'auto' | 'manual' | 'each'
-  /** With `each`, and only then. */
-  readonly leases: LeaseTerms | undefined
-  /** When messages were deleted before they were read: `earliest` goes on behind them, `none` is an error. */
-  readonly autoOffsetReset: 'earliest' | 'none'
+  readonly settings: NamedSettings
   /** The group that shares the consumer; absent: it is the caller's own. */
   readonly groupName: string | undefined
+}
+
+export interface AlterGroupRequest {
+  readonly groupName: string
+  /** Absent: every topic that the group reads. */
+  readonly topic: TopicName | undefined
+  readonly settings: NamedSettings
 }
 
 export interface ConsumeRequest extends ConsumerCall {
@@ -67,10 +71,10 @@ const REGISTER_FIELDS: ReadonlySet<string> = new Set([
   'topic',
   'start',
   'ack',
-  'auto_offset_reset',
   'group',
-  ...LEASE_TERMS_FIELDS,
+  ...SETTINGS_FIELDS,
 ])
+const ALTER_GROUP_FIELDS: ReadonlySet<string> = new Set([...TOPIC_SPELLINGS, ...SETTINGS_FIELDS])
 const CALL_FIELDS: ReadonlySet<string> = new Set(CONSUMER_CALL_FIELDS)
 const CONSUME_FIELDS: ReadonlySet<string> = new Set([
   ...CONSUMER_CALL_FIELDS,
@@ -88,14 +92,29 @@ export function parseRegisterConsumer(body: unknown): RegisterConsumerRequest {
   const fields = new RequestFields(body, REGISTER_FIELDS)
   const topic = fields.topic()
   const ack = fields.choice('ack', ['auto', 'manual', 'each'], 'auto')
+  const settings = parseSettings(fields)
+  if (ack !== 'each') checkSettings(settings, { topic })
   return {
     topic,
     topicField: fields.pick(['topic_name', 'topic']).field,
     start: toStart(fields.value('start') ?? 'earliest', 'start'),
     ack,
-    leases: parseLeaseTerms(fields, { topic, isAsked: ack === 'each' }),
-    autoOffsetReset: fields.choice('auto_offset_reset', ['earliest', 'none'], 'earliest'),
+    settings,
     groupName: fields.value('group') === undefined ? undefined : toConsumerGroupName(fields.value('group')),
+  }
+}
+
+export function parseAlterGroup(group: unknown, body: unknown): AlterGroupRequest {
+  const fields = new RequestFields(body, ALTER_GROUP_FIELDS)
+  if (SETTINGS_FIELDS.every((field) => fields.value(field) === undefined))
+    throw new BrokerError(
+      'INVALID_REQUEST',
+      `The request changes nothing. Name one of ${SETTINGS_FIELDS.join(', ')}.`,
+    )
+  return {
+    groupName: toConsumerGroupName(group),
+    topic: fields.pick(TOPIC_SPELLINGS).value === undefined ? undefined : fields.topic(),
+    settings: parseSettings(fields),
   }
 }
 

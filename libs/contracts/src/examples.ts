@@ -38,6 +38,7 @@ export const EXAMPLES: Readonly<Record<keyof typeof SCHEMAS, Example>> = {
   seek: { body: { ...consumer, to: '2026-02-28T09:30:00Z' } },
   listGroups: {},
   getGroup: { path: { group: 'billing' } },
+  alterGroup: { path: { group: 'billing' }, body: { topic_name: 'orders', deliveries_max: 10 } },
   lag: { query: consumer },
   size: { query: consumer },
   listPartitions: { path: topic },

@@ -111,6 +111,8 @@ export {
   parseAck,
   parseConsumeRequest,
   parseConsumerCall,
+  type AlterGroupRequest,
+  parseAlterGroup,
   parseRegisterConsumer,
   parseSeek,
   parseStreamRequest,
@@ -121,6 +123,7 @@ export {
   UNSETTLED_MESSAGES,
   WAIT_MS_MAX,
 } from './consumer-requests.js'
+export { checkSettings, type NamedSettings, newLeaseTerms } from './consumer-settings.js'
 export { ackIdOf, ackIdSuffix, type DeliveredMessage } from './ack-id.js'
 export type { ConsumerCall } from './consumer-call.js'
 export {

@@ -62,6 +62,12 @@ export const OPERATIONS = [
   { method: 'POST', path: '/consumer/seek', operation: 'seek', needs: ['consume:{topic}'] },
   { method: 'GET', path: '/groups', operation: 'listGroups', needs: ['view'] },
   { method: 'GET', path: '/groups/{group}', operation: 'getGroup', needs: ['view'] },
+  {
+    method: 'PATCH',
+    path: '/groups/{group}',
+    operation: 'alterGroup',
+    needs: ['consume:{topic}', 'admin:*'],
+  },
   { method: 'GET', path: '/consumer/lag', operation: 'lag', needs: ['consume:{topic}', 'view'] },
   { method: 'GET', path: '/size', operation: 'size', needs: ['consume:{topic}', 'view'] },
   { method: 'POST', path: '/broker', operation: 'addBroker', needs: ['admin:*'] },

@@ -39,6 +39,7 @@ export const REFUSALS: Readonly<Partial<Record<keyof typeof SCHEMAS, readonly Er
   lag: CONSUMER,
   size: CONSUMER,
   getGroup: ['GROUP_NOT_FOUND'],
+  alterGroup: ['GROUP_NOT_FOUND', 'GROUP_MISMATCH', 'CONSUMER_NOT_FOUND'],
   listPartitions: ['TOPIC_NOT_FOUND'],
   browseMessages: ['TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND', 'OFFSET_OUT_OF_RANGE'],
   redrive: ['TOPIC_NOT_FOUND'],

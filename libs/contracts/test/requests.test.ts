@@ -11,6 +11,7 @@ import {
   parseMaintenance,
   parseProduceRequest,
   parseRebalance,
+  newLeaseTerms,
   parseRegisterConsumer,
   parseSeek,
   parseSettingsChange,
@@ -270,20 +271,25 @@ describe('consumers', () => {
     expect(parseRegisterConsumer({ topic: 'a', start: 1000 })).toMatchObject({
       start: { kind: 'time', ms: 1000 },
     })
-    expect(parseRegisterConsumer({ topic: 'a' }).autoOffsetReset).toBe('earliest')
     const each = { topic: 'a', ack: 'each' }
-    expect(parseRegisterConsumer({ ...each, order: 'time' }).leases).toMatchObject({ windowMs: 1000 })
-    expect(parseRegisterConsumer({ ...each, order: 'time', window_ms: 50 }).leases?.windowMs).toBe(50)
+    const termsOf = (body: object): object => {
+      const { topic, settings } = parseRegisterConsumer(body)
+      return newLeaseTerms(topic, settings)
+    }
+    expect(termsOf({ ...each, order: 'time' })).toMatchObject({ windowMs: 1000 })
+    expect(termsOf({ ...each, order: 'time', window_ms: 50 })).toMatchObject({ windowMs: 50 })
     for (const [fields, field] of [
       [{ topic: 'a', order: 'time' }, 'order'],
       [{ topic: 'a', ack: 'manual', order: 'time' }, 'order'],
       [{ ...each, window_ms: 50 }, 'window_ms'],
       [{ ...each, order: 'time', window_ms: 0 }, 'window_ms'],
+      [{ ...each, on_dead_letter: 'block' }, 'on_dead_letter'],
+      [{ ...each, dead_letter_topic: 'a' }, 'dead_letter_topic'],
     ] as const)
-      expect(() => parseRegisterConsumer(fields)).toThrow(
-        expect.objectContaining({ code: 'INVALID_REQUEST', field }),
-      )
-    expect(parseRegisterConsumer({ topic: 'a', auto_offset_reset: 'none' }).autoOffsetReset).toBe('none')
+      expect(() => termsOf(fields)).toThrow(expect.objectContaining({ code: 'INVALID_REQUEST', field }))
+    expect(parseRegisterConsumer({ topic: 'a', auto_offset_reset: 'none' }).settings.autoOffsetReset).toBe(
+      'none',
+    )
     expect(() => parseRegisterConsumer({ topic: 'a', auto_offset_reset: 'latest' })).toThrow(
       refused('INVALID_REQUEST', 'auto_offset_reset'),
     )

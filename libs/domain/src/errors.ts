@@ -59,7 +59,10 @@ export const ERROR_CODES = {
   CONSUMER_NOT_FOUND: { retriable: false, summary: 'no consumer has this id' },
   CONSUMER_TOPIC_MISMATCH: { retriable: false, summary: 'the consumer is registered for another topic' },
   GROUP_NOT_FOUND: { retriable: false, summary: 'no topic has a consumer group of this name' },
-  GROUP_MISMATCH: { retriable: false, summary: 'the consumer group exists, with other settings' },
+  GROUP_MISMATCH: {
+    retriable: false,
+    summary: 'the consumer group has another value for a setting that cannot change',
+  },
   NO_MESSAGES: { retriable: true, summary: 'every partition is empty for this consumer, or it is paused' },
   OFFSET_OUT_OF_RANGE: {
     retriable: false,

@@ -29,6 +29,7 @@ export { ORIGIN_HEADER } from './dead-letter-origin.js'
 export { clockOffsetHeader, clockOffsetOf, correctedTimeOf, isBatchHeader } from './clock-offset.js'
 export { DURABILITIES, type Durability } from './durability.js'
 export { keyHashes } from './key-hashes.js'
+export { type LeaseChange, withLeaseChange } from './lease-change.js'
 export {
   LEASE_ORDERS,
   isLastDelivery,

@@ -87,7 +87,7 @@ export const ROUTES: readonly RouteRule[] = [
   { ...rule('read', '/consumer/leave', ['POST']), repeatable: always, leavesDoubt: never },
   rule('read', '/consumer/seek', ['POST']),
   rule('read', '/groups', ['GET']),
-  rule('read', '/groups/:group', ['GET']),
+  { ...rule('read', '/groups/:group', ['GET', 'PATCH']), repeatable: always },
   rule('read', '/consumer/lag', ['GET']),
   rule('read', '/size', ['GET']),
 ]

@@ -54,6 +54,7 @@ export { isClosing, openPartitions } from './entities/topic-partitions.js'
 export {
   APPEND_TIMES_LEVEL,
   LEADER_ACKS_LEVEL,
+  CONSUMER_CHANGES_LEVEL,
   CONSUMER_GROUPS_LEVEL,
   DELIVERY_STATES_LEVEL,
   DETAILED_AUDIT_LEVEL,
@@ -68,3 +69,4 @@ export {
   toFeatureRange,
 } from './entities/feature-level.js'
 export { changesBrokers } from './entities/entities.js'
+export { changedSettings, settingsOf } from './entities/consumer-settings.js'

@@ -1,12 +1,23 @@
 import type { ActivityReporter, MetadataFollower } from '@sluice/broker-client'
-import type { MembersAnswer, RegisterConsumerRequest } from '@sluice/contracts'
-import { BrokerError, type ConsumerId, type LeaseTerms } from '@sluice/domain'
+import {
+  type AlterGroupRequest,
+  checkSettings,
+  type MembersAnswer,
+  type NamedSettings,
+  type RegisterConsumerRequest,
+} from '@sluice/contracts'
+import { BrokerError, type ConsumerId, type TopicName } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
-import { type ConsumerInfo, CONSUMER_GROUPS_LEVEL } from '@sluice/metadata'
+import {
+  changedSettings,
+  CONSUMER_CHANGES_LEVEL,
+  CONSUMER_GROUPS_LEVEL,
+  type ConsumerInfo,
+} from '@sluice/metadata'
 import type { ConsumerOffsets, PartitionPosition } from './consumer-offsets.js'
 import type { MemberPartitions } from './leases/member-partitions.js'
 
-export interface GroupRegistration extends RegisterConsumerRequest {
+interface GroupRegistration extends RegisterConsumerRequest {
   readonly groupName: string
 }
 
@@ -17,6 +28,9 @@ export interface GroupPosition {
   /** Only where a partition has one reader at a time. */
   readonly readers: MembersAnswer | undefined
 }
+
+const RECREATE =
+  "This setting cannot change. Use the group's value or another group name, or delete the group, which loses its position."
 
 /** Readers that find the consumer that they share by the name of their group. */
 export class ConsumerGroups {
@@ -45,24 +59,50 @@ export class ConsumerGroups {
   }
 
   /**
-   * The group's consumer, which the first reader registers. Where it starts is up to that one; everything else must be the
-   * same for all.
-   * @throws BrokerError TOPIC_NOT_FOUND, GROUP_MISMATCH, UNSUPPORTED_VERSION
+   * Returns the group's consumer, which the first member registers and gives its start position. A later member changes
+   * the settings that it names.
+   * @param by the author of a change, for the audit trail
+   * @throws BrokerError TOPIC_NOT_FOUND, GROUP_MISMATCH, INVALID_REQUEST, UNSUPPORTED_VERSION
    */
-  async join(registration: GroupRegistration): Promise<ConsumerId> {
-    const { topic, groupName } = registration
+  async join(registration: GroupRegistration, by: string): Promise<ConsumerId> {
+    const { topic, groupName, ack, settings } = registration
     await this.#metadata.refresh()
     const consumer =
       this.#metadata.state.consumerOfGroup(topic, groupName) ?? (await this.#found(registration))
-    const different = differenceOf(consumer, registration)
-    if (different !== undefined)
-      throw new BrokerError(
-        'GROUP_MISMATCH',
-        `group ${groupName} of topic ${topic} has another ${different}; a reader that joins says the same as the first`,
-        { field: different, outcome: 'no' },
-      )
+    if (ack !== consumer.ack)
+      throw mismatch(consumer, { field: 'ack', from: consumer.ack, to: ack }, RECREATE)
+    checkChange(consumer, settings)
+    const [changed] = changedSettings(consumer, settings)
+    if (changed !== undefined) {
+      if (this.#metadata.state.settings.featureLevel < CONSUMER_CHANGES_LEVEL)
+        throw mismatch(
+          consumer,
+          changed,
+          `Use the group's value, or raise the cluster to feature level ${CONSUMER_CHANGES_LEVEL} to change it.`,
+        )
+      await this.#change(consumer, settings, by)
+    }
     this.#activity.seen('consumer', consumer.id)
     return consumer.id
+  }
+
+  /**
+   * Changes settings of a group. Nothing changes unless the settings fit the group in every topic concerned.
+   * @param authorize throws when the caller may not change the group in this topic
+   * @returns the group's consumers with their new settings
+   * @throws BrokerError GROUP_NOT_FOUND, GROUP_MISMATCH, INVALID_REQUEST, UNSUPPORTED_VERSION
+   */
+  async alter(
+    { groupName, topic, settings }: AlterGroupRequest,
+    { by, authorize }: { readonly by: string; readonly authorize: (topic: TopicName) => void },
+  ): Promise<readonly ConsumerInfo[]> {
+    const consumers = await this.#consumersOf(groupName, topic)
+    for (const consumer of consumers) {
+      authorize(consumer.topic)
+      checkChange(consumer, settings)
+    }
+    for (const consumer of consumers) await this.#change(consumer, settings, by)
+    return consumers.flatMap(({ id }) => this.#metadata.state.consumer(id) ?? [])
   }
 
   /** The consumers of all groups. */
@@ -73,9 +113,7 @@ export class ConsumerGroups {
 
   /** One group in each topic that it reads. @throws BrokerError GROUP_NOT_FOUND */
   async positions(groupName: string): Promise<readonly GroupPosition[]> {
-    const consumers = (await this.all()).filter((consumer) => consumer.groupName === groupName)
-    if (consumers.length === 0)
-      throw new BrokerError('GROUP_NOT_FOUND', `no topic has a group ${groupName}`, { field: 'group' })
+    const consumers = await this.#consumersOf(groupName)
     return Promise.all(
       consumers.map(async (consumer) => {
         const isShared = consumer.leases?.order === 'partition'
@@ -85,6 +123,22 @@ export class ConsumerGroups {
         ])
         return { consumer, partitions, readers }
       }),
+    )
+  }
+
+  async #consumersOf(groupName: string, topic?: TopicName): Promise<readonly ConsumerInfo[]> {
+    const consumers = (await this.all()).filter(
+      (consumer) => consumer.groupName === groupName && (topic === undefined || consumer.topic === topic),
+    )
+    if (consumers.length > 0) return consumers
+    const where = topic === undefined ? 'no topic has a' : `topic ${topic} has no`
+    throw new BrokerError('GROUP_NOT_FOUND', `${where} group ${groupName}`, { field: 'group' })
+  }
+
+  async #change({ id, topic }: ConsumerInfo, change: NamedSettings, by: string): Promise<void> {
+    await this.#metadata.propose(
+      { kind: 'alter-consumer', at: this.#clock.now(), id, topic, change, by },
+      { timeoutMs: this.#timeoutMs, repeatable: true },
     )
   }
 
@@ -113,31 +167,19 @@ export class ConsumerGroups {
   }
 }
 
-/** Name of the first field in which a registration differs from the group's consumer. */
-function differenceOf(consumer: ConsumerInfo, registration: GroupRegistration): string | undefined {
-  const wanted = settingsOf(registration)
-  return Object.entries(settingsOf(consumer)).find(([field, value]) => wanted[field] !== value)?.[0]
+/** The order cannot change, because the partitions track unfinished messages differently for each order. */
+function checkChange(consumer: ConsumerInfo, settings: NamedSettings): void {
+  const from = consumer.leases?.order ?? 'any'
+  const to = settings.order ?? from
+  if (to !== from) throw mismatch(consumer, { field: 'order', from, to }, RECREATE)
+  checkSettings(settings, consumer)
 }
 
-/** By the names that clients give them. */
-function settingsOf({
-  ack,
-  autoOffsetReset,
-  leases,
-}: Pick<GroupRegistration, 'ack' | 'autoOffsetReset'> & {
-  readonly leases?: LeaseTerms | undefined
-}): Readonly<Record<string, unknown>> {
-  return {
-    ack,
-    auto_offset_reset: autoOffsetReset,
-    lease_ms: leases?.leaseMs,
-    deliveries_max: leases?.deliveriesMax,
-    dead_letter_topic: leases?.deadLetterTopic,
-    retry_delay_ms: leases?.retry.delayMs,
-    retry_backoff: leases?.retry.growth,
-    retry_delay_max_ms: leases?.retry.delayMsMax,
-    retry_jitter: leases?.retry.jitter,
-    order: leases?.order ?? 'any',
-    window_ms: leases?.windowMs,
-  }
+function mismatch(
+  { groupName, topic }: ConsumerInfo,
+  { field, from, to }: ReturnType<typeof changedSettings>[number],
+  advice: string,
+): BrokerError {
+  const problem = `Group ${groupName!} of topic ${topic} has ${field} ${from}, but the request asks for ${to}.`
+  return new BrokerError('GROUP_MISMATCH', `${problem} ${advice}`, { field, outcome: 'no' })
 }

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import type { ActivityReporter, MetadataFollower, PartitionClient } from '@sluice/broker-client'
-import type { RegisterConsumerRequest, SeekTarget } from '@sluice/contracts'
+import { newLeaseTerms, type RegisterConsumerRequest, type SeekTarget } from '@sluice/contracts'
 import { BrokerError, type ConsumerId, toConsumerId, type TopicName } from '@sluice/domain'
 import { type Clock, delay } from '@sluice/foundation'
 import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
@@ -56,7 +56,8 @@ export class ConsumerOffsets {
    * @throws BrokerError TOPIC_NOT_FOUND
    */
   async register(registration: RegisterConsumerRequest): Promise<ConsumerId> {
-    const { topic, topicField, start, ack, leases, autoOffsetReset } = registration
+    const { topic, topicField, start, ack, settings } = registration
+    const leases = ack === 'each' ? newLeaseTerms(topic, settings) : undefined
     if (this.#metadata.state.topic(topic) === undefined) {
       await this.#metadata.refresh()
       if (this.#metadata.state.topic(topic) === undefined) throw topicNotFound(topic, topicField)
@@ -69,7 +70,7 @@ export class ConsumerOffsets {
         start: start.kind === 'time' ? { time: start.ms } : start.kind,
         ack,
         ...(leases === undefined ? {} : { leases }),
-        autoOffsetReset,
+        autoOffsetReset: settings.autoOffsetReset ?? 'earliest',
       },
       // A second try leaves at worst an id that nobody uses.
       { timeoutMs: this.#timeoutMs, repeatable: true },

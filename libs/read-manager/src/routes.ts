@@ -1,8 +1,10 @@
-import { type Caller, callerOf as keyHolderOf, type GuardedStreams } from '@sluice/access'
+import { askerOf, type Caller, callerOf as keyHolderOf, type GuardedStreams } from '@sluice/access'
 import {
   type MembersAnswer,
+  type NamedSettings,
   parseAck,
   parseAckMessages,
+  parseAlterGroup,
   parseBrowse,
   parseConsumerCall,
   parseConsumeRequest,
@@ -17,7 +19,7 @@ import {
 } from '@sluice/contracts'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { BrokerError, toConsumerGroupName, toTopicName } from '@sluice/domain'
-import type { ConsumerInfo } from '@sluice/metadata'
+import { type ConsumerInfo, settingsOf } from '@sluice/metadata'
 import type { TopicBrowser } from './browse/topic-browser.js'
 import { consumeAnswer } from './consume/consume-answer.js'
 import type { ConsumeService } from './consume/consume-service.js'
@@ -52,22 +54,25 @@ export function addRoutes(app: FastifyInstance, parts: RouteParts): void {
   addBrowseRoutes(app, parts)
 }
 
-function addConsumeRoutes(app: FastifyInstance, { consumeService, offsets, groups }: RouteParts): void {
+function addConsumeRoutes(
+  app: FastifyInstance,
+  { consumeService, offsets, groups, directory }: RouteParts,
+): void {
   app.post('/consumer/register', { schema: SCHEMAS.registerConsumer }, async (request) => {
     const registration = parseRegisterConsumer(request.body)
-    const { topic, groupName, leases } = registration
-    // What fails there is written to the dead-letter topic, which may be any.
-    if (leases !== undefined && leases.deadLetterTopic !== `${topic}.dead`)
-      checkPublishing(leases.deadLetterTopic, keyHolderOf(request))
+    const { topic, topicField, groupName, ack, settings } = registration
+    checkDeadLetterTopic(topic, settings, keyHolderOf(request))
     const consumerId =
       groupName === undefined
         ? await offsets.register(registration)
-        : await groups.join({ ...registration, groupName })
+        : await groups.join({ ...registration, groupName }, askerOf(request))
+    const consumer = await directory.consumer({ consumerId, topic, topicField })
     return {
       status: 'success',
       consumer_id: consumerId,
       topic,
       ...(groupName === undefined ? {} : { group: groupName }),
+      ...(ack === 'each' ? { settings: settingsOf(consumer) } : {}),
       message: `Consumer ID ${consumerId} subscribed to topic ${topic}`,
     }
   })
@@ -110,16 +115,21 @@ function addConsumeRoutes(app: FastifyInstance, { consumeService, offsets, group
   app.post('/consumer/consume', { schema: SCHEMAS.consumeByBody }, consume)
 }
 
+/** Failed messages are published to the dead-letter topic, which can be any topic. @throws BrokerError FORBIDDEN */
+function checkDeadLetterTopic(
+  topic: string,
+  { deadLetterTopic }: NamedSettings,
+  caller: Caller | undefined,
+): void {
+  if (deadLetterTopic !== undefined && deadLetterTopic !== `${topic}.dead`)
+    checkScope('publish', deadLetterTopic, caller)
+}
+
 /** @throws BrokerError FORBIDDEN */
-function checkPublishing(topic: string, caller: Caller | undefined): void {
-  if (caller?.grants.mayPublish(topic) === false)
-    throw new BrokerError(
-      'FORBIDDEN',
-      `${caller.name} does not allow this call, which takes publish:${topic}`,
-      {
-        outcome: 'no',
-      },
-    )
+function checkScope(verb: 'publish' | 'consume', topic: string, caller: Caller | undefined): void {
+  if (caller?.grants.allow(`${verb}:{topic}`, [topic]) !== false) return
+  const message = `${caller.name} does not allow this call, which takes ${verb}:${topic}`
+  throw new BrokerError('FORBIDDEN', message, { outcome: 'no' })
 }
 
 function addStreamRoute(app: FastifyInstance, { streams, guarded }: RouteParts): void {
@@ -157,10 +167,24 @@ function addGroupRoutes(app: FastifyInstance, { groups }: RouteParts): void {
     }))
     return { status: 'success', group, topics, message: `Group ${group} reads ${topics.length} topics` }
   })
+
+  app.patch('/groups/:group', { schema: SCHEMAS.alterGroup }, async (request) => {
+    const change = parseAlterGroup((request.params as Record<string, unknown>)['group'], request.body)
+    const caller = keyHolderOf(request)
+    const authorize = (topic: string): void => {
+      checkScope('consume', topic, caller)
+      checkDeadLetterTopic(topic, change.settings, caller)
+    }
+    const topics = (await groups.alter(change, { by: askerOf(request), authorize })).map(consumerView)
+    const group = change.groupName
+    const where = topics.length === 1 ? '1 topic' : `${topics.length} topics`
+    return { status: 'success', group, topics, message: `Changed group ${group} in ${where}` }
+  })
 }
 
-function consumerView({ id, topic, ack, isPaused = false }: ConsumerInfo): object {
-  return { topic, consumer_id: id, ack, paused: isPaused }
+function consumerView(consumer: ConsumerInfo): object {
+  const { id, topic, ack, isPaused = false } = consumer
+  return { topic, consumer_id: id, ack, paused: isPaused, settings: settingsOf(consumer) }
 }
 
 function readersView({ topic }: ConsumerInfo, { members, moves }: MembersAnswer): object {
@@ -216,7 +240,7 @@ function addLeaseRoutes(app: FastifyInstance, { settlement, redrive, members, di
   app.post('/topics/:topic/redrive', { schema: SCHEMAS.redrive }, async (request) => {
     const call = parseRedrive((request.params as Record<string, unknown>)['topic'], request.body)
     const { moved, skipped, skipReason, left } = await redrive.redrive(call, (topic) =>
-      checkPublishing(topic, keyHolderOf(request)),
+      checkScope('publish', topic, keyHolderOf(request)),
     )
     const { topic, isDryRun } = call
     const skips =

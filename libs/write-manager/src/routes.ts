@@ -1,3 +1,4 @@
+import { askerOf } from '@sluice/access'
 import type { ClusterClient } from '@sluice/broker-client'
 import {
   parseAlterTopic,
@@ -15,7 +16,7 @@ import { topicView } from './admin/cluster-view.js'
 import { addHealthRoutes } from './admin/health-routes.js'
 import { addSqlRoute } from './admin/sql-route.js'
 import type { Administration } from './admin/topic-admin.js'
-import { askerOf, callIdentityOf } from './produce/call-identity.js'
+import { callIdentityOf } from './produce/call-identity.js'
 import { produce } from './produce/produce-call.js'
 import type { Publishing } from './produce/produce-service.js'
 
@@ -55,6 +56,7 @@ const DESCRIPTION = {
     'POST /consumer/seek',
     'GET /groups',
     'GET /groups/{group}',
+    'PATCH /groups/{group}',
     'GET /consumer/lag',
     'GET /size',
     'POST /broker',

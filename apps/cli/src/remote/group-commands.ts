@@ -1,5 +1,6 @@
 import type { Sluice } from '@sluice/client'
 import type { Command } from 'commander'
+import { type GroupSettingsFlags, settingsFields, withGroupSettings } from './group-settings.js'
 import type { MessageContext } from './message-context.js'
 import { printRows, remoteCommand, type RemoteFlags } from './remote-command.js'
 import { seek, type SeekFlags, withPlace } from './seek.js'
@@ -11,6 +12,8 @@ interface GroupConsumer {
   readonly consumer_id: number
   readonly ack: string
   readonly paused: boolean
+  /** Absent in clusters of version 0.3.0. */
+  readonly settings?: Readonly<Record<string, string | number | boolean>>
 }
 
 interface GroupTopic extends GroupConsumer {
@@ -33,7 +36,9 @@ export function addGroupCommands(program: Command, context: MessageContext): voi
   const { clock } = context
   const group = program
     .command('group')
-    .description('lists, moves, pauses and deletes groups of readers, which share the messages of a topic')
+    .description(
+      'lists, changes, moves, pauses and deletes groups of readers, which share the messages of a topic',
+    )
 
   const list = group.command('list').description('lists all groups')
   remoteCommand(list, context, async (sluice, flags) => {
@@ -46,7 +51,7 @@ export function addGroupCommands(program: Command, context: MessageContext): voi
 
   const describe = group
     .command('describe')
-    .description('says how far a group is in each partition, and when one of its readers was last there')
+    .description('shows the position of a group in each partition, its last request, and its settings')
     .argument('<group>')
   remoteCommand<object, [string]>(describe, context, async (sluice, flags, name) => {
     const answer = await sluice.request('GET', pathOf(name))
@@ -70,6 +75,20 @@ export function addGroupCommands(program: Command, context: MessageContext): voi
     ]
     const withSeen = topics.map((topic, i) => ({ ...topic, last_seen_at: seen[i] }))
     printRows(context, flags, { rows: [heading, ...rows], answer: { ...answer, topics: withSeen } })
+    if (flags.json === true || topics.some(({ settings }) => settings === undefined)) return
+    context.say('')
+    printRows(context, flags, { rows: settingsRows(topics), answer })
+  })
+
+  const alter = withGroupSettings(
+    withTopic(group.command('alter').description('changes settings of a group, which keeps its position')),
+  )
+  remoteCommand<GroupSettingsFlags & TopicFlags, [string]>(alter, context, async (sluice, flags, name) => {
+    const answer = await sluice.request('PATCH', pathOf(name), {
+      topic_name: flags.topic,
+      ...settingsFields(flags),
+    })
+    printRows(context, flags, { rows: settingsRows(answer['topics'] as readonly GroupConsumer[]), answer })
   })
 
   const move = withPlace(
@@ -108,6 +127,19 @@ export function addGroupCommands(program: Command, context: MessageContext): voi
       )
     })
   }
+}
+
+/** A heading, and a row for each setting with a column for each topic. */
+function settingsRows(consumers: readonly GroupConsumer[]): readonly (readonly string[])[] {
+  const fields = new Set(consumers.flatMap(({ settings = {} }) => Object.keys(settings)))
+  return [
+    ['setting', ...consumers.map(({ topic }) => topic)],
+    ['ack', ...consumers.map(({ ack }) => ack)],
+    ...Array.from(fields, (field) => [
+      field,
+      ...consumers.map(({ settings }) => String(settings?.[field] ?? '-')),
+    ]),
+  ]
 }
 
 function withTopic(command: Command): Command {

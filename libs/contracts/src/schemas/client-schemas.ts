@@ -1,7 +1,14 @@
 import Type from 'typebox'
 import { CONSUMED_MESSAGES_MAX, UNSETTLED_MESSAGES, WAIT_MS_MAX } from '../consumer-requests.js'
 import { DURABILITIES, LEASE_ORDERS } from '@sluice/domain'
-import { DELIVERIES_MAX, LEASE_MS, RETRY_BACKOFFS, RETRY_DELAY_MS_MAX, WINDOW_MS } from '../lease-terms.js'
+import {
+  DEAD_LETTER_POLICIES,
+  DELIVERIES_MAX,
+  LEASE_MS,
+  RETRY_BACKOFFS,
+  RETRY_DELAY_MS_MAX,
+  WINDOW_MS,
+} from '../lease-terms.js'
 import { CLOCK_OFFSET_MS_MAX, MESSAGE_ID_CHARACTERS_MAX, MESSAGES_PER_CALL_MAX } from '../produce-request.js'
 import {
   Optional,
@@ -45,7 +52,13 @@ const Member = Type.String({
   description:
     'Name of the reader, with order: partition. Partitions are shared out among those that have a name',
 })
-const leaseTermsFields = {
+const settingsFields = {
+  auto_offset_reset: Optional(
+    Type.Union([Type.Literal('earliest'), Type.Literal('none')], {
+      description:
+        'When messages were deleted before they were read: go on behind them, or fail. Default earliest',
+    }),
+  ),
   lease_ms: Optional(
     Whole(
       { minimum: LEASE_MS.min, maximum: LEASE_MS.max },
@@ -60,6 +73,12 @@ const leaseTermsFields = {
   ),
   dead_letter_topic: Optional(
     Type.String({ description: `${EACH} Default: the name of the topic, and .dead behind it` }),
+  ),
+  on_dead_letter: Optional(
+    Type.Enum(DEAD_LETTER_POLICIES, {
+      description:
+        'With order: key or partition. block: a dead letter blocks its key or partition until it is redriven or discarded. Default skip',
+    }),
   ),
   retry_delay_ms: Optional(
     Whole(
@@ -166,17 +185,11 @@ export const CLIENT_SCHEMAS = {
               'moved. each: every message has one reader at a time, until it is acknowledged',
           }),
         ),
-        auto_offset_reset: Optional(
-          Type.Union([Type.Literal('earliest'), Type.Literal('none')], {
-            description:
-              'When messages were deleted before they were read: go on behind them, or fail. Default earliest',
-          }),
-        ),
         group: Optional(
           GroupName,
-          'Gives every reader that names the group in this topic the same consumer. The first one registers it',
+          'Gives every reader that names the group in this topic the same consumer. The first one registers it. Later ones change the settings that they name, and get the others from the group',
         ),
-        ...leaseTermsFields,
+        ...settingsFields,
       },
       STRICT,
     ),
@@ -185,6 +198,12 @@ export const CLIENT_SCHEMAS = {
   getGroup: {
     summary: 'How far a group is in each of its topics',
     params: Type.Object({ group: GroupName }),
+  },
+  alterGroup: {
+    summary:
+      'Changes settings of a group, in one topic or in all that it reads. The group keeps its position',
+    params: Type.Object({ group: GroupName }),
+    body: Type.Object({ ...topicFields, ...settingsFields }, STRICT),
   },
   consumeByBody: {
     summary: 'The next unread message, or messages; partitions take turns',

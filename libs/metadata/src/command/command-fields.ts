@@ -34,6 +34,16 @@ export function oneOf<const T extends string>(value: unknown, field: string, cho
   return found
 }
 
+/** An object with the field when it is present, and an empty one when it is not. */
+export function optional<K extends string, T>(
+  fields: Record<string, unknown>,
+  name: K,
+  read: (value: unknown, field: string) => T,
+): { readonly [P in K]?: T } {
+  const value = fields[name]
+  return (value === undefined ? {} : { [name]: read(value, name) }) as { readonly [P in K]?: T }
+}
+
 export function invalid(field: string, expected: string): BrokerError {
   return new BrokerError('INVALID_REQUEST', `${field} of a metadata command must be ${expected}`, { field })
 }

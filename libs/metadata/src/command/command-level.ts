@@ -2,7 +2,9 @@ import {
   ACCESS_KEYS_LEVEL,
   CLOCK_EVENTS_LEVEL,
   COMPACTED_TOPICS_LEVEL,
+  CONSUMER_CHANGES_LEVEL,
   CONSUMER_GROUPS_LEVEL,
+  DELIVERY_STATES_LEVEL,
   DEREGISTRATION_LEVEL,
   LEADER_ACKS_LEVEL,
   LEASED_CONSUMERS_LEVEL,
@@ -37,6 +39,7 @@ const LEVELS: Readonly<Partial<Record<MetadataCommand['kind'], number>>> = {
   deregister: DEREGISTRATION_LEVEL,
   'pause-consumer': PAUSED_CONSUMERS_LEVEL,
   'name-consumer': CONSUMER_GROUPS_LEVEL,
+  'alter-consumer': CONSUMER_CHANGES_LEVEL,
   'note-clock': CLOCK_EVENTS_LEVEL,
   'create-access-key': ACCESS_KEYS_LEVEL,
   'revoke-access-key': ACCESS_KEYS_LEVEL,
@@ -50,6 +53,7 @@ export function levelOf(command: MetadataCommand): number {
   if (command.kind === 'start-plan' && command.reason === 'replicas-colocated') return RACK_PLACEMENT_LEVEL
   // The version before would delete whichever has the name.
   if (command.kind === 'delete-topic' && isGiven(command.groupId)) return REPEATED_DELETION_LEVEL
+  if (command.kind === 'register-consumer' && command.leases?.parksDead === true) return DELIVERY_STATES_LEVEL
   if (command.kind === 'register-consumer' && command.ack === 'each') return LEASED_CONSUMERS_LEVEL
   // The version before would pass over them, also where they are null and in the audit trail.
   if (command.kind === 'create-topic' || command.kind === 'alter-topic') {

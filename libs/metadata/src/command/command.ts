@@ -1,5 +1,6 @@
 import type { LeaseTerms } from '@sluice/domain'
 import type { AccessKey } from '../entities/access-key.js'
+import type { ConsumerChange } from '../entities/consumer-settings.js'
 import type {
   AckMode,
   ActorType,
@@ -130,6 +131,14 @@ type CommandFields =
       readonly id: number
       readonly topic: string
       readonly groupName: string
+    }
+  /** Changes settings of a consumer, which keeps its position. The same command again changes nothing. */
+  | {
+      readonly kind: 'alter-consumer'
+      readonly at: number
+      readonly id: number
+      readonly topic: string
+      readonly change: ConsumerChange
     }
   /** Pauses a consumer, or resumes it. The same command again changes nothing. */
   | {

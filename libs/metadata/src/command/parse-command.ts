@@ -5,8 +5,8 @@ import { type FeatureRange, toFeatureRange } from '../entities/feature-level.js'
 import { parseTopicGrowth } from '../entities/topic-growth.js'
 import { parseSettingsChange } from '../entities/topic-settings.js'
 import { PLAN_REASONS } from '../plan/plan.js'
-import { invalid, list, natural, oneOf, positive, record, text } from './command-fields.js'
-import { parseLeaseTerms } from './parse-lease-terms.js'
+import { invalid, list, natural, oneOf, optional, positive, record, text } from './command-fields.js'
+import { parseConsumerChange, parseLeaseTerms } from './parse-lease-terms.js'
 import {
   type BrokerSeat,
   COMMAND_VERSION,
@@ -118,6 +118,14 @@ function kindFields(fields: Record<string, unknown>): MetadataCommand {
         id: positive(fields['id'], 'id'),
         topic: toTopicName(fields['topic']),
         groupName: toConsumerGroupName(fields['groupName']),
+      }
+    case 'alter-consumer':
+      return {
+        kind,
+        at,
+        id: positive(fields['id'], 'id'),
+        topic: toTopicName(fields['topic']),
+        change: parseConsumerChange(fields['change']),
       }
     case 'pause-consumer':
       return {
@@ -375,14 +383,4 @@ function seen(value: unknown, field: string): readonly Seen[] {
     const pair = list(entry, field)
     return [positive(pair[0], field), natural(pair[1], field)]
   })
-}
-
-/** The field when it is there; absent stays absent. */
-function optional<K extends string, T>(
-  fields: Record<string, unknown>,
-  name: K,
-  read: (value: unknown, field: string) => T,
-): { readonly [P in K]?: T } {
-  const value = fields[name]
-  return (value === undefined ? {} : { [name]: read(value, name) }) as { readonly [P in K]?: T }
 }

@@ -1,5 +1,6 @@
 import { LEASE_ORDERS, type LeaseTerms, toTopicName } from '@sluice/domain'
-import { natural, oneOf, positive, record } from './command-fields.js'
+import type { ConsumerChange } from '../entities/consumer-settings.js'
+import { natural, oneOf, optional, positive, record } from './command-fields.js'
 
 /** The gate for the terms of a consumer's leases. @throws BrokerError INVALID_REQUEST */
 export function parseLeaseTerms(value: unknown): LeaseTerms {
@@ -17,5 +18,23 @@ export function parseLeaseTerms(value: unknown): LeaseTerms {
     },
     ...(fields['order'] === undefined ? {} : { order: oneOf(fields['order'], 'order', LEASE_ORDERS) }),
     ...(fields['windowMs'] === undefined ? {} : { windowMs: positive(fields['windowMs'], 'windowMs') }),
+    ...(fields['parksDead'] === true ? { parksDead: true } : {}),
+  }
+}
+
+/** @throws BrokerError INVALID_REQUEST */
+export function parseConsumerChange(value: unknown): ConsumerChange {
+  const fields = record(value, 'change')
+  return {
+    ...optional(fields, 'autoOffsetReset', (given, field) => oneOf(given, field, ['earliest', 'none'])),
+    ...optional(fields, 'leaseMs', positive),
+    ...optional(fields, 'deliveriesMax', positive),
+    ...optional(fields, 'deadLetterTopic', toTopicName),
+    ...optional(fields, 'retryDelayMs', natural),
+    ...optional(fields, 'retryBackoff', (given, field) => oneOf(given, field, ['fixed', 'exponential'])),
+    ...optional(fields, 'retryDelayMsMax', natural),
+    ...optional(fields, 'retryJitter', (given) => given === true),
+    ...optional(fields, 'windowMs', positive),
+    ...optional(fields, 'parksDead', (given) => given === true),
   }
 }

@@ -42,6 +42,7 @@ export const AUDIT_KINDS = {
   'producer-alive': { of: 'clients' },
   'consumer-dead': { of: 'clients' },
   'consumer-alive': { of: 'clients' },
+  'consumer-changed': { of: 'clients' },
 } as const satisfies Record<string, { of: 'cluster' | 'moves' | 'clients' }>
 
 export type AuditKind = keyof typeof AUDIT_KINDS

@@ -74,6 +74,9 @@ export const RAISE_TIME_LEVEL = 5
 /** From this level on, leased messages can be released, rejected, parked and redriven to one consumer. */
 export const DELIVERY_STATES_LEVEL = 5
 
+/** From this level on, the settings of a consumer can change. */
+export const CONSUMER_CHANGES_LEVEL = 5
+
 /** What a broker says that it can; one that says nothing is of the first version. */
 export const FIRST_FEATURES: FeatureRange = { min: 1, max: 1 }
 

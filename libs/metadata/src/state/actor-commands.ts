@@ -1,6 +1,7 @@
 import type { ConsumerId, ProducerId, TopicName } from '@sluice/domain'
 import type { MetadataCommand } from '../command/command.js'
 import type { AuditEvent } from '../entities/audit-trail.js'
+import { changedSettings, withConsumerChange } from '../entities/consumer-settings.js'
 import type { HealthCheck } from '../entities/entities.js'
 import { CLOCKS_SET_LEVEL } from '../entities/feature-level.js'
 import { type Change, type CommandOf, type Outcome, refused } from './outcome.js'
@@ -80,6 +81,21 @@ export function nameConsumer(tables: ClusterTables, command: CommandOf<'name-con
   tables.consumers.remove(id)
   tables.health.remove('consumer', id)
   return { result, changes: { removed: [{ kind: 'consumer', id }] } }
+}
+
+export function alterConsumer(tables: ClusterTables, command: CommandOf<'alter-consumer'>): Outcome {
+  const { id, topic, change } = command
+  const consumer = tables.consumers.get(id)
+  if (consumer?.topic !== topic) return notRegistered('consumer', command, consumer)
+  const settings = changedSettings(consumer, change).map(
+    ({ field, from, to }) => `${field} from ${from} to ${to}`,
+  )
+  if (settings.length === 0) return { result: {}, changes: {} }
+  const changed = withConsumerChange(consumer, change)
+  tables.consumers.put(changed)
+  const reason = `group ${consumer.groupName ?? id} of topic ${topic}: ${settings.join(', ')}`
+  const event = tables.record(command, 'consumer-changed', `consumer/${id}`, reason)
+  return { result: {}, changes: { consumers: [changed], auditEvents: [event] } }
 }
 
 /** Pauses a consumer, or resumes it. */

@@ -20,6 +20,7 @@ import { CLOCKS_SET_LEVEL, DEREGISTRATION_LEVEL } from '../entities/feature-leve
 import type { BalancePlan } from '../plan/plan.js'
 import { createAccessKey, revokeAccessKey } from './access-commands.js'
 import {
+  alterConsumer,
   deregister,
   mark,
   nameConsumer,
@@ -310,6 +311,8 @@ export class MetadataState {
         return deregister(this.#tables, command)
       case 'name-consumer':
         return nameConsumer(this.#tables, command)
+      case 'alter-consumer':
+        return alterConsumer(this.#tables, command)
       case 'pause-consumer':
         return pauseConsumer(this.#tables, command)
       case 'activity':

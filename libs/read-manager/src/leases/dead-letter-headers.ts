@@ -12,9 +12,11 @@ export const DEAD_LETTER_HEADERS = {
   partition: 'dead-letter-partition',
   offset: 'dead-letter-offset',
   consumer: 'dead-letter-consumer',
+  group: 'dead-letter-group',
   deliveries: 'dead-letter-deliveries',
   deliveredAt: 'dead-letter-delivered-at',
   error: 'dead-letter-error',
+  stack: 'dead-letter-stack',
 } as const
 
 const NAMES: ReadonlySet<string> = new Set([...Object.values(DEAD_LETTER_HEADERS), ORIGIN_HEADER])

@@ -1,19 +1,12 @@
 import type { MetadataFollower, PartitionClient } from '@sluice/broker-client'
-import type { LeasedPart, Settlement } from '@sluice/contracts'
-import { BrokerError, type RecordData, type StoredRecord, type TopicName } from '@sluice/domain'
+import type { Settlement } from '@sluice/contracts'
+import { BrokerError, type TopicName } from '@sluice/domain'
 import { type Clock, endedWithin, messageOf } from '@sluice/foundation'
-import { type ConsumerInfo, openPartitions, type PartitionInfo, type TopicInfo } from '@sluice/metadata'
+import { type ConsumerInfo, type TopicInfo } from '@sluice/metadata'
 import type { Logger } from 'pino'
 import type { DeliveryCounts } from '../consume/delivery-counts.js'
-import { DEAD_LETTER_HEADERS, messageHeaders, originHeader } from './dead-letter-headers.js'
+import { type DeadLetter, deadLetterMove } from './dead-letter-move.js'
 import { storeMoved } from './message-mover.js'
-
-/** A message that has failed too often, under lease. */
-export interface DeadLetter {
-  readonly partition: PartitionInfo
-  readonly part: LeasedPart
-  readonly record: StoredRecord
-}
 
 interface DeadLettersParts {
   readonly metadata: Pick<MetadataFollower, 'state' | 'propose'>
@@ -87,15 +80,7 @@ export class DeadLetters {
 
   async #store(consumer: ConsumerInfo, letter: DeadLetter): Promise<TopicName> {
     const topic = await this.#topicFor(consumer)
-    const { groupId, number } = letter.partition
-    const open = openPartitions(topic)
-    const target = open[(number - 1) % open.length]!
-    await storeMoved(this.#parts, {
-      source: { groupId, offset: letter.record.offset },
-      mover: String(consumer.id),
-      target: target.groupId,
-      record: deadRecord(consumer, letter),
-    })
+    await storeMoved(this.#parts, deadLetterMove(consumer, letter, topic))
     return topic.name
   }
 
@@ -116,33 +101,5 @@ export class DeadLetters {
     const made = metadata.state.topic(name)
     if (made === undefined) throw new BrokerError('TOPIC_NOT_FOUND', `topic ${name} is not here yet`)
     return made
-  }
-}
-
-/** The message as it was, and in headers where it comes from and what became of it. */
-function deadRecord(consumer: ConsumerInfo, { partition, part, record }: DeadLetter): RecordData {
-  // The deliveries since then were to find it dead.
-  const since = part.deliveries - consumer.leases!.deliveriesMax
-  const about = {
-    [DEAD_LETTER_HEADERS.topic]: partition.topic,
-    [DEAD_LETTER_HEADERS.partition]: partition.name,
-    [DEAD_LETTER_HEADERS.offset]: String(record.offset),
-    [DEAD_LETTER_HEADERS.consumer]: String(consumer.id),
-    [DEAD_LETTER_HEADERS.deliveries]: String(part.deliveries - since),
-    [DEAD_LETTER_HEADERS.deliveredAt]: part.deliveredAt
-      .slice(0, -since)
-      .map((ms) => new Date(ms).toISOString())
-      .join(),
-    [DEAD_LETTER_HEADERS.error]: part.error,
-  }
-  return {
-    timestamp: record.timestamp,
-    key: record.key,
-    value: record.value,
-    headers: [
-      ...messageHeaders(record),
-      ...Object.entries(about).map(([key, value]) => ({ key, value: Buffer.from(value) })),
-      originHeader(partition.name),
-    ],
   }
 }

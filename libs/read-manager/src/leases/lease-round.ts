@@ -11,7 +11,7 @@ import { MessageJson } from '../consume/message-json.js'
 import { isGone, isInDoubt, tooLate } from '../consume/partition-failures.js'
 import type { ServedPartitions } from '../consume/served-partitions.js'
 import type { SuspectPartitions } from '../consume/suspect-partitions.js'
-import type { DeadLetter } from './dead-letters.js'
+import type { DeadLetter } from './dead-letter-move.js'
 
 /** What all rounds of a process share. */
 export interface LeaseRoundParts {

@@ -20,7 +20,7 @@ export interface MoverParts {
   readonly timeoutMs: number
 }
 
-interface Move {
+export interface Move {
   /** The Raft group and the offset at which the message is now. */
   readonly source: { readonly groupId: GroupId; readonly offset: number }
   /** Distinguishes several moves of one message, such as those of two consumers. */

@@ -15,7 +15,7 @@ import { recordsIn } from '../consume/fetched-records.js'
 import { GivenMessages } from '../consume/given-messages.js'
 import { MessageJson } from '../consume/message-json.js'
 import { isGone, isInDoubt } from '../consume/partition-failures.js'
-import type { DeadLetter } from './dead-letters.js'
+import type { DeadLetter } from './dead-letter-move.js'
 import type { LeaseRoundParts, LeaseRoundRequest } from './lease-round.js'
 import { ReorderingWindow } from './reordering-window.js'
 

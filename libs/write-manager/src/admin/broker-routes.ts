@@ -1,3 +1,4 @@
+import { askerOf } from '@sluice/access'
 import type { ClusterClient } from '@sluice/broker-client'
 import {
   mergedFields,
@@ -9,7 +10,6 @@ import {
 } from '@sluice/contracts'
 import type { Clock } from '@sluice/foundation'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import { askerOf } from '../produce/call-identity.js'
 import type { BrokerAdministration } from './broker-admin.js'
 import type { BrokerAdmission } from './broker-admission.js'
 import { brokerStatuses } from './broker-statuses.js'

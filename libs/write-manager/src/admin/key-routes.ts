@@ -1,7 +1,7 @@
+import { askerOf } from '@sluice/access'
 import { parseCreateAccessKey, SCHEMAS, toAccessKeyId } from '@sluice/contracts'
 import type { AccessKey } from '@sluice/metadata'
 import type { FastifyInstance } from 'fastify'
-import { askerOf } from '../produce/call-identity.js'
 import type { KeyAdministration } from './key-admin.js'
 
 export function addKeyRoutes(app: FastifyInstance, keys: KeyAdministration): void {

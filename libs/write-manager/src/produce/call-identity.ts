@@ -1,5 +1,4 @@
 import { createHash, randomBytes } from 'node:crypto'
-import { callerOf } from '@sluice/access'
 import { type MessageInput, readCallFacts } from '@sluice/contracts'
 import type { ProducerId, RecordData } from '@sluice/domain'
 import type { FastifyRequest } from 'fastify'
@@ -22,16 +21,6 @@ export function callIdentityOf({ headers }: Pick<FastifyRequest, 'headers'>): Ca
   if (requestId === undefined)
     return { requestId: randomBytes(16).toString('hex'), isClients: false, isRetry: false }
   return { requestId, isClients: isClientsId, isRetry: isRetry && !isClientsId }
-}
-
-/**
- * How the audit trail names who asked for a change: by the id of the call, which logs and the answer have too, and by the key,
- * where there is access control.
- */
-export function askerOf(request: Pick<FastifyRequest, 'headers' | 'raw'>): string {
-  const call = `request ${callIdentityOf(request).requestId}`
-  const caller = callerOf(request)
-  return caller === undefined ? call : `${caller.name}, ${call}`
 }
 
 /** The id of a message that has one of its own: the producer's, whatever call it comes with. */

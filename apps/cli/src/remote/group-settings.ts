@@ -1,0 +1,70 @@
+import { type Command, Option } from 'commander'
+import { parseDuration, parseWhole } from './quantity.js'
+
+export interface GroupSettingsFlags {
+  readonly lease?: number
+  readonly deliveriesMax?: number
+  readonly deadLetterTopic?: string
+  readonly onDeadLetter?: string
+  readonly retryDelay?: number
+  readonly retryBackoff?: string
+  readonly retryDelayMax?: number
+  readonly retryJitter?: 'on' | 'off'
+  readonly window?: number
+  readonly autoOffsetReset?: string
+}
+
+export function withGroupSettings(command: Command): Command {
+  const choice = (flags: string, description: string, choices: readonly string[]): Option =>
+    new Option(flags, description).choices(choices)
+  return command
+    .option(
+      '--lease <time>',
+      'time until an unacknowledged message is redelivered, such as 90s',
+      parseDuration,
+    )
+    .option('--deliveries-max <number>', 'attempts before a message becomes a dead letter', parseWhole)
+    .option('--dead-letter-topic <name>', 'topic for dead letters')
+    .addOption(
+      choice('--on-dead-letter <policy>', 'whether a dead letter blocks its key or partition', [
+        'skip',
+        'block',
+      ]),
+    )
+    .option('--retry-delay <time>', 'delay before a nacked message is redelivered, such as 5s', parseDuration)
+    .addOption(
+      choice('--retry-backoff <growth>', 'whether the delay doubles with each attempt', [
+        'fixed',
+        'exponential',
+      ]),
+    )
+    .option('--retry-delay-max <time>', 'limit of an exponential delay, such as 1h', parseDuration)
+    .addOption(
+      choice('--retry-jitter <state>', 'shortens each delay at random, by up to half', ['on', 'off']),
+    )
+    .option('--window <time>', 'reordering window of a group in timestamp order, such as 2s', parseDuration)
+    .addOption(
+      choice('--auto-offset-reset <policy>', 'whether the group continues after deleted messages, or fails', [
+        'earliest',
+        'none',
+      ]),
+    )
+}
+
+/** The flags as fields of the API. @throws Error when no setting is named */
+export function settingsFields(flags: GroupSettingsFlags): object {
+  const fields = {
+    lease_ms: flags.lease,
+    deliveries_max: flags.deliveriesMax,
+    dead_letter_topic: flags.deadLetterTopic,
+    on_dead_letter: flags.onDeadLetter,
+    retry_delay_ms: flags.retryDelay,
+    retry_backoff: flags.retryBackoff,
+    retry_delay_max_ms: flags.retryDelayMax,
+    retry_jitter: flags.retryJitter === undefined ? undefined : flags.retryJitter === 'on',
+    window_ms: flags.window,
+    auto_offset_reset: flags.autoOffsetReset,
+  }
+  if (Object.values(fields).some((value) => value !== undefined)) return fields
+  throw new Error('Name a setting to change, such as --deliveries-max 10. --help lists them.')
+}

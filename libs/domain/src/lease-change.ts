@@ -1,0 +1,33 @@
+import type { TopicName } from './ids.js'
+import type { LeaseTerms, RetryTerms } from './lease-terms.js'
+
+/** The lease terms that can change while a consumer has unfinished messages. An absent field keeps its value. */
+export interface LeaseChange {
+  readonly leaseMs?: number | undefined
+  readonly deliveriesMax?: number | undefined
+  readonly deadLetterTopic?: TopicName | undefined
+  readonly retryDelayMs?: number | undefined
+  readonly retryBackoff?: RetryTerms['growth'] | undefined
+  readonly retryDelayMsMax?: number | undefined
+  readonly retryJitter?: boolean | undefined
+  readonly windowMs?: number | undefined
+  readonly parksDead?: boolean | undefined
+}
+
+export function withLeaseChange(terms: LeaseTerms, change: LeaseChange): LeaseTerms {
+  const { parksDead = false, retry, ...rest } = terms
+  return {
+    ...rest,
+    leaseMs: change.leaseMs ?? terms.leaseMs,
+    deliveriesMax: change.deliveriesMax ?? terms.deliveriesMax,
+    deadLetterTopic: change.deadLetterTopic ?? terms.deadLetterTopic,
+    retry: {
+      delayMs: change.retryDelayMs ?? retry.delayMs,
+      delayMsMax: change.retryDelayMsMax ?? retry.delayMsMax,
+      growth: change.retryBackoff ?? retry.growth,
+      jitter: change.retryJitter ?? retry.jitter,
+    },
+    ...(change.windowMs === undefined ? {} : { windowMs: change.windowMs }),
+    ...((change.parksDead ?? parksDead) ? { parksDead: true } : {}),
+  }
+}

@@ -1,0 +1,49 @@
+import { type LeaseChange, withLeaseChange } from '@sluice/domain'
+import type { AutoOffsetReset, ConsumerInfo } from './entities.js'
+
+/** An absent field keeps its value. Only a consumer that acknowledges each message has lease terms. */
+export interface ConsumerChange extends LeaseChange {
+  readonly autoOffsetReset?: AutoOffsetReset | undefined
+}
+
+type ConsumerSettings = Pick<ConsumerInfo, 'autoOffsetReset' | 'leases'>
+
+export function withConsumerChange(consumer: ConsumerInfo, change: ConsumerChange): ConsumerInfo {
+  return {
+    ...consumer,
+    autoOffsetReset: change.autoOffsetReset ?? consumer.autoOffsetReset,
+    ...(consumer.leases === undefined ? {} : { leases: withLeaseChange(consumer.leases, change) }),
+  }
+}
+
+/** The settings under their names in the API, which the audit trail uses too. */
+export function settingsOf({
+  autoOffsetReset,
+  leases,
+}: ConsumerSettings): Record<string, string | number | boolean> {
+  if (leases === undefined) return { auto_offset_reset: autoOffsetReset }
+  return {
+    auto_offset_reset: autoOffsetReset,
+    lease_ms: leases.leaseMs,
+    deliveries_max: leases.deliveriesMax,
+    dead_letter_topic: leases.deadLetterTopic,
+    on_dead_letter: leases.parksDead === true ? 'block' : 'skip',
+    retry_delay_ms: leases.retry.delayMs,
+    retry_backoff: leases.retry.growth,
+    retry_delay_max_ms: leases.retry.delayMsMax,
+    retry_jitter: leases.retry.jitter,
+    order: leases.order ?? 'any',
+    ...(leases.windowMs === undefined ? {} : { window_ms: leases.windowMs }),
+  }
+}
+
+/** The settings to which the change gives another value. */
+export function changedSettings(
+  consumer: ConsumerInfo,
+  change: ConsumerChange,
+): readonly { readonly field: string; readonly from: string; readonly to: string }[] {
+  const before = settingsOf(consumer)
+  return Object.entries(settingsOf(withConsumerChange(consumer, change)))
+    .filter(([field, value]) => before[field] !== value)
+    .map(([field, value]) => ({ field, from: String(before[field]), to: String(value) }))
+}

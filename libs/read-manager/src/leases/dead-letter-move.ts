@@ -1,0 +1,48 @@
+import type { LeasedPart } from '@sluice/contracts'
+import type { StoredRecord } from '@sluice/domain'
+import { type ConsumerInfo, openPartitions, type PartitionInfo, type TopicInfo } from '@sluice/metadata'
+import { DEAD_LETTER_HEADERS, messageHeaders, originHeader } from './dead-letter-headers.js'
+import type { Move } from './message-mover.js'
+
+/** A leased message whose attempts are used up. */
+export interface DeadLetter {
+  readonly partition: PartitionInfo
+  readonly part: LeasedPart
+  readonly record: StoredRecord
+}
+
+/** The move of a message to the dead-letter topic, with headers that say where it came from and how it failed. */
+export function deadLetterMove(
+  consumer: ConsumerInfo,
+  { partition, part, record }: DeadLetter,
+  topic: TopicInfo,
+): Move {
+  const { deliveriesMax } = consumer.leases!
+  // The deliveries beyond the limit were leases for this move, and no attempts.
+  const attemptTimes = part.deliveredAt.slice(0, deliveriesMax - part.deliveries)
+  const { attempts, stack } = part.death ?? { attempts: deliveriesMax, stack: '' }
+  const about = {
+    [DEAD_LETTER_HEADERS.topic]: partition.topic,
+    [DEAD_LETTER_HEADERS.partition]: partition.name,
+    [DEAD_LETTER_HEADERS.offset]: String(record.offset),
+    [DEAD_LETTER_HEADERS.consumer]: String(consumer.id),
+    ...(consumer.groupName === undefined ? {} : { [DEAD_LETTER_HEADERS.group]: consumer.groupName }),
+    [DEAD_LETTER_HEADERS.deliveries]: String(attempts),
+    [DEAD_LETTER_HEADERS.deliveredAt]: attemptTimes.map((ms) => new Date(ms).toISOString()).join(),
+    [DEAD_LETTER_HEADERS.error]: part.error,
+    ...(stack === '' ? {} : { [DEAD_LETTER_HEADERS.stack]: stack }),
+  }
+  const headers = [
+    ...messageHeaders(record),
+    ...Object.entries(about).map(([key, value]) => ({ key, value: Buffer.from(value) })),
+    originHeader(partition.name),
+  ]
+  const open = openPartitions(topic)
+  return {
+    source: { groupId: partition.groupId, offset: record.offset },
+    // A redriven message can fail again. The time of its last attempt tells that move from a retry of this one.
+    mover: `${consumer.id}/${attemptTimes.at(-1) ?? 0}`,
+    target: open[(partition.number - 1) % open.length]!.groupId,
+    record: { timestamp: record.timestamp, key: record.key, value: record.value, headers },
+  }
+}

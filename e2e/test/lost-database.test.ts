@@ -173,6 +173,7 @@ const TABLES = [
   'consumer_cursors',
   'producer_sequences',
   'fenced_keys',
+  'dedup_keys',
 ]
 
 test('a broker whose database came back from an old backup, without metadata, starts from the other brokers', async () => {

@@ -4,7 +4,7 @@ const LOSSES = ['lost', 'invented', 'replicas-differ', 'offsets'] as const
 /** A broker that finds its state broken ends, and comes up no more. */
 const STUCK = ['recovery', 'convergence'] as const
 
-const FORGET_RUNS = ['return found < 0 ? undefined : this.#knownAt(found);', 'return undefined;'] as const
+const FORGET_RUNS = ['const position = this.#ring.find(id);', 'const position = undefined;'] as const
 
 /** Bugs that brokers have had, or might have; each is to be caught by the checks. */
 export const MUTANTS: readonly Mutant[] = [

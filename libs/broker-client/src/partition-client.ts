@@ -206,6 +206,22 @@ export class PartitionClient {
     return decodeResolveKeysAnswer(answer)
   }
 
+  /** Finds the messages with these hashes of dedup keys. An outcome other than `stored` means that there is none. */
+  async findDedupKeys(
+    groupId: GroupId,
+    keyHashes: readonly string[],
+    { timeoutMs }: CallTime,
+  ): Promise<readonly KeyOutcome[]> {
+    const answer = await this.#leader(groupId).call({
+      method: RpcMethod.FIND_DEDUP_KEYS,
+      payload: encodeResolveKeysCall({ groupId, ids: keyHashes }),
+      timeoutMs,
+      repeatable: true,
+      kind: 'question',
+    })
+    return decodeResolveKeysAnswer(answer)
+  }
+
   /**
    * The next free messages of a consumer that acknowledges each one. When it fails with outcome `unknown`, the same
    * request again takes back what was given and gives anew. MANAGER_UNAVAILABLE: it is not wanted any more.

@@ -120,6 +120,10 @@ export class BrokerCalls {
         return this.#await(payload)
       case RpcMethod.RESOLVE_KEYS:
         return this.#resolveKeys(payload)
+      case RpcMethod.FIND_DEDUP_KEYS: {
+        const { groupId, ids } = decodeResolveKeysCall(payload)
+        return encodeResolveKeysAnswer(await this.#replica(groupId).findDedupKeys(ids))
+      }
       case RpcMethod.RELEASE:
         return this.#release(payload)
       case RpcMethod.LEASE:

@@ -4,6 +4,7 @@ import { Closers } from '@sluice/foundation'
 import { PartitionStore } from '@sluice/persistence'
 import type { RaftHost } from '@sluice/raft'
 import type { Metrics, SkewChange } from '@sluice/service'
+import { dedupWindowMsOf } from '@sluice/metadata'
 import { backgroundWork } from './background-work.js'
 import { BrokerCalls } from './broker-calls.js'
 import { brokerIdentity, BrokerPeers } from './broker-peers.js'
@@ -51,6 +52,10 @@ export class ClusterMember {
     const partitions = openPartitions({
       ...parts,
       wasDeregistered: (consumerId) => source.state.wasDeregistered(consumerId),
+      dedupWindowMsOf: (name) => {
+        const topic = source.state.topic(name)
+        return topic === undefined ? undefined : dedupWindowMsOf(topic.settings)
+      },
     })
     const status = (): Promise<BrokerStatus> =>
       brokerStatus({

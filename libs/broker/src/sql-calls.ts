@@ -15,6 +15,7 @@ const TABLES = [
     'consumer_leases',
     'producer_sequences',
     'fenced_keys',
+    'dedup_keys',
   ],
   ...[
     'topics',

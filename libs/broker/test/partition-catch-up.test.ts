@@ -1,8 +1,9 @@
 import { createHash } from 'node:crypto'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import { RpcMethod } from '@sluice/contracts'
-import { encodeSparseBatch, stampBatch, toOffset } from '@sluice/domain'
+import { encodeRecordBatch, encodeSparseBatch, stampBatch, toOffset, withAppendTime, withDedupEntries } from '@sluice/domain'
 import { systemClock } from '@sluice/foundation'
+import { DedupKeys } from '@sluice/partition'
 import { CopiedBatches } from '@sluice/persistence'
 import type { SnapshotSource } from '@sluice/raft'
 import { sql } from 'kysely'
@@ -147,6 +148,17 @@ describe('a replica that lacks part of a partition', () => {
     expect(second.counters).toEqual({ batches: 0, bytes: 0, kept: 4 })
     await expectSame()
     expect((await to.store.load(to.database, 2))!.fenced).toEqual([{ id: requestId(7), end: 4 }])
+  })
+
+  test('is sent the dedup keys', async () => {
+    const keyHash = 'ab'.repeat(16)
+    const record = { timestamp: 0, key: null, value: Buffer.from('1'), headers: [] }
+    const entry = { id: requestId(1), keyHash, at: 5, first: 0, count: 1 }
+    await from.replica.produce(encodeRecordBatch({ records: withAppendTime(withDedupEntries([record], [entry])) }))
+    await from.flushed()
+    await bringUp(catchUp(), await snapshot())
+    const keys = new DedupKeys((await to.store.load(to.database, 2))!.dedupKeys)
+    expect(keys.find(keyHash, 0)).toEqual({ kind: 'stored', baseOffset: 0, at: 5 })
   })
 
   test('is sent what was compacted, also when that happens while it is sent, and takes the rest from the log', async () => {

@@ -6,6 +6,7 @@ import type { PartitionInfo } from '@sluice/metadata'
 import { DuplicateBudget, RecentBudget } from '@sluice/partition'
 import { type NodeId, type RaftGroupId, RaftHost, VolatileStore } from '@sluice/raft'
 import { pino } from 'pino'
+import { DedupKeyPolicy } from '../src/partition/dedup-key-policy.js'
 import { EarlyAnswers } from '../src/partition/early-answers.js'
 import { LeaderCounts } from '../src/partition/leader-counts.js'
 import { PageCache } from '../src/partition/page-cache.js'
@@ -73,6 +74,7 @@ function replicaSet(): ReplicaSet {
       clock: systemClock,
       recent: new RecentBudget({ bytesMax: 1000, heldBytesMax: 1000 }),
       duplicates: new DuplicateBudget(),
+ dedupKeyPolicy: new DedupKeyPolicy({ windowMsOf: () => undefined, replicas: () => [] }),
       pages: new PageCache({ bytesMax: 1000 }),
       earlyAnswers: new EarlyAnswers({ bytesMax: 1000 }),
       counts: new LeaderCounts(),

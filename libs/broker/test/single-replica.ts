@@ -11,6 +11,7 @@ import { createTestDatabase, type TestDatabase } from '@sluice/persistence/testi
 import { type NodeId, openWal, type RaftGroupId, RaftHost, type Wal } from '@sluice/raft'
 import { pino } from 'pino'
 import { DatabaseSnapshots } from '../src/copying/database-snapshots.js'
+import { DedupKeyPolicy } from '../src/partition/dedup-key-policy.js'
 import { EarlyAnswers } from '../src/partition/early-answers.js'
 import { LeaderCounts } from '../src/partition/leader-counts.js'
 import { ConsumerFetches, type PartitionFetches } from '../src/partition/consumer-fetches.js'
@@ -37,7 +38,7 @@ export const INFO: PartitionInfo = {
 /** Of the replica, the recent batches in bytes. */
 interface Limits extends Omit<
   ReplicaLimits,
-  'duplicates' | 'recent' | 'pages' | 'clock' | 'earlyAnswers' | 'counts'
+  'duplicates' | 'dedupKeyPolicy' | 'recent' | 'pages' | 'clock' | 'earlyAnswers' | 'counts'
 > {
   readonly pagesBytesMax: number
   readonly recentBytesMax: number
@@ -134,6 +135,7 @@ export class SingleReplica {
         ...limits,
         clock: this.clock,
         duplicates: new DuplicateBudget(),
+ dedupKeyPolicy: new DedupKeyPolicy({ windowMsOf: () => undefined, replicas: () => [] }),
         pages: new PageCache({ bytesMax: limits.pagesBytesMax }),
         earlyAnswers: new EarlyAnswers({ bytesMax: 1_000_000 }),
         counts: new LeaderCounts(),

@@ -16,6 +16,8 @@ export interface TopicOptions {
   readonly retentionBytes?: number | undefined
   /** `true`: of each key only the newest message is kept, some time after it came. Messages without a key are kept as well. */
   readonly retentionByKey?: boolean | undefined
+  /** How long the `dedupKey` of a message counts, in milliseconds. Default 600,000. */
+  readonly dedupWindowMs?: number | undefined
   /**
    * `leader`: a message counts as published once the partition's leader has it on its disk. It is lost when that broker dies before
    * another one has it. Default `quorum`.
@@ -30,6 +32,7 @@ const FIELDS: Readonly<Record<keyof TopicOptions, string>> = {
   retentionMs: 'retention_ms',
   retentionBytes: 'retention_bytes',
   retentionByKey: 'retention_by_key',
+  dedupWindowMs: 'dedup_window_ms',
   acks: 'acks',
 }
 

@@ -39,6 +39,7 @@ const topicFields = {
   retention_by_key: Type.Optional(
     Type.Literal(true, { description: 'Absent: all messages of a key are kept' }),
   ),
+  dedup_window_ms: Type.Optional(Type.Integer({ description: 'Absent: 600000' })),
   message_bytes_max: Type.Optional(Type.Integer({ description: 'Absent: what the cluster allows' })),
   acks: Type.Optional(Type.Enum(DURABILITIES, { description: 'Absent: quorum' })),
   created_at: Moment('When it was made'),
@@ -64,6 +65,7 @@ const deliveredFields = {
   clock_offset_ms: Type.Optional(
     Type.Number({ description: 'What is to be added to the timestamp, as the producer said' }),
   ),
+  dedup_key: Type.Optional(Type.String({ description: 'As the producer sent it' })),
   message: Type.Optional(Type.String({ description: 'The text of the message' })),
   message_base64: Type.Optional(
     Type.String({ contentEncoding: 'base64', description: 'Instead of message, where it is not text' }),

@@ -21,6 +21,8 @@ export interface MessageInput {
   readonly partition: number | undefined
   /** The producer's name for this message: sent again, it is not stored again. */
   readonly messageId: string | undefined
+  /** The topic stores one message with this key within its window, whichever producer sends it. */
+  readonly dedupKey: string | undefined
 }
 
 export interface ProduceRequest {
@@ -56,6 +58,7 @@ const MESSAGE_FIELDS = [
   'timestamp',
   'partition',
   'message_id',
+  'dedup_key',
 ] as const
 const IN_LIST: ReadonlySet<string> = new Set(MESSAGE_FIELDS)
 const SINGLE: ReadonlySet<string> = new Set([
@@ -115,6 +118,7 @@ function parseText(value: string, index: number, { messageBytesMax }: MessageLim
     timestamp: undefined,
     partition: undefined,
     messageId: undefined,
+    dedupKey: undefined,
   }
   // A character takes at most three bytes, so most texts need not be measured.
   if (value.length * 3 <= messageBytesMax) return message
@@ -164,6 +168,7 @@ function parseMessage(
     timestamp: timestamp === undefined ? undefined : toTimestamp(timestamp, `${path}timestamp`),
     partition: parsePartitionField(fields.value('partition'), topic, `${path}partition`),
     messageId: parseMessageId(fields.value('message_id'), `${path}message_id`),
+    dedupKey: parseMessageId(fields.value('dedup_key'), `${path}dedup_key`),
   }
   const refusal = refusalOf(message, limits.messageBytesMax, path)
   if (refusal !== undefined) throw refusal

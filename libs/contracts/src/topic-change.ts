@@ -11,6 +11,7 @@ export const TOPIC_CHANGE_FIELDS = [
   'retention_messages',
   'retention_by_key',
   'message_bytes_max',
+  'dedup_window_ms',
   'acks',
 ] as const
 export const GROWTHS = ['off', 'messages', 'bytes', 'rate', 'default'] as const
@@ -34,6 +35,7 @@ interface SettingsChange {
   readonly retentionByKey?: true | null
   /** Bytes of a message with its key and headers. */
   readonly messageBytesMax?: number | null
+  readonly dedupWindowMs?: number | null
   /** What produce calls wait for that do not say it themselves. */
   readonly acks?: Durability | null
 }
@@ -91,6 +93,7 @@ const LIMITS = [
   ['retention_bytes', 'retentionBytes'],
   ['retention_messages', 'retentionMessages'],
   ['message_bytes_max', 'messageBytesMax'],
+  ['dedup_window_ms', 'dedupWindowMs'],
 ] as const
 
 function settingsOf(fields: RequestFields): { readonly settings?: SettingsChange } {

@@ -1,9 +1,11 @@
 import { ORIGIN_HEADER } from './dead-letter-origin.js'
 import { OWN_HEADER_PREFIX } from './dedup-entries.js'
+import { DEDUP_KEY_HEADER } from './dedup-key.js'
 import type { RecordData, RecordHeader } from './record-batch.js'
 
 /** A header with the clock offset of the producer, as text: what reads batches needs no other form for it. */
 const CLOCK_OFFSET_HEADER = 'sluice.clock-offset'
+const MESSAGE_HEADERS = new Set([CLOCK_OFFSET_HEADER, ORIGIN_HEADER, DEDUP_KEY_HEADER])
 
 /** @param offsetMs what is to be added to the clock of the producer */
 export function clockOffsetHeader(offsetMs: number): RecordHeader {
@@ -12,7 +14,7 @@ export function clockOffsetHeader(offsetMs: number): RecordHeader {
 
 /** True for a header of Sluice's own that says something of a whole batch, and nothing of its message. */
 export function isBatchHeader({ key }: RecordHeader): boolean {
-  return key.startsWith(OWN_HEADER_PREFIX) && key !== CLOCK_OFFSET_HEADER && key !== ORIGIN_HEADER
+  return key.startsWith(OWN_HEADER_PREFIX) && !MESSAGE_HEADERS.has(key)
 }
 
 /** What the producer said is to be added to the timestamp; `undefined` when it said nothing. Milliseconds. */

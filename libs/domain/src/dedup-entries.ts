@@ -7,9 +7,14 @@ import { BATCH_HEADER_BYTES, readBatchHeader, type RecordData, viewOf } from './
  * nothing that copies batches needs to know of them:
  *
  *   version u8 = 1 | entries, each: id 16 bytes | at f64 | first u32 | count u32          little endian
+ *
+ * A batch with a dedup key has version 2 (feature level 5), in which each entry ends with the hash of its key, or 16 zeros.
  */
 const VERSION = 1
 const ENTRY_BYTES = 32
+const KEYED_VERSION = 2
+const KEYED_ENTRY_BYTES = 48
+const NO_KEY_HASH = '0'.repeat(32)
 
 /** Headers that begin so are Sluice's own: clients cannot set them, and are not shown them. */
 export const OWN_HEADER_PREFIX = 'sluice.'
@@ -27,6 +32,8 @@ export interface DedupEntry {
   /** Place of the first one in the batch. */
   readonly first: number
   readonly count: number
+  /** The hash of the dedup key of the entry's only message, as 32 hex digits. */
+  readonly keyHash?: string | undefined
 }
 
 /** The records with the entries in the header of the first; the others are as they were. */
@@ -40,7 +47,7 @@ export function withDedupEntries(
   return [{ ...first, headers }, ...records.slice(1)]
 }
 
-/** Bytes that an entry takes of a batch. */
+/** Bytes that an entry takes of a batch without dedup keys. */
 export const DEDUP_ENTRY_BYTES = ENTRY_BYTES
 
 /** The entries of a batch; none when it has none. @throws BrokerError CORRUPT_BATCH */
@@ -75,12 +82,14 @@ export function batchHeader(batch: Uint8Array, name: string): Uint8Array | null 
 
 /** @throws BrokerError CORRUPT_BATCH when an entry is not within `recordCount` records */
 export function decodeDedupEntries(packed: Uint8Array, recordCount: number): readonly DedupEntry[] {
-  if (packed[0] !== VERSION || (packed.length - 1) % ENTRY_BYTES !== 0)
+  const isKeyed = packed[0] === KEYED_VERSION
+  const entryBytes = isKeyed ? KEYED_ENTRY_BYTES : ENTRY_BYTES
+  if ((packed[0] !== VERSION && !isKeyed) || (packed.length - 1) % entryBytes !== 0)
     throw corrupt('its dedup entries are malformed')
   const view = viewOf(packed)
   const hex = Buffer.from(packed.buffer, packed.byteOffset, packed.length)
   const entries: DedupEntry[] = []
-  for (let at = 1; at < packed.length; at += ENTRY_BYTES) {
+  for (let at = 1; at < packed.length; at += entryBytes) {
     const entry = {
       id: hex.toString('hex', at, at + 16),
       at: view.getFloat64(at + 16, true),
@@ -89,21 +98,25 @@ export function decodeDedupEntries(packed: Uint8Array, recordCount: number): rea
     }
     if (entry.count < 1 || entry.first + entry.count > recordCount || !Number.isSafeInteger(entry.at))
       throw corrupt('an entry is not within its records')
-    entries.push(entry)
+    const keyHash = isKeyed ? hex.toString('hex', at + ENTRY_BYTES, at + entryBytes) : NO_KEY_HASH
+    entries.push(keyHash === NO_KEY_HASH ? entry : { ...entry, keyHash })
   }
   return entries
 }
 
 function encodeDedupEntries(entries: readonly DedupEntry[]): Uint8Array {
-  const packed = Buffer.alloc(1 + entries.length * ENTRY_BYTES)
-  packed[0] = VERSION
+  const isKeyed = entries.some(({ keyHash }) => keyHash !== undefined)
+  const entryBytes = isKeyed ? KEYED_ENTRY_BYTES : ENTRY_BYTES
+  const packed = Buffer.alloc(1 + entries.length * entryBytes)
+  packed[0] = isKeyed ? KEYED_VERSION : VERSION
   let at = 1
-  for (const { id, at: time, first, count } of entries) {
+  for (const { id, at: time, first, count, keyHash } of entries) {
     packed.write(id, at, 'hex')
     packed.writeDoubleLE(time, at + 16)
     packed.writeUInt32LE(first, at + 24)
     packed.writeUInt32LE(count, at + 28)
-    at += ENTRY_BYTES
+    if (keyHash !== undefined) packed.write(keyHash, at + ENTRY_BYTES, 'hex')
+    at += entryBytes
   }
   return packed
 }

@@ -27,6 +27,7 @@ export {
 } from './ids.js'
 export { ORIGIN_HEADER } from './dead-letter-origin.js'
 export { clockOffsetHeader, clockOffsetOf, correctedTimeOf, isBatchHeader } from './clock-offset.js'
+export { dedupKeyHeader, dedupKeyOf } from './dedup-key.js'
 export { DURABILITIES, type Durability } from './durability.js'
 export { keyHashes } from './key-hashes.js'
 export { type LeaseChange, withLeaseChange } from './lease-change.js'

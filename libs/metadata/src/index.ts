@@ -31,7 +31,7 @@ export type {
 export { parseMetadataCommand } from './command/parse-command.js'
 export { type BrokerLoad, placeReplicas } from './state/placement.js'
 export { betterSpread, type FailureDomain, leastCrowded } from './entities/failure-domain.js'
-export { hasRetention } from './entities/topic-settings.js'
+export { dedupWindowMsOf, hasRetention } from './entities/topic-settings.js'
 export { isHolder, mayHold, wantedReplicas } from './entities/replica-move.js'
 export { MetadataState } from './state/metadata-state.js'
 export type { MetadataResult } from './state/outcome.js'
@@ -61,6 +61,7 @@ export {
   type FeatureRange,
   FEATURES,
   FIRST_FEATURES,
+  DEDUP_KEYS_LEVEL,
   SHARED_DEDUP_IDS_LEVEL,
   HEAD_SNAPSHOTS_LEVEL,
   REPEATED_DELETION_LEVEL,

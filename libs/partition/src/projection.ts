@@ -8,6 +8,9 @@ import { type BatchIdentity, advanceSequence, judgeSequence } from './producer-s
 import type { CursorGrant, SequenceRow } from './rows.js'
 import type { PartitionState } from './state.js'
 
+/** Keeps the hashes of dedup keys apart from idempotency keys, which clients can choose. */
+const KEY_HASH_PREFIX = 'k'
+
 export type AppendPlan =
   | { readonly kind: 'append'; readonly baseOffset: number }
   /** Stored already, or on its way in the entry at `index` (0: applied). */
@@ -98,9 +101,15 @@ export class LeaderProjection {
       const row = advanceSequence(known, batch, { baseOffset, at: batch.maxTimestamp })
       this.#sequences.set(batch.producerId, { index, row })
     }
-    for (const { id, at, first } of entries)
-      this.#keys.set(id, { index, known: { kind: 'stored', baseOffset: baseOffset + first, at } })
-    const ids = entries.map(({ id }) => id)
+    const ids: string[] = []
+    for (const { id, keyHash, at, first } of entries) {
+      const ahead = { index, known: { kind: 'stored', baseOffset: baseOffset + first, at } } as const
+      this.#keys.set(id, ahead)
+      ids.push(id)
+      if (keyHash === undefined) continue
+      this.#keys.set(KEY_HASH_PREFIX + keyHash, ahead)
+      ids.push(KEY_HASH_PREFIX + keyHash)
+    }
     this.#pending.push({ index, consumerIds: [], producerId: batch.producerId, ids })
   }
 
@@ -109,6 +118,14 @@ export class LeaderProjection {
     const ahead = this.#keys.get(id)
     if (ahead !== undefined) return ahead
     const known = this.#state.keyOutcome(id)
+    return known === undefined ? undefined : { known, index: 0 }
+  }
+
+  /** As `keyOutcome`, for the hash of a dedup key. Keys that were appended at or before `expiredAt` do not count. */
+  dedupKeyOutcome(keyHash: string, expiredAt: number): ReturnType<LeaderProjection['keyOutcome']> {
+    const ahead = this.#keys.get(KEY_HASH_PREFIX + keyHash)
+    if (ahead !== undefined) return ahead
+    const known = this.#state.dedupKeys.find(keyHash, expiredAt)
     return known === undefined ? undefined : { known, index: 0 }
   }
 

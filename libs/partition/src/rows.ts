@@ -1,4 +1,5 @@
 import type { DedupEntry } from '@sluice/domain'
+import type { DedupKeysDelta } from './dedup-keys.js'
 import type { Lease } from './leases/lease.js'
 
 /** A lease as feature level 4 stores it. */
@@ -113,6 +114,8 @@ export interface PartitionDelta {
   readonly cursors: readonly CursorRow[]
   readonly sequences: readonly SequenceRow[]
   readonly expiredSequences: readonly bigint[]
+  /** Absent when they did not change. */
+  readonly dedupKeys?: DedupKeysDelta
   /** Absent when nothing was fenced. */
   readonly fenced?: readonly FencedKey[]
   /** The Raft configuration that came with it, encoded; absent when it brought none. */
@@ -133,6 +136,8 @@ export interface PartitionSnapshot {
   readonly sequences: readonly SequenceRow[]
   /** The newest batches whose messages can be recognised when they are sent again, oldest first. */
   readonly dedupEntries?: readonly StoredDedupEntries[]
+  /** Packed, oldest first. */
+  readonly dedupKeys?: Uint8Array
   /** Oldest first. */
   readonly fenced?: readonly FencedKey[]
 }

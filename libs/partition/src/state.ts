@@ -12,6 +12,7 @@ import { decodePartitionCommand } from './command.js'
 import { Consumer, type MoveOutcome } from './consumer.js'
 import type { CursorOperation } from './cursor-operation.js'
 import { blankCursor, type Unread } from './cursor.js'
+import { DedupKeys } from './dedup-keys.js'
 import type { DuplicateBudget } from './duplicate-budget.js'
 import { DUPLICATE_WINDOW_CALLS, DuplicateWindow } from './duplicate-window.js'
 import { ConsumerLeases } from './leases/consumer-leases.js'
@@ -52,6 +53,7 @@ const NEW_CONSUMER = new Consumer(blankCursor(0))
  * It keeps no messages; what they add up to is handed on as deltas.
  */
 export class PartitionState {
+  readonly dedupKeys: DedupKeys
   #appliedIndex: number
   #appliedTerm: number
   #nextOffset: number
@@ -79,6 +81,7 @@ export class PartitionState {
   /** @param budget for the ids that all partitions of a broker remember */
   constructor(snapshot?: PartitionSnapshot, budget?: DuplicateBudget) {
     this.#duplicates = new DuplicateWindow(budget)
+    this.dedupKeys = new DedupKeys(snapshot?.dedupKeys)
     this.#appliedIndex = snapshot?.appliedIndex ?? 0
     this.#appliedTerm = snapshot?.appliedTerm ?? 0
     this.#nextOffset = snapshot?.nextOffset ?? 0
@@ -236,6 +239,7 @@ export class PartitionState {
     readonly number: number
   }): PartitionDelta | undefined {
     if (this.#appliedIndex === this.#drainedIndex) return undefined
+    const dedupKeys = this.dedupKeys.drain()
     const delta: PartitionDelta = {
       ...partition,
       previousIndex: this.#drainedIndex,
@@ -253,6 +257,7 @@ export class PartitionState {
       cursors: Array.from(this.#movedConsumers.values(), (consumer) => this.#changesOf(consumer)),
       sequences: Array.from(this.#movedSequences, (id) => this.#sequences.get(id)!),
       expiredSequences: [...this.#expiredSequences],
+      ...(dedupKeys === undefined ? {} : { dedupKeys }),
       ...(this.#fenced.length > 0 ? { fenced: this.#fenced.slice(-DUPLICATE_WINDOW_CALLS) } : {}),
       ...(this.#configuration === undefined ? {} : { configuration: this.#configuration }),
     }
@@ -315,6 +320,7 @@ export class PartitionState {
     this.#nextOffset = batch.lastOffset + 1
     this.#appendedAt = Math.max(this.#appendedAt, appendTimeOf(bytes) ?? 0)
     this.#remember(entries, header.baseOffset)
+    this.dedupKeys.add(entries, header.baseOffset, this.#appendedAt)
     this.#batches.push(batch)
     this.#batchBytes += bytes.length
     if (header.producerId >= 0n) {

@@ -8,6 +8,7 @@ import { newestSlice } from './batch-slices.js'
 import { markCompacted, replaceBatches } from './compacted-batches.js'
 import { writeLeases } from './consumer-leases.js'
 import { writeFencedKeys } from './fenced-keys.js'
+import { writeDedupKeys } from './stored-dedup-keys.js'
 import { encodeGrants } from './stored-grants.js'
 import type { Tables } from './tables.js'
 
@@ -102,6 +103,7 @@ export async function writeDeltas(
   await writeCursors(transaction, fresh)
   await writeSequences(transaction, fresh)
   await writeFencedKeys(transaction, fresh)
+  await writeDedupKeys(transaction, fresh)
 }
 
 /** In the order of their ids, so that two writers never wait for each other. */

@@ -156,6 +156,7 @@ async function writeChanges(transaction: Transaction<Tables>, changes: MetadataC
       retention_messages: topic.settings.retentionMessages ?? null,
       retention_by_key: topic.settings.retentionByKey ?? null,
       message_bytes_max: topic.settings.messageBytesMax ?? null,
+      dedup_window_ms: topic.settings.dedupWindowMs ?? null,
       acks: topic.settings.acks ?? null,
       key_partitions: topic.keyPartitions,
       growth: topic.growth?.by ?? null,

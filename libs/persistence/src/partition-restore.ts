@@ -154,6 +154,7 @@ class Restore {
           ...delta,
           ...(appendedAt === undefined ? {} : { appendedAt }),
           ...(isClosed === true ? { isClosed } : {}),
+          ...(state.dedupKeys === undefined ? {} : { dedupKeys: { added: state.dedupKeys, keptFrom: 0 } }),
         },
       ])
       await transaction
@@ -207,7 +208,7 @@ async function markRestoring(
   const { last_offset } = await lastBefore(transaction, groupId, keepTo)
   if (last_offset !== keepTo - 1)
     throw new Error(`group ${groupId} has a batch that ends at offset ${last_offset}, not before ${keepTo}`)
-  for (const table of ['consumer_cursors', 'consumer_leases', 'producer_sequences', 'fenced_keys'] as const)
+  for (const table of ['consumer_cursors', 'consumer_leases', 'producer_sequences', 'fenced_keys', 'dedup_keys'] as const)
     await transaction.deleteFrom(table).where('group_id', '=', groupId).execute()
 }
 

@@ -9,6 +9,7 @@ import { removePartition } from './leftover-batches.js'
 import { offsetAtTime } from './offset-at-time.js'
 import { isRestoring } from './partition-restore.js'
 import { readStoredDedupEntries } from './stored-dedup-entries.js'
+import { readDedupKeys } from './stored-dedup-keys.js'
 import { decodeGrants } from './stored-grants.js'
 
 const copied = new CopiedBatches()
@@ -62,9 +63,11 @@ export class PartitionStore {
         const leasesOf = await readLeases(transaction, ids)
         const sequences = byGroup(await readSequences(transaction, ids))
         const fenced = await readFencedKeys(transaction, ids)
+        const dedupKeys = await readDedupKeys(transaction, ids)
         for (const state of states)
           found.set(state.group_id, {
             dedupEntries: await readStoredDedupEntries(transaction, state.group_id),
+            ...(dedupKeys.has(state.group_id) ? { dedupKeys: dedupKeys.get(state.group_id)! } : {}),
             ...(fenced.has(state.group_id) ? { fenced: fenced.get(state.group_id)! } : {}),
             appliedIndex: state.applied_index,
             ...(isRestoring(state.applied_index) ? { isRestoring: true } : {}),

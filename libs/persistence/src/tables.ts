@@ -51,6 +51,7 @@ export interface Tables {
     configuration: Buffer | null
     log_configuration: Buffer | null
   }
+  dedup_keys: { group_id: number; last_offset: number; keys: Buffer }
   fenced_keys: { group_id: number; fenced_at: Date; keys: Buffer }
   dropped_replicas: { group_id: number; move_id: number }
   removed_groups: { group_id: number }
@@ -107,6 +108,7 @@ export interface Tables {
     retention_messages: number | null
     retention_by_key: boolean | null
     message_bytes_max: number | null
+    dedup_window_ms: number | null
     acks: string | null
   }
   partitions: {

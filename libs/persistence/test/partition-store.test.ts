@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/globals'
 import { decodeRecords, verifyRecordBatch } from '@sluice/domain'
-import { DUPLICATE_WINDOW_CALLS, type FencedKey, type PartitionDelta } from '@sluice/partition'
+import { DedupKeys, DUPLICATE_WINDOW_CALLS, type FencedKey, type PartitionDelta } from '@sluice/partition'
 import { PartitionStore, StaleDeltaError } from '@sluice/persistence'
 import { sql } from 'kysely'
 import { BASE_TIME, batchAt, delta, record } from './delta.js'
@@ -16,7 +16,7 @@ beforeAll(async () => {
 afterAll(() => database.drop())
 
 beforeEach(async () => {
-  await sql`TRUNCATE record_batches, batch_ranges, partition_state, fenced_keys, consumer_cursors, producer_sequences`.execute(
+  await sql`TRUNCATE record_batches, batch_ranges, partition_state, fenced_keys, dedup_keys, consumer_cursors, producer_sequences`.execute(
     database.db,
   )
 })
@@ -390,4 +390,16 @@ describe('the view of messages', () => {
     )
     expect(JSON.stringify(plan.rows)).not.toMatch(/substring|readable_text|convert_from/)
   })
+})
+
+test('dedup keys are appended, and their rows are deleted once they have expired', async () => {
+  const keys = new DedupKeys()
+  for (const offset of [0, 1, 2]) {
+    const keyHash = String(offset + 1).repeat(32)
+    keys.add([{ id: keyHash, keyHash, at: 0, first: 0, count: 1 }], offset, offset)
+    if (offset === 2) keys.expire(0)
+    await flush(delta({ previousIndex: offset, dedupKeys: keys.drain()! }))
+  }
+  const loaded = new DedupKeys((await store.load(database.db, 2))!.dedupKeys)
+  expect(['1', '2', '3'].map((digit) => loaded.find(digit.repeat(32), -1)?.kind)).toEqual([undefined, 'stored', 'stored'])
 })

@@ -4,7 +4,7 @@ import { FakeCluster } from '@sluice/broker-client/testing'
 import { RpcMethod } from '@sluice/contracts'
 import { BrokerError, toTopicName } from '@sluice/domain'
 import { eventually } from '@sluice/foundation/testing'
-import { FEATURES, SHARED_DEDUP_IDS_LEVEL } from '@sluice/metadata'
+import { DEDUP_KEYS_LEVEL, FEATURES, SHARED_DEDUP_IDS_LEVEL } from '@sluice/metadata'
 import fc from 'fast-check'
 import { jumpHash } from '../src/produce/jump-hash.js'
 import { type Running, runWriteManager } from './running-write-manager.js'
@@ -376,4 +376,12 @@ test('one more bucket moves only what goes into it', () => {
     expect(count).toBeGreaterThan(1700)
     expect(count).toBeLessThan(2300)
   }
+})
+
+test('dedup keys and their window are rejected below their feature level', async () => {
+  await stop()
+  await start(DEDUP_KEYS_LEVEL - 1)
+  const rejected = { code: 'UNSUPPORTED_VERSION', outcome: 'no' }
+  expect((await produce(first, { message: 'a', dedup_key: 'k' })).body).toMatchObject(rejected)
+  expect((await first.call('PATCH', '/topics/A', { dedup_window_ms: 1000 })).body).toMatchObject(rejected)
 })

@@ -26,6 +26,7 @@ interface TopicFlags {
   readonly retentionBytes?: Limit
   readonly retentionByKey?: 'on' | 'off'
   readonly messageBytesMax?: Limit
+  readonly dedupWindow?: number
   readonly acks?: 'quorum' | 'leader'
 }
 
@@ -109,6 +110,7 @@ function withSettings(command: Command): Command {
       ).choices(['on', 'off']),
     )
     .option('--message-bytes-max <size>', 'largest message, such as 64KiB; none', orNone(parseSize))
+    .option('--dedup-window <time>', 'how long a dedup key counts, such as 1h (10m)', parseDuration)
     .addOption(
       new Option(
         '--acks <level>',
@@ -126,6 +128,7 @@ function settingsOf(flags: TopicFlags): object {
     retention_bytes: field(retentionBytes),
     retention_by_key: retentionByKey === undefined ? undefined : retentionByKey === 'on',
     message_bytes_max: field(messageBytesMax),
+    dedup_window_ms: flags.dedupWindow,
     acks,
   }
 }

@@ -1,6 +1,6 @@
 import { BrokerError, readBatchHeader, timeOfBatchBytes, verifyRecordBatch } from '@sluice/domain'
-import { BUILD_VERSION, invariant } from '@sluice/foundation'
-import type { CursorRow, FencedKey, PartitionSnapshot, SequenceRow, StoredBatch } from '@sluice/partition'
+import { asBuffer, BUILD_VERSION, invariant } from '@sluice/foundation'
+import { type CursorRow, type FencedKey, PACKED_DEDUP_KEY_BYTES, type PartitionSnapshot, type SequenceRow, type StoredBatch } from '@sluice/partition'
 import type { SnapshotMeta, SnapshotSource } from '@sluice/raft'
 
 /*
@@ -221,6 +221,7 @@ function encodeHead(version: number, state: PartitionSnapshot): Uint8Array {
     JSON.stringify({
       ...{ appliedIndex, appliedTerm, nextOffset, logStart, appendedAt, isClosed },
       ...{ cursors, sequences, fenced },
+      dedupKeys: state.dedupKeys === undefined ? undefined : asBuffer(state.dedupKeys).toString('base64'),
     }),
   )
   invariant(json.length <= STATE_BYTES_MAX, 'the state of a partition is bounded')
@@ -254,8 +255,15 @@ function parseState(bytes: Buffer, meta: SnapshotMeta): PartitionSnapshot {
   const sequences = state.sequences as (Omit<SequenceRow, 'producerId'> & { readonly producerId: string })[]
   return {
     ...state,
+    ...(state.dedupKeys === undefined ? {} : { dedupKeys: parseDedupKeys(state.dedupKeys) }),
     sequences: sequences.map((row) => ({ ...row, producerId: BigInt(row.producerId) })),
   }
+}
+
+function parseDedupKeys(base64: unknown): Uint8Array {
+  const packed = typeof base64 === 'string' ? Buffer.from(base64, 'base64') : undefined
+  if (packed === undefined || packed.length % PACKED_DEDUP_KEY_BYTES !== 0) throw corrupt('has malformed dedup keys')
+  return packed
 }
 
 function isFencedKey({ id, end }: FencedKey): boolean {

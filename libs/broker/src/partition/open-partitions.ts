@@ -3,6 +3,7 @@ import { PartitionStore } from '@sluice/persistence'
 import { Histogram, LATENCY_BOUNDS } from '@sluice/service'
 import type { MemberParts } from '../member-parts.js'
 import { ConsumerFetches } from './consumer-fetches.js'
+import { DedupKeyPolicy, type DedupKeyPolicyParts } from './dedup-key-policy.js'
 import { EarlyAnswers } from './early-answers.js'
 import { LeaderCounts } from './leader-counts.js'
 import { PartitionFlusher } from './partition-flusher.js'
@@ -20,6 +21,7 @@ interface Needs extends Pick<
   'config' | 'database' | 'batches' | 'featureLevel' | 'diskShortage' | 'clock' | 'logger'
 > {
   readonly wasDeregistered: (consumerId: number) => boolean
+  readonly dedupWindowMsOf: DedupKeyPolicyParts['windowMsOf']
 }
 
 /** What all replicas of this broker share, and how consumers read them. */
@@ -38,8 +40,9 @@ export function openPartitions(needs: Needs): Partitions {
   const { config, database, batches, featureLevel, diskShortage, clock, logger } = needs
   const store = new PartitionStore()
   const flushSeconds = new Histogram(LATENCY_BOUNDS)
+  const replicas = new Map<number, PartitionReplica>()
   return {
-    replicas: new Map(),
+    replicas,
     limits: {
       unflushedBytesMax: config.unflushedBytesMax,
       recent: new RecentBudget({
@@ -48,6 +51,7 @@ export function openPartitions(needs: Needs): Partitions {
         batchOverheadBytes: BATCH_OVERHEAD_BYTES,
       }),
       duplicates: new DuplicateBudget(),
+      dedupKeyPolicy: new DedupKeyPolicy({ windowMsOf: needs.dedupWindowMsOf, replicas: () => replicas.values() }),
       pages: new PageCache({ bytesMax: config.readCacheBytesMax }),
       earlyAnswers: new EarlyAnswers({ bytesMax: EARLY_ANSWERS_BYTES_MAX }),
       counts: new LeaderCounts(),

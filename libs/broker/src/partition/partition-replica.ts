@@ -17,6 +17,7 @@ import {
   batchOf,
   type ConsumerLeases,
   type CursorOperation,
+  type DedupKeys,
   type DuplicateBudget,
   encodeAppend,
   encodeClose,
@@ -49,6 +50,7 @@ import {
 } from '@sluice/raft'
 import { AppendClock } from './append-clock.js'
 import { DelayedReplication } from './delayed-replication.js'
+import type { DedupKeyPolicy } from './dedup-key-policy.js'
 import type { EarlyAnswers } from './early-answers.js'
 import { EndWaiters } from './end-waiters.js'
 import type { LeaderCounts, TopicTraffic } from './leader-counts.js'
@@ -63,6 +65,7 @@ export interface ReplicaLimits {
   readonly recent: RecentBudget
   /** For the ids that the partitions of all replicas remember. */
   readonly duplicates: DuplicateBudget
+  readonly dedupKeyPolicy: DedupKeyPolicy
   /** For older batches of all replicas, which were read back for readers. */
   readonly pages: PageCache
   /** For batches of all replicas that are answered before a majority has them. */
@@ -305,6 +308,10 @@ export class PartitionReplica implements StateMachine {
       await this.appliedTo(repeated.index)
       return { repeated: repeated.known }
     }
+    if (entries.some(({ keyHash }) => keyHash !== undefined)) {
+      const uncommittedCount = plan.baseOffset - this.#state.nextOffset
+      this.#limits.dedupKeyPolicy.checkRoom(this, uncommittedCount + entries.length, this.appendTime)
+    }
     const command = encodeAppend(batch)
     stampBatch(batchOf(command), toOffset(plan.baseOffset), this.#term)
     stampAppendTime(batchOf(command), this.appendTime)
@@ -340,9 +347,29 @@ export class PartitionReplica implements StateMachine {
     return known.map((one) => one?.known ?? { kind: 'fenced' })
   }
 
+  /**
+   * Looks up hashes of dedup keys and changes nothing. A key that the partition does not have is reported as `fenced`.
+   * @throws BrokerError NOT_LEADER
+   */
+  async findDedupKeys(keyHashes: readonly string[]): Promise<readonly KeyOutcome[]> {
+    this.projection()
+    // A deposed leader may lack the newest keys.
+    await this.barrier()
+    const projection = this.projection()
+    const expiredAt = this.#limits.dedupKeyPolicy.expiredAt(this.info, this.appendTime)
+    const found = keyHashes.map((hash) => projection.dedupKeyOutcome(hash, expiredAt))
+    await this.appliedTo(found.reduce((max, one) => Math.max(max, one?.index ?? 0), 0))
+    return found.map((one) => one?.known ?? { kind: 'fenced' })
+  }
+
+  get dedupKeys(): DedupKeys {
+    return this.#state.dedupKeys
+  }
+
   /** To be called once a minute. */
   growOlder(): void {
     this.#state.growOlder()
+    this.#limits.dedupKeyPolicy.removeExpired(this, this.#limits.clock.now())
   }
 
   /** True while this replica leads and knows everything its log holds. */
@@ -587,8 +614,13 @@ export class PartitionReplica implements StateMachine {
   ): { readonly known: ReadonlyMap<number, KeyOutcome>; readonly index: number } | undefined {
     let repeated: Map<number, KeyOutcome> | undefined
     let last = 0
-    for (const [i, { id }] of entries.entries()) {
-      const found = projection.keyOutcome(id)
+    let expiredAt: number | undefined
+    for (const [i, { id, keyHash }] of entries.entries()) {
+      let found = projection.keyOutcome(id)
+      if (found === undefined && keyHash !== undefined) {
+        expiredAt ??= this.#limits.dedupKeyPolicy.expiredAt(this.info, this.appendTime)
+        found = projection.dedupKeyOutcome(keyHash, expiredAt)
+      }
       if (found === undefined) continue
       repeated ??= new Map()
       repeated.set(i, found.known)

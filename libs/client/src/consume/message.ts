@@ -9,6 +9,8 @@ export interface Message {
   readonly timestamp: number
   /** Bytes when it is no text; absent for a message without a key. */
   readonly key?: string | Uint8Array
+  /** The `dedupKey` that the message was published with. */
+  readonly dedupKey?: string
   readonly headers: Readonly<Record<string, string>>
   /** The value as text. Throws a SluiceError when it is no text: then there are only `bytes`. */
   readonly text: string
@@ -36,6 +38,7 @@ export interface MessageFields {
   readonly message_base64?: string
   readonly key?: string
   readonly key_base64?: string
+  readonly dedup_key?: string
   readonly headers?: Readonly<Record<string, string>>
   /** Names this delivery; only where each message is acknowledged. */
   readonly ack_id?: string
@@ -48,6 +51,7 @@ export class ReceivedMessage implements Message {
   readonly offset: number
   readonly timestamp: number
   declare readonly key?: string | Uint8Array
+  declare readonly dedupKey?: string
   readonly headers: Readonly<Record<string, string>>
   readonly deliveryCount: number
   readonly isLate: boolean
@@ -60,6 +64,7 @@ export class ReceivedMessage implements Message {
     this.timestamp = fields.timestamp
     const key = fields.key_base64 === undefined ? fields.key : Buffer.from(fields.key_base64, 'base64')
     if (key !== undefined) this.key = key
+    if (fields.dedup_key !== undefined) this.dedupKey = fields.dedup_key
     this.headers = fields.headers ?? {}
     this.deliveryCount = fields.delivery_count ?? 1
     this.isLate = fields.late === true

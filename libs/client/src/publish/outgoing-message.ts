@@ -14,7 +14,7 @@ export interface Published {
   readonly offset: number
   /** Milliseconds since 1970. */
   readonly timestamp: number
-  /** A message with this `id` was stored before; this is its place. */
+  /** A message with this `id` or `dedupKey` was stored before; partition and offset are those of that message. */
   readonly duplicate?: true
   /** The message is on the disks of a majority of its partition's brokers, or perhaps only on that of the leader. */
   readonly durability: 'quorum' | 'leader'
@@ -39,7 +39,7 @@ export function encodeMessage(
   options: PublishOptions,
   commonHeaders: PublishOptions['headers'],
 ): EncodedMessage {
-  const { key, headers, partition, id, acks } = options
+  const { key, headers, partition, id, dedupKey, acks } = options
   const timestamp = options.timestamp ?? undefined
   const valueBytes = typeof value === 'string' ? undefined : bytesOf(value)
   const keyBytes = typeof key === 'object' ? bytesOf(key) : undefined
@@ -52,6 +52,7 @@ export function encodeMessage(
     timestamp: timestamp === undefined ? undefined : millisecondsOf(timestamp),
     partition,
     message_id: id,
+    dedup_key: dedupKey,
   })
   return { json, sizeBytes: Buffer.byteLength(json), acks }
 }

@@ -14,10 +14,15 @@ export interface PublishOptions {
   /** Number of the partition, or its name such as `orders.2`. The key decides if it is left out, else partitions take turns. */
   readonly partition?: number | string | undefined
   /**
-   * Your name for the message, up to 200 characters: another message with it is not stored again for ten minutes. After a
-   * restart this holds when {@link SluiceOptions.producers} names the producer.
+   * Idempotency key of the message, up to 200 characters: this producer stores it once within ten minutes. Each `Sluice` object
+   * is a producer of its own unless its `producers` option names one, so use `dedupKey` to deduplicate across restarts.
    */
   readonly id?: string | undefined
+  /**
+   * Up to 200 characters. The topic stores one message with this key within its `dedupWindowMs` (default ten minutes), whichever
+   * client publishes it. Handlers read it as `message.dedupKey`.
+   */
+  readonly dedupKey?: string | undefined
   /**
    * `leader`: resolves as soon as the leader of the partition has the message on its disk, which is faster. The message is
    * lost if that broker dies before another one has it. `quorum`: resolves when a majority has it. What the topic says, if it
@@ -27,12 +32,12 @@ export interface PublishOptions {
 }
 
 const NO_DELAY = 'Messages cannot be delayed when they are published; "retryDelayMs" of work() delays retries.'
-const USE_DEDUP_KEY = 'Use "id" to deduplicate messages.'
+const USE_DEDUP_KEY = 'Use "dedupKey" to deduplicate messages.'
 const USE_KEY = 'Use "key" to keep related messages in order.'
 
 export const PUBLISH_OPTIONS: OptionNames = {
   method: 'publish()',
-  known: new Set<keyof PublishOptions>(['key', 'headers', 'timestamp', 'partition', 'id', 'acks']),
+  known: new Set<keyof PublishOptions>(['key', 'headers', 'timestamp', 'partition', 'id', 'dedupKey', 'acks']),
   hints: {
     delay: NO_DELAY,
     delayMs: NO_DELAY,
@@ -44,6 +49,7 @@ export const PUBLISH_OPTIONS: OptionNames = {
     msgID: USE_DEDUP_KEY,
     idempotencyKey: USE_DEDUP_KEY,
     deduplication: USE_DEDUP_KEY,
+    singletonKey: USE_DEDUP_KEY,
     groupId: USE_KEY,
     orderingKey: USE_KEY,
     partitionKey: USE_KEY,
@@ -67,13 +73,14 @@ export function checkPublishOptions(options: unknown, names: OptionNames): void 
   if (typeof options !== 'object' || options === null)
     throw invalidMessage(`${names.method} expects an object such as { key: 'a' }, not ${shown(options)}`)
   warnOfUnknownOptions(options, names)
-  const { key, headers, partition, id, acks } = options as Record<keyof PublishOptions, unknown>
+  const { key, headers, partition, id, dedupKey, acks } = options as Record<keyof PublishOptions, unknown>
   if (isGiven(key) && typeof key !== 'string' && bytesOf(key) === undefined)
     throw invalid('key', 'a string or bytes', key)
   if (isGiven(headers)) checkHeaders(headers)
   if (isGiven(partition) && typeof partition !== 'string' && !Number.isInteger(partition))
     throw invalid('partition', 'the number or the name of a partition', partition)
   if (isGiven(id) && typeof id !== 'string') throw invalid('id', 'a string', id)
+  if (isGiven(dedupKey) && typeof dedupKey !== 'string') throw invalid('dedupKey', 'a string', dedupKey)
   if (isGiven(acks) && acks !== 'quorum' && acks !== 'leader') throw invalid('acks', "'quorum' or 'leader'", acks)
 }
 

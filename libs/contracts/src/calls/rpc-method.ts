@@ -67,6 +67,8 @@ export const RpcMethod = {
   RESOLVE_DEAD: 43,
   /** Counts the unfinished messages of a consumer by state. */
   LEASE_COUNTS: 44,
+  /** Looks up hashes of dedup keys, in the format of RESOLVE_KEYS. It fences nothing. */
+  FIND_DEDUP_KEYS: 50,
 } as const
 export type RpcMethod = (typeof RpcMethod)[keyof typeof RpcMethod]
 

@@ -39,6 +39,13 @@ const messageFields = {
       description: "The producer's name for this message: sent again, it is not stored again",
     }),
   ),
+  dedup_key: Optional(
+    Type.String({
+      minLength: 1,
+      maxLength: MESSAGE_ID_CHARACTERS_MAX,
+      description: 'The topic stores one message with this key within its dedup_window_ms, whichever producer sends it',
+    }),
+  ),
 }
 const consumerFields = { consumer_id: Id('From POST /consumer/register'), ...topicFields }
 const AckIds = Type.Array(Type.String(), {

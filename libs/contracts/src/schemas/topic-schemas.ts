@@ -43,6 +43,7 @@ const topicChangeFields = {
   message_bytes_max: TopicLimit(
     'Bytes of a message with its key and headers, at most SLUICE_MESSAGE_BYTES_MAX, which is the default',
   ),
+  dedup_window_ms: TopicLimit('Milliseconds for which a dedup_key counts; default 600000'),
   acks: Optional(
     Type.Enum(DURABILITIES, {
       description: 'For produce calls that do not say it themselves. Default quorum',

@@ -5,6 +5,7 @@ import {
   CONSUMER_CHANGES_LEVEL,
   CONSUMER_GROUPS_LEVEL,
   DELIVERY_STATES_LEVEL,
+  DEDUP_KEYS_LEVEL,
   DEREGISTRATION_LEVEL,
   LEADER_ACKS_LEVEL,
   LEASED_CONSUMERS_LEVEL,
@@ -57,6 +58,7 @@ export function levelOf(command: MetadataCommand): number {
   if (command.kind === 'register-consumer' && command.ack === 'each') return LEASED_CONSUMERS_LEVEL
   // The version before would pass over them, also where they are null and in the audit trail.
   if (command.kind === 'create-topic' || command.kind === 'alter-topic') {
+    if (command.settings?.dedupWindowMs !== undefined) return DEDUP_KEYS_LEVEL
     if (command.settings?.messageBytesMax !== undefined) return TOPIC_MESSAGE_SIZE_LEVEL
     if (command.settings?.retentionByKey !== undefined) return COMPACTED_TOPICS_LEVEL
     if (command.settings?.acks !== undefined) return LEADER_ACKS_LEVEL

@@ -103,6 +103,8 @@ export interface TopicSettings {
   readonly retentionByKey?: true
   /** Size of a message with its key and headers. Write managers hold messages against it. */
   readonly messageBytesMax?: number
+  /** How long a dedup key counts, in milliseconds. Absent: ten minutes. */
+  readonly dedupWindowMs?: number
   /** What produce calls wait for that do not say it themselves. Absent: `quorum`. */
   readonly acks?: Durability
 }

@@ -77,6 +77,9 @@ export const DELIVERY_STATES_LEVEL = 5
 /** From this level on, the settings of a consumer can change. */
 export const CONSUMER_CHANGES_LEVEL = 5
 
+/** From this level on, messages may have a dedup key, and topics a window for them. */
+export const DEDUP_KEYS_LEVEL = 5
+
 /** What a broker says that it can; one that says nothing is of the first version. */
 export const FIRST_FEATURES: FeatureRange = { min: 1, max: 1 }
 

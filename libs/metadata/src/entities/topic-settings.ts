@@ -2,8 +2,9 @@ import { BrokerError, DURABILITIES } from '@sluice/domain'
 import type { TopicInfo, TopicSettings } from './entities.js'
 
 const RETENTION_FIELDS = ['retentionMs', 'retentionBytes', 'retentionMessages'] as const
-const LIMITS = [...RETENTION_FIELDS, 'messageBytesMax'] as const
+const LIMITS = [...RETENTION_FIELDS, 'messageBytesMax', 'dedupWindowMs'] as const
 const FIELDS = [...LIMITS, 'retentionByKey', 'acks'] as const
+const DEDUP_WINDOW_MS = 10 * 60_000
 
 /** The gate for settings from the log or another process. @throws BrokerError INVALID_REQUEST */
 function parseTopicSettings(value: unknown): TopicSettings {
@@ -54,6 +55,10 @@ function withoutNulls(settings: object): object {
 /** True when something of the topic is deleted in the course of time. */
 export function hasRetention(settings: TopicSettings): boolean {
   return RETENTION_FIELDS.some((field) => settings[field] !== undefined)
+}
+
+export function dedupWindowMsOf(settings: TopicSettings): number {
+  return settings.dedupWindowMs ?? DEDUP_WINDOW_MS
 }
 
 /** The topic under new settings. That messages of it may have been deleted is never forgotten. */

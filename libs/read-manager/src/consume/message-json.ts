@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer'
 import { asBuffer, invariant } from '@sluice/foundation'
-import { clockOffsetOf, OWN_HEADER_PREFIX, type StoredRecord } from '@sluice/domain'
+import { clockOffsetOf, dedupKeyOf, OWN_HEADER_PREFIX, type StoredRecord } from '@sluice/domain'
 
 const QUOTE = 0x22
 const COMMA = 0x2c
@@ -120,6 +120,8 @@ export class MessageJson {
 
   #headers(headers: StoredRecord['headers']): void {
     const shown = headers.filter(({ key }) => !key.startsWith(OWN_HEADER_PREFIX))
+    const dedupKey = shown.length === headers.length ? undefined : dedupKeyOf({ headers })
+    if (dedupKey !== undefined) this.#text(`,"dedup_key":${JSON.stringify(dedupKey)}`)
     if (shown.length === 0) return
     const texts = shown.map(({ key, value }) => [key, Buffer.from(value ?? []).toString('utf8')])
     this.#text(`,"headers":${JSON.stringify(Object.fromEntries(texts))}`)

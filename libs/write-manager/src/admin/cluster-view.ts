@@ -24,6 +24,8 @@ export interface TopicView {
   readonly retention_by_key?: true
   /** Absent: what the cluster allows. */
   readonly message_bytes_max?: number
+  /** Absent: ten minutes. */
+  readonly dedup_window_ms?: number
   /** Absent: quorum. */
   readonly acks?: Durability
   readonly created_at: string
@@ -50,6 +52,7 @@ function settingsView({
   retentionMessages,
   retentionByKey,
   messageBytesMax,
+  dedupWindowMs,
   acks,
 }: TopicSettings): Partial<TopicView> {
   return {
@@ -58,6 +61,7 @@ function settingsView({
     ...(retentionMessages === undefined ? {} : { retention_messages: retentionMessages }),
     ...(retentionByKey === undefined ? {} : { retention_by_key: retentionByKey }),
     ...(messageBytesMax === undefined ? {} : { message_bytes_max: messageBytesMax }),
+    ...(dedupWindowMs === undefined ? {} : { dedup_window_ms: dedupWindowMs }),
     ...(acks === undefined ? {} : { acks }),
   }
 }

@@ -35,11 +35,13 @@ export type SendBatch = (
 >
 
 /** What identifies records when they are sent again. */
-export interface DedupKey {
+export interface PartIdentity {
   /** 16 bytes as 32 hex digits. */
   readonly id: string
   /** Timestamp of those that bring none. Milliseconds since 1970. */
   readonly at: number
+  /** The hash of the only record's dedup key. `DedupKeyGuard` keeps two parts with the same one out of a batch. */
+  readonly keyHash?: string | undefined
 }
 
 /** Where records are. */
@@ -54,7 +56,7 @@ export interface Stored {
 interface Part {
   readonly records: readonly RecordData[]
   readonly sizeBytes: number
-  readonly dedupKey: DedupKey | undefined
+  readonly identity: PartIdentity | undefined
   /** What its call waits for, at least. */
   readonly acks: Durability
   /** Monotonic milliseconds. */
@@ -141,7 +143,7 @@ export class BatchAccumulator {
 
   /**
    * Resolves with the offset of the first record once all are stored, in one batch.
-   * @param dedupKey when it was sent before under its id, nothing is stored and the earlier offset is given
+   * @param identity when it was sent before under its id, nothing is stored and the earlier offset is given
    * @param records not changed afterwards by the caller; within the limits of a batch
    * @param acks what the call waits for, at least: records that travel with more careful ones wait with them
    * @throws BrokerError OVERLOADED, TIMEOUT (its `outcome` says whether they may have been stored), and
@@ -150,7 +152,7 @@ export class BatchAccumulator {
   add(
     records: readonly RecordData[],
     sizeBytes: number,
-    dedupKey?: DedupKey,
+    identity?: PartIdentity,
     acks: Durability = 'quorum',
   ): Promise<Stored> {
     if (this.#refusal !== undefined) return Promise.reject(this.#refusal)
@@ -168,7 +170,7 @@ export class BatchAccumulator {
     this.#queuedBytes += sizeBytes
     return new Promise((resolve, reject) => {
       const deadline = this.#clock.monotonic() + this.#limits.timeoutMs
-      this.#queue.push({ records, sizeBytes, dedupKey, acks, deadline, answered: false, resolve, reject })
+      this.#queue.push({ records, sizeBytes, identity, acks, deadline, answered: false, resolve, reject })
       this.#schedule()
     })
   }
@@ -274,7 +276,7 @@ export class BatchAccumulator {
         }
         return
       }
-      const identified = open.filter(({ dedupKey }) => dedupKey !== undefined)
+      const identified = open.filter(({ identity }) => identity !== undefined)
       const repeated = new Set<Part>()
       for (const [place, earlier] of answer.repeated) {
         const part = identified[place]
@@ -290,9 +292,9 @@ export class BatchAccumulator {
   #encode(parts: readonly Part[]): Uint8Array {
     const entries: DedupEntry[] = []
     const records: RecordData[] = []
-    for (const { records: own, dedupKey } of parts) {
-      if (dedupKey !== undefined)
-        entries.push({ id: dedupKey.id, at: dedupKey.at, first: records.length, count: own.length })
+    for (const { records: own, identity } of parts) {
+      if (identity !== undefined)
+        entries.push({ id: identity.id, at: identity.at, first: records.length, count: own.length, keyHash: identity.keyHash })
       for (const record of own) records.push(record)
     }
     const { producerEpoch, baseSequence } = this.#sequence.take(records.length)
@@ -337,8 +339,8 @@ export class BatchAccumulator {
       records += part.records.length
       if (count > 0 && (bytes > this.#limits.batchBytesMax || records > this.#limits.batchRecordsMax)) break
       // The same messages twice: the second time the partition knows them.
-      if (part.dedupKey !== undefined && ids.has(part.dedupKey.id)) break
-      if (part.dedupKey !== undefined) ids.add(part.dedupKey.id)
+      if (part.identity !== undefined && ids.has(part.identity.id)) break
+      if (part.identity !== undefined) ids.add(part.identity.id)
       count++
     }
     return this.#queue.splice(0, count)

@@ -33,8 +33,13 @@ export function ownRunId(producerId: ProducerId, messageId: string): string {
  * that uses one request id for different calls has each of them stored.
  */
 export function messageRunId(requestId: string, place: number, message: MessageInput): string {
-  const { value, key, headers } = message
-  return digest(`c/${requestId}/${place}/`, key ?? '', '/', value, JSON.stringify(headers ?? {}))
+  const { value, key, headers, dedupKey = '' } = message
+  return digest(`c/${requestId}/${place}/`, key ?? '', '/', value, JSON.stringify(headers ?? {}), dedupKey)
+}
+
+/** What partitions store of a dedup key. */
+export function dedupKeyHash(dedupKey: string): string {
+  return digest('d/', dedupKey)
 }
 
 /**

@@ -20,11 +20,11 @@ export class EarlierTries {
   ) {
     if (parts.every(({ earlier }) => earlier.length === 0)) return
     const idsOf = new Map<number, string[]>()
-    for (const { earlier, dedupKey } of parts)
+    for (const { earlier, identity } of parts)
       for (const { groupId } of earlier) {
         const ids = idsOf.get(groupId)
-        if (ids === undefined) idsOf.set(groupId, [dedupKey.id])
-        else ids.push(dedupKey.id)
+        if (ids === undefined) idsOf.set(groupId, [identity.id])
+        else ids.push(identity.id)
       }
     const ask = async (groupId: number, ids: readonly string[]): Promise<Outcomes> => {
       const outcomes = await client.resolveKeys(toGroupId(groupId), ids, { timeoutMs })
@@ -39,11 +39,11 @@ export class EarlierTries {
    * Where an earlier try has put the messages; after `undefined` it never puts them there.
    * @throws BrokerError with outcome `unknown`, as long as one of the places cannot be asked
    */
-  async find({ earlier, dedupKey }: PlacedPart): Promise<StoredPart | undefined> {
+  async find({ earlier, identity }: PlacedPart): Promise<StoredPart | undefined> {
     try {
       const answers = await Promise.all(earlier.map(({ groupId }) => this.#outcomes!.get(groupId)!))
       for (const [i, answer] of answers.entries()) {
-        const outcome = answer.get(dedupKey.id)!
+        const outcome = answer.get(identity.id)!
         if (outcome.kind === 'stored')
           return {
             partition: earlier[i]!,

@@ -1,8 +1,8 @@
 import type { MessageInput, ProduceRequest } from '@sluice/contracts'
 import { BrokerError, DEDUP_ENTRY_BYTES, type RecordData } from '@sluice/domain'
 import { openPartitions, type PartitionInfo, type TopicInfo } from '@sluice/metadata'
-import type { DedupKey } from './batch-accumulator.js'
-import { type CallIdentity, messageRunId, ownRunId, partRunId, sharedRunId } from './call-identity.js'
+import type { PartIdentity } from './batch-accumulator.js'
+import { type CallIdentity, dedupKeyHash, messageRunId, ownRunId, partRunId, sharedRunId } from './call-identity.js'
 import { placedById } from './earlier-places.js'
 import { recordOf, sizeOfRecord } from './message-record.js'
 import { indexOfId, PartitionChooser, type PartitionLoad, type Wish } from './partition-chooser.js'
@@ -14,7 +14,7 @@ export interface PlacedPart {
   /** Their places in the call. */
   readonly places: readonly number[]
   readonly sizeBytes: number
-  readonly dedupKey: DedupKey
+  readonly identity: PartIdentity
   /** Other partitions where an earlier try may have put them, by partitions that were there then. */
   readonly earlier: readonly PartitionInfo[]
 }
@@ -74,7 +74,7 @@ export class MessagePartitioner {
 
   /** True when a message of the call is placed by its id: then the metadata must not be old. */
   placesById(request: ProduceRequest, call: CallIdentity): boolean {
-    return call.isClients || request.messages.some(({ messageId }) => messageId !== undefined)
+    return call.isClients || request.messages.some(hasOwnEntry)
   }
 
   /** Gives each message an id of its own, in request order. */
@@ -84,19 +84,19 @@ export class MessagePartitioner {
 
   /**
    * Gives consecutive messages of a partition one id, so that a request takes little of the deduplication window however
-   * many messages it has. A message with a `message_id` keeps its own. The runs depend only on the request, never on how
+   * many messages it has. A message with a `message_id` or a `dedup_key` keeps its own. The runs depend only on the request, never on how
    * many partitions the topic has now, so a retry forms the same ones.
    * @param stored positions of messages to leave out
    * @returns parts in request order for each partition
    */
   placeInRuns(placing: Placing, stored: ReadonlySet<number>): readonly PlacedPart[] {
     const { request, call, topic, now } = placing
-    const hasPinned = request.messages.some((message) => message.messageId === undefined && isPinned(message))
+    const hasPinned = request.messages.some((message) => !hasOwnEntry(message) && isPinned(message))
     const parts: (Run | PlacedPart)[] = []
     const open = new Map<number, Run>()
     for (const [place, message] of request.messages.entries()) {
       if (stored.has(place)) continue
-      if (message.messageId !== undefined) {
+      if (hasOwnEntry(message)) {
         const part = this.#placeOne(placing, place)
         parts.push(part)
         // Later messages of its partition must follow it, so every run that may go there ends.
@@ -123,9 +123,9 @@ export class MessagePartitioner {
       run.contentBytes += contentBytes
     }
     return parts.map((part) =>
-      'dedupKey' in part
+      'identity' in part
         ? part
-        : { ...part, dedupKey: { id: sharedRunId(call.requestId, request.messages, part), at: now } },
+        : { ...part, identity: { id: sharedRunId(call.requestId, request.messages, part), at: now } },
     )
   }
 
@@ -137,6 +137,13 @@ export class MessagePartitioner {
         : ownRunId(request.producerId, message.messageId)
     const record = recordOf(message, { now, clockOffsetMs: request.clockOffsetMs })
     const sizeBytes = sizeOfRecord(record) + DEDUP_ENTRY_BYTES
+    if (message.dedupKey !== undefined) {
+      const keyHash = dedupKeyHash(message.dedupKey)
+      const wish = { partition: message.partition, key: record.key, id: keyHash, sizeBytes, now }
+      const partition = this.#chooseForDedupKey(topic, wish)
+      const identity = { id, at: now, keyHash }
+      return { partition, records: [record], places: [place], sizeBytes, identity, earlier: [] }
+    }
     // Messages of a call stay together; one with an id of its own may come in another call next time.
     const wish = {
       partition: message.partition,
@@ -148,7 +155,7 @@ export class MessagePartitioner {
     const { partition, earlier } = isPinned(message)
       ? { partition: this.#choose(topic, wish), earlier: [] }
       : this.#chooseById(topic, wish)
-    return { partition, records: [record], places: [place], sizeBytes, dedupKey: { id, at: now }, earlier }
+    return { partition, records: [record], places: [place], sizeBytes, identity: { id, at: now }, earlier }
   }
 
   /** The partition that an id leads to now, and the others that it led to within the deduplication window. */
@@ -166,6 +173,17 @@ export class MessagePartitioner {
     return topic.partitions[indexOfId(wish.id!, topic.keyPartitions)]!
   }
 
+  /** Only a topic's original partitions hold dedup keys: they are never removed, and a key never moves between them. */
+  #chooseForDedupKey(topic: TopicInfo, wish: Wish): PartitionInfo {
+    const partition = this.#choosePermanently(topic, wish)
+    if (topic.partitions.indexOf(partition) < topic.keyPartitions) return partition
+    throw new BrokerError(
+      'INVALID_REQUEST',
+      `a message with a dedup_key cannot go to ${partition.name}, which was added after the topic was created. Leave out partition`,
+      { field: 'partition', outcome: 'no' },
+    )
+  }
+
   /** Places a request that only the load balancer can retry. The parts of a partition are in request order. */
   placeFreely({ request, call, topic, now }: Placing): readonly PlacedPart[] {
     const gathered = this.#gather(request, topic, now)
@@ -180,7 +198,7 @@ export class MessagePartitioner {
       records,
       places,
       sizeBytes,
-      dedupKey: {
+      identity: {
         id: request.messages.length === 1 ? call.requestId : partRunId(call.requestId, places),
         at: now,
       },
@@ -224,6 +242,11 @@ export class MessagePartitioner {
   #choose(topic: TopicInfo, wish: Wish, partitions?: readonly PartitionInfo[]): PartitionInfo {
     return this.chooser.choose(topic, wish, this.#load, partitions)
   }
+}
+
+/** True when the message is deduplicated individually, whichever request it arrives in. */
+export function hasOwnEntry({ messageId, dedupKey }: MessageInput): boolean {
+  return messageId !== undefined || dedupKey !== undefined
 }
 
 /** True when the message's key or partition number decides where it goes. */

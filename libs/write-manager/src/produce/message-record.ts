@@ -1,5 +1,5 @@
 import type { MessageInput } from '@sluice/contracts'
-import { clockOffsetHeader, type RecordData, type RecordHeader } from '@sluice/domain'
+import { clockOffsetHeader, dedupKeyHeader, type RecordData, type RecordHeader } from '@sluice/domain'
 
 /** What a record takes of a batch beside its bytes, at most. */
 const RECORD_OVERHEAD_BYTES = 32
@@ -27,10 +27,12 @@ export function recordOf(
   }
 }
 
-function headersOf({ headers }: MessageInput): readonly RecordHeader[] {
-  return headers === undefined
-    ? NO_HEADERS
-    : Object.entries(headers).map(([key, value]) => ({ key, value: bytesOf(value) }))
+function headersOf({ headers, dedupKey }: MessageInput): readonly RecordHeader[] {
+  const given =
+    headers === undefined
+      ? NO_HEADERS
+      : Object.entries(headers).map(([key, value]) => ({ key, value: bytesOf(value) }))
+  return dedupKey === undefined ? given : [...given, dedupKeyHeader(dedupKey)]
 }
 
 /** Bytes that a record takes of a batch, never too few. */

@@ -4,17 +4,19 @@ import { BrokerError, type Durability } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import {
   APPEND_TIMES_LEVEL,
+  DEDUP_KEYS_LEVEL,
   LEADER_ACKS_LEVEL,
   SHARED_DEDUP_IDS_LEVEL,
   type TopicInfo,
 } from '@sluice/metadata'
 import type { BatchAccumulators } from './batch-accumulators.js'
 import type { CallIdentity } from './call-identity.js'
+import { DedupKeyGuard } from './dedup-key-guard.js'
 import { wasLevelJustRaised } from './earlier-places.js'
 import { EarlierTries } from './earlier-tries.js'
-import { MessagePartitioner, type PartLimits, type PlacedPart, type Placing } from './message-partitioner.js'
+import { hasOwnEntry, MessagePartitioner, type PartLimits, type PlacedPart, type Placing } from './message-partitioner.js'
 import { partialFailure, type PartOutcome } from './partial-failure.js'
-import type { StoredPart } from './stored-part.js'
+import type { StoredPart, Storing } from './stored-part.js'
 import type { TracedBatches } from './traced-batches.js'
 
 /** Where a message is stored. */
@@ -45,12 +47,6 @@ interface StoreOptions {
   readonly acks: Durability
 }
 
-/** A part, and where it is or will be stored. */
-interface Storing {
-  readonly part: PlacedPart
-  readonly stored: StoredPart | Promise<StoredPart>
-}
-
 /** How old the metadata may be for messages that are placed by their ids. Milliseconds; see `placedById`. */
 const OLD_MS = 20_000
 /** Older than that they are renewed, while calls go on. Milliseconds. */
@@ -64,6 +60,7 @@ export class Publishing {
   readonly #client: Pick<PartitionClient, 'resolveKeys'>
   readonly #clock: Clock
   readonly #partitioner: MessagePartitioner
+  readonly #dedupKeys: DedupKeyGuard
   readonly #timeoutMs: number
   readonly #traced: Pick<TracedBatches, 'note'> | undefined
   /** Monotonic milliseconds. */
@@ -73,7 +70,7 @@ export class Publishing {
     readonly metadata: Pick<MetadataFollower, 'state' | 'refresh'>
     readonly activity: Pick<ActivityReporter, 'seen'>
     readonly accumulators: BatchAccumulators
-    readonly client: Pick<PartitionClient, 'resolveKeys'>
+    readonly client: Pick<PartitionClient, 'resolveKeys' | 'findDedupKeys'>
     readonly clock: Clock
     readonly limits: PublishingLimits
     /** Absent: calls are not traced. */
@@ -88,6 +85,7 @@ export class Publishing {
     this.#timeoutMs = limits.produceTimeoutMs
     this.#traced = parts.traced
     this.#partitioner = new MessagePartitioner(limits, accumulators)
+    this.#dedupKeys = new DedupKeyGuard({ client: parts.client, clock: parts.clock, timeoutMs: this.#timeoutMs })
   }
 
   /**
@@ -99,7 +97,8 @@ export class Publishing {
    */
   async publish(request: ProduceRequest, call: CallIdentity): Promise<PublishedCall> {
     await this.#checkProducer(request)
-    if (request.clockOffsetMs !== undefined) await this.#checkLevel()
+    if (request.clockOffsetMs !== undefined) await this.#checkLevel('clock_offset_ms', APPEND_TIMES_LEVEL)
+    if (hasDedupKey(request)) await this.#checkLevel('dedup_key', DEDUP_KEYS_LEVEL)
     this.#activity.seen('producer', request.producerId)
     try {
       return await this.#publishTo(await this.#topicFor(request, call), request, call)
@@ -132,16 +131,16 @@ export class Publishing {
     const parts = sharesIds
       ? this.#partitioner.placeInRuns(placing, new Set(found.flatMap(({ part }) => part.places)))
       : this.#placeUnshared(placing)
-    const [first] = parts
     const tries = new EarlierTries(parts, this.#client, { timeoutMs: this.#timeoutMs })
     const acks = this.#acksOf(request, topic)
-    if (request.messages.length > 1)
-      return this.#awaitAll(request, [
-        ...found,
-        ...parts.map((part) => ({ part, stored: this.#store(part, { tries, acks }) })),
-      ])
-    const stored = await this.#store(first!, { tries, acks })
-    return { messages: publishedOf(request, first!, stored), durability: stored.stored.durability }
+    const store = (part: PlacedPart): Promise<StoredPart> => this.#store(part, { tries, acks })
+    const storing = hasDedupKey(request)
+      ? await this.#dedupKeys.store(placing, parts, store)
+      : parts.map((part) => ({ part, stored: store(part) }))
+    if (request.messages.length > 1) return this.#awaitAll(request, [...found, ...storing])
+    const { part } = storing[0]!
+    const stored = await storing[0]!.stored
+    return { messages: publishedOf(request, part, stored), durability: stored.stored.durability }
   }
 
   /** Below the feature level, a retry may reach a write manager that knows only an id for each message. */
@@ -167,7 +166,7 @@ export class Publishing {
     const { messages } = placing.request
     const parts = this.#partitioner
       .placeEach(placing)
-      .filter(({ places }) => messages[places[0]!]!.messageId === undefined)
+      .filter(({ places }) => !hasOwnEntry(messages[places[0]!]!))
       .map((part) => ({ ...part, earlier: [part.partition, ...part.earlier] }))
     const tries = new EarlierTries(parts, this.#client, { timeoutMs: this.#timeoutMs })
     const found = await Promise.all(parts.map((part) => tries.find(part)))
@@ -209,10 +208,10 @@ export class Publishing {
   }
 
   async #send(part: PlacedPart, acks: Durability): Promise<StoredPart> {
-    const { partition, records, sizeBytes, dedupKey } = part
-    this.#traced?.note(dedupKey.id)
+    const { partition, records, sizeBytes, identity } = part
+    this.#traced?.note(identity.id)
     const accumulator = this.#accumulators.to(partition)
-    return { partition, stored: await accumulator.add(records, sizeBytes, dedupKey, acks) }
+    return { partition, stored: await accumulator.add(records, sizeBytes, identity, acks) }
   }
 
   /** The topic, as new as needed for the partitions that the messages name, for their sizes, and for their ids. */
@@ -253,15 +252,15 @@ export class Publishing {
       await this.#findProducer(request)
   }
 
-  /** Messages with the clock offset of their producer take a feature level. @throws BrokerError UNSUPPORTED_VERSION */
-  async #checkLevel(): Promise<void> {
-    const isTooLow = (): boolean => this.#metadata.state.settings.featureLevel < APPEND_TIMES_LEVEL
+  /** @throws BrokerError UNSUPPORTED_VERSION when the cluster is below the feature level that a field needs */
+  async #checkLevel(field: string, level: number): Promise<void> {
+    const isTooLow = (): boolean => this.#metadata.state.settings.featureLevel < level
     if (isTooLow()) await this.#metadata.refresh()
     if (isTooLow())
       throw new BrokerError(
         'UNSUPPORTED_VERSION',
-        `clock_offset_ms takes feature level ${APPEND_TIMES_LEVEL}, the cluster is at ${this.#metadata.state.settings.featureLevel}: raise it when every broker can`,
-        { field: 'clock_offset_ms', outcome: 'no' },
+        `${field} takes feature level ${level}, the cluster is at ${this.#metadata.state.settings.featureLevel}: raise it when every broker can`,
+        { field, outcome: 'no' },
       )
   }
 
@@ -281,6 +280,10 @@ export class Publishing {
         { field: 'producer_id' },
       )
   }
+}
+
+function hasDedupKey({ messages }: ProduceRequest): boolean {
+  return messages.some(({ dedupKey }) => dedupKey !== undefined)
 }
 
 function publishedOf(

@@ -52,6 +52,7 @@ export function jsonFormat(isForTerminal: boolean): MessageFormat {
       offset,
       timestamp,
       ...(key === undefined ? {} : typeof key === 'string' ? { key } : { key_base64: base64(key) }),
+      dedup_key: message.dedupKey,
       ...(Object.keys(headers).length === 0 ? {} : { headers }),
       ...(typeof value === 'string' ? { value } : { value_base64: base64(value) }),
     })

@@ -9,11 +9,14 @@ export interface MessageFields {
   readonly key_base64?: string
   readonly headers?: Readonly<Record<string, string>>
   readonly timestamp?: number
+  readonly dedup_key?: string
 }
 
 /** What the command line says about all messages. */
 export interface LineFormat {
   readonly key?: string | undefined
+  /** Only for an input of one message. */
+  readonly dedupKey?: string | undefined
   /** Lines are a key, this text and a value. */
   readonly keySeparator?: string | undefined
   readonly headers: Readonly<Record<string, string>>
@@ -26,8 +29,11 @@ const PLACE_FIELDS = new Set(['partition', 'offset'])
 
 /** The message that a line stands for. @throws Error with what is wrong with the line */
 export function messageOfLine(text: string, format: LineFormat): MessageFields {
-  if (format.isJson) return messageOfJson(text, format)
-  const { key, keySeparator, headers } = format
+  const fields = format.isJson ? messageOfJson(text, format) : messageOfText(text, format)
+  return format.dedupKey === undefined ? fields : { dedup_key: format.dedupKey, ...fields }
+}
+
+function messageOfText(text: string, { key, keySeparator, headers }: LineFormat): MessageFields {
   const common = Object.keys(headers).length === 0 ? {} : { headers }
   if (keySeparator === undefined) return { message: text, ...(key === undefined ? {} : { key }), ...common }
   const at = text.indexOf(keySeparator)
@@ -43,6 +49,7 @@ function messageOfJson(text: string, { key: commonKey, headers: common }: LineFo
   const { value, value_base64: valueBytes, key = commonKey, key_base64: keyBytes, timestamp } = fields
   if ((value === undefined) === (valueBytes === undefined))
     throw new Error('a message has either a value or a value_base64')
+  const dedupKey = fields['dedup_key'] ?? undefined
   const headers = { ...common, ...headersOf(fields['headers']) }
   return {
     ...(valueBytes === undefined
@@ -54,11 +61,12 @@ function messageOfJson(text: string, { key: commonKey, headers: common }: LineFo
         : { key: textOf('key', key) }
       : { key_base64: bytesOf('key_base64', keyBytes) }),
     ...(Object.keys(headers).length === 0 ? {} : { headers }),
+    ...(dedupKey === undefined ? {} : { dedup_key: textOf('dedup_key', dedupKey) }),
     ...(timestamp === undefined || timestamp === null ? {} : { timestamp: toTimestamp(timestamp, 'timestamp') }),
   }
 }
 
-const JSON_FIELDS = new Set(['value', 'value_base64', 'key', 'key_base64', 'headers', 'timestamp'])
+const JSON_FIELDS = new Set(['value', 'value_base64', 'key', 'key_base64', 'headers', 'timestamp', 'dedup_key'])
 const JSON_LINES = '--json reads JSON Lines: one object such as {"value":…} per line'
 
 function parseObject(text: string): Readonly<Record<string, unknown>> {

@@ -6,6 +6,7 @@ import type { MessageFields } from './message-fields.js'
 export interface Place {
   readonly partition: string
   readonly offset: number
+  readonly duplicate?: true
 }
 
 export interface NumberedMessage {
@@ -89,7 +90,7 @@ export class MessageSender {
       topic_name: topic,
       messages: messages.map(({ fields }, i) => ({
         ...fields,
-        ...(fields.key === undefined && fields.key_base64 === undefined ? { partition } : {}),
+        ...((fields.key ?? fields.key_base64 ?? fields.dedup_key) === undefined ? { partition } : {}),
         message_id: String(firstNumber + i),
       })),
     }

@@ -2,7 +2,7 @@ import type { Clock } from '@sluice/foundation'
 import { failureSentence } from '../../system-failure.js'
 import type { ProduceRun } from './produce-run.js'
 
-type Counts = Pick<ProduceRun, 'doneCount' | 'storedCount' | 'isInDoubt' | 'lastPlace'>
+type Counts = Pick<ProduceRun, 'doneCount' | 'storedCount' | 'duplicateCount' | 'isInDoubt' | 'lastPlace'>
 
 /** What a person is told of a run. */
 export class ProduceReport {
@@ -45,13 +45,14 @@ export class ProduceReport {
     return `Stopped: ${messages(doneCount)} stored${doneCount === 0 && !isInDoubt ? '' : this.#hint}.`
   }
 
-  done({ storedCount, doneCount, lastPlace }: Counts): string {
+  done({ storedCount, duplicateCount, doneCount, lastPlace }: Counts): string {
     if (doneCount === 0) return 'There were no messages.'
     if (doneCount === 1 && lastPlace !== undefined)
-      return `1 message is stored, in ${lastPlace.partition} at offset ${lastPlace.offset}.`
+      return `1 message ${duplicateCount === 0 ? 'is' : 'was already'} stored, in ${lastPlace.partition} at offset ${lastPlace.offset}.`
     const earlier = doneCount - storedCount
     const more = earlier === 0 ? '' : `, after ${earlier} of an earlier run`
-    return `${messages(storedCount)} stored in ${this.#topic}${more}.`
+    const skipped = duplicateCount === 0 ? '' : ` Duplicates skipped: ${duplicateCount}.`
+    return `${messages(storedCount - duplicateCount)} stored in ${this.#topic}${more}.${skipped}`
   }
 }
 

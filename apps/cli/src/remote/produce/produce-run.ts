@@ -42,6 +42,7 @@ export class ProduceRun {
   /** Messages from the start of the input that need not be sent any more. */
   #doneCount = 0
   #storedCount = 0
+  #duplicateCount = 0
   #lastPlace: Place | undefined
   /** The state file is this run's. */
   #isNoted = false
@@ -66,6 +67,11 @@ export class ProduceRun {
   /** Messages that this run has stored. */
   get storedCount(): number {
     return this.#storedCount
+  }
+
+  /** Messages of `storedCount` that were skipped, because the topic had their dedup key. */
+  get duplicateCount(): number {
+    return this.#duplicateCount
   }
 
   get lastPlace(): Place | undefined {
@@ -121,6 +127,7 @@ export class ProduceRun {
     }
     this.#take(lines)
     this.#storedCount += lines.length
+    this.#duplicateCount += places.filter(({ duplicate }, i) => duplicate === true && messages[i]!.fields.dedup_key !== undefined).length
     this.#lastPlace = places.at(-1)
     onProgress(this)
   }

@@ -1,0 +1,66 @@
+import { BrokerError } from '@sluice/domain'
+import type { PartitionInfo } from '@sluice/metadata'
+import { DEDUP_KEYS_PER_PARTITION_MAX, type DedupKeys } from '@sluice/partition'
+
+/** In all replicas of a broker: 200 to 400 MB. */
+const DEDUP_KEYS_PER_BROKER_MAX = 4_000_000
+/** Expired keys stay in memory this much longer, in case the next leader's clock is behind. Milliseconds. */
+const CLOCK_SKEW_MS = 60_000
+
+/** The dedup keys of one replica. */
+interface KeyHolder {
+  readonly info: PartitionInfo
+  readonly dedupKeys: DedupKeys
+}
+
+export interface DedupKeyPolicyParts {
+  /** The topic's deduplication window in milliseconds; `undefined` while this broker does not know the topic. */
+  readonly windowMsOf: (topic: string) => number | undefined
+  readonly replicas: () => Iterable<KeyHolder>
+}
+
+/** Decides when the dedup keys of a broker's replicas expire, and how many there may be. */
+export class DedupKeyPolicy {
+  readonly #parts: DedupKeyPolicyParts
+  readonly #brokerKeysMax: number
+
+  constructor(parts: DedupKeyPolicyParts, brokerKeysMax = DEDUP_KEYS_PER_BROKER_MAX) {
+    this.#parts = parts
+    this.#brokerKeysMax = brokerKeysMax
+  }
+
+  /** Keys that were appended at or before the returned time have expired. */
+  expiredAt({ topic }: PartitionInfo, now: number): number {
+    return now - (this.#parts.windowMsOf(topic) ?? Infinity)
+  }
+
+  removeExpired({ info, dedupKeys }: KeyHolder, now: number): void {
+    dedupKeys.expire(this.expiredAt(info, now) - CLOCK_SKEW_MS)
+  }
+
+  /**
+   * @param count the new keys, and those that may be in uncommitted batches
+   * @throws BrokerError OVERLOADED, because evicting a key within its window would let a duplicate through
+   */
+  checkRoom({ info, dedupKeys }: KeyHolder, count: number, now: number): void {
+    if (this.#exceededBound(info, dedupKeys, count) === undefined) return
+    dedupKeys.expire(this.expiredAt(info, now))
+    const bound = this.#exceededBound(info, dedupKeys, count)
+    if (bound === undefined) return
+    throw new BrokerError(
+      'OVERLOADED',
+      `${bound}. Retry when some have expired, or shorten dedup_window_ms of topic ${info.topic}`,
+      { component: 'broker', outcome: 'no' },
+    )
+  }
+
+  #exceededBound({ name }: PartitionInfo, dedupKeys: DedupKeys, count: number): string | undefined {
+    if (dedupKeys.size + count > DEDUP_KEYS_PER_PARTITION_MAX)
+      return `${name} has reached its limit of ${DEDUP_KEYS_PER_PARTITION_MAX} dedup keys`
+    let total = count
+    for (const replica of this.#parts.replicas()) total += replica.dedupKeys.size
+    return total > this.#brokerKeysMax
+      ? `the broker that leads ${name} has reached its limit of ${this.#brokerKeysMax} dedup keys`
+      : undefined
+  }
+}

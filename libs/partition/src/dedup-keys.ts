@@ -1,0 +1,106 @@
+import type { DedupEntry, KeyOutcome } from '@sluice/domain'
+import { IdRing } from './id-ring.js'
+import { REQUEST_ID_BYTES } from './request-id.js'
+
+/** About 50 MB for each replica. The leader rejects further keys, and never evicts one that is still in its window. */
+export const DEDUP_KEYS_PER_PARTITION_MAX = 1_000_000
+
+/** The fields of a key: the offset of its message, the timestamp that the write manager gave it, and its append time. */
+const OFFSET = 0
+const AT = 1
+const APPENDED_AT = 2
+const FIELDS = [OFFSET, AT, APPENDED_AT]
+
+/** A packed key is its hash and its fields, each a little-endian f64. */
+export const PACKED_DEDUP_KEY_BYTES = REQUEST_ID_BYTES + 8 * FIELDS.length
+
+/** The offset of the newest message among packed keys, of which there is at least one. */
+export function lastOffsetOfDedupKeys(packed: Uint8Array): number {
+  const view = new DataView(packed.buffer, packed.byteOffset, packed.length)
+  return view.getFloat64(packed.length - PACKED_DEDUP_KEY_BYTES + REQUEST_ID_BYTES + 8 * OFFSET, true)
+}
+
+/** How the dedup keys of a partition changed since the last flush. */
+export interface DedupKeysDelta {
+  /** Packed, oldest first. May be empty. */
+  readonly added: Uint8Array
+  /** The keys of messages before this offset have expired. */
+  readonly keptFrom: number
+}
+
+/**
+ * The dedup keys of a partition's messages, oldest first. Only a leader decides by them, so replicas need not remove expired
+ * ones at the same moment.
+ */
+export class DedupKeys {
+  readonly #ring = new IdRing(FIELDS.length)
+  /** The number of keys at the end of the ring that no delta has taken. */
+  #addedCount = 0
+  #hasRemoved = false
+  #keptFrom = 0
+
+  /** @param packed as deltas brought them */
+  constructor(packed: Uint8Array = new Uint8Array(0)) {
+    const view = new DataView(packed.buffer, packed.byteOffset, packed.length)
+    for (let at = 0; at < packed.length; at += PACKED_DEDUP_KEY_BYTES) {
+      const fields = FIELDS.map((field) => view.getFloat64(at + REQUEST_ID_BYTES + 8 * field, true))
+      this.#push(packed.subarray(at, at + REQUEST_ID_BYTES), fields)
+    }
+  }
+
+  get size(): number {
+    return this.#ring.size
+  }
+
+  /** The message with this key hash, unless it was appended at or before `expiredAt`. */
+  find(keyHash: string, expiredAt: number): KeyOutcome | undefined {
+    const ring = this.#ring
+    const position = ring.find(keyHash)
+    if (position === undefined || ring.field(position, APPENDED_AT) <= expiredAt) return undefined
+    return { kind: 'stored', baseOffset: ring.field(position, OFFSET), at: ring.field(position, AT) }
+  }
+
+  /** Adds the keys of a batch. @param appendedAt never decreases */
+  add(entries: readonly DedupEntry[], baseOffset: number, appendedAt: number): void {
+    for (const { keyHash, at, first } of entries) {
+      if (keyHash === undefined) continue
+      this.#push(keyHash, [baseOffset + first, at, appendedAt])
+      this.#addedCount++
+    }
+  }
+
+  /** Removes the keys that were appended at or before `expiredAt`. */
+  expire(expiredAt: number): void {
+    while (this.size > 0 && this.#ring.field(0, APPENDED_AT) <= expiredAt) this.#removeOldest()
+    this.#ring.shrink()
+  }
+
+  /** What changed since the last call; `undefined` when nothing did. */
+  drain(): DedupKeysDelta | undefined {
+    if (this.#addedCount === 0 && !this.#hasRemoved) return undefined
+    const count = Math.min(this.#addedCount, this.size)
+    const added = Buffer.allocUnsafe(count * PACKED_DEDUP_KEY_BYTES)
+    for (let i = 0; i < count; i++) {
+      const position = this.size - count + i
+      const at = i * PACKED_DEDUP_KEY_BYTES
+      added.set(this.#ring.idAt(position), at)
+      for (const field of FIELDS)
+        added.writeDoubleLE(this.#ring.field(position, field), at + REQUEST_ID_BYTES + 8 * field)
+    }
+    this.#addedCount = 0
+    this.#hasRemoved = false
+    return { added, keptFrom: this.#keptFrom }
+  }
+
+  #push(keyHash: string | Uint8Array, fields: readonly number[]): void {
+    // The leader had room for this key, so the oldest one had expired there.
+    if (this.size === DEDUP_KEYS_PER_PARTITION_MAX) this.#removeOldest()
+    this.#ring.push(keyHash, fields)
+  }
+
+  #removeOldest(): void {
+    this.#keptFrom = this.#ring.field(0, OFFSET) + 1
+    this.#hasRemoved = true
+    this.#ring.removeOldest()
+  }
+}

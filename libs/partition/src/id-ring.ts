@@ -1,0 +1,150 @@
+import { randomInt } from 'node:crypto'
+import { invariant } from '@sluice/foundation'
+import { REQUEST_ID_BYTES, writeRequestId } from './request-id.js'
+
+const CAPACITY_MIN = 16
+/** An id as the four words that are stored and compared. */
+const WORDS = REQUEST_ID_BYTES / 4
+const idBytes = new Uint8Array(REQUEST_ID_BYTES)
+const idWords = new Uint32Array(idBytes.buffer)
+/** Clients choose ids; none can choose which of them share a slot. */
+const SEED = randomInt(2 ** 32)
+
+/**
+ * A queue of 16-byte ids, each with a fixed number of numeric fields, that can be searched by id. An entry is addressed by its
+ * position: 0 is the oldest.
+ *
+ * Ids lie in a ring, and a hash table with linear probing finds them: with two fields that takes 40 to 80 bytes per id, where
+ * strings in a map take 200.
+ */
+export class IdRing {
+  readonly #fieldCount: number
+  #capacity = 0
+  #ids = new Uint32Array(0)
+  #fields = new Float64Array(0)
+  /** Places in the ring, each plus one; 0 is a free slot. Twice as many as the ring has places. */
+  #slots = new Int32Array(0)
+  #first = 0
+  #count = 0
+
+  constructor(fieldCount: number) {
+    this.#fieldCount = fieldCount
+  }
+
+  get size(): number {
+    return this.#count
+  }
+
+  /** The position of the newest entry with this id. @param id 32 hexadecimal digits */
+  find(id: string): number | undefined {
+    if (this.#count === 0) return undefined
+    writeRequestId(idBytes, 0, id)
+    const place = this.#slots[this.#slotOf()]! - 1
+    return place < 0 ? undefined : (place - this.#first) & (this.#capacity - 1)
+  }
+
+  field(position: number, field: number): number {
+    return this.#fields[this.#placeOf(position) * this.#fieldCount + field]!
+  }
+
+  /** A view that is valid until the next change. */
+  idAt(position: number): Uint8Array {
+    return new Uint8Array(this.#ids.buffer, this.#placeOf(position) * REQUEST_ID_BYTES, REQUEST_ID_BYTES)
+  }
+
+  /** @param id 32 hexadecimal digits, or 16 bytes */
+  push(id: string | Uint8Array, fields: readonly number[]): void {
+    if (this.#count === this.#capacity) this.#resize(Math.max(CAPACITY_MIN, this.#capacity * 2))
+    if (typeof id === 'string') writeRequestId(idBytes, 0, id)
+    else idBytes.set(id)
+    const place = this.#placeOf(this.#count++)
+    for (let word = 0; word < WORDS; word++) this.#ids[place * WORDS + word] = idWords[word]!
+    for (let field = 0; field < this.#fieldCount; field++)
+      this.#fields[place * this.#fieldCount + field] = fields[field]!
+    // An older entry with the same id is no longer found.
+    this.#slots[this.#slotOf()] = place + 1
+  }
+
+  removeOldest(): void {
+    invariant(this.#count > 0, 'there is an id to remove')
+    const place = this.#first
+    for (let word = 0; word < WORDS; word++) idWords[word] = this.#ids[place * WORDS + word]!
+    const slot = this.#slotOf()
+    // The id may have been pushed again since.
+    if (this.#slots[slot] === place + 1) this.#free(slot)
+    this.#first = this.#placeOf(1)
+    this.#count--
+  }
+
+  /** Frees memory when most of the ring is unused. */
+  shrink(): void {
+    if (this.#capacity === 0) return
+    if (this.#count === 0) this.#resize(0)
+    else if (this.#capacity > CAPACITY_MIN && this.#count <= this.#capacity / 4)
+      this.#resize(this.#capacity / 2)
+  }
+
+  clear(): void {
+    this.#count = 0
+    this.#resize(0)
+  }
+
+  #placeOf(position: number): number {
+    return (this.#first + position) & (this.#capacity - 1)
+  }
+
+  /** The slot of the id in `idWords`, or the free one where it belongs. */
+  #slotOf(): number {
+    let slot = this.#homeOf(idWords, 0)
+    while (this.#slots[slot] !== 0 && !this.#isAt(this.#slots[slot]! - 1))
+      slot = (slot + 1) & (this.#slots.length - 1)
+    return slot
+  }
+
+  #isAt(place: number): boolean {
+    const at = place * WORDS
+    for (let word = 0; word < WORDS; word++) if (this.#ids[at + word] !== idWords[word]) return false
+    return true
+  }
+
+  #homeOf(words: Uint32Array, at: number): number {
+    let hash = SEED
+    for (let word = 0; word < WORDS; word++) {
+      hash = Math.imul(hash ^ words[at + word]!, 0x9e3779b1)
+      hash ^= hash >>> 15
+    }
+    return hash & (this.#slots.length - 1)
+  }
+
+  /** Empties a slot, and moves those up that were pushed past it. */
+  #free(slot: number): void {
+    const mask = this.#slots.length - 1
+    let free = slot
+    for (let next = (free + 1) & mask; this.#slots[next] !== 0; next = (next + 1) & mask) {
+      const home = this.#homeOf(this.#ids, (this.#slots[next]! - 1) * WORDS)
+      // It stays where a search that begins at its home does not pass the free slot.
+      if (((next - home) & mask) < ((next - free) & mask)) continue
+      this.#slots[free] = this.#slots[next]!
+      free = next
+    }
+    this.#slots[free] = 0
+  }
+
+  #resize(capacity: number): void {
+    const [ids, fields, first, mask] = [this.#ids, this.#fields, this.#first, this.#capacity - 1]
+    const fieldCount = this.#fieldCount
+    this.#capacity = capacity
+    this.#ids = new Uint32Array(capacity * WORDS)
+    this.#fields = new Float64Array(capacity * fieldCount)
+    this.#slots = new Int32Array(capacity * 2)
+    this.#first = 0
+    for (let place = 0; place < this.#count; place++) {
+      const from = (first + place) & mask
+      for (let word = 0; word < WORDS; word++)
+        this.#ids[place * WORDS + word] = idWords[word] = ids[from * WORDS + word]!
+      for (let field = 0; field < fieldCount; field++)
+        this.#fields[place * fieldCount + field] = fields[from * fieldCount + field]!
+      this.#slots[this.#slotOf()] = place + 1
+    }
+  }
+}

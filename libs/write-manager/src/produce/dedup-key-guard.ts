@@ -1,0 +1,116 @@
+import type { PartitionClient } from '@sluice/broker-client'
+import { BrokerError } from '@sluice/domain'
+import type { Clock } from '@sluice/foundation'
+import type { PartitionInfo } from '@sluice/metadata'
+import type { PlacedPart, Placing } from './message-partitioner.js'
+import type { StoredPart, Storing } from './stored-part.js'
+
+export interface DedupKeyGuardParts {
+  readonly client: Pick<PartitionClient, 'findDedupKeys'>
+  readonly clock: Clock
+  readonly timeoutMs: number
+}
+
+/**
+ * Makes a dedup key count for the whole topic. A partition rejects the keys that it has, but a duplicate with another message
+ * key goes to another partition. So the other partitions are searched first, and requests that share a dedup key take turns.
+ */
+export class DedupKeyGuard {
+  readonly #parts: DedupKeyGuardParts
+  /** By topic and key hash: resolves when the request that holds the key has finished. */
+  readonly #locks = new Map<string, Promise<void>>()
+
+  constructor(parts: DedupKeyGuardParts) {
+    this.#parts = parts
+  }
+
+  /**
+   * Calls `send` for every part that is no duplicate, in order and in one turn of the event loop.
+   * @returns once every part is stored or has failed
+   * @throws BrokerError when the search fails; nothing was sent
+   */
+  async store(
+    placing: Placing,
+    parts: readonly PlacedPart[],
+    send: (part: PlacedPart) => Promise<StoredPart>,
+  ): Promise<readonly Storing[]> {
+    const firstOfKey = new Map<string, PlacedPart>()
+    for (const part of parts) {
+      const { keyHash } = part.identity
+      if (keyHash !== undefined && !firstOfKey.has(keyHash)) firstOfKey.set(keyHash, part)
+    }
+    const unlock = await this.#lock(Array.from(firstOfKey.keys(), (hash) => `${placing.topic.name}/${hash}`))
+    try {
+      const known = await this.#findElsewhere(placing, firstOfKey)
+      const storing = parts.map((part) => {
+        const { keyHash, at } = part.identity
+        const original = keyHash === undefined ? undefined : known.get(keyHash)
+        if (original !== undefined) return { part, stored: original.then((one) => asDuplicate(one, at)) }
+        const stored = send(part)
+        if (keyHash !== undefined) known.set(keyHash, stored)
+        return { part, stored }
+      })
+      await Promise.allSettled(storing.map(({ stored }) => stored))
+      return storing
+    } finally {
+      unlock()
+    }
+  }
+
+  /** Takes all locks at once, so requests cannot deadlock. @returns a function that releases them */
+  async #lock(names: readonly string[]): Promise<() => void> {
+    const { clock, timeoutMs } = this.#parts
+    const deadline = clock.monotonic() + timeoutMs
+    for (;;) {
+      const held = names.find((name) => this.#locks.has(name))
+      if (held === undefined) break
+      if (clock.monotonic() > deadline)
+        throw new BrokerError('TIMEOUT', `waited ${timeoutMs} ms for requests with the same dedup_key`, {
+          outcome: 'no',
+        })
+      await this.#locks.get(held)
+    }
+    let wake: () => void
+    const released = new Promise<void>((resolve) => (wake = resolve))
+    for (const name of names) this.#locks.set(name, released)
+    return () => {
+      for (const name of names) this.#locks.delete(name)
+      wake()
+    }
+  }
+
+  /** Finds the keys that a partition other than their message's has. @returns by key hash */
+  async #findElsewhere(
+    { topic, call }: Placing,
+    firstOfKey: ReadonlyMap<string, PlacedPart>,
+  ): Promise<Map<string, Promise<StoredPart>>> {
+    const { client, timeoutMs } = this.#parts
+    const found = new Map<string, Promise<StoredPart>>()
+    const search = async (partition: PartitionInfo): Promise<void> => {
+      const hashes: string[] = []
+      for (const [hash, part] of firstOfKey) if (part.partition !== partition) hashes.push(hash)
+      if (hashes.length === 0) return
+      const outcomes = await client.findDedupKeys(partition.groupId, hashes, { timeoutMs })
+      for (const [i, outcome] of outcomes.entries()) {
+        if (outcome.kind !== 'stored') continue
+        const stored = { baseOffset: outcome.baseOffset, durability: 'quorum', earlierAt: outcome.at } as const
+        found.set(hashes[i]!, Promise.resolve({ partition, stored }))
+      }
+    }
+    try {
+      await Promise.all(topic.partitions.slice(0, topic.keyPartitions).map(search))
+      return found
+    } catch (error) {
+      if (!(error instanceof BrokerError)) throw error
+      throw new BrokerError(error.code, `could not look up dedup_key: ${error.message}`, {
+        component: error.component,
+        outcome: call.isRetry ? 'unknown' : 'no',
+        cause: error,
+      })
+    }
+  }
+}
+
+function asDuplicate({ partition, stored }: StoredPart, at: number): StoredPart {
+  return { partition, stored: { earlierAt: at, ...stored } }
+}

@@ -31,7 +31,9 @@ test('the keys of all replicas count against the bound of the broker', () => {
   const replicas = [replicaOf('t'), replicaOf('u')]
   const policy = new DedupKeyPolicy({ windowMsOf: () => WINDOW_MS, replicas: () => replicas }, 5)
   policy.checkRoom(replicas[0]!, 1, 0)
-  expect(() => policy.checkRoom(replicas[0]!, 2, 0)).toThrow('the broker that leads t.1 has reached its limit')
+  expect(() => policy.checkRoom(replicas[0]!, 2, 0)).toThrow(
+    'the broker that leads t.1 has reached its limit',
+  )
 })
 
 test('keys do not expire while the broker does not know their topic', () => {

@@ -1,7 +1,14 @@
 import { createHash } from 'node:crypto'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import { RpcMethod } from '@sluice/contracts'
-import { encodeRecordBatch, encodeSparseBatch, stampBatch, toOffset, withAppendTime, withDedupEntries } from '@sluice/domain'
+import {
+  encodeRecordBatch,
+  encodeSparseBatch,
+  stampBatch,
+  toOffset,
+  withAppendTime,
+  withDedupEntries,
+} from '@sluice/domain'
 import { systemClock } from '@sluice/foundation'
 import { DedupKeys } from '@sluice/partition'
 import { CopiedBatches } from '@sluice/persistence'
@@ -154,7 +161,9 @@ describe('a replica that lacks part of a partition', () => {
     const keyHash = 'ab'.repeat(16)
     const record = { timestamp: 0, key: null, value: Buffer.from('1'), headers: [] }
     const entry = { id: requestId(1), keyHash, at: 5, first: 0, count: 1 }
-    await from.replica.produce(encodeRecordBatch({ records: withAppendTime(withDedupEntries([record], [entry])) }))
+    await from.replica.produce(
+      encodeRecordBatch({ records: withAppendTime(withDedupEntries([record], [entry])) }),
+    )
     await from.flushed()
     await bringUp(catchUp(), await snapshot())
     const keys = new DedupKeys((await to.store.load(to.database, 2))!.dedupKeys)

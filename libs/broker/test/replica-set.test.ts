@@ -74,7 +74,7 @@ function replicaSet(): ReplicaSet {
       clock: systemClock,
       recent: new RecentBudget({ bytesMax: 1000, heldBytesMax: 1000 }),
       duplicates: new DuplicateBudget(),
- dedupKeyPolicy: new DedupKeyPolicy({ windowMsOf: () => undefined, replicas: () => [] }),
+      dedupKeyPolicy: new DedupKeyPolicy({ windowMsOf: () => undefined, replicas: () => [] }),
       pages: new PageCache({ bytesMax: 1000 }),
       earlyAnswers: new EarlyAnswers({ bytesMax: 1000 }),
       counts: new LeaderCounts(),

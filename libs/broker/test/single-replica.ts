@@ -135,7 +135,7 @@ export class SingleReplica {
         ...limits,
         clock: this.clock,
         duplicates: new DuplicateBudget(),
- dedupKeyPolicy: new DedupKeyPolicy({ windowMsOf: () => undefined, replicas: () => [] }),
+        dedupKeyPolicy: new DedupKeyPolicy({ windowMsOf: () => undefined, replicas: () => [] }),
         pages: new PageCache({ bytesMax: limits.pagesBytesMax }),
         earlyAnswers: new EarlyAnswers({ bytesMax: 1_000_000 }),
         counts: new LeaderCounts(),

@@ -7,7 +7,13 @@ import { subscription, type SubscribeOptions, type SubscriptionParts } from './c
 import { type Handler, work, type WorkOptions } from './consume/worker.js'
 import { type EncodedMessage, encodeMessage, type Published } from './publish/outgoing-message.js'
 import { type Messages, publishAll } from './publish/publish-all.js'
-import { checkHeaders, checkPublishOptions, PUBLISH_ALL_OPTIONS, PUBLISH_OPTIONS, type PublishOptions } from './publish/publish-options.js'
+import {
+  checkHeaders,
+  checkPublishOptions,
+  PUBLISH_ALL_OPTIONS,
+  PUBLISH_OPTIONS,
+  type PublishOptions,
+} from './publish/publish-options.js'
 import { QueueBytes } from './publish/queue-bytes.js'
 import { registerProducer, TopicProducer } from './publish/topic-producer.js'
 import { shown } from './shown.js'

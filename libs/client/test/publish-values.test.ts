@@ -83,7 +83,9 @@ test.each<[string, unknown]>([
 })
 
 test('publishAll names a source that yields bare values', async () => {
-  await expect(sluice.publishAll('t', ['a'] as never)).rejects.toThrow('expects objects such as { value, key }')
+  await expect(sluice.publishAll('t', ['a'] as never)).rejects.toThrow(
+    'expects objects such as { value, key }',
+  )
 })
 
 test('a typed topic rejects a value whose JSON does not fit the schema', async () => {
@@ -91,7 +93,9 @@ test('a typed topic rejects a value whose JSON does not fit the schema', async (
     value instanceof Date ? { value } : { issues: [{ message: 'expected a date' }] }
   const schema: StandardSchema<Date> = { '~standard': { version: 1, vendor: 'test', validate } }
   const topic = sluice.topic('t', schema)
-  await expect(topic.publish(new Date(0))).rejects.toThrow('its JSON does not fit the schema: expected a date')
+  await expect(topic.publish(new Date(0))).rejects.toThrow(
+    'its JSON does not fit the schema: expected a date',
+  )
   await expect(topic.publishAll([{ value: new Date(0) }])).rejects.toThrow('its JSON does not fit')
   expect(stub.calls).toEqual([])
 })
@@ -133,7 +137,9 @@ test.each<[string, unknown]>([
 })
 
 test('createTopic rejects NaN, which the cluster would take for no limit', async () => {
-  await expect(sluice.createTopic('t', { retentionMs: Number.NaN })).rejects.toThrow('retentionMs cannot be NaN')
+  await expect(sluice.createTopic('t', { retentionMs: Number.NaN })).rejects.toThrow(
+    'retentionMs cannot be NaN',
+  )
   expect(stub.calls).toEqual([])
 })
 

@@ -401,5 +401,9 @@ test('dedup keys are appended, and their rows are deleted once they have expired
     await flush(delta({ previousIndex: offset, dedupKeys: keys.drain()! }))
   }
   const loaded = new DedupKeys((await store.load(database.db, 2))!.dedupKeys)
-  expect(['1', '2', '3'].map((digit) => loaded.find(digit.repeat(32), -1)?.kind)).toEqual([undefined, 'stored', 'stored'])
+  expect(['1', '2', '3'].map((digit) => loaded.find(digit.repeat(32), -1)?.kind)).toEqual([
+    undefined,
+    'stored',
+    'stored',
+  ])
 })

@@ -1,6 +1,13 @@
 import { BrokerError, readBatchHeader, timeOfBatchBytes, verifyRecordBatch } from '@sluice/domain'
 import { asBuffer, BUILD_VERSION, invariant } from '@sluice/foundation'
-import { type CursorRow, type FencedKey, PACKED_DEDUP_KEY_BYTES, type PartitionSnapshot, type SequenceRow, type StoredBatch } from '@sluice/partition'
+import {
+  type CursorRow,
+  type FencedKey,
+  PACKED_DEDUP_KEY_BYTES,
+  type PartitionSnapshot,
+  type SequenceRow,
+  type StoredBatch,
+} from '@sluice/partition'
 import type { SnapshotMeta, SnapshotSource } from '@sluice/raft'
 
 /*
@@ -262,7 +269,8 @@ function parseState(bytes: Buffer, meta: SnapshotMeta): PartitionSnapshot {
 
 function parseDedupKeys(base64: unknown): Uint8Array {
   const packed = typeof base64 === 'string' ? Buffer.from(base64, 'base64') : undefined
-  if (packed === undefined || packed.length % PACKED_DEDUP_KEY_BYTES !== 0) throw corrupt('has malformed dedup keys')
+  if (packed === undefined || packed.length % PACKED_DEDUP_KEY_BYTES !== 0)
+    throw corrupt('has malformed dedup keys')
   return packed
 }
 

@@ -51,7 +51,10 @@ export function openPartitions(needs: Needs): Partitions {
         batchOverheadBytes: BATCH_OVERHEAD_BYTES,
       }),
       duplicates: new DuplicateBudget(),
-      dedupKeyPolicy: new DedupKeyPolicy({ windowMsOf: needs.dedupWindowMsOf, replicas: () => replicas.values() }),
+      dedupKeyPolicy: new DedupKeyPolicy({
+        windowMsOf: needs.dedupWindowMsOf,
+        replicas: () => replicas.values(),
+      }),
       pages: new PageCache({ bytesMax: config.readCacheBytesMax }),
       earlyAnswers: new EarlyAnswers({ bytesMax: EARLY_ANSWERS_BYTES_MAX }),
       counts: new LeaderCounts(),

@@ -31,13 +31,22 @@ export interface PublishOptions {
   readonly acks?: 'quorum' | 'leader' | undefined
 }
 
-const NO_DELAY = 'Messages cannot be delayed when they are published; "retryDelayMs" of work() delays retries.'
+const NO_DELAY =
+  'Messages cannot be delayed when they are published; "retryDelayMs" of work() delays retries.'
 const USE_DEDUP_KEY = 'Use "dedupKey" to deduplicate messages.'
 const USE_KEY = 'Use "key" to keep related messages in order.'
 
 export const PUBLISH_OPTIONS: OptionNames = {
   method: 'publish()',
-  known: new Set<keyof PublishOptions>(['key', 'headers', 'timestamp', 'partition', 'id', 'dedupKey', 'acks']),
+  known: new Set<keyof PublishOptions>([
+    'key',
+    'headers',
+    'timestamp',
+    'partition',
+    'id',
+    'dedupKey',
+    'acks',
+  ]),
   hints: {
     delay: NO_DELAY,
     delayMs: NO_DELAY,
@@ -81,7 +90,8 @@ export function checkPublishOptions(options: unknown, names: OptionNames): void 
     throw invalid('partition', 'the number or the name of a partition', partition)
   if (isGiven(id) && typeof id !== 'string') throw invalid('id', 'a string', id)
   if (isGiven(dedupKey) && typeof dedupKey !== 'string') throw invalid('dedupKey', 'a string', dedupKey)
-  if (isGiven(acks) && acks !== 'quorum' && acks !== 'leader') throw invalid('acks', "'quorum' or 'leader'", acks)
+  if (isGiven(acks) && acks !== 'quorum' && acks !== 'leader')
+    throw invalid('acks', "'quorum' or 'leader'", acks)
 }
 
 /** @throws SluiceError INVALID_MESSAGE */

@@ -43,7 +43,8 @@ const messageFields = {
     Type.String({
       minLength: 1,
       maxLength: MESSAGE_ID_CHARACTERS_MAX,
-      description: 'The topic stores one message with this key within its dedup_window_ms, whichever producer sends it',
+      description:
+        'The topic stores one message with this key within its dedup_window_ms, whichever producer sends it',
     }),
   ),
 }

@@ -294,7 +294,13 @@ export class BatchAccumulator {
     const records: RecordData[] = []
     for (const { records: own, identity } of parts) {
       if (identity !== undefined)
-        entries.push({ id: identity.id, at: identity.at, first: records.length, count: own.length, keyHash: identity.keyHash })
+        entries.push({
+          id: identity.id,
+          at: identity.at,
+          first: records.length,
+          count: own.length,
+          keyHash: identity.keyHash,
+        })
       for (const record of own) records.push(record)
     }
     const { producerEpoch, baseSequence } = this.#sequence.take(records.length)

@@ -93,7 +93,11 @@ export class DedupKeyGuard {
       const outcomes = await client.findDedupKeys(partition.groupId, hashes, { timeoutMs })
       for (const [i, outcome] of outcomes.entries()) {
         if (outcome.kind !== 'stored') continue
-        const stored = { baseOffset: outcome.baseOffset, durability: 'quorum', earlierAt: outcome.at } as const
+        const stored = {
+          baseOffset: outcome.baseOffset,
+          durability: 'quorum',
+          earlierAt: outcome.at,
+        } as const
         found.set(hashes[i]!, Promise.resolve({ partition, stored }))
       }
     }

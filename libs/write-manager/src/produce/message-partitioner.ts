@@ -2,7 +2,14 @@ import type { MessageInput, ProduceRequest } from '@sluice/contracts'
 import { BrokerError, DEDUP_ENTRY_BYTES, type RecordData } from '@sluice/domain'
 import { openPartitions, type PartitionInfo, type TopicInfo } from '@sluice/metadata'
 import type { PartIdentity } from './batch-accumulator.js'
-import { type CallIdentity, dedupKeyHash, messageRunId, ownRunId, partRunId, sharedRunId } from './call-identity.js'
+import {
+  type CallIdentity,
+  dedupKeyHash,
+  messageRunId,
+  ownRunId,
+  partRunId,
+  sharedRunId,
+} from './call-identity.js'
 import { placedById } from './earlier-places.js'
 import { recordOf, sizeOfRecord } from './message-record.js'
 import { indexOfId, PartitionChooser, type PartitionLoad, type Wish } from './partition-chooser.js'

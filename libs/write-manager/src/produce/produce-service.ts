@@ -14,7 +14,13 @@ import type { CallIdentity } from './call-identity.js'
 import { DedupKeyGuard } from './dedup-key-guard.js'
 import { wasLevelJustRaised } from './earlier-places.js'
 import { EarlierTries } from './earlier-tries.js'
-import { hasOwnEntry, MessagePartitioner, type PartLimits, type PlacedPart, type Placing } from './message-partitioner.js'
+import {
+  hasOwnEntry,
+  MessagePartitioner,
+  type PartLimits,
+  type PlacedPart,
+  type Placing,
+} from './message-partitioner.js'
 import { partialFailure, type PartOutcome } from './partial-failure.js'
 import type { StoredPart, Storing } from './stored-part.js'
 import type { TracedBatches } from './traced-batches.js'
@@ -85,7 +91,11 @@ export class Publishing {
     this.#timeoutMs = limits.produceTimeoutMs
     this.#traced = parts.traced
     this.#partitioner = new MessagePartitioner(limits, accumulators)
-    this.#dedupKeys = new DedupKeyGuard({ client: parts.client, clock: parts.clock, timeoutMs: this.#timeoutMs })
+    this.#dedupKeys = new DedupKeyGuard({
+      client: parts.client,
+      clock: parts.clock,
+      timeoutMs: this.#timeoutMs,
+    })
   }
 
   /**

@@ -45,7 +45,10 @@ function messageOfJson(text: string, { key: commonKey, headers: common }: LineFo
   const fields = parseObject(text)
   const unknown = Object.keys(fields).find((name) => !JSON_FIELDS.has(name) && !PLACE_FIELDS.has(name))
   if (unknown !== undefined)
-    throw new Error(`there is no field ${JSON.stringify(unknown)}; there are ${[...JSON_FIELDS].join(', ')}. ` + 'To publish each line as it is, leave out --json')
+    throw new Error(
+      `there is no field ${JSON.stringify(unknown)}; there are ${[...JSON_FIELDS].join(', ')}. ` +
+        'To publish each line as it is, leave out --json',
+    )
   const { value, value_base64: valueBytes, key = commonKey, key_base64: keyBytes, timestamp } = fields
   if ((value === undefined) === (valueBytes === undefined))
     throw new Error('a message has either a value or a value_base64')
@@ -62,17 +65,29 @@ function messageOfJson(text: string, { key: commonKey, headers: common }: LineFo
       : { key_base64: bytesOf('key_base64', keyBytes) }),
     ...(Object.keys(headers).length === 0 ? {} : { headers }),
     ...(dedupKey === undefined ? {} : { dedup_key: textOf('dedup_key', dedupKey) }),
-    ...(timestamp === undefined || timestamp === null ? {} : { timestamp: toTimestamp(timestamp, 'timestamp') }),
+    ...(timestamp === undefined || timestamp === null
+      ? {}
+      : { timestamp: toTimestamp(timestamp, 'timestamp') }),
   }
 }
 
-const JSON_FIELDS = new Set(['value', 'value_base64', 'key', 'key_base64', 'headers', 'timestamp', 'dedup_key'])
+const JSON_FIELDS = new Set([
+  'value',
+  'value_base64',
+  'key',
+  'key_base64',
+  'headers',
+  'timestamp',
+  'dedup_key',
+])
 const JSON_LINES = '--json reads JSON Lines: one object such as {"value":…} per line'
 
 function parseObject(text: string): Readonly<Record<string, unknown>> {
   const line = text.trim()
   if (line.startsWith('['))
-    throw new Error(`this begins a JSON array, but ${JSON_LINES}. jq -c '.[] | {value: .}' converts an array of values`)
+    throw new Error(
+      `this begins a JSON array, but ${JSON_LINES}. jq -c '.[] | {value: .}' converts an array of values`,
+    )
   if (line === '{')
     throw new Error(`this begins an object that spans several lines, but ${JSON_LINES}. jq -c converts it`)
   let value: unknown
@@ -81,8 +96,7 @@ function parseObject(text: string): Readonly<Record<string, unknown>> {
   } catch (error) {
     throw new Error(`this is not JSON: ${(error as Error).message}`, { cause: error })
   }
-  if (typeof value === 'object' && value !== null)
-    return value as Readonly<Record<string, unknown>>
+  if (typeof value === 'object' && value !== null) return value as Readonly<Record<string, unknown>>
   throw new Error('this is no object such as {"value":"…","key":"…"}')
 }
 

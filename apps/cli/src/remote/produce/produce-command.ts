@@ -33,7 +33,10 @@ export function addProduceCommand(program: Command, context: MessageContext): vo
     .option('--file <path>', 'a text whose lines are the messages; it is checked before anything is sent')
     .option('--key <text>', 'key of all messages: they stay in one partition, in order')
     .option('--key-separator <text>', 'lines are a key, this text (\\t is a tab) and a value', parseSeparator)
-    .option('--dedup-key <text>', 'for one message: it is skipped when the topic has a recent one with this key')
+    .option(
+      '--dedup-key <text>',
+      'for one message: it is skipped when the topic has a recent one with this key',
+    )
     .option('--header <name=value>', 'header of all messages; may be repeated', addHeader, {})
     .option('--rate <number>', 'messages a second at most', parseRate, Number.POSITIVE_INFINITY)
     .option('--resume', 'goes on where the same command was interrupted or killed, without sending twice')
@@ -121,7 +124,9 @@ function inputOf(
   if (file !== undefined && texts.length > 0)
     throw new Error('messages come from --file or from the command line, not from both')
   if (dedupKey !== undefined && texts.length !== 1)
-    throw new Error('--dedup-key needs exactly one message on the command line; with --json each line can have a dedup_key')
+    throw new Error(
+      '--dedup-key needs exactly one message on the command line; with --json each line can have a dedup_key',
+    )
   if (doubtful !== undefined && resume === undefined) throw new Error('--doubtful only goes with --resume')
   const input =
     file !== undefined ? fileInput(file) : texts.length > 0 ? textInput(texts) : streamInput(stdin)

@@ -127,7 +127,9 @@ export class ProduceRun {
     }
     this.#take(lines)
     this.#storedCount += lines.length
-    this.#duplicateCount += places.filter(({ duplicate }, i) => duplicate === true && messages[i]!.fields.dedup_key !== undefined).length
+    this.#duplicateCount += places.filter(
+      ({ duplicate }, i) => duplicate === true && messages[i]!.fields.dedup_key !== undefined,
+    ).length
     this.#lastPlace = places.at(-1)
     onProgress(this)
   }

@@ -21,7 +21,12 @@ export {
 export { isBlank, type Unread } from './cursor.js'
 export type { MoveOutcome } from './consumer.js'
 export type { CursorOperation, FirstCursorOperation } from './cursor-operation.js'
-export { DEDUP_KEYS_PER_PARTITION_MAX, DedupKeys, lastOffsetOfDedupKeys, PACKED_DEDUP_KEY_BYTES } from './dedup-keys.js'
+export {
+  DEDUP_KEYS_PER_PARTITION_MAX,
+  DedupKeys,
+  lastOffsetOfDedupKeys,
+  PACKED_DEDUP_KEY_BYTES,
+} from './dedup-keys.js'
 export { DuplicateBudget } from './duplicate-budget.js'
 export { DUPLICATE_WINDOW_CALLS } from './duplicate-window.js'
 export {

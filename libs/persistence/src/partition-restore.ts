@@ -208,7 +208,13 @@ async function markRestoring(
   const { last_offset } = await lastBefore(transaction, groupId, keepTo)
   if (last_offset !== keepTo - 1)
     throw new Error(`group ${groupId} has a batch that ends at offset ${last_offset}, not before ${keepTo}`)
-  for (const table of ['consumer_cursors', 'consumer_leases', 'producer_sequences', 'fenced_keys', 'dedup_keys'] as const)
+  for (const table of [
+    'consumer_cursors',
+    'consumer_leases',
+    'producer_sequences',
+    'fenced_keys',
+    'dedup_keys',
+  ] as const)
     await transaction.deleteFrom(table).where('group_id', '=', groupId).execute()
 }
 

@@ -3,8 +3,18 @@ import { parseAddresses } from './calls/cluster-address.js'
 import { ClusterCalls } from './calls/cluster-calls.js'
 import { createTopic } from './calls/create-topic.js'
 import type { Message } from './consume/message.js'
-import { subscription, type SubscribeOptions, type SubscriptionParts } from './consume/subscription.js'
-import { type Handler, work, type WorkOptions } from './consume/worker.js'
+import { OpenConsumers } from './consume/open-consumers.js'
+import { closeTimeoutOf } from './consume/option-checks.js'
+import type { BatchOptions, CloseOptions, SubscribeOptions, WorkOptions } from './consume/options.js'
+import { subscribe } from './consume/subscription.js'
+import {
+  type BatchHandler,
+  type Handler,
+  optionsAndHandler,
+  work,
+  type WorkArguments,
+  workBatch,
+} from './consume/worker.js'
 import { type EncodedMessage, encodeMessage, type Published } from './publish/outgoing-message.js'
 import { type Messages, publishAll } from './publish/publish-all.js'
 import {
@@ -45,8 +55,7 @@ export class Sluice {
   readonly #calls: ClusterCalls
   readonly #queueBytes: QueueBytes
   readonly #producers = new Map<string, TopicProducer>()
-  readonly #workers = new Set<Promise<void>>()
-  readonly #closing = new AbortController()
+  readonly #consumers: OpenConsumers
 
   /**
    * Connects when it is first used.
@@ -59,6 +68,7 @@ export class Sluice {
     this.#timeoutMs = timeoutMs
     this.#calls = new ClusterCalls(parseAddresses(addresses, key), this.#options)
     this.#queueBytes = new QueueBytes(queueBytesMax)
+    this.#consumers = new OpenConsumers(this.#calls, timeoutMs)
   }
 
   /**
@@ -90,27 +100,30 @@ export class Sluice {
   }
 
   /**
-   * The messages of a topic, those of each partition in order. With a `group` each message goes to one member, and comes again
-   * when that one fails; without one the loop reads everything from `from` on.
+   * The messages of a topic, those of each partition in order. With a `group` each message goes to one member, and is
+   * redelivered if that member fails. Without one the loop reads everything, starting at `from`.
    *
-   * @throws SluiceError TOPIC_NOT_FOUND, and what the cluster could not do in time
+   * @throws TypeError, RangeError at once for an invalid option; in the loop a SluiceError, such as TOPIC_NOT_FOUND
    */
   subscribe(topic: string, options: SubscribeOptions = {}): AsyncGenerator<Message, void, undefined> {
-    return subscription(this.#reading(topic, options))
+    return subscribe(this.#openConsumers(), topic, options)
   }
 
   /**
-   * Calls `handler` for every message. A message whose handler fails is delivered again, to any worker of the group, and goes to
-   * the dead-letter topic when it has failed too often.
+   * Calls a handler for every message. A message whose handler throws is redelivered to any worker of the group, and goes to the
+   * dead-letter topic after its last attempt.
    *
-   * @returns once it was stopped by `signal` or `close`, and every handler is through
-   * @throws SluiceError TOPIC_NOT_FOUND, and what the cluster could not do in time
+   * @returns when `signal` or `close` has stopped the worker and its handlers have finished. It rejects with a SluiceError when
+   * no more messages can be fetched.
+   * @throws TypeError, RangeError at once for an invalid option
    */
-  work(topic: string, options: WorkOptions, handler: Handler): Promise<void> {
-    const working = work(this.#reading(topic, options), handler)
-    const settled = working.catch(() => undefined).finally(() => this.#workers.delete(settled))
-    this.#workers.add(settled)
-    return working
+  work(topic: string, ...given: WorkArguments<WorkOptions, Handler>): Promise<void> {
+    return work(this.#openConsumers(), topic, ...optionsAndHandler(given))
+  }
+
+  /** Like `work`, but the handler receives up to `batchSize` messages, and may return a result for each. */
+  workBatch(topic: string, ...given: WorkArguments<BatchOptions, BatchHandler>): Promise<void> {
+    return workBatch(this.#openConsumers(), topic, ...optionsAndHandler(given))
   }
 
   /** A topic whose values are checked when they are published and read, and have the types of the schema. */
@@ -144,23 +157,21 @@ export class Sluice {
   }
 
   /**
-   * As `flush`, takes no more messages, ends the loops over subscriptions after the message that they are at, and waits for
-   * the handlers of `work`: in a handler it must not be awaited.
+   * Shuts down gracefully: stops fetching, releases prefetched messages, waits for running handlers and loop bodies, which may
+   * still publish, and flushes. A handler must not await it without a `timeoutMs`, because it would wait for itself.
    */
-  async close(): Promise<void> {
-    this.#closing.abort()
-    await Promise.all(this.#workers)
+  async close(options: CloseOptions = {}): Promise<void> {
+    await this.#consumers.close(closeTimeoutOf(options))
     await Promise.all(Array.from(this.#producers.values(), (producer) => producer.close()))
   }
 
-  #reading<Options>(topic: string, options: Options): SubscriptionParts<Options> {
-    const { signal: closing } = this.#closing
-    if (closing.aborted) throw closed()
-    return { calls: this.#calls, topic, options, timeoutMs: this.#timeoutMs, closing }
+  #openConsumers(): OpenConsumers {
+    if (this.#consumers.isClosing) throw closed()
+    return this.#consumers
   }
 
   #producerOf(topic: string): TopicProducer {
-    if (this.#closing.signal.aborted) throw closed()
+    if (this.#consumers.isClosed) throw closed()
     const known = this.#producers.get(topic)
     if (known !== undefined) return known
     if (typeof topic !== 'string') throw invalidMessage(`the topic must be a name, not ${shown(topic)}`)

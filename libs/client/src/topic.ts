@@ -1,6 +1,7 @@
-import type { Handler, WorkOptions } from './consume/worker.js'
+import { type Result, resultsOf } from './consume/batch-results.js'
 import type { Message } from './consume/message.js'
-import type { SubscribeOptions } from './consume/subscription.js'
+import type { BatchOptions, SubscribeOptions, WorkOptions } from './consume/options.js'
+import { type BatchHandler, type Handler, optionsAndHandler, type WorkArguments } from './consume/worker.js'
 import type { OutgoingMessage, Published } from './publish/outgoing-message.js'
 import { checkOutgoing, type Messages } from './publish/publish-all.js'
 import type { PublishOptions } from './publish/publish-options.js'
@@ -31,7 +32,9 @@ export interface Topic<Input, Output = Input> {
   /** As `sluice.subscribe`; each message has a `value` that the schema gave back. */
   subscribe(options?: TypedSubscribeOptions): AsyncGenerator<TypedMessage<Output>, void, undefined>
   /** As `sluice.work`. A message that does not fit the schema fails like one whose handler throws. */
-  work(options: WorkOptions, handler: Handler<TypedMessage<Output>>): Promise<void>
+  work(...given: WorkArguments<WorkOptions, Handler<TypedMessage<Output>>>): Promise<void>
+  /** As `sluice.workBatch`. A message that does not fit the schema fails, and is left out of the batch. */
+  workBatch(...given: WorkArguments<BatchOptions, BatchHandler<TypedMessage<Output>>>): Promise<void>
 }
 
 /** The untyped calls that a typed topic is made of. */
@@ -40,6 +43,7 @@ export interface TopicCalls {
   publishAll(topic: string, messages: Messages): Promise<number>
   subscribe(topic: string, options?: SubscribeOptions): AsyncGenerator<Message, void, undefined>
   work(topic: string, options: WorkOptions, handler: Handler): Promise<void>
+  workBatch(topic: string, options: BatchOptions, handler: BatchHandler): Promise<void>
 }
 
 export function typedTopic<Input, Output>(
@@ -64,8 +68,16 @@ export function typedTopic<Input, Output>(
     // Not after an await, and the next call would overtake this one.
     publish: async (value, options) => calls.publish(name, encode(value), options),
     publishAll: (messages) => calls.publishAll(name, encodeAll(messages, encode)),
-    subscribe: (options = {}) => typedMessages(calls.subscribe(name, options), schema, options),
-    work: (options, handler) => calls.work(name, options, (message) => handler(typed(message, schema))),
+    subscribe: ({ onInvalid, ...options } = {}) =>
+      typedMessages(calls.subscribe(name, options), schema, onInvalid),
+    work: (...given) => {
+      const [options, handler] = optionsAndHandler(given)
+      return calls.work(name, options, (message) => handler(typed(message, schema)))
+    },
+    workBatch: (...given) => {
+      const [options, handler] = optionsAndHandler(given)
+      return calls.workBatch(name, options, (messages) => typedResults(messages, schema, handler))
+    },
   }
 }
 
@@ -79,7 +91,7 @@ async function* encodeAll<Value>(
 async function* typedMessages<Output>(
   messages: AsyncIterable<Message>,
   schema: StandardSchema<unknown, Output>,
-  { onInvalid }: TypedSubscribeOptions,
+  onInvalid: TypedSubscribeOptions['onInvalid'],
 ): AsyncGenerator<TypedMessage<Output>, void, undefined> {
   for await (const message of messages) {
     const result = valueOf(message, schema)
@@ -87,6 +99,25 @@ async function* typedMessages<Output>(
     else if (onInvalid === undefined) throw misfit(message, result.problem)
     else onInvalid(message, result.problem)
   }
+}
+
+async function typedResults<Output>(
+  messages: readonly Message[],
+  schema: StandardSchema<unknown, Output>,
+  handler: BatchHandler<TypedMessage<Output>>,
+): Promise<readonly Result[]> {
+  const fitting: TypedMessage<Output>[] = []
+  const misfits = messages.map((message): Result | undefined => {
+    try {
+      fitting.push(typed(message, schema))
+      return undefined
+    } catch (reason) {
+      return { status: 'rejected', reason }
+    }
+  })
+  const results = fitting.length === 0 ? [] : await resultsOf(handler, fitting)
+  let next = 0
+  return misfits.map((failure) => failure ?? results[next++]!)
 }
 
 /** @throws SluiceError INVALID_MESSAGE */

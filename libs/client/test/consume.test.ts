@@ -28,7 +28,7 @@ function given(messages: readonly object[], answer: (call: Call) => ReturnType<t
 
 const idsOf = (calls: readonly Call[]): unknown[] => calls.flatMap(({ body }) => body['ack_ids'] as unknown[])
 
-test('what is done is acknowledged, and what the loop left or never saw is given back', async () => {
+test('a cluster without release gets nacks for what the loop left or never saw', async () => {
   stub = await StubCluster.start(given([0, 1, 2, 3].map((offset) => leased(offset))))
   const sluice = new Sluice(stub.url)
   for await (const { offset } of sluice.subscribe('t', { group: 'g' })) if (offset === 2) break
@@ -49,7 +49,7 @@ test('an error with half a character is nacked as text that the cluster accepts'
   expect(stub.of('/consumer/nack')).toMatchObject([{ body: { error: 'bad name: \ufffd' } }])
 })
 
-test('a member that stops still tries a message for the last time, instead of having it given up untried', async () => {
+test('without release, a member that stops still runs a last attempt, which a nack would dead-letter untried', async () => {
   stub = await StubCluster.start(given([leased(0), leased(1), leased(2, { delivery_count: 5 })]))
   const stop = new AbortController()
   const read: number[] = []
@@ -151,7 +151,7 @@ test('a reader that is stopped while it is registered leaves no consumer behind'
 test('a topic that does not exist ends the loop with its code, and is made for a group', async () => {
   stub = await StubCluster.start(({ path }, nth) => {
     if (path === '/consumer/register') return nth < 3 ? failure('TOPIC_NOT_FOUND') : { consumer_id: 1 }
-    return { messages: [] }
+    return { messages: [], partitions: [] }
   })
   const sluice = new Sluice(stub.url)
   await expect(sluice.subscribe('t').next()).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' })
@@ -180,7 +180,5 @@ test('a reader begins at an offset of each partition, at the end of a shorter on
     ['t.2', 3],
     ['t.3', 5],
   ])
-  await expect(sluice.subscribe('t', { from: { offset: 5 }, group: 'g' }).next()).rejects.toThrow(
-    'not at an offset',
-  )
+  expect(() => sluice.subscribe('t', { from: { offset: 5 }, group: 'g' })).toThrow('not at an offset')
 })

@@ -15,6 +15,8 @@ export interface CallOptions {
   /** How long the cluster may wait for messages before it answers, milliseconds. */
   readonly waitMs?: number
   readonly signal?: AbortSignal | undefined
+  /** Lets the caller retry a POST later. Default: a new key. */
+  readonly idempotencyKey?: string
 }
 
 /** The load balancer gives a call up after 15 s unless it is told otherwise, and says so itself. Milliseconds. */
@@ -65,7 +67,8 @@ export class ClusterCalls {
    */
   post(path: string, body: object | string, options: CallOptions): Promise<Answer> {
     const text = typeof body === 'string' ? body : JSON.stringify(body)
-    return this.#repeat({ method: 'POST', path, body: text, idempotencyKey: newKey() }, options)
+    const { idempotencyKey = newKey() } = options
+    return this.#repeat({ method: 'POST', path, body: text, idempotencyKey }, options)
   }
 
   /**
@@ -123,6 +126,6 @@ function inDoubt(error: SluiceError): SluiceError {
   return new SluiceError(code, message, details)
 }
 
-function newKey(): string {
+export function newKey(): string {
   return randomBytes(16).toString('hex')
 }

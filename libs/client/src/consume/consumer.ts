@@ -1,219 +1,370 @@
-import { randomBytes } from 'node:crypto'
-import { hostname } from 'node:os'
-import type { Answer } from '../calls/call.js'
-import type { CallOptions, ClusterCalls } from '../calls/cluster-calls.js'
-import { createTopic } from '../calls/create-topic.js'
-import { withLateAbort } from '../calls/late-abort.js'
-import { millisecondsOf } from '../publish/outgoing-message.js'
-import { isCode, type SluiceError } from '../sluice-error.js'
-import { FetchAhead } from './fetch-ahead.js'
-import { DELIVERIES_MAX, groupFields, type GroupOptions, isByMessage, LEASE_MS } from './group-options.js'
-import { type ConsumerIdentity, Leases } from './leases.js'
-import { type Message, type MessageFields, ReceivedMessage } from './message.js'
-import { startAtOffset } from './start-at-offset.js'
-
-export interface ConsumerOptions extends GroupOptions {
-  /** Name of the group that shares the messages. Without it the consumer reads alone, and is gone when it ends. */
-  readonly group?: string | undefined
-  /**
-   * Where to begin: `earliest` (default), `latest`, or the first message of a time, a date or milliseconds since 1970. Without a
-   * group also an offset, which counts in each partition.
-   */
-  readonly from?: 'earliest' | 'latest' | Date | number | { readonly offset: number } | undefined
-  /** Told when retention deleted messages before they were read. */
-  readonly onSkipped?: ((partition: string, count: number) => void) | undefined
-}
+import { setMaxListeners } from 'node:events'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import type { SluiceError } from '../sluice-error.js'
+import { Delivery, type DeliveryOwner } from './delivery.js'
+import { endsWithin } from './ends-within.js'
+import { type Failure, failureOf } from './failure.js'
+import { type Capacity, FetchPolicy, isIdle, type Load } from './fetch-policy.js'
+import { type Fetched, Fetcher } from './fetcher.js'
+import { leaseExpired, Leases } from './leases.js'
+import type { MessageFields, NackOptions } from './message.js'
+import type { ConsumerOptions } from './options.js'
+import { CLEANUP_MS, leave, type Registration } from './registration.js'
+import { Settlements } from './settlements.js'
+import { TimeSlice } from './time-slice.js'
 
 export interface ConsumerParts {
-  readonly calls: ClusterCalls
+  readonly capacity: Capacity
+  readonly onSkipped: ConsumerOptions['onSkipped']
+  /** Called when the cluster may redeliver messages that user code has finished with. */
+  readonly onLost: ((error: SluiceError) => void) | undefined
+}
+
+/** The deliveries of one handler call or loop iteration. */
+export type Batch = readonly Delivery[]
+
+/** How long handlers that only compute are paused for acks and extensions to complete, in milliseconds. */
+const CATCH_UP_MS_MAX = 1000
+
+/** Moves deliveries through their states: it fetches them, hands them to user code, and settles them. */
+export class Consumer implements DeliveryOwner {
   readonly topic: string
-  readonly options: ConsumerOptions
-  /** How long the cluster may take to register the consumer, or to hear what was done, milliseconds. */
-  readonly timeoutMs: number
-  /** Messages that may wait here until somebody takes them. */
-  readonly aheadMax: number
-  /** Without it there are no more messages once everything has been read. */
-  readonly waits: boolean
-  /** Told when the cluster does not know that messages are done: they come again. */
-  readonly onLost: (error: SluiceError) => void
-}
-
-/** The cluster answers at once when there is a message. Milliseconds. */
-const WAIT_MS = 20_000
-/**
- * How long a call of a consumer without a group is repeated, milliseconds. After ten minutes the cluster would not know it
- * again, and give the next messages in place of those whose answer was lost.
- */
-const ALONE_MS = 300_000
-/** How long the end of a consumer without a group may take, milliseconds. */
-const END_MS = 2000
-
-/** A name that tells people where the member runs. */
-function newMember(): string {
-  const host = hostname()
-    .replaceAll(/[^A-Za-z0-9-]/g, '-')
-    .slice(0, 60)
-  return `${host}-${process.pid}-${randomBytes(4).toString('hex')}`
-}
-
-/** Takes messages out of a topic, as one member of a group or alone. */
-export class Consumer {
+  /** Resolves when `close` has completed. */
+  readonly closed: Promise<void>
+  readonly #registration: Registration
   readonly #parts: ConsumerParts
-  readonly #identity: ConsumerIdentity
+  readonly #fetcher: Fetcher
+  readonly #policy: FetchPolicy
   readonly #leases: Leases | undefined
-  readonly #queue: FetchAhead<ReceivedMessage>
-  readonly #stopping = new AbortController()
-  /** Of messages that are not settled yet. */
-  readonly #ackIds = new WeakMap<Message, string>()
+  readonly #settlements: Settlements
+  readonly #slice = new TimeSlice()
+  /** Cancels acks, nacks, releases and extensions. */
+  readonly #cancelling = new AbortController()
+  #prefetched: Delivery[] = []
+  readonly #running = new Set<Batch>()
+  /** With `order: 'partition'`: the running batch of each partition. */
+  readonly #busyPartitions = new Map<string, Batch>()
+  /** `ending`: nothing more is fetched. `stopped`: prefetched messages are released too. `closing`: nothing more is taken. */
+  #phase: 'open' | 'ending' | 'stopped' | 'closing' = 'open'
+  #failure: { readonly error: unknown } | undefined
+  #isFetching = false
+  #caughtUpAt = 0
+  #waiters: (() => void)[] = []
+  #beginClosing!: () => void
 
-  private constructor(parts: ConsumerParts, identity: ConsumerIdentity) {
-    const { calls, options, timeoutMs, aheadMax, onLost } = parts
-    const { group, leaseMs = LEASE_MS } = options
+  constructor(registration: Registration, parts: ConsumerParts) {
+    const { signal } = this.#cancelling
+    setMaxListeners(0, signal)
+    this.topic = registration.identity.topic_name
+    this.#registration = registration
     this.#parts = parts
-    this.#identity = identity
-    if (isByMessage(group, options))
-      this.#leases = new Leases({ calls, consumer: identity, leaseMs, timeoutMs, onLost })
-    this.#queue = new FetchAhead((countMax) => this.#fetch(countMax), aheadMax)
+    this.#fetcher = new Fetcher(registration)
+    this.#policy = new FetchPolicy(parts.capacity, registration)
+    this.#leases =
+      registration.leases &&
+      new Leases({
+        registration,
+        signal,
+        leaseMs: registration.leases.leaseMs,
+        onExpired: (deliveries) => this.#expire(deliveries),
+      })
+    this.#settlements = new Settlements({
+      registration,
+      signal,
+      onLost: (error) => this.report(() => parts.onLost?.(error)),
+      onUnreleased: (deliveries) => this.#keepOrNack(deliveries),
+      onIdle: () => this.#wake(),
+    })
+    this.closed = new Promise<void>((resolve) => (this.#beginClosing = resolve)).then(() => this.#close())
   }
 
   /**
-   * @param signal stops the consumer; it keeps a listener on it
-   * @throws SluiceError; what `signal` was aborted with
+   * Waits until user code has room and messages can run. The caller settles them, and then calls `finish`.
+   * @returns undefined at the end
+   * @throws what ended the consumer, once the messages before it have been taken
    */
-  static async open(parts: ConsumerParts, signal: AbortSignal): Promise<Consumer> {
-    const { calls, topic, options, timeoutMs } = parts
-    const { group, from = 'earliest' } = options
-    const offset = typeof from === 'object' && 'offset' in from ? from.offset : undefined
-    if (offset !== undefined && group !== undefined)
-      throw new TypeError('a group begins at a time, not at an offset: its members share one position')
-    const body = {
-      topic_name: topic,
-      start: startOf(from),
-      ...(isByMessage(group, options) ? groupFields(group, options) : {}),
-    }
-    const call = { deadline: performance.now() + timeoutMs, signal }
-    // Whoever stops while it is registered alone would leave a consumer behind that nobody knows.
-    const register = (): Promise<Answer> =>
-      group === undefined
-        ? withLateAbort(signal, END_MS, (late) =>
-            calls.post('consumer/register', body, { ...call, signal: late }),
-          )
-        : calls.post('consumer/register', body, call)
-    const answer = await register().catch(async (error: unknown) => {
-      // A group may begin before its first message. Whoever reads alone has more likely misspelt the name.
-      if (group === undefined || !isCode(error, 'TOPIC_NOT_FOUND')) throw error
-      await createTopic(calls, { topic_name: topic }, call)
-      return register()
-    })
-    const consumer = new Consumer(parts, {
-      consumer_id: Number(answer['consumer_id']),
-      topic_name: topic,
-      ...(group !== undefined && options.order === 'partition' ? { member: newMember() } : {}),
-    })
-    if (offset !== undefined) await consumer.#startAt(offset, call)
-    signal.addEventListener('abort', () => consumer.stop())
-    if (signal.aborted) consumer.stop()
-    return consumer
-  }
-
-  /** @returns `undefined` at the end; @throws SluiceError when there can be no more */
-  async take(): Promise<Message | undefined> {
+  async take(): Promise<Batch | undefined> {
     for (;;) {
-      const message = await this.#queue.take()
-      const ackId = message && this.#ackIds.get(message)
-      // It may have waited so long that another member has it.
-      if (ackId === undefined || this.#leases!.isHeld(ackId)) return message
+      const now = performance.now()
+      if (this.#slice.isUsedUp(now)) {
+        await this.#yield(now)
+        continue
+      }
+      const hasRoom = this.#running.size < this.#parts.capacity.concurrency
+      const batch = hasRoom ? this.#start(now) : undefined
+      this.#fetchIfWanted(hasRoom && batch === undefined)
+      if (batch !== undefined) return batch
+      if (this.#phase !== 'open' && this.#prefetched.length === 0 && this.#isQuiet()) {
+        this.throwIfFailed()
+        return undefined
+      }
+      await this.#change()
     }
   }
 
-  /** The same for all messages of a partition that came together. */
-  deliveryOf(message: Message): string {
-    return this.#ackIds.get(message)?.split('.').at(-1) ?? ''
+  /** Frees the room and the partitions of a batch whose user code has returned. */
+  finish(batch: Batch): void {
+    if (!this.#running.delete(batch)) return
+    if (this.#registration.isPartitionOrdered)
+      for (const { message } of batch) this.#busyPartitions.delete(message.partition)
+    this.#wake()
   }
 
-  /** The message was not done, and is delivered again. @param error what went wrong, which stays with the message */
-  giveBack(message: Message, error?: string): void {
-    const ackId = this.#settle(message)
-    if (ackId !== undefined) this.#leases!.giveBack([ackId], error)
+  ack(delivery: Delivery): void {
+    if (delivery.state === 'lost') {
+      delivery.state = 'nacked'
+      this.report(() => this.#parts.onLost?.(leaseExpired(delivery)))
+    } else if (delivery.followsFailure) this.release(delivery)
+    else if (this.#settle(delivery, 'acked')) this.#settlements.ack(delivery)
   }
 
-  /** Takes nothing more from the cluster. Messages that nobody has taken are given to other members. */
+  nack(delivery: Delivery, { error, delayMs }: NackOptions): void {
+    this.fail(delivery, error === undefined ? undefined : failureOf(error), delayMs)
+  }
+
+  fail(delivery: Delivery, failure: Failure | undefined, delayMs?: number): void {
+    if (!this.#settle(delivery, 'nacked')) return
+    this.#settlements.nack(delivery, failure, delayMs)
+    this.#holdBackPartition(delivery)
+  }
+
+  release(delivery: Delivery): void {
+    if (!this.#settle(delivery, 'released')) return
+    this.#settlements.release(delivery)
+    this.#holdBackPartition(delivery)
+  }
+
+  async extend(delivery: Delivery, leaseMs: number | undefined): Promise<void> {
+    await this.#leases?.extend(delivery, leaseMs)
+    if (delivery.isWatched) delivery.signal.throwIfAborted()
+  }
+
+  /** Runs a callback of the user. If it throws, the consumer stops and fails with that error. */
+  report(callback: () => void): void {
+    try {
+      callback()
+    } catch (error) {
+      this.#failure ??= { error }
+      this.stop()
+    }
+  }
+
+  throwIfFailed(): void {
+    if (this.#failure !== undefined) throw this.#failure.error
+  }
+
+  /** Stops fetching and releases the prefetched messages. Running ones continue. */
   stop(): void {
-    this.#stopping.abort()
-    const { deliveriesMax = DELIVERIES_MAX } = this.#parts.options
-    // Given back, a message would go to the dead-letter topic after its last delivery, and nobody would have tried.
-    const isLastTry = (message: Message): boolean =>
-      this.#leases !== undefined && message.deliveryCount >= deliveriesMax
-    const ackIds = this.#queue.end(isLastTry).flatMap((message) => this.#settle(message) ?? [])
-    this.#leases?.giveBack(ackIds, undefined)
+    if (this.#isStopped()) return
+    this.#phase = 'stopped'
+    this.#fetcher.stop()
+    this.#releasePrefetched(() => true)
   }
 
-  /** Resolves once the cluster knows what became of every message. */
-  async close(): Promise<void> {
+  /** Stops, waits for running batches and their settlements, and leaves the group. */
+  close(): Promise<void> {
     this.stop()
-    const deadline = performance.now() + END_MS
-    await this.#leases?.close()
-    // Others notice by themselves as well, only later.
-    if (this.#identity.member !== undefined)
-      await this.#parts.calls.post('consumer/leave', this.#identity, { deadline }).catch(() => undefined)
-    // A consumer that stays costs a row in a table.
-    else if (this.#parts.options.group === undefined)
-      await this.#parts.calls.post('consumer/deregister', this.#identity, { deadline }).catch(() => undefined)
+    this.#phase = 'closing'
+    this.#releasePrefetched(() => true)
+    this.#beginClosing()
+    return this.closed
   }
 
-  async #startAt(offset: number, call: CallOptions): Promise<void> {
+  /** Closes without waiting for user code: running messages are nacked, and their signals abort. */
+  async abort(reason: Error): Promise<void> {
+    const closed = this.close()
+    for (const batch of this.#running) {
+      for (const delivery of batch) {
+        this.fail(delivery, { error: reason.message }, 0)
+        delivery.abort(reason)
+      }
+      this.finish(batch)
+    }
+    if (!(await endsWithin(closed, CLEANUP_MS))) this.#cancelling.abort()
+    await closed
+  }
+
+  /** Resolves when no fetch or settlement is in flight. */
+  async flush(): Promise<void> {
+    while (!this.#isQuiet()) await this.#change()
+  }
+
+  async #close(): Promise<void> {
+    while (this.#running.size > 0 || !this.#isQuiet()) await this.#change()
+    this.#leases?.close()
+    await leave(this.#registration)
+  }
+
+  /** Moves the next prefetched messages that may run to `running`. */
+  #start(now: number): Batch | undefined {
+    const { batchSize } = this.#parts.capacity
+    const batch: Delivery[] = []
+    for (let at = 0; at < this.#prefetched.length && batch.length < batchSize;) {
+      const delivery = this.#prefetched[at]!
+      if (delivery.expiresAt <= now) {
+        this.#expire(this.#prefetched.filter(({ expiresAt }) => expiresAt <= now))
+        at = 0
+      } else if (this.#busyPartitions.has(delivery.message.partition)) at++
+      else if (
+        delivery.isLastAttempt &&
+        (batch.length > 0 || this.#running.size > 0 || !this.#settlements.isIdle)
+      )
+        break
+      else {
+        if (at === 0) this.#prefetched.shift()
+        else this.#prefetched.splice(at, 1)
+        delivery.state = 'running'
+        delivery.wasStarted = true
+        batch.push(delivery)
+      }
+    }
+    if (batch.length === 0) return undefined
+    this.#running.add(batch)
+    if (this.#registration.isPartitionOrdered)
+      for (const { message } of batch) this.#busyPartitions.set(message.partition, batch)
+    return batch
+  }
+
+  /** Lets the event loop turn. A request takes several turns, so every so often it also waits for those in flight. */
+  async #yield(now: number): Promise<void> {
+    await nextTurn()
+    if (this.#leases === undefined || now - this.#caughtUpAt < this.#leases.intervalMs) return
+    const settled = async (): Promise<void> => {
+      while (!this.#settlements.isIdle) await this.#change()
+    }
+    await endsWithin(Promise.all([this.#leases.extendDue(), settled()]), CATCH_UP_MS_MAX)
+    this.#caughtUpAt = performance.now()
+  }
+
+  #fetchIfWanted(isStarved: boolean): void {
+    if (this.#isFetching || this.#phase !== 'open') return
+    const load = this.#load()
+    const count = this.#policy.countFor(load, isStarved)
+    if (count > 0) void this.#fetch(count, isIdle(load))
+  }
+
+  async #fetch(countMax: number, wasIdle: boolean): Promise<void> {
+    this.#isFetching = true
     try {
-      await startAtOffset(this.#parts.calls, this.#identity, offset, call)
+      const fetched = await this.#fetcher.fetch(countMax, this.#policy.waitMs)
+      this.#receive(fetched)
+      const skipped = Object.entries(fetched.skipped ?? {})
+      for (const [partition, count] of skipped) this.report(() => this.#parts.onSkipped?.(partition, count))
+      if (!this.#parts.capacity.follows && fetched.messages.length === 0 && skipped.length === 0)
+        await this.#endIfDrained(fetched, wasIdle)
     } catch (error) {
-      await this.close()
-      throw error
+      if (!this.#isStopped()) this.#failure ??= { error }
+      this.#end()
+    } finally {
+      this.#isFetching = false
+      this.#wake()
     }
   }
 
-  async #fetch(countMax: number): Promise<readonly ReceivedMessage[] | undefined> {
-    const { calls, options, waits } = this.#parts
-    const waitMs = waits ? WAIT_MS : 0
-    const { signal } = this.#stopping
-    const body = { ...this.#identity, max_messages: countMax, wait_ms: waitMs }
-    const deadline = this.#leases === undefined ? performance.now() + ALONE_MS : Infinity
-    let answer
-    try {
-      answer = await calls.post('consumer/consume', body, { deadline, waitMs, signal })
-    } catch (error) {
-      if (signal.aborted) return undefined
-      throw error
-    }
-    const { messages, skipped = {} } = answer as {
-      readonly messages: readonly MessageFields[]
-      readonly skipped?: Readonly<Record<string, number>>
-    }
-    for (const [partition, count] of Object.entries(skipped)) options.onSkipped?.(partition, count)
-    if (messages.length === 0 && !waits) return undefined
-    return messages.map((fields) => this.#received(fields))
+  #receive({ messages, lease_ms }: Fetched): void {
+    const deliveries = messages.map((fields) => new Delivery(this, fields, this.#isLastAttempt(fields)))
+    this.#leases?.grant(deliveries, lease_ms)
+    const keptCount = this.#isStopped() ? 0 : this.#policy.admit(deliveries, this.#load())
+    this.#releaseAll(deliveries.splice(keptCount))
+    this.#prefetched = this.#prefetched.concat(deliveries)
   }
 
-  #received(fields: MessageFields): ReceivedMessage {
-    const message: ReceivedMessage = new ReceivedMessage(fields, () => {
-      const ackId = this.#settle(message)
-      if (ackId !== undefined) this.#leases!.done(ackId)
-    })
-    if (fields.ack_id !== undefined) {
-      this.#ackIds.set(message, fields.ack_id)
-      this.#leases!.add(fields.ack_id)
+  #isLastAttempt({ last_attempt, delivery_count = 1 }: MessageFields): boolean {
+    const { leases } = this.#registration
+    if (leases?.isLegacy !== true) return last_attempt === true
+    return delivery_count > 1 && delivery_count >= leases.deliveriesMax
+  }
+
+  /** @param wasIdle the consumer held nothing when the empty fetch began */
+  async #endIfDrained(empty: Fetched, wasIdle: boolean): Promise<void> {
+    if (this.#leases === undefined) this.#end()
+    else if (!wasIdle) this.#policy.fetchWhenIdle()
+    else if (await this.#fetcher.isDrained(empty)) this.#end()
+    else this.#policy.pollForRest()
+  }
+
+  /** Ends a running delivery. @returns whether the cluster has to be told */
+  #settle(delivery: Delivery, state: 'acked' | 'nacked' | 'released' | 'lost'): boolean {
+    if (delivery.state !== 'running') return false
+    delivery.state = state
+    this.#leases?.delete(delivery)
+    return delivery.ackId !== undefined
+  }
+
+  /** With `order: 'partition'`, the messages after one that will be redelivered have to be redelivered too. */
+  #holdBackPartition({ message: { partition, offset }, followsFailure }: Delivery): void {
+    if (!this.#registration.isPartitionOrdered || followsFailure) return
+    for (const other of this.#busyPartitions.get(partition) ?? [])
+      if (other.message.partition === partition && other.message.offset > offset) other.followsFailure = true
+    this.#releasePrefetched(({ message }) => message.partition === partition)
+  }
+
+  #expire(deliveries: readonly Delivery[]): void {
+    const expired = new Set(deliveries)
+    const partitions = new Set(
+      this.#registration.isPartitionOrdered ? deliveries.map(({ message }) => message.partition) : [],
+    )
+    this.#releasePrefetched((delivery) => expired.has(delivery) || partitions.has(delivery.message.partition))
+    for (const delivery of deliveries) {
+      if (!this.#settle(delivery, 'lost')) continue
+      this.#holdBackPartition(delivery)
+      delivery.abort(leaseExpired(delivery))
     }
-    return message
   }
 
-  /** @returns the `ack_id` of a message of which nobody has said yet what became of it */
-  #settle(message: Message): string | undefined {
-    const ackId = this.#ackIds.get(message)
-    this.#ackIds.delete(message)
-    return ackId
+  #releasePrefetched(isReleased: (delivery: Delivery) => boolean): void {
+    this.#releaseAll(this.#prefetched.filter(isReleased))
+    this.#prefetched = this.#prefetched.filter(({ state }) => state === 'prefetched')
+    this.#wake()
   }
-}
 
-/** As the API names it. */
-function startOf(from: NonNullable<ConsumerOptions['from']>): string | number {
-  if (typeof from === 'string') return from
-  return typeof from === 'object' && 'offset' in from ? 'earliest' : millisecondsOf(from)
+  #releaseAll(deliveries: readonly Delivery[]): void {
+    for (const delivery of deliveries) {
+      delivery.state = 'released'
+      this.#leases?.delete(delivery)
+      if (delivery.ackId !== undefined) this.#settlements.release(delivery)
+    }
+  }
+
+  /** An older cluster only has nack, which would dead-letter a final delivery untried. Such a message still runs here. */
+  #keepOrNack(deliveries: readonly Delivery[]): void {
+    const { deliveriesMax } = this.#registration.leases!
+    const now = performance.now()
+    for (const delivery of deliveries) {
+      const isFinal = delivery.message.deliveryCount >= deliveriesMax
+      if (isFinal && !delivery.wasStarted && delivery.expiresAt > now && this.#phase !== 'closing') {
+        delivery.state = 'prefetched'
+        this.#leases!.add(delivery)
+        this.#prefetched.push(delivery)
+      } else this.#settlements.nack(delivery, undefined, 0)
+    }
+  }
+
+  #end(): void {
+    if (this.#phase === 'open') this.#phase = 'ending'
+  }
+
+  #isStopped(): boolean {
+    return this.#phase === 'stopped' || this.#phase === 'closing'
+  }
+
+  #isQuiet(): boolean {
+    return !this.#isFetching && this.#settlements.isIdle
+  }
+
+  #load(): Load {
+    return {
+      prefetched: this.#prefetched.length,
+      running: this.#running.size,
+      isSettling: !this.#settlements.isIdle,
+    }
+  }
+
+  #change(): Promise<void> {
+    return new Promise((resolve) => this.#waiters.push(resolve))
+  }
+
+  #wake(): void {
+    if (this.#waiters.length > 0) for (const resolve of this.#waiters.splice(0)) resolve()
+  }
 }

@@ -1,132 +1,129 @@
-import type { ClusterCalls } from '../calls/cluster-calls.js'
-import { SluiceError } from '../sluice-error.js'
-
-export interface ConsumerIdentity {
-  readonly consumer_id: number
-  readonly topic_name: string
-  /** Only where each partition belongs to one member. */
-  readonly member?: string
-}
+import { isCode, SluiceError } from '../sluice-error.js'
+import type { Delivery } from './delivery.js'
+import { MESSAGES_MAX } from './options.js'
+import type { Registration } from './registration.js'
 
 export interface LeasesParts {
-  readonly calls: ClusterCalls
-  readonly consumer: ConsumerIdentity
+  readonly registration: Registration
   readonly leaseMs: number
-  /** How long a call is repeated, milliseconds. */
-  readonly timeoutMs: number
-  /** Told when the cluster does not know that messages are done: they come again. */
-  readonly onLost: (error: SluiceError) => void
+  /** Aborts the requests in flight. */
+  readonly signal: AbortSignal
+  /** Called with deliveries whose leases have expired, or may have. */
+  readonly onExpired: (deliveries: readonly Delivery[]) => void
 }
 
-/** The API takes so many in one call. */
-const IDS_MAX = 10_000
+const CHECKS_PER_LEASE = 10
+/** A lease is extended when this part of it has passed, and the request is retried for as long. */
+const EXTEND_AFTER = 0.25
 
-/** The messages that this program was given by a group, until it has said what became of each. */
+/** Extends the leases of prefetched and running messages, with one timer for all of them. */
 export class Leases {
   readonly #parts: LeasesParts
-  /** The monotonic time until which each message is this program's, by its `ack_id`. */
-  readonly #held = new Map<string, number>()
-  readonly #extending: NodeJS.Timeout
-  readonly #settling = new Set<Promise<void>>()
-  #done: string[] = []
-  #isTelling = false
+  readonly #held = new Set<Delivery>()
+  #leaseMs: number
+  #timer: NodeJS.Timeout
 
   constructor(parts: LeasesParts) {
     this.#parts = parts
-    this.#extending = setInterval(() => void this.#extend(), parts.leaseMs / 3)
-    this.#extending.unref()
+    this.#leaseMs = parts.leaseMs
+    this.#timer = this.#startTimer()
   }
 
-  /** A message that has just arrived. */
-  add(ackId: string): void {
-    this.#held.set(ackId, performance.now() + this.#parts.leaseMs)
+  /** How often leases are checked, in milliseconds. */
+  get intervalMs(): number {
+    return this.#leaseMs / CHECKS_PER_LEASE
   }
 
-  /** False when others may have the message by now. */
-  isHeld(ackId: string): boolean {
-    return (this.#held.get(ackId) ?? 0) > performance.now()
-  }
-
-  /** To be called once for a message. Those that are done while the cluster is being told of others travel together. */
-  done(ackId: string): void {
-    if (!this.#held.delete(ackId)) {
-      this.#parts.onLost(expired())
-      return
+  /** @param leaseMs the length of these leases, which follows the group's settings */
+  grant(deliveries: readonly Delivery[], leaseMs = this.#leaseMs): void {
+    if (leaseMs !== this.#leaseMs) {
+      this.#leaseMs = leaseMs
+      clearInterval(this.#timer)
+      this.#timer = this.#startTimer()
+      void this.extendDue()
     }
-    this.#done.push(ackId)
-    if (this.#isTelling) return
-    this.#isTelling = true
-    this.#track(this.#tell())
-  }
-
-  /** @param error what went wrong; it is kept with the message */
-  giveBack(ackIds: readonly string[], error: string | undefined): void {
-    const held = ackIds.filter((ackId) => this.#held.delete(ackId))
-    // Messages that nobody has begun with need not rest.
-    // The cluster rejects half a character, which a message has that quotes a sliced string.
-    const details = error === undefined ? { delay_ms: 0 } : { error: error.toWellFormed() }
-    if (held.length > 0) this.#track(this.#settle('consumer/nack', held, details))
-  }
-
-  /** Resolves once the cluster knows everything. */
-  async close(): Promise<void> {
-    clearInterval(this.#extending)
-    while (this.#settling.size > 0) await Promise.all(this.#settling)
-  }
-
-  #track(settling: Promise<void>): void {
-    this.#settling.add(settling)
-    void settling.then(() => this.#settling.delete(settling))
-  }
-
-  async #tell(): Promise<void> {
-    await new Promise((resolve) => setImmediate(resolve))
-    while (this.#done.length > 0) await this.#settle('consumer/ack', this.#done.splice(0, IDS_MAX))
-    this.#isTelling = false
-  }
-
-  async #extend(): Promise<void> {
-    const { leaseMs } = this.#parts
-    const ackIds = [...this.#held.keys()]
-    for (let at = 0; at < ackIds.length; at += IDS_MAX) {
-      const some = ackIds.slice(at, at + IDS_MAX)
-      const askedAt = performance.now()
-      await this.#settle(
-        'consumer/extend',
-        some,
-        { lease_ms: leaseMs, member: this.#parts.consumer.member },
-        (expired) => {
-          for (const ackId of some)
-            if (expired.has(ackId)) this.#held.delete(ackId)
-            else if (this.#held.has(ackId)) this.#held.set(ackId, askedAt + leaseMs)
-        },
-      )
+    const expiresAt = performance.now() + leaseMs
+    for (const delivery of deliveries) {
+      delivery.expiresAt = expiresAt
+      this.add(delivery)
     }
   }
 
-  /** Never throws. @param onTold with those that others have */
-  async #settle(
-    path: string,
-    ackIds: readonly string[],
-    details: object = {},
-    onTold?: (expired: ReadonlySet<unknown>) => void,
-  ): Promise<void> {
-    const { calls, consumer, timeoutMs, onLost } = this.#parts
-    const { consumer_id, topic_name } = consumer
-    const deadline = performance.now() + timeoutMs
-    try {
-      await calls.post(path, { consumer_id, topic_name, ack_ids: ackIds, ...details }, { deadline })
-      onTold?.(new Set())
-    } catch (error) {
-      if (!(error instanceof SluiceError)) throw error
-      if (error.code === 'LEASE_EXPIRED') onTold?.(new Set(error.answer['ack_ids'] as readonly unknown[]))
-      // A message that is still being worked on is not lost before its reader says that it is done.
-      if (onTold === undefined) onLost(error)
-    }
+  add(delivery: Delivery): void {
+    this.#held.add(delivery)
+  }
+
+  delete(delivery: Delivery): void {
+    this.#held.delete(delivery)
+  }
+
+  close(): void {
+    clearInterval(this.#timer)
+  }
+
+  /** Resolves when no extension is in flight. It never rejects, because the next check retries. */
+  async extendDue(): Promise<void> {
+    const now = performance.now()
+    // A running handler that cannot be told keeps its message: the cluster accepts a late ack unless it has redelivered.
+    const expired = [...this.#held].filter(
+      ({ expiresAt, state, isWatched }) => expiresAt <= now && (state === 'prefetched' || isWatched),
+    )
+    if (expired.length > 0) this.#parts.onExpired(expired)
+    const dueBefore = now + this.#leaseMs * (1 - EXTEND_AFTER)
+    const due = [...this.#held].filter(({ extension, expiresAt }) => !extension && expiresAt < dueBefore)
+    for (let at = 0; at < due.length; at += MESSAGES_MAX)
+      void this.#extend(due.slice(at, at + MESSAGES_MAX), this.#leaseMs, this.#leaseMs * EXTEND_AFTER)
+    await extensionsOf(this.#held)
+  }
+
+  /** @throws SluiceError */
+  async extend(delivery: Delivery, leaseMs = 0): Promise<void> {
+    // An automatic extension that arrived later would shorten this one.
+    while (delivery.extension !== undefined) await delivery.extension
+    if (this.#held.has(delivery))
+      await this.#extend([delivery], Math.max(leaseMs, this.#leaseMs), this.#parts.registration.timeoutMs)
+  }
+
+  #startTimer(): NodeJS.Timeout {
+    return setInterval(() => void this.extendDue(), this.intervalMs).unref()
+  }
+
+  #extend(deliveries: readonly Delivery[], leaseMs: number, retryMs: number): Promise<void> {
+    const request = this.#request(deliveries, leaseMs, retryMs)
+    const extension = request
+      .catch(() => undefined)
+      .then(() => {
+        for (const delivery of deliveries) delivery.extension = undefined
+      })
+    for (const delivery of deliveries) delivery.extension = extension
+    return request
+  }
+
+  async #request(deliveries: readonly Delivery[], leaseMs: number, retryMs: number): Promise<void> {
+    const { registration, signal, onExpired } = this.#parts
+    const { calls, identity, member } = registration
+    const body = { ...identity, member, ack_ids: deliveries.map(({ ackId }) => ackId), lease_ms: leaseMs }
+    const sentAt = performance.now()
+    const rejected = await calls.post('consumer/extend', body, { deadline: sentAt + retryMs, signal }).then(
+      () => new Set(),
+      (error: unknown) => {
+        if (!isCode(error, 'LEASE_EXPIRED')) throw error
+        return new Set((error as SluiceError).answer['ack_ids'] as readonly unknown[])
+      },
+    )
+    for (const delivery of deliveries)
+      delivery.expiresAt = rejected.has(delivery.ackId) ? 0 : sentAt + leaseMs
+    const expired = deliveries.filter((delivery) => rejected.has(delivery.ackId) && this.#held.has(delivery))
+    if (expired.length > 0) onExpired(expired)
   }
 }
 
-function expired(): SluiceError {
-  const message = 'the time for a message was over before it was done, and others are given it'
-  return new SluiceError('LEASE_EXPIRED', message, { retriable: false, outcome: 'no' })
+/** Resolves when the extensions in flight for these deliveries have ended. */
+export async function extensionsOf(deliveries: Iterable<Delivery>): Promise<void> {
+  for (const extension of new Set(Array.from(deliveries, (delivery) => delivery.extension))) await extension
+}
+
+export function leaseExpired({ message }: Delivery): SluiceError {
+  const text = `The lease of the message at offset ${message.offset} of ${message.partition} expired, so it is redelivered.`
+  return new SluiceError('LEASE_EXPIRED', text, { retriable: false, outcome: 'no' })
 }

@@ -1,7 +1,23 @@
+import { inspect } from 'node:util'
 import { SluiceError } from '../sluice-error.js'
+import type { Delivery } from './delivery.js'
+import { checkExtendOptions, checkNackOptions } from './option-checks.js'
 
-/** A message as a subscription gives it. */
+export interface NackOptions {
+  /** Delay before the message is redelivered, up to 24 hours, in milliseconds. Default: the group's retry delay. */
+  readonly delayMs?: number | undefined
+  /** Why the attempt failed, for the dead letter. An `UnrecoverableError` dead-letters the message at once. */
+  readonly error?: unknown
+}
+
+export interface ExtendOptions {
+  /** How long the lease lasts from now, up to 24 hours, in milliseconds. Default and minimum: the group's `leaseMs`. */
+  readonly leaseMs?: number | undefined
+}
+
+/** A received message. Of `ack`, `nack` and `release`, only the first call has an effect. */
 export interface Message {
+  readonly topic: string
   /** Name of its partition, such as `orders.1`. */
   readonly partition: string
   readonly offset: number
@@ -15,7 +31,7 @@ export interface Message {
   /** The value as text. Throws a SluiceError when it is no text: then there are only `bytes`. */
   readonly text: string
   readonly bytes: Uint8Array
-  /** Of a group: how often the message was given to a reader, this time included. Else 1. */
+  /** The number of this attempt, starting at 1. Always 1 without a group. */
   readonly deliveryCount: number
   /** With `order: 'time'`: messages with later times came before. */
   readonly isLate: boolean
@@ -23,10 +39,25 @@ export interface Message {
   // eslint-disable-next-line @typescript-eslint/no-unnecessary-type-parameters -- callers say what they published
   json<Value = unknown>(): Value
   /**
-   * The message is done, and no member of the group gets it again. Asking for the next message says the same of this one, so
-   * it is needed only before `break` and `return`.
+   * Aborts when the lease is lost, or when the timeout of `close()` expires. The message is then redelivered, whatever the
+   * handler returns.
+   */
+  readonly signal: AbortSignal
+  /**
+   * Acknowledges the message, so that it is not redelivered. A handler that returns, and a loop that asks for the next message,
+   * do so automatically: call it before `break` and `return`.
    */
   ack(): void
+  /** Fails this attempt. The message is redelivered, or dead-lettered after its last attempt. Needs a group. */
+  nack(options?: NackOptions): void
+  /** Returns a message that was not processed to the group, without using up an attempt. Needs a group. */
+  release(): void
+  /**
+   * Extends the lease now. Leases are extended automatically, so await this only before code that blocks the event loop for
+   * more than half a lease.
+   * @throws SluiceError LEASE_EXPIRED when the lease is already lost
+   */
+  extend(options?: ExtendOptions): Promise<void>
 }
 
 /** A message in an answer of the API. */
@@ -43,10 +74,12 @@ export interface MessageFields {
   /** Names this delivery; only where each message is acknowledged. */
   readonly ack_id?: string
   readonly delivery_count?: number
+  readonly last_attempt?: boolean
   readonly late?: boolean
 }
 
 export class ReceivedMessage implements Message {
+  readonly topic: string
   readonly partition: string
   readonly offset: number
   readonly timestamp: number
@@ -56,9 +89,10 @@ export class ReceivedMessage implements Message {
   readonly deliveryCount: number
   readonly isLate: boolean
   readonly #value: string | Uint8Array
-  readonly #onAck: () => void
+  readonly #delivery: Delivery
 
-  constructor(fields: MessageFields, onAck: () => void) {
+  constructor(fields: MessageFields, delivery: Delivery) {
+    this.topic = delivery.owner.topic
     this.partition = fields.partition
     this.offset = fields.offset
     this.timestamp = fields.timestamp
@@ -69,7 +103,7 @@ export class ReceivedMessage implements Message {
     this.deliveryCount = fields.delivery_count ?? 1
     this.isLate = fields.late === true
     this.#value = fields.message ?? Buffer.from(fields.message_base64 ?? '', 'base64')
-    this.#onAck = onAck
+    this.#delivery = delivery
   }
 
   get text(): string {
@@ -91,8 +125,42 @@ export class ReceivedMessage implements Message {
     }
   }
 
+  get signal(): AbortSignal {
+    return this.#delivery.signal
+  }
+
   ack(): void {
-    this.#onAck()
+    this.#delivery.owner.ack(this.#delivery)
+  }
+
+  nack(options: NackOptions = {}): void {
+    checkNackOptions(options)
+    this.#requireLease('nack')
+    this.#delivery.owner.nack(this.#delivery, options)
+  }
+
+  release(): void {
+    this.#requireLease('release')
+    this.#delivery.owner.release(this.#delivery)
+  }
+
+  extend(options: ExtendOptions = {}): Promise<void> {
+    checkExtendOptions(options)
+    const extended = this.#delivery.owner.extend(this.#delivery, options.leaseMs)
+    // A caller that does not await it must not crash the process: `signal` reports a lost lease too.
+    extended.catch(() => undefined)
+    return extended
+  }
+
+  /** Shows the value, which `console.log` would leave out because it is private. */
+  [inspect.custom](_depth: number, options: object): string {
+    const value = typeof this.#value === 'string' ? { text: this.#value } : { bytes: this.#value }
+    return `Message ${inspect({ ...Object.fromEntries(Object.entries(this)), ...value }, options)}`
+  }
+
+  #requireLease(method: string): void {
+    if (this.#delivery.ackId === undefined)
+      throw new TypeError(`message.${method}() needs a group, because nothing is redelivered without one.`)
   }
 
   #unreadable(reason: string, cause?: unknown): SluiceError {

@@ -1,11 +1,6 @@
 import type { CallOptions, ClusterCalls } from '../calls/cluster-calls.js'
 import { isCode } from '../sluice-error.js'
-import type { ConsumerIdentity } from './leases.js'
-
-interface PartitionPosition {
-  readonly partition: string
-  readonly end: number
-}
+import { type ConsumerIdentity, lagOf } from './consumer-identity.js'
 
 /**
  * Moves a new consumer to an offset in every partition: to the end of one that is shorter. It stays at the oldest message of a
@@ -17,10 +12,8 @@ export async function startAtOffset(
   offset: number,
   options: CallOptions,
 ): Promise<void> {
-  const { consumer_id: id, topic_name: topic } = consumer
-  const query = `consumer_id=${id}&topic_name=${encodeURIComponent(topic)}`
-  const { partitions } = await calls.request('GET', `consumer/lag?${query}`, undefined, options)
-  for (const { partition, end } of partitions as readonly PartitionPosition[]) {
+  const { partitions } = await lagOf(calls, consumer, options)
+  for (const { partition, end } of partitions) {
     const body = { ...consumer, partition, offset: Math.min(offset, end) }
     await calls.post('consumer/seek', body, options).catch((error: unknown) => {
       if (!isCode(error, 'OFFSET_OUT_OF_RANGE')) throw error

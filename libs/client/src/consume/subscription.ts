@@ -1,64 +1,52 @@
-import type { ClusterCalls } from '../calls/cluster-calls.js'
-import type { SluiceError } from '../sluice-error.js'
-import { Consumer, type ConsumerOptions } from './consumer.js'
+import type { Batch } from './consumer.js'
 import type { Message } from './message.js'
-import { StopSignal } from './stop-signal.js'
-
-export interface SubscribeOptions extends ConsumerOptions {
-  /** Ends the loop, after the message that is being worked on. */
-  readonly signal?: AbortSignal | undefined
-  /** `false` ends the loop when everything has been read; else it waits for new messages. */
-  readonly follow?: boolean | undefined
-  /** Messages that are fetched before the loop asks for them, 1 to 10,000. Default 2000, and 200 in a group. */
-  readonly aheadMax?: number | undefined
-  /** Told of messages of a group that come again although the loop was through with them. */
-  readonly onLost?: ((error: SluiceError) => void) | undefined
-}
-
-export interface SubscriptionParts<Options> {
-  readonly calls: ClusterCalls
-  readonly topic: string
-  readonly options: Options
-  readonly timeoutMs: number
-  /** Aborted when the client is closed. */
-  readonly closing: AbortSignal
-}
+import type { OpenConsumers } from './open-consumers.js'
+import { checkSubscribeOptions } from './option-checks.js'
+import type { SubscribeOptions } from './options.js'
+import { checkStart } from './registration.js'
 
 const AHEAD_MAX = 2000
-/** Other members get nothing of what waits here. */
+/** Other members cannot have what this one has prefetched. */
 const AHEAD_MAX_GROUP = 200
 
-/** The messages of a topic, for a loop. */
-export async function* subscription(
-  parts: SubscriptionParts<SubscribeOptions>,
+/** The messages of a topic, for a loop. @throws TypeError, RangeError for an invalid option */
+export function subscribe(
+  consumers: OpenConsumers,
+  topic: string,
+  options: SubscribeOptions,
 ): AsyncGenerator<Message, void, undefined> {
-  const { calls, topic, options, timeoutMs, closing } = parts
-  const aheadMax = options.aheadMax ?? (options.group === undefined ? AHEAD_MAX : AHEAD_MAX_GROUP)
-  const stop = new StopSignal([closing, options.signal])
-  let consumer: Consumer | undefined
-  try {
-    const waits = options.follow ?? true
-    const onLost = (error: SluiceError): void => options.onLost?.(error)
-    consumer = await Consumer.open({ calls, topic, options, timeoutMs, aheadMax, waits, onLost }, stop.signal)
-    yield* messagesOf(consumer)
-  } catch (error) {
-    // Stopped before it had begun.
-    if (consumer !== undefined || !stop.signal.aborted) throw error
-  } finally {
-    stop.release()
-    await consumer?.close()
-  }
+  checkSubscribeOptions(topic, options)
+  checkStart(options)
+  return messagesOf(consumers, topic, options)
 }
 
-async function* messagesOf(consumer: Consumer): AsyncGenerator<Message, void, undefined> {
-  let message: Message | undefined
+async function* messagesOf(
+  consumers: OpenConsumers,
+  topic: string,
+  options: SubscribeOptions,
+): AsyncGenerator<Message, void, undefined> {
+  const capacity = {
+    concurrency: 1,
+    batchSize: 1,
+    aheadMax: options.aheadMax ?? (options.group === undefined ? AHEAD_MAX : AHEAD_MAX_GROUP),
+    isAheadChosen: options.aheadMax !== undefined,
+    follows: options.follow ?? true,
+  }
+  const consumer = await consumers.open({ kind: 'loop', topic, options, capacity, onLost: options.onLost })
+  if (consumer === undefined) return
+  let batch: Batch | undefined
   try {
-    while ((message = await consumer.take()) !== undefined) {
-      yield message
-      message.ack()
+    while ((batch = await consumer.take()) !== undefined) {
+      yield batch[0]!.message
+      consumer.ack(batch[0]!)
+      consumer.finish(batch)
     }
   } finally {
-    // The loop was left: nobody knows whether its last message was done.
-    if (message !== undefined) consumer.giveBack(message)
+    // A loop that is left without `ack()` may have failed, so its message counts as an attempt.
+    if (batch !== undefined) {
+      consumer.fail(batch[0]!, undefined, 0)
+      consumer.finish(batch)
+    }
+    await consumer.close()
   }
 }

@@ -1,95 +1,126 @@
-import type { SluiceError } from '../sluice-error.js'
-import { Consumer, type ConsumerOptions } from './consumer.js'
+import { resultsOf } from './batch-results.js'
+import type { Batch, Consumer } from './consumer.js'
+import type { Delivery } from './delivery.js'
+import { failureOf } from './failure.js'
 import type { Message } from './message.js'
-import { PartitionTurns } from './partition-turns.js'
-import { StopSignal } from './stop-signal.js'
-import type { SubscriptionParts } from './subscription.js'
-
-export interface WorkOptions extends ConsumerOptions {
-  /** Name of the group that shares the messages. Default `workers`. */
-  readonly group?: string | undefined
-  /** Messages that are worked on at the same time. Default 1. */
-  readonly concurrency?: number | undefined
-  /** Takes no more messages; `work` resolves once those that were begun are through. */
-  readonly signal?: AbortSignal | undefined
-  /**
-   * Told of every message whose handler failed, and, without a message, of messages that come again although their handlers
-   * were through. Default: a line on standard error.
-   */
-  readonly onError?: ((error: unknown, message?: Message) => void) | undefined
-}
+import type { OpenConsumers } from './open-consumers.js'
+import { checkBatchOptions, checkWorkOptions } from './option-checks.js'
+import { type BatchOptions, MESSAGES_MAX, type WorkOptions } from './options.js'
+import { checkStart } from './registration.js'
 
 export type Handler<Received extends Message = Message> = (message: Received) => unknown
 
+/**
+ * Returning acknowledges the batch, and throwing fails it. For a result per message, return an array in the order of the
+ * messages: of promises, from `Promise.allSettled`, or with an `Error` for each failure.
+ */
+export type BatchHandler<Received extends Message = Message> = (messages: Received[]) => unknown
+
+/** The options may be left out. */
+export type WorkArguments<Options, Callback> = [handler: Callback] | [options: Options, handler: Callback]
+
 const GROUP = 'workers'
+const BATCH_SIZE = 100
 
-/** Calls a handler for every message, and resolves when it was stopped. @throws SluiceError when there can be no more messages */
-export async function work(parts: SubscriptionParts<WorkOptions>, handler: Handler): Promise<void> {
-  const { calls, topic, timeoutMs, closing } = parts
-  const { concurrency = 1, signal, onError = printError } = parts.options
-  if (!Number.isInteger(concurrency) || concurrency < 1)
-    throw new RangeError(`concurrency must be a whole number from 1 on, not ${concurrency}`)
-  const options = { ...parts.options, group: parts.options.group ?? GROUP }
-  const stop = new StopSignal([closing, signal])
-  let consumer: Consumer | undefined
-  try {
-    const onLost = (error: SluiceError): void => onError(error)
-    const consumerParts = { calls, topic, options, timeoutMs, aheadMax: concurrency, waits: true, onLost }
-    consumer = await Consumer.open(consumerParts, stop.signal)
-    const turns = options.order === 'partition' ? new PartitionTurns() : undefined
-    await runLanes(consumer, { concurrency, handler, onError, turns })
-  } catch (error) {
-    if (consumer !== undefined || !stop.signal.aborted) throw error
-  } finally {
-    stop.release()
-    await consumer?.close()
-  }
+/** @throws TypeError when the arguments are neither a handler, nor options and a handler */
+export function optionsAndHandler<Options extends WorkOptions, Callback>(
+  given: WorkArguments<Options, Callback>,
+): [Options, Callback] {
+  const [options = {}, handler] = given.length === 1 ? [undefined, given[0]] : given
+  if (typeof handler !== 'function')
+    throw new TypeError('The last argument must be the handler, as in work(topic, options, handler).')
+  return [options as Options, handler]
 }
 
-interface LaneParts {
-  readonly concurrency: number
-  readonly handler: Handler
-  readonly onError: (error: unknown, message?: Message) => void
-  /** Where the messages of a partition are handled in order. */
-  readonly turns: PartitionTurns | undefined
-}
-
-async function runLanes(consumer: Consumer, parts: LaneParts): Promise<void> {
-  const { concurrency, handler, onError, turns } = parts
-  const runLane = async (): Promise<void> => {
-    let message: Message | undefined
-    while ((message = await consumer.take()) !== undefined) {
-      const end =
-        turns === undefined ? ignore : await turns.begin(message.partition, consumer.deliveryOf(message))
-      if (end === undefined) {
-        consumer.giveBack(message)
-        continue
-      }
-      try {
-        await handler(message)
-        message.ack()
-        end(true)
-      } catch (error) {
-        consumer.giveBack(message, error instanceof Error ? error.message : String(error))
-        end(false)
-        onError(error, message)
-      }
+/** Calls a handler for every message. @throws TypeError, RangeError for an invalid option */
+export function work(
+  consumers: OpenConsumers,
+  topic: string,
+  options: WorkOptions,
+  handler: Handler,
+): Promise<void> {
+  checkWorkOptions(topic, options)
+  return start(consumers, { topic, options, batchSize: 1 }, async (consumer, [delivery]) => {
+    try {
+      await handler(delivery!.message)
+      consumer.ack(delivery!)
+    } catch (error) {
+      fail(consumer, delivery!, error, options)
     }
-  }
-  const stopped = (error: unknown): never => {
-    consumer.stop()
-    throw error
-  }
-  const lanes = await Promise.allSettled(Array.from({ length: concurrency }, () => runLane().catch(stopped)))
-  const failed = lanes.find((lane) => lane.status === 'rejected')
-  if (failed !== undefined) throw failed.reason
+  })
 }
 
-function ignore(): void {
-  // Messages are handled in any order.
+/** Calls a handler for every batch. @throws TypeError, RangeError for an invalid option */
+export function workBatch(
+  consumers: OpenConsumers,
+  topic: string,
+  options: BatchOptions,
+  handler: BatchHandler,
+): Promise<void> {
+  checkBatchOptions(topic, options)
+  const batchSize = options.batchSize ?? BATCH_SIZE
+  return start(consumers, { topic, options, batchSize }, async (consumer, batch) => {
+    const results = await resultsOf<Message>(
+      handler,
+      batch.map(({ message }) => message),
+    )
+    for (const [i, result] of results.entries())
+      if (result.status === 'fulfilled') consumer.ack(batch[i]!)
+      else fail(consumer, batch[i]!, result.reason, options)
+  })
+}
+
+interface Job {
+  readonly topic: string
+  readonly options: WorkOptions
+  readonly batchSize: number
+}
+
+/** Calls user code and settles the batch. It never rejects. */
+type Handle = (consumer: Consumer, batch: Batch) => Promise<void>
+
+function start(consumers: OpenConsumers, job: Job, handle: Handle): Promise<void> {
+  const options = { ...job.options, group: job.options.group ?? GROUP }
+  checkStart(options)
+  return run(consumers, { ...job, options }, handle)
+}
+
+async function run(
+  consumers: OpenConsumers,
+  { topic, options, batchSize }: Job,
+  handle: Handle,
+): Promise<void> {
+  const concurrency = options.concurrency ?? 1
+  const aheadMax = Math.min(concurrency * batchSize, MESSAGES_MAX)
+  const capacity = { concurrency, batchSize, aheadMax, isAheadChosen: false, follows: true }
+  const onLost = options.onError ?? printError
+  const consumer = await consumers.open({ kind: 'worker', topic, options, capacity, onLost })
+  if (consumer === undefined) return
+  try {
+    for (;;) {
+      const batch = await consumer.take()
+      if (batch === undefined) break
+      void handle(consumer, batch).then(() => consumer.finish(batch))
+    }
+  } finally {
+    await consumer.close()
+  }
+  consumer.throwIfFailed()
+}
+
+function fail(consumer: Consumer, delivery: Delivery, error: unknown, { onError }: WorkOptions): void {
+  consumer.fail(delivery, failureOf(error))
+  consumer.report(() => (onError ?? printError)(error, delivery.message))
 }
 
 function printError(error: unknown, message?: Message): void {
-  const place = message === undefined ? '' : ` at offset ${message.offset} of ${message.partition}`
-  console.error(`Sluice: a message${place} comes again:`, error)
+  const subject =
+    message === undefined
+      ? 'Sluice: messages may be redelivered:'
+      : `Sluice: the handler failed for the message at offset ${message.offset} of ${message.partition}:`
+  try {
+    console.error(subject, error)
+  } catch {
+    console.error(subject, failureOf(error).error)
+  }
 }

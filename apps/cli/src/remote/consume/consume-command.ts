@@ -81,22 +81,26 @@ async function consume({ sluice, flags, topic, context }: ConsumeCall): Promise<
   const watch = new AbortController()
   if (follow) watchReader(process.stdout.fd, watch.signal, () => output.close())
   const messages = sluice.subscribe(topic, {
-    ...{ group, order },
+    group,
+    order,
     from: startOf(from),
     follow,
     signal: AbortSignal.any([stopSignal(context), output.closed, silence.signal]),
     onSkipped: (partition, skipped) =>
       notes.notice(`${skipped} messages of ${partition} were deleted before they could be read`),
-    onLost: (error) => notes.notice(`messages may come again: ${error.message}`),
+    onLost: (error) => notes.notice(`messages may be redelivered: ${error.message}`),
   })
   let printed = 0
   /** @returns false when there is nothing more to print */
   const print = async (message: Message): Promise<boolean> => {
     if (limit?.includes(message) === false) return !limit.isReached
     await output.write(format(message))
-    // What was not written is for another member.
     if (group !== undefined) await output.flush()
-    if (output.closed.aborted) return false
+    if (output.closed.aborted) {
+      // Nobody has seen the message, so it goes to another member without using up an attempt.
+      if (group !== undefined) message.release()
+      return false
+    }
     if (++printed === count) message.ack()
     return printed < count
   }

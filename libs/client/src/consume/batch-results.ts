@@ -1,0 +1,55 @@
+import { isError } from './failure.js'
+
+export type Result = PromiseSettledResult<unknown>
+
+const SUCCESS: Result = { status: 'fulfilled', value: undefined }
+
+/**
+ * Calls a batch handler and returns one result for each message; it never throws. The handler reports per message by returning
+ * an array of promises, of errors, or from `Promise.allSettled`. Any other return value means that all succeeded.
+ */
+export async function resultsOf<Item>(
+  handler: (messages: Item[]) => unknown,
+  messages: readonly Item[],
+): Promise<readonly Result[]> {
+  try {
+    // A copy, so that a handler that sorts or empties its array cannot confuse the results.
+    const given = [...messages]
+    const returned = await handler(given)
+    if (!Array.isArray(returned) || !returned.some(isReport)) return messages.map(() => SUCCESS)
+    const results = await Promise.all(Array.from(returned, resultOf))
+    if (results.length !== messages.length)
+      throw new TypeError(
+        `A batch handler returned ${results.length} results for ${messages.length} messages.`,
+      )
+    if (given.length === messages.length && given.some((message, i) => message !== messages[i]))
+      throw new TypeError('A batch handler that returns results must not reorder its array. Sort a copy.')
+    return results
+  } catch (reason) {
+    return messages.map(() => ({ status: 'rejected', reason }))
+  }
+}
+
+function isReport(entry: unknown): boolean {
+  return (
+    isError(entry) ||
+    isSettled(entry) ||
+    typeof (entry as { then?: unknown } | undefined)?.then === 'function'
+  )
+}
+
+/** Rows that a handler happens to return may have a `status` too. */
+function isSettled(entry: unknown): entry is Result {
+  if (typeof entry !== 'object' || entry === null || !('status' in entry)) return false
+  return entry.status === 'rejected' ? 'reason' in entry : entry.status === 'fulfilled' && 'value' in entry
+}
+
+async function resultOf(entry: unknown): Promise<Result> {
+  try {
+    const value: unknown = await entry
+    if (isError(value)) return { status: 'rejected', reason: value }
+    return isSettled(value) ? value : SUCCESS
+  } catch (reason) {
+    return { status: 'rejected', reason }
+  }
+}

@@ -1,0 +1,49 @@
+import { inspect, types } from 'node:util'
+
+/** A process may load both the ES module and the CommonJS build, and `instanceof` would tell their classes apart. */
+const UNRECOVERABLE = Symbol.for('sluice.UnrecoverableError')
+/** The cluster keeps no more characters than these. */
+const ERROR_LENGTH_MAX = 200
+const STACK_LENGTH_MAX = 4000
+
+/** Thrown by a handler, it sends the message to the dead-letter topic without further attempts. */
+export class UnrecoverableError extends Error {
+  override name = 'UnrecoverableError'
+
+  static {
+    Object.defineProperty(this.prototype, UNRECOVERABLE, { value: true })
+  }
+}
+
+/** Why an attempt failed, in a form that the cluster accepts. */
+export interface Failure {
+  readonly error: string
+  readonly stack?: string | undefined
+  readonly isUnrecoverable?: boolean
+}
+
+/** Describes any thrown value, and never throws itself. */
+export function failureOf(thrown: unknown): Failure {
+  try {
+    if (!isError(thrown)) return { error: textOf(thrown, ERROR_LENGTH_MAX) }
+    const { message, stack } = thrown
+    return {
+      error: textOf(message, ERROR_LENGTH_MAX),
+      stack: typeof stack === 'string' ? textOf(stack, STACK_LENGTH_MAX) : undefined,
+      isUnrecoverable: UNRECOVERABLE in thrown,
+    }
+  } catch {
+    return { error: 'The handler threw a value that cannot be inspected.' }
+  }
+}
+
+/** Also true for an error of another realm, as under Jest. */
+export function isError(value: unknown): value is Error {
+  return value instanceof Error || types.isNativeError(value)
+}
+
+function textOf(value: unknown, lengthMax: number): string {
+  const text = typeof value === 'string' ? value : inspect(value, { breakLength: Number.POSITIVE_INFINITY })
+  // The cluster rejects half a surrogate pair.
+  return text.slice(0, lengthMax).toWellFormed()
+}

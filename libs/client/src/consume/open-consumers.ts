@@ -1,0 +1,97 @@
+import type { ClusterCalls } from '../calls/cluster-calls.js'
+import { SluiceError } from '../sluice-error.js'
+import { Consumer, type ConsumerParts } from './consumer.js'
+import { endsWithin } from './ends-within.js'
+import { onAbort } from './on-abort.js'
+import type { ConsumerOptions } from './options.js'
+import { register } from './registration.js'
+
+export interface OpenRequest extends Omit<ConsumerParts, 'onSkipped'> {
+  readonly kind: 'worker' | 'loop'
+  readonly topic: string
+  readonly options: ConsumerOptions & { readonly signal?: AbortSignal | undefined }
+}
+
+interface Entry {
+  readonly kind: OpenRequest['kind']
+  readonly stopping: AbortController
+  /** Undefined when the consumer could not be registered. */
+  readonly consumer: Promise<Consumer | undefined>
+}
+
+/**
+ * How long `close()` without a timeout waits for a loop body, in milliseconds. A body that awaits `close()` itself, and an
+ * abandoned iterator, look like a slow body, so the wait needs a limit. It is below the 5 s that test frameworks give a hook.
+ */
+const LOOP_WAIT_MS = 4000
+
+/** The workers and loops of one client, from their registration until they have closed. */
+export class OpenConsumers {
+  readonly #calls: ClusterCalls
+  readonly #timeoutMs: number
+  readonly #entries = new Set<Entry>()
+  #isClosing = false
+
+  constructor(calls: ClusterCalls, timeoutMs: number) {
+    this.#calls = calls
+    this.#timeoutMs = timeoutMs
+  }
+
+  get isClosing(): boolean {
+    return this.#isClosing
+  }
+
+  /** True when `close` was called, and no handler or loop body can run any more. */
+  get isClosed(): boolean {
+    return this.#isClosing && this.#entries.size === 0
+  }
+
+  /**
+   * Registers a consumer, which the caller has to close.
+   * @returns undefined when it was stopped before it was registered
+   * @throws SluiceError
+   */
+  async open({ kind, topic, options, capacity, onLost }: OpenRequest): Promise<Consumer | undefined> {
+    if (this.#isClosing) return undefined
+    const stopping = new AbortController()
+    const { signal } = stopping
+    const unlisten = options.signal && onAbort(options.signal, () => stopping.abort())
+    const opening = register({ calls: this.#calls, timeoutMs: this.#timeoutMs, topic, options }, signal).then(
+      (registration) => new Consumer(registration, { capacity, onLost, onSkipped: options.onSkipped }),
+    )
+    const entry = { kind, stopping, consumer: opening.catch(() => undefined) }
+    const remove = (): void => {
+      unlisten?.()
+      this.#entries.delete(entry)
+    }
+    this.#entries.add(entry)
+    try {
+      const consumer = await opening
+      onAbort(signal, () => consumer.stop())
+      void consumer.closed.then(remove)
+      return consumer
+    } catch (error) {
+      remove()
+      if (signal.aborted) return undefined
+      throw error
+    }
+  }
+
+  /** Stops all consumers, and waits for them as `CloseOptions` describes. */
+  async close(timeoutMs: number | undefined): Promise<void> {
+    this.#isClosing = true
+    await Promise.all(Array.from(this.#entries, (entry) => closeEntry(entry, timeoutMs)))
+  }
+}
+
+async function closeEntry(entry: Entry, timeoutMs: number | undefined): Promise<void> {
+  entry.stopping.abort()
+  const consumer = await entry.consumer
+  if (consumer === undefined) return
+  const waitMs = timeoutMs ?? (entry.kind === 'loop' ? LOOP_WAIT_MS : Number.POSITIVE_INFINITY)
+  if (await endsWithin(consumer.closed, waitMs)) return
+  // The loop keeps its message, and acknowledges it if it ever continues.
+  if (timeoutMs === undefined) return consumer.flush()
+  const text = `The handler was still running ${timeoutMs} ms after close() was called.`
+  await consumer.abort(new SluiceError('CLOSED', text, { retriable: false, outcome: 'no' }))
+}

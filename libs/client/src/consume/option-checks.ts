@@ -1,0 +1,189 @@
+import { types } from 'node:util'
+import { shown } from '../shown.js'
+import { warnOfUnknownOptions } from '../unknown-options.js'
+import { type CloseOptions, type ConsumerOptions, MESSAGES_MAX } from './options.js'
+
+/** @throws TypeError, RangeError */
+type Check = (value: unknown, name: string) => void
+
+const DAY_MS = 86_400_000
+/** The longest delay of a timer. */
+const TIMER_MS_MAX = 2 ** 31 - 1
+
+function mustBe(expected: string, isValid: (value: unknown) => boolean, Failure = TypeError): Check {
+  return (value, name) => {
+    if (!isValid(value)) throw new Failure(`${name} must be ${expected}, not ${shown(value)}.`)
+  }
+}
+
+function integer(min: number, max: number): Check {
+  const expected = `an integer ${max === Number.POSITIVE_INFINITY ? `of at least ${min}` : `from ${min} to ${max}`}`
+  return mustBe(
+    expected,
+    (value) => Number.isInteger(value) && Number(value) >= min && Number(value) <= max,
+    RangeError,
+  )
+}
+
+/** The API also accepts digits in a string, and released programs may pass them from the environment. */
+function integerOrDigits(min: number, max: number): Check {
+  const check = integer(min, max)
+  return (value, name) =>
+    check(typeof value === 'string' && /^\d+$/.test(value) ? Number(value) : value, name)
+}
+
+function oneOf(...choices: readonly unknown[]): Check {
+  return mustBe(choices.map((choice) => shown(choice)).join(' or '), (value) => choices.includes(value))
+}
+
+const text = mustBe('a non-empty string', (value) => typeof value === 'string' && value !== '')
+const callback = mustBe('a function', (value) => typeof value === 'function')
+const delay = integerOrDigits(0, DAY_MS)
+
+function isStart(value: unknown): boolean {
+  if (typeof value === 'string') return value === 'earliest' || value === 'latest' || /^\d/.test(value)
+  const position = types.isDate(value) ? value.getTime() : ((value as { offset?: unknown }).offset ?? value)
+  return Number.isSafeInteger(position) && Number(position) >= 0
+}
+
+const CONSUMER = {
+  group: text,
+  from: mustBe("'earliest', 'latest', a Date, milliseconds since the epoch or { offset }", isStart),
+  order: oneOf('any', 'key', 'partition', 'time'),
+  windowMs: integerOrDigits(1, 60_000),
+  leaseMs: integerOrDigits(1000, DAY_MS),
+  deliveriesMax: integerOrDigits(1, 1000),
+  deadLetterTopic: text,
+  onDeadLetter: oneOf('skip', 'block'),
+  backoffMs: integerOrDigits(1, DAY_MS),
+  retryDelayMs: delay,
+  retryBackoff: oneOf('fixed', 'exponential'),
+  retryDelayMaxMs: delay,
+  retryJitter: mustBe('true or false', (value) => ['true', 'false'].includes(String(value))),
+  signal: mustBe('an AbortSignal', (value) => typeof (value as Partial<AbortSignal>).aborted === 'boolean'),
+  onSkipped: callback,
+}
+const WORK = { ...CONSUMER, concurrency: integer(1, Number.POSITIVE_INFINITY), onError: callback }
+
+/** Advice for the option names of BullMQ, pg-boss, KafkaJS, NATS and SQS. */
+function hintsFor(namesByAdvice: Readonly<Record<string, readonly string[]>>): Record<string, string> {
+  return Object.fromEntries(
+    Object.entries(namesByAdvice).flatMap(([advice, names]) => names.map((name) => [name, `Use ${advice}.`])),
+  )
+}
+
+const CONSUMER_HINTS = hintsFor({
+  '"group"': ['groupId', 'groupName', 'consumerGroup', 'durable', 'durable_name', 'queue'],
+  '"deliveriesMax", which includes the first attempt': [
+    'attempts',
+    'maxAttempts',
+    'retries',
+    'maxRetries',
+    'retry',
+    'retryLimit',
+    'maxDeliveries',
+    'max_deliver',
+  ],
+  '"backoffMs" for exponential backoff, or "retryDelayMs" for a fixed delay': [
+    'backoff',
+    'delay',
+    'delayMs',
+    'retryDelay',
+  ],
+  '"leaseMs"': [
+    'lockDuration',
+    'visibilityTimeout',
+    'ackWait',
+    'ack_wait',
+    'expireInSeconds',
+    'timeout',
+    'timeoutMs',
+  ],
+  '"deadLetterTopic"': ['deadLetter', 'deadLetterQueue', 'dlq'],
+  '"from"': ['fromBeginning', 'start', 'offset', 'autoOffsetReset'],
+  '"order"': ['fifo', 'ordered'],
+})
+const WORK_HINTS = {
+  ...CONSUMER_HINTS,
+  ...hintsFor({
+    '"concurrency"': ['localConcurrency', 'teamSize', 'prefetch', 'aheadMax'],
+    '"onError"': ['onLost'],
+    'subscribe() for a loop that ends': ['follow'],
+    'workBatch()': ['batchSize'],
+  }),
+}
+
+/** @returns a function that throws for an invalid value and warns of an unknown option */
+function checker(
+  method: string,
+  checks: Readonly<Record<string, Check | undefined>>,
+  hints: Readonly<Record<string, string>>,
+): (options: unknown) => void {
+  const names = { method, known: new Set(Object.keys(checks)), hints }
+  return (options) => {
+    if (typeof options !== 'object' || options === null)
+      throw new TypeError(`The options of ${method} must be an object, not ${shown(options)}.`)
+    warnOfUnknownOptions(options, names)
+    for (const name of names.known) {
+      const value = (options as Record<string, unknown>)[name]
+      if (value !== undefined && value !== null) checks[name]?.(value, name)
+    }
+  }
+}
+
+function consumerChecker(
+  ...parts: Parameters<typeof checker>
+): (topic: string, options: ConsumerOptions) => void {
+  const checkOptions = checker(...parts)
+  return (topic, options) => {
+    text(topic, 'The topic')
+    checkOptions(options)
+    if (options.backoffMs !== undefined && options.retryDelayMs !== undefined)
+      throw new TypeError('backoffMs and retryDelayMs both set the first retry delay. Pass only one of them.')
+  }
+}
+
+export const checkSubscribeOptions = consumerChecker(
+  'subscribe()',
+  { ...CONSUMER, follow: oneOf(true, false), aheadMax: integerOrDigits(1, MESSAGES_MAX), onLost: callback },
+  {
+    ...CONSUMER_HINTS,
+    ...hintsFor({
+      '"aheadMax"': ['prefetch'],
+      '"onLost"': ['onError'],
+      'work()': ['concurrency'],
+      'workBatch()': ['batchSize'],
+    }),
+  },
+)
+export const checkWorkOptions = consumerChecker('work()', WORK, WORK_HINTS)
+export const checkBatchOptions = consumerChecker(
+  'workBatch()',
+  { ...WORK, batchSize: integer(1, MESSAGES_MAX) },
+  WORK_HINTS,
+)
+export const checkNackOptions = checker(
+  'message.nack()',
+  { delayMs: delay, error: undefined },
+  hintsFor({ '"delayMs"': ['delay'], '"error"': ['reason'] }),
+)
+export const checkExtendOptions = checker('message.extend()', { leaseMs: integer(1, DAY_MS) }, {})
+
+const checkClose = checker(
+  'close()',
+  {
+    timeoutMs: mustBe(
+      `a number from 0 to ${TIMER_MS_MAX}, or Infinity`,
+      (value) => typeof value === 'number' && value >= 0 && (value <= TIMER_MS_MAX || value === Infinity),
+      RangeError,
+    ),
+  },
+  hintsFor({ '"timeoutMs"': ['timeout', 'force', 'graceful'] }),
+)
+
+/** Ignores anything but an object, such as the signal's name when `close` itself is a listener of the process. */
+export function closeTimeoutOf(options: unknown): number | undefined {
+  if (typeof options !== 'object' || options === null) return undefined
+  checkClose(options)
+  return (options as CloseOptions).timeoutMs ?? undefined
+}

@@ -1,0 +1,156 @@
+import { randomBytes } from 'node:crypto'
+import { hostname } from 'node:os'
+import type { Answer } from '../calls/call.js'
+import type { CallOptions, ClusterCalls } from '../calls/cluster-calls.js'
+import { createTopic } from '../calls/create-topic.js'
+import { withLateAbort } from '../calls/late-abort.js'
+import { millisecondsOf } from '../publish/outgoing-message.js'
+import { isCode } from '../sluice-error.js'
+import type { ConsumerIdentity } from './consumer-identity.js'
+import type { ConsumerOptions } from './options.js'
+import { startAtOffset } from './start-at-offset.js'
+
+/** The settings that the client has to know of a consumer with per-message acknowledgement. */
+export interface LeaseSettings {
+  readonly leaseMs: number
+  readonly deliveriesMax: number
+  /** The cluster is older than 0.4.0: it has no release and no `last_attempt`, and rejects newer fields. */
+  readonly isLegacy: boolean
+}
+
+/** A registered consumer. */
+export interface Registration {
+  readonly calls: ClusterCalls
+  /** How long a request is retried, in milliseconds. */
+  readonly timeoutMs: number
+  readonly identity: ConsumerIdentity
+  readonly isGroup: boolean
+  /** This member's name. Only a group with `order: 'partition'` has named members. */
+  readonly member: string | undefined
+  readonly isPartitionOrdered: boolean
+  /** Undefined for a consumer that only has a position. */
+  readonly leases: LeaseSettings | undefined
+}
+
+export interface RegistrationRequest {
+  readonly calls: ClusterCalls
+  readonly timeoutMs: number
+  readonly topic: string
+  readonly options: ConsumerOptions
+}
+
+/** How long a request may take that only tidies up after a consumer, in milliseconds. */
+export const CLEANUP_MS = 2000
+/** The defaults of clusters that do not report a group's settings. */
+const LEGACY_DEFAULTS = { leaseMs: 30_000, deliveriesMax: 5 }
+
+/** @throws SluiceError; the reason of `signal` */
+export async function register(request: RegistrationRequest, signal: AbortSignal): Promise<Registration> {
+  const { calls, timeoutMs, topic, options } = request
+  const { group } = options
+  const from = options.from ?? 'earliest'
+  const hasLeases = group !== undefined || options.order !== undefined
+  const body = { topic_name: topic, start: startOf(from), ...(hasLeases ? groupFields(options) : {}) }
+  const call = { deadline: performance.now() + timeoutMs, signal }
+  // Without the response, a consumer that has no group could never be deregistered.
+  const post = (): Promise<Answer> =>
+    group === undefined
+      ? withLateAbort(signal, CLEANUP_MS, (late) =>
+          calls.post('consumer/register', body, { ...call, signal: late }),
+        )
+      : calls.post('consumer/register', body, call)
+  const answer = await post().catch(async (error: unknown) => {
+    // A group may start before the first publish. Without a group, the name is more likely misspelt.
+    if (group === undefined || !isCode(error, 'TOPIC_NOT_FOUND')) throw error
+    await createTopic(calls, { topic_name: topic }, call)
+    return post()
+  })
+  const settings = answer['settings'] as ReportedSettings | undefined
+  const isPartitionOrdered = (settings?.order ?? options.order) === 'partition'
+  const registration = {
+    calls,
+    timeoutMs,
+    identity: { consumer_id: Number(answer['consumer_id']), topic_name: topic },
+    isGroup: group !== undefined,
+    member: group !== undefined && isPartitionOrdered ? newMember() : undefined,
+    isPartitionOrdered,
+    leases: hasLeases ? leaseSettingsOf(settings, options) : undefined,
+  }
+  if (isOffset(from))
+    await startAtOffset(calls, registration.identity, from.offset, call).catch(async (error: unknown) => {
+      await leave(registration)
+      throw error
+    })
+  return registration
+}
+
+/** Never throws: other members notice a silent one after a lease, and an unused consumer costs only a row. */
+export async function leave({ calls, identity, isGroup, member }: Registration): Promise<void> {
+  if (isGroup && member === undefined) return
+  const path = isGroup ? 'consumer/leave' : 'consumer/deregister'
+  await calls.post(path, { ...identity, member }, cleanupOptions()).catch(() => undefined)
+}
+
+export function cleanupOptions(): CallOptions {
+  return { deadline: performance.now() + CLEANUP_MS, signal: AbortSignal.timeout(CLEANUP_MS) }
+}
+
+/** @throws TypeError when a group is to start at an offset */
+export function checkStart({ group, from }: ConsumerOptions): void {
+  if (group !== undefined && isOffset(from ?? 'earliest'))
+    throw new TypeError('A group starts at a time, not at an offset, because its members share one position.')
+}
+
+interface ReportedSettings {
+  readonly lease_ms: number
+  readonly deliveries_max: number
+  readonly order: string
+}
+
+function leaseSettingsOf(reported: ReportedSettings | undefined, options: ConsumerOptions): LeaseSettings {
+  // The options may hold digits in a string.
+  const { leaseMs, deliveriesMax } = options as { leaseMs?: unknown; deliveriesMax?: unknown }
+  return {
+    leaseMs: Number(reported?.lease_ms ?? leaseMs ?? LEGACY_DEFAULTS.leaseMs),
+    deliveriesMax: Number(reported?.deliveries_max ?? deliveriesMax ?? LEGACY_DEFAULTS.deliveriesMax),
+    isLegacy: reported === undefined,
+  }
+}
+
+/** Only what the caller named is sent, so that the group's values apply to the rest. */
+function groupFields(options: ConsumerOptions): object {
+  const hasBackoff = Boolean(options.backoffMs)
+  return {
+    group: options.group,
+    ack: 'each',
+    order: options.order,
+    window_ms: options.windowMs,
+    lease_ms: options.leaseMs,
+    deliveries_max: options.deliveriesMax,
+    dead_letter_topic: options.deadLetterTopic,
+    on_dead_letter: options.onDeadLetter,
+    retry_delay_ms: options.retryDelayMs ?? options.backoffMs,
+    retry_backoff: options.retryBackoff ?? (hasBackoff ? 'exponential' : undefined),
+    retry_delay_max_ms: options.retryDelayMaxMs,
+    retry_jitter: options.retryJitter ?? (hasBackoff ? true : undefined),
+  }
+}
+
+type Start = NonNullable<ConsumerOptions['from']>
+
+function isOffset(from: Start): from is { readonly offset: number } {
+  return typeof from === 'object' && 'offset' in from
+}
+
+function startOf(from: Start): string | number {
+  if (typeof from === 'string') return from
+  return isOffset(from) ? 'earliest' : millisecondsOf(from)
+}
+
+/** The name tells an operator where the member runs. */
+function newMember(): string {
+  const host = hostname()
+    .replaceAll(/[^A-Za-z0-9-]/g, '-')
+    .slice(0, 60)
+  return `${host}-${process.pid}-${randomBytes(4).toString('hex')}`
+}

@@ -1,0 +1,116 @@
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { isCode, SluiceError } from '../sluice-error.js'
+import type { Delivery } from './delivery.js'
+import type { Failure } from './failure.js'
+import { extensionsOf } from './leases.js'
+import { MESSAGES_MAX } from './options.js'
+import type { Registration } from './registration.js'
+
+export interface SettlementsParts {
+  readonly registration: Registration
+  /** Aborts the requests in flight. */
+  readonly signal: AbortSignal
+  /** Called when a request failed, so that its messages are redelivered when their leases expire. */
+  readonly onLost: (error: SluiceError) => void
+  /** Called with deliveries that the cluster is too old to release. */
+  readonly onUnreleased: (deliveries: readonly Delivery[]) => void
+  readonly onIdle: () => void
+}
+
+type Send = (deliveries: readonly Delivery[]) => Promise<void>
+
+/** Sends acks, nacks and releases. Those of one kind that accumulate while a request is in flight share the next request. */
+export class Settlements {
+  readonly #parts: SettlementsParts
+  readonly #isLegacy: boolean
+  /** By kind. A queue exists until its last request has ended. */
+  readonly #queues = new Map<string, Delivery[]>()
+
+  constructor(parts: SettlementsParts) {
+    this.#parts = parts
+    this.#isLegacy = parts.registration.leases?.isLegacy === true
+  }
+
+  get isIdle(): boolean {
+    return this.#queues.size === 0
+  }
+
+  ack(delivery: Delivery): void {
+    this.#enqueue('ack', delivery, this.#sendAck)
+  }
+
+  release(delivery: Delivery): void {
+    this.#enqueue('release', delivery, this.#sendRelease)
+  }
+
+  /** @param delayMs undefined for the group's retry delay */
+  nack(delivery: Delivery, failure: Failure | undefined, delayMs: number | undefined): void {
+    const fields = {
+      error: failure?.error,
+      delay_ms: delayMs,
+      stack: this.#isLegacy ? undefined : failure?.stack,
+    }
+    const isFinal = failure?.isUnrecoverable === true && !this.#isLegacy
+    this.#enqueue(JSON.stringify([fields, isFinal]), delivery, async (deliveries) => {
+      // An extension that arrived after the nack would replace its delay.
+      await extensionsOf(deliveries)
+      if (isFinal && (await isSupported(this.#post('nack', deliveries, { ...fields, dead_letter: true }))))
+        return
+      await this.#post('nack', deliveries, fields)
+    })
+  }
+
+  readonly #sendAck: Send = (deliveries) => this.#post('ack', deliveries)
+
+  readonly #sendRelease: Send = async (deliveries) => {
+    await extensionsOf(deliveries)
+    try {
+      if (this.#isLegacy || !(await isSupported(this.#post('release', deliveries))))
+        this.#parts.onUnreleased(deliveries)
+    } catch (error) {
+      // Another member already has them, which is what a release is for.
+      if (!isCode(error, 'LEASE_EXPIRED')) throw error
+    }
+  }
+
+  #enqueue(kind: string, delivery: Delivery, send: Send): void {
+    const queue = this.#queues.get(kind)
+    if (queue === undefined) void this.#drain(kind, [delivery], send)
+    else queue.push(delivery)
+  }
+
+  async #drain(kind: string, queue: Delivery[], send: Send): Promise<void> {
+    this.#queues.set(kind, queue)
+    await nextTurn()
+    while (queue.length > 0)
+      await send(queue.splice(0, MESSAGES_MAX)).catch((error: unknown) =>
+        this.#parts.onLost(asSluiceError(error)),
+      )
+    this.#queues.delete(kind)
+    if (this.isIdle) this.#parts.onIdle()
+  }
+
+  async #post(action: string, deliveries: readonly Delivery[], fields: object = {}): Promise<void> {
+    const { registration, signal } = this.#parts
+    const { calls, identity, timeoutMs } = registration
+    const body = { ...identity, ack_ids: deliveries.map(({ ackId }) => ackId), ...fields }
+    await calls.post(`consumer/${action}`, body, { deadline: performance.now() + timeoutMs, signal })
+  }
+}
+
+/** False when the cluster is being upgraded and does not have the feature yet. */
+async function isSupported(request: Promise<void>): Promise<boolean> {
+  try {
+    await request
+    return true
+  } catch (error) {
+    if (isCode(error, 'UNSUPPORTED_VERSION') || isCode(error, 'ROUTE_NOT_FOUND')) return false
+    throw error
+  }
+}
+
+function asSluiceError(cause: unknown): SluiceError {
+  if (cause instanceof SluiceError) return cause
+  const text = 'A request that settles messages was cancelled, so they may be redelivered.'
+  return new SluiceError('CLOSED', text, { retriable: false, outcome: 'unknown', cause })
+}

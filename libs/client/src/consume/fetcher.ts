@@ -11,6 +11,7 @@ export interface Fetched {
   readonly lease_ms?: number
   /** Messages are waiting in the window of `order: 'time'`. */
   readonly held?: boolean
+  readonly paused?: boolean
 }
 
 /**
@@ -55,8 +56,12 @@ export class Fetcher {
     }
   }
 
-  /** Whether every message has been delivered. Ask after a fetch that returned nothing. @throws SluiceError */
-  async isDrained({ held }: Fetched): Promise<boolean> {
+  /**
+   * Whether every message has been delivered, or the consumer is paused. Ask after a fetch that returned nothing.
+   * @throws SluiceError
+   */
+  async isDrained({ held, paused }: Fetched): Promise<boolean> {
+    if (paused === true) return true
     if (held === true) return false
     const { calls, identity, timeoutMs } = this.#registration
     const options = { deadline: performance.now() + timeoutMs, signal: this.#stopping.signal }

@@ -186,7 +186,7 @@ test(`seed ${SEED}: every string field of the API rejects awkward strings or sto
     expect(await query(`SELECT 1 FROM topics WHERE name = 'afterwards'`)).toHaveLength(1)
     const partitions: { end: number }[] = (await must('GET', '/topics/orders/partitions')).partitions
     expect(await storedIn('orders')).toHaveLength(partitions.reduce((sum, { end }) => sum + end, 0))
-    expect(await query(`SELECT 1 FROM consumer_cursors WHERE grants::text LIKE '%a\ufffdb%'`)).not.toEqual([])
+    expect(await query(`SELECT 1 FROM consumer_leases WHERE strpos(lease, 'a\\u0000b') > 0`)).not.toEqual([])
   }, WAIT_MS)
   expect(await brokerHealth()).not.toHaveProperty('flush_stall')
 })

@@ -171,6 +171,7 @@ const TABLES = [
   'batch_ranges',
   'record_batches',
   'consumer_cursors',
+  'consumer_leases',
   'producer_sequences',
   'fenced_keys',
   'dedup_keys',

@@ -22,7 +22,14 @@ test('removed partitions leave no row, others all of theirs, and the note stays 
         groupId,
         number: groupId,
         batches: [batchAt(0, [record('a')])],
-        cursors: [{ consumerId: 1, cursor: 1, grants: [] }],
+        cursors: [
+          {
+            consumerId: 1,
+            cursor: 1,
+            grants: [],
+            leases: [{ state: 'blocked', from: 0, key: 7, offsets: [0] }],
+          },
+        ],
         sequences: [{ producerId: 7n, epoch: 0, lastSequence: 0, at: 1, batches: [] }],
         fenced: [{ id: 'ab'.repeat(16), end: 0 }],
       }),
@@ -35,6 +42,7 @@ test('removed partitions leave no row, others all of theirs, and the note stays 
   const tables = [
     'record_batches',
     'consumer_cursors',
+    'consumer_leases',
     'producer_sequences',
     'fenced_keys',
     'partition_state',

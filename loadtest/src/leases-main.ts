@@ -1,0 +1,117 @@
+/** Measures whether a backlog of blocked or backing-off messages slows anything else down, on a new cluster of three brokers. */
+import { parseArgs } from 'node:util'
+import { Sluice } from '@sluice/client'
+import { LocalCluster } from '@sluice/e2e'
+import { delay } from '@sluice/foundation'
+import { median } from './statistics.js'
+
+const { values } = parseArgs({
+  options: {
+    messages: { type: 'string', default: '1000000' },
+    'backing-off': { type: 'string', default: '100000' },
+  },
+})
+const KEYS = 5
+const SAMPLE_MS = 20_000
+const VALUE = 'x'.repeat(100)
+
+const cluster = await LocalCluster.start()
+const url = `http://127.0.0.1:${cluster.port}`
+const sluice = new Sluice(url)
+const say = (line: string): boolean => process.stdout.write(`${line}\n`)
+
+async function fill(topic: string, count: number, keyOf: (i: number) => string | undefined): Promise<void> {
+  await sluice.createTopic(topic, { partitions: 1, partitionsMax: 1 })
+  await sluice.publishAll(
+    topic,
+    Array.from({ length: count }, (_, i) => ({ value: VALUE, key: keyOf(i) })),
+  )
+}
+
+/** Publishes to another topic every 10 ms. @returns the p99 of the latency in milliseconds */
+async function publishP99(): Promise<number> {
+  const latencies: number[] = []
+  for (const end = performance.now() + SAMPLE_MS; performance.now() < end; await delay(10)) {
+    const started = performance.now()
+    await sluice.publish('other', VALUE)
+    latencies.push(performance.now() - started)
+  }
+  return latencies.sort((a, b) => a - b)[Math.floor(latencies.length * 0.99)]!
+}
+
+async function measureKeys(count: number): Promise<void> {
+  await sluice.createTopic('other', { partitions: 3 })
+  await fill('keyed', count, (i) => `key-${i % KEYS}`)
+  await publishP99()
+  const idle = await publishP99()
+  const stop = new AbortController()
+  const started = performance.now()
+  let firstMs: number | undefined
+  let handled = 0
+  const working = sluice.work('keyed', { order: 'key', concurrency: 16, signal: stop.signal }, () => {
+    firstMs ??= performance.now() - started
+    handled++
+  })
+  const busy = await publishP99()
+  stop.abort()
+  await working
+  say(
+    `${count} messages over ${KEYS} keys: the first after ${firstMs?.toFixed(0)} ms, then ${((handled * 1000) / SAMPLE_MS).toFixed(0)} msg/s`,
+  )
+  say(
+    `publish p99 on another topic: ${idle.toFixed(1)} ms idle, ${busy.toFixed(1)} ms meanwhile (${(busy / idle).toFixed(2)} ×)`,
+  )
+}
+
+async function measureBackoff(count: number): Promise<void> {
+  await fill('retried', 2 * count + 10_000, () => undefined)
+  const [none, many] = [await register(), await register()]
+  // Every other message is acknowledged, so that each one that backs off is a lease of its own.
+  for (let nacked = 0; nacked < count;) {
+    const ids = await lease(many, 1000)
+    const odd = ids.filter((_id, i) => i % 2 === 1)
+    await sluice.request('POST', '/consumer/nack', {
+      ...many,
+      ack_ids: odd,
+      delay_ms: 3_600_000,
+      error: 'the service is down',
+    })
+    await sluice.request('POST', '/consumer/ack', { ...many, ack_ids: ids.filter((_id, i) => i % 2 === 0) })
+    nacked += odd.length
+  }
+  const samples = new Map<object, number[]>([
+    [none, []],
+    [many, []],
+  ])
+  for (let round = 0; round < 3000; round++)
+    for (const [consumer, latencies] of samples) {
+      const started = performance.now()
+      await sluice.request('POST', '/consumer/ack', { ...consumer, ack_ids: await lease(consumer, 1) })
+      latencies.push(performance.now() - started)
+    }
+  const [without, beside] = [median(samples.get(none)!), median(samples.get(many)!)]
+  say(
+    `a lease and its ack, p50: ${without.toFixed(2)} ms, and ${beside.toFixed(2)} ms beside ${count} messages that back off (${(beside / without).toFixed(2)} ×)`,
+  )
+}
+
+async function register(): Promise<object> {
+  const { consumer_id } = await sluice.request('POST', '/consumer/register', {
+    topic_name: 'retried',
+    ack: 'each',
+  })
+  return { consumer_id, topic_name: 'retried' }
+}
+
+async function lease(consumer: object, count: number): Promise<readonly string[]> {
+  const { messages } = await sluice.request('POST', '/consumer/consume', { ...consumer, max_messages: count })
+  return (messages as readonly { readonly ack_id: string }[]).map(({ ack_id }) => ack_id)
+}
+
+try {
+  await measureKeys(Number(values.messages))
+  await measureBackoff(Number(values['backing-off']))
+  await sluice.close()
+} finally {
+  await cluster.destroy()
+}

@@ -76,7 +76,7 @@ const deliveredFields = {
   ),
   headers: Type.Optional(Type.Record(Type.String(), Type.String())),
   ack_id: Type.Optional(
-    Type.String({ description: 'With ack: each. For POST /consumer/ack, nack and extend' }),
+    Type.String({ description: 'With ack: each. For POST /consumer/ack, nack, release and extend' }),
   ),
   late: Type.Optional(
     Type.Literal(true, { description: 'With order: time. Messages with later times were delivered before' }),
@@ -87,7 +87,15 @@ const deliveredFields = {
       description: 'With ack: each. How often it was delivered, this time included',
     }),
   ),
+  last_attempt: Type.Optional(
+    Type.Literal(true, {
+      description: 'With ack: each. The final attempt at a message that has failed before: process it alone',
+    }),
+  ),
 }
+const lease_ms = Type.Optional(
+  Type.Integer({ minimum: 1, description: 'With ack: each. Duration of the leases, in milliseconds' }),
+)
 const held = Type.Optional(
   Type.Literal(true, { description: 'With order: time. There are messages, which wait for earlier ones' }),
 )
@@ -99,7 +107,7 @@ const skipped = Type.Optional(
 const Paused = told({ consumer_id: Id('The consumer'), topic: Type.String(), paused: Type.Boolean() })
 const Delivered = Type.Union([
   Type.Object(
-    { status: Type.Literal('success'), ...deliveredFields, skipped },
+    { status: Type.Literal('success'), ...deliveredFields, lease_ms, skipped },
     { ...STRICT, title: 'One message' },
   ),
   Type.Object(
@@ -107,6 +115,7 @@ const Delivered = Type.Union([
       status: Type.Literal('success'),
       count: Count('How many messages there are'),
       messages: Type.Array(Type.Object(deliveredFields, STRICT)),
+      lease_ms,
       skipped,
       held,
       paused: Type.Optional(
@@ -232,6 +241,14 @@ const groupFields = {
   paused: Type.Boolean(),
   settings: ConsumerSettings,
 }
+/** Only for ack: each, and absent while a broker of version 0.3.0 leads a partition. */
+const leaseCountFields = {
+  undelivered: Type.Optional(Count('Messages that no worker has attempted, including blocked ones')),
+  leased: Type.Optional(Count('Messages that workers hold')),
+  backing_off: Type.Optional(Count('Nacked messages that are waiting for a retry')),
+  blocked: Type.Optional(Count('Messages that are waiting for an earlier message of their key')),
+  parked: Type.Optional(Count('Dead letters that block their key or partition')),
+}
 const Positions = Type.Array(
   Type.Object(
     {
@@ -239,6 +256,7 @@ const Positions = Type.Array(
       cursor,
       end: Count('Offset that the next message of the partition gets'),
       lag: Count('Messages left in the partition'),
+      ...leaseCountFields,
     },
     STRICT,
   ),
@@ -313,6 +331,7 @@ export const ANSWERS = {
         {
           ...groupFields,
           lag: Count('Messages left in all partitions'),
+          ...leaseCountFields,
           partitions: Positions,
           ...readersFields,
         },
@@ -374,12 +393,14 @@ export const ANSWERS = {
     skipped: Count('Messages that cannot be moved, and stay in the dead-letter topic'),
     left: Count('Messages that are still in the dead-letter topic'),
   }),
-  nack: told({ returned: Count('Messages that will be delivered again') }),
+  nack: told({ returned: Count('Messages that were nacked') }),
+  release: told({ released: Count('Messages that were released') }),
   leave: told({ member: Type.String() }),
   extend: told({ extended: Count('Messages for which there is more time') }),
   seek: told({ partitions: Type.Array(Type.Object({ partition: PartitionName, cursor }, STRICT)) }),
   lag: plain({
     lag: Count('Messages left in all partitions'),
+    ...leaseCountFields,
     partitions: Positions,
   }),
   size: told({ size: Count('Messages left in all partitions') }),

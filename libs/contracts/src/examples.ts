@@ -33,6 +33,7 @@ export const EXAMPLES: Readonly<Record<keyof typeof SCHEMAS, Example>> = {
   stream: { query: consumer },
   acknowledge: { body: { ...consumer, partition: 'orders.1', offset: 17 } },
   nack: { body: { ...consumer, ack_ids: ackIds, delay_ms: 5000, error: 'the printer is out of paper' } },
+  release: { body: { ...consumer, ack_ids: ackIds } },
   extend: { body: { ...consumer, ack_ids: ackIds, lease_ms: 60_000 } },
   leave: { body: { ...consumer, member: 'worker-1' } },
   seek: { body: { ...consumer, to: '2026-02-28T09:30:00Z' } },

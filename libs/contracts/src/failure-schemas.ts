@@ -9,6 +9,12 @@ const commonFields = {
     items: { type: 'string' },
     description: 'With LEASE_EXPIRED: the messages that were refused. The call took effect for all others',
   },
+  skipped: {
+    type: 'object',
+    additionalProperties: { type: 'integer' },
+    description:
+      'For a consume request: messages that were deleted before the consumer read them, by partition',
+  },
 }
 
 /** What failures look like, by media type. The client asks for the second one with `Accept`. */

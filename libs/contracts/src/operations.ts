@@ -57,6 +57,7 @@ export const OPERATIONS = [
   },
   { method: 'POST', path: '/topics/{topic}/redrive', operation: 'redrive', needs: ['admin:{topic}'] },
   { method: 'POST', path: '/consumer/nack', operation: 'nack', needs: ['consume:{topic}'] },
+  { method: 'POST', path: '/consumer/release', operation: 'release', needs: ['consume:{topic}'] },
   { method: 'POST', path: '/consumer/extend', operation: 'extend', needs: ['consume:{topic}'] },
   { method: 'POST', path: '/consumer/leave', operation: 'leave', needs: ['consume:{topic}'] },
   { method: 'POST', path: '/consumer/seek', operation: 'seek', needs: ['consume:{topic}'] },

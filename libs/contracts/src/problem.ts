@@ -78,6 +78,7 @@ export interface FailureBody {
   readonly field?: string
   /** Of a request about single messages, those that were refused. The others took effect. */
   readonly ack_ids?: readonly string[]
+  readonly skipped?: Readonly<Record<string, number>>
   readonly leaderId?: number
 }
 
@@ -92,6 +93,7 @@ export function errorBody(error: BrokerError, component: Component): FailureBody
     outcome: error.outcome,
     ...(error.field === undefined ? {} : { field: error.field }),
     ...(error.ackIds === undefined ? {} : { ack_ids: error.ackIds }),
+    ...(error.skipped === undefined ? {} : { skipped: error.skipped }),
     ...(error.leaderId === undefined ? {} : { leaderId: error.leaderId }),
   }
 }
@@ -136,5 +138,6 @@ export function problemDetails(body: FailureBody, instance: string): Record<stri
     summary: ERROR_CODES[body.code].summary,
     ...(body.field === undefined ? {} : { field: body.field }),
     ...(body.ack_ids === undefined ? {} : { ack_ids: body.ack_ids }),
+    ...(body.skipped === undefined ? {} : { skipped: body.skipped }),
   }
 }

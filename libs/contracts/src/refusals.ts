@@ -33,6 +33,7 @@ export const REFUSALS: Readonly<Partial<Record<keyof typeof SCHEMAS, readonly Er
   stream: [...CONSUMER, 'OFFSET_OUT_OF_RANGE'],
   acknowledge: [...SETTLE, 'OFFSET_OUT_OF_RANGE'],
   nack: SETTLE,
+  release: SETTLE,
   extend: SETTLE,
   leave: CONSUMER,
   seek: [...CONSUMER, 'PARTITION_NOT_FOUND', 'OFFSET_OUT_OF_RANGE'],

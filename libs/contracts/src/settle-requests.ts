@@ -15,6 +15,10 @@ export interface NackRequest extends SettleMessagesRequest {
   readonly delayMs: number | undefined
   /** What went wrong; it is kept with the message. */
   readonly error: string
+  /** The stack trace of the error. It is kept only for the final attempt. */
+  readonly stack: string
+  /** The messages get no further attempt. */
+  readonly isDeadLetter: boolean
 }
 
 export interface ExtendRequest extends SettleMessagesRequest {
@@ -25,23 +29,25 @@ export interface ExtendRequest extends SettleMessagesRequest {
 }
 
 const NACK_ERROR_MAX = 200
+const NACK_STACK_MAX = 4000
 const ACK_FIELDS: ReadonlySet<string> = new Set([...CONSUMER_CALL_FIELDS, 'ack_ids'])
-const NACK_FIELDS: ReadonlySet<string> = new Set([...ACK_FIELDS, 'delay_ms', 'error'])
+const NACK_FIELDS: ReadonlySet<string> = new Set([...ACK_FIELDS, 'delay_ms', 'error', 'stack', 'dead_letter'])
 const EXTEND_FIELDS: ReadonlySet<string> = new Set([...ACK_FIELDS, 'lease_ms', 'member'])
 
+/** Parses an ack or a release. */
 export function parseAckMessages(body: unknown): SettleMessagesRequest {
   return messagesOf(new RequestFields(body, ACK_FIELDS))
 }
 
 export function parseNack(body: unknown): NackRequest {
   const fields = new RequestFields(body, NACK_FIELDS)
-  const error = fields.value('error') ?? ''
-  if (typeof error !== 'string')
-    throw new BrokerError('INVALID_REQUEST', `error must be a text, not ${shown(error)}`, { field: 'error' })
+  const error = truncatedString(fields, 'error', NACK_ERROR_MAX)
   return {
     ...messagesOf(fields),
     delayMs: fields.integer('delay_ms', { min: 0, max: RETRY_DELAY_MS_MAX }),
-    error: firstCharacters(error, NACK_ERROR_MAX),
+    error,
+    stack: truncatedString(fields, 'stack', NACK_STACK_MAX),
+    isDeadLetter: fields.boolean('dead_letter'),
   }
 }
 
@@ -59,8 +65,11 @@ function messagesOf(fields: RequestFields): SettleMessagesRequest {
   return { ...consumerCallOf(fields), messages: ids.map((id) => parseAckId(id, 'ack_ids')) }
 }
 
-/** Never half of a character that takes two places. */
-function firstCharacters(text: string, count: number): string {
-  const cut = text.slice(0, count)
+/** Returns the start of an optional string, without splitting a surrogate pair. */
+function truncatedString(fields: RequestFields, field: string, lengthMax: number): string {
+  const text = fields.value(field) ?? ''
+  if (typeof text !== 'string')
+    throw new BrokerError('INVALID_REQUEST', `${field} must be a string, not ${shown(text)}`, { field })
+  const cut = text.slice(0, lengthMax)
   return /[\uD800-\uDBFF]$/.test(cut) ? cut.slice(0, -1) : cut
 }

@@ -140,6 +140,8 @@ export interface BrokerErrorDetails {
   readonly field?: string | undefined
   /** Those of the request that were refused, for LEASE_EXPIRED; the others took effect. */
   readonly ackIds?: readonly string[] | undefined
+  /** For a consume request: messages that were deleted before the consumer received them, by partition. */
+  readonly skipped?: Readonly<Record<string, number>> | undefined
   /** Where to try instead: the leader's broker id, for NOT_LEADER. */
   readonly leaderId?: number | undefined
   /** For a refused or failed change: `no` is certain that nothing changed, `unknown` is not. */
@@ -154,6 +156,7 @@ export class BrokerError extends Error {
   readonly component: Component | undefined
   readonly field: string | undefined
   readonly ackIds: readonly string[] | undefined
+  readonly skipped: Readonly<Record<string, number>> | undefined
   readonly leaderId: number | undefined
   readonly outcome: 'no' | 'unknown'
 
@@ -163,6 +166,7 @@ export class BrokerError extends Error {
     this.component = details.component
     this.field = details.field
     this.ackIds = details.ackIds
+    this.skipped = details.skipped
     this.leaderId = details.leaderId
     this.outcome = details.outcome ?? (code === 'TIMEOUT' || code === 'CONNECTION_LOST' ? 'unknown' : 'no')
   }

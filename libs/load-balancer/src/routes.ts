@@ -83,6 +83,7 @@ export const ROUTES: readonly RouteRule[] = [
   { ...rule('read', '/consumer/stream', ['GET']), isStream: true },
   { ...rule('read', '/consumer/ack', ['POST']), repeatable: always, leavesDoubt: never },
   { ...rule('read', '/consumer/nack', ['POST']), repeatable: always, leavesDoubt: never },
+  { ...rule('read', '/consumer/release', ['POST']), repeatable: always, leavesDoubt: never },
   { ...rule('read', '/consumer/extend', ['POST']), repeatable: always, leavesDoubt: never },
   { ...rule('read', '/consumer/leave', ['POST']), repeatable: always, leavesDoubt: never },
   rule('read', '/consumer/seek', ['POST']),

@@ -32,6 +32,7 @@ import { ServedPartitions } from './consume/served-partitions.js'
 import { SuspectPartitions } from './consume/suspect-partitions.js'
 import { ConsumerGroups } from './consumer-groups.js'
 import { ConsumerOffsets } from './consumer-offsets.js'
+import { DeadLetterSweep } from './leases/dead-letter-sweep.js'
 import { DeadLetters } from './leases/dead-letters.js'
 import { LeaseWatch } from './leases/lease-watch.js'
 import { MemberPartitions } from './leases/member-partitions.js'
@@ -118,6 +119,8 @@ export async function startReadManager(
     closers.add('waits for free messages', () => watch.close())
     const deadLetters = new DeadLetters({ metadata, partitions, clock, timeoutMs, counts, logger })
     closers.add('messages for dead-letter topics', () => deadLetters.close())
+    const sweep = new DeadLetterSweep({ metadata, partitions, deadLetters, random, timeoutMs, logger })
+    closers.add('sweep for dead letters', () => sweep.close())
     const members = new MemberPartitions({ directory, partitions, clock, timeoutMs })
     const leased = new LeasedConsume({ directory, requeues, deadLetters, watch, members, rounds })
     const consumeService = new ConsumeService({
@@ -125,7 +128,15 @@ export async function startReadManager(
     })
     const redrive = new Redrive({ directory, partitions, clock, timeoutMs })
     const settlement = new MessageSettlement({
-      ...{ directory, partitions, activity, random, timeoutMs, members, counts },
+      directory,
+      metadata,
+      partitions,
+      activity,
+      random,
+      timeoutMs,
+      members,
+      counts,
+      sweep,
     })
     const offsets = new ConsumerOffsets({
       directory,
@@ -194,6 +205,7 @@ export async function startReadManager(
     app.get('/access', async () => ({ openness: await askCluster() }))
     const accessProblem = await openAddressProblem('READ_MANAGER_HOST', config.host, config.publicAccess)
     cluster.start()
+    sweep.start()
     time.start((change) =>
       noteClock(change, {
         state: metadata.state,

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import type { ActivityReporter, MetadataFollower, PartitionClient } from '@sluice/broker-client'
 import { newLeaseTerms, type RegisterConsumerRequest, type SeekTarget } from '@sluice/contracts'
-import { BrokerError, type ConsumerId, toConsumerId, type TopicName } from '@sluice/domain'
+import { BrokerError, type ConsumerId, type GroupId, toConsumerId, type TopicName } from '@sluice/domain'
 import { type Clock, delay } from '@sluice/foundation'
 import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
 import { type ConsumerDirectory, type ConsumerIdentity, topicNotFound } from './consumer-directory.js'
@@ -12,8 +12,13 @@ import { type ConsumerDirectory, type ConsumerIdentity, topicNotFound } from './
  */
 const OTHERS_HEAR_MS = 50
 
+const LEASE_COUNT_FIELDS = ['undelivered', 'leased', 'backing_off', 'blocked', 'parked'] as const
+
+/** The unfinished messages of a consumer with `ack: each`, by state, in the field names of the API. */
+type LeaseCountFields = Readonly<Partial<Record<(typeof LEASE_COUNT_FIELDS)[number], number>>>
+
 /** Where a consumer is in one partition. */
-export interface PartitionPosition {
+export interface PartitionPosition extends LeaseCountFields {
   /** Name of the partition. */
   readonly partition: string
   /** Next message to deliver. */
@@ -24,11 +29,21 @@ export interface PartitionPosition {
   readonly lag: number
 }
 
+/** Sums over all partitions. A count that one of them lacks is left out. */
+export function totalsOf(
+  partitions: readonly PartitionPosition[],
+): LeaseCountFields & { readonly lag: number } {
+  const sum = (field: keyof LeaseCountFields | 'lag'): number =>
+    partitions.reduce((total, partition) => total + partition[field]!, 0)
+  const known = LEASE_COUNT_FIELDS.filter((field) => partitions.every((partition) => field in partition))
+  return { lag: sum('lag'), ...Object.fromEntries(known.map((field) => [field, sum(field)])) }
+}
+
 /** Registers consumers, and reads and moves their cursors. */
 export class ConsumerOffsets {
   readonly #directory: ConsumerDirectory
   readonly #metadata: Pick<MetadataFollower, 'state' | 'refresh' | 'propose'>
-  readonly #partitions: Pick<PartitionClient, 'seek' | 'position'>
+  readonly #partitions: Pick<PartitionClient, 'seek' | 'position' | 'leaseCounts'>
   readonly #activity: Pick<ActivityReporter, 'seen'>
   readonly #clock: Clock
   readonly #timeoutMs: number
@@ -36,7 +51,7 @@ export class ConsumerOffsets {
   constructor(parts: {
     readonly directory: ConsumerDirectory
     readonly metadata: Pick<MetadataFollower, 'state' | 'refresh' | 'propose'>
-    readonly partitions: Pick<PartitionClient, 'seek' | 'position'>
+    readonly partitions: Pick<PartitionClient, 'seek' | 'position' | 'leaseCounts'>
     readonly activity: Pick<ActivityReporter, 'seen'>
     readonly clock: Clock
     /** For one call. */
@@ -152,16 +167,29 @@ export class ConsumerOffsets {
   }
 
   /** The same for a consumer that is not heard of by that. */
-  async lagOf({ id, topic }: ConsumerInfo): Promise<readonly PartitionPosition[]> {
+  async lagOf({ id, topic, ack }: ConsumerInfo): Promise<readonly PartitionPosition[]> {
     const partitions = await this.#directory.partitionsOfNow(topic)
     return Promise.all(
       partitions.map(async ({ groupId, name }) => {
-        const { cursor, end, unread } = await this.#partitions.position(groupId, id, {
-          timeoutMs: this.#timeoutMs,
-        })
-        return { partition: name, cursor, end, lag: unread }
+        const [{ cursor, end, unread }, counts] = await Promise.all([
+          this.#partitions.position(groupId, id, { timeoutMs: this.#timeoutMs }),
+          ack === 'each' ? this.#leaseCounts(groupId, id) : {},
+        ])
+        return { partition: name, cursor, end, lag: unread, ...counts }
       }),
     )
+  }
+
+  async #leaseCounts(groupId: GroupId, consumerId: number): Promise<LeaseCountFields> {
+    try {
+      const counts = await this.#partitions.leaseCounts(groupId, consumerId, { timeoutMs: this.#timeoutMs })
+      const { undelivered, leased, backingOff, blocked, parked } = counts
+      return { undelivered, leased, backing_off: backingOff, blocked, parked }
+    } catch (error) {
+      // A broker of version 0.3.0 has no such counts.
+      if (error instanceof BrokerError && error.code === 'UNSUPPORTED_VERSION') return {}
+      throw error
+    }
   }
 
   async #consumer(call: ConsumerIdentity): Promise<ConsumerInfo> {

@@ -24,7 +24,7 @@ import type { TopicBrowser } from './browse/topic-browser.js'
 import { consumeAnswer } from './consume/consume-answer.js'
 import type { ConsumeService } from './consume/consume-service.js'
 import type { ConsumerGroups } from './consumer-groups.js'
-import type { ConsumerOffsets } from './consumer-offsets.js'
+import { type ConsumerOffsets, totalsOf } from './consumer-offsets.js'
 import type { ConsumerDirectory } from './consumer-directory.js'
 import type { MemberPartitions } from './leases/member-partitions.js'
 import type { MessageSettlement } from './leases/message-settlement.js'
@@ -161,7 +161,7 @@ function addGroupRoutes(app: FastifyInstance, { groups }: RouteParts): void {
     const group = toConsumerGroupName((request.params as Record<string, unknown>)['group'])
     const topics = (await groups.positions(group)).map(({ consumer, partitions, readers }) => ({
       ...consumerView(consumer),
-      lag: sum(partitions),
+      ...totalsOf(partitions),
       partitions,
       ...(readers === undefined ? {} : readersView(consumer, readers)),
     }))
@@ -225,9 +225,16 @@ function addLeaseRoutes(app: FastifyInstance, { settlement, redrive, members, di
 
   app.post('/consumer/nack', { schema: SCHEMAS.nack }, async (request) => {
     const call = parseNack(request.body)
-    await settlement.giveBack(call)
+    await settlement.nack(call)
     const returned = call.messages.length
-    return { status: 'success', returned, message: `${returned} messages will be delivered again` }
+    return { status: 'success', returned, message: `${returned} messages were nacked` }
+  })
+
+  app.post('/consumer/release', { schema: SCHEMAS.release }, async (request) => {
+    const call = parseAckMessages(request.body)
+    await settlement.release(call)
+    const released = call.messages.length
+    return { status: 'success', released, message: `${released} messages were released` }
   })
 
   app.post('/consumer/extend', { schema: SCHEMAS.extend }, async (request) => {
@@ -254,7 +261,7 @@ function addOffsetRoutes(app: FastifyInstance, { offsets, settlement }: RoutePar
   app.post('/consumer/ack', { schema: SCHEMAS.acknowledge }, async (request) => {
     if (hasAckIds(request.body)) {
       const call = parseAckMessages(request.body)
-      await settlement.acknowledge(call)
+      await settlement.ack(call)
       const acknowledged = call.messages.length
       return { status: 'success', acknowledged, message: `${acknowledged} messages are done` }
     }
@@ -272,12 +279,12 @@ function addOffsetRoutes(app: FastifyInstance, { offsets, settlement }: RoutePar
 
   app.get('/consumer/lag', { schema: SCHEMAS.lag }, async (request) => {
     const partitions = await offsets.lag(parseConsumerCall(inputOf(request)))
-    return { status: 'success', lag: sum(partitions), partitions }
+    return { status: 'success', ...totalsOf(partitions), partitions }
   })
 
   app.get('/size', { schema: SCHEMAS.size }, async (request) => {
     const call = parseConsumerCall(inputOf(request))
-    const size = sum(await offsets.lag(call))
+    const size = totalsOf(await offsets.lag(call)).lag
     const message = `${size} messages left in topic ${call.topic} for consumer ID ${call.consumerId}`
     return { status: 'success', size, message }
   })
@@ -286,8 +293,4 @@ function addOffsetRoutes(app: FastifyInstance, { offsets, settlement }: RoutePar
 function hasAckIds(body: unknown): boolean {
   const { ack_ids: ids = null } = (body ?? {}) as Record<string, unknown>
   return ids !== null
-}
-
-function sum(partitions: readonly { readonly lag: number }[]): number {
-  return partitions.reduce((total, { lag }) => total + lag, 0)
 }

@@ -51,6 +51,7 @@ const DESCRIPTION = {
     'GET /consumer/stream',
     'POST /consumer/ack',
     'POST /consumer/nack',
+    'POST /consumer/release',
     'POST /consumer/extend',
     'POST /topics/{topic}/redrive',
     'POST /consumer/seek',

@@ -255,7 +255,8 @@ export const CLIENT_SCHEMAS = {
     ]),
   },
   nack: {
-    summary: 'Gives messages back, to be delivered again',
+    summary:
+      'Reports a failed attempt: the messages are redelivered, or become dead letters after the final one',
     body: Type.Object(
       {
         ...consumerFields,
@@ -266,9 +267,25 @@ export const CLIENT_SCHEMAS = {
         error: Optional(
           Type.String({ description: 'What went wrong; its first 200 characters stay with the message' }),
         ),
+        stack: Optional(
+          Type.String({
+            description:
+              'A stack trace. After the final attempt, the dead letter carries its first 4,000 characters',
+          }),
+        ),
+        dead_letter: Optional(
+          Type.Boolean({
+            description: 'Moves the messages to the dead-letter topic without a further attempt',
+          }),
+        ),
       },
       STRICT,
     ),
+  },
+  release: {
+    summary:
+      'Returns messages that were not attempted: they are available at once, and the delivery is not counted',
+    body: Type.Object({ ...consumerFields, ack_ids: AckIds }, STRICT),
   },
   extend: {
     summary: 'Takes more time for messages',

@@ -8,14 +8,15 @@ import type { Consumed } from './consume-service.js'
  */
 export function consumeAnswer(
   request: ConsumeRequest,
-  { messages, skipped, isPaused, heldMs }: Consumed,
+  { messages, skipped, isPaused, heldMs, leaseMs }: Consumed,
 ): Buffer {
   const { count } = messages
   const lost = skipped.size === 0 ? '' : `,"skipped":${JSON.stringify(Object.fromEntries(skipped))}`
+  const lease = leaseMs === undefined ? '' : `,"lease_ms":${leaseMs}`
   if (request.messagesMax !== undefined)
     return messages.finishList(
       `{"status":"success","count":${count},"messages":[`,
-      `]${lost}${heldMs === undefined ? '' : ',"held":true'}${isPaused ? ',"paused":true' : ''}}`,
+      `]${lease}${lost}${heldMs === undefined ? '' : ',"held":true'}${isPaused ? ',"paused":true' : ''}}`,
     )
   if (count === 0)
     throw new BrokerError(
@@ -25,7 +26,8 @@ export function consumeAnswer(
         : heldMs === undefined
           ? `nothing left in topic ${request.topic} for consumer ${request.consumerId}`
           : `the next message for consumer ${request.consumerId} waits ${heldMs} ms for earlier ones: ask with wait_ms`,
+      skipped.size === 0 ? {} : { skipped: Object.fromEntries(skipped) },
     )
   // The fields of the message stand beside the status.
-  return messages.finishFields('{"status":"success",', `${lost}}`)
+  return messages.finishFields('{"status":"success",', `${lease}${lost}}`)
 }

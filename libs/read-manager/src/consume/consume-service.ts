@@ -31,6 +31,8 @@ export interface Delivery {
 export interface Consumed extends Delivery {
   /** The consumer gets nothing new until it is resumed. */
   readonly isPaused: boolean
+  /** Duration of the leases in milliseconds, for a consumer with `ack: each`. */
+  readonly leaseMs: number | undefined
 }
 
 /** Serves consumers that acknowledge each message. */
@@ -111,12 +113,27 @@ export class ConsumeService {
       // "Nothing" is not the answer when that has happened during the round.
       if (isEmpty) await this.#directory.consumer(call)
       const leftMs = startedMs + call.waitMs - this.#clock.monotonic()
-      if (!isEmpty || leftMs <= 0 || caller.gone || this.#newMessages.isStopped) {
+      // The partitions report deleted messages only once, so that news does not wait for messages.
+      if (
+        !isEmpty ||
+        delivery.skipped.size > 0 ||
+        leftMs <= 0 ||
+        caller.gone ||
+        this.#newMessages.isStopped
+      ) {
         // Whoever sends the answer looks whether the caller has left, and must know it by then.
         await caller.isThere()
         const { messages, skipped, receipt, heldMs, given } = delivery
         this.#counts.delivered(messages.count, messages.sizeBytes)
-        return { messages, skipped, receipt, heldMs, given, isPaused: consumer.isPaused === true }
+        return {
+          messages,
+          skipped,
+          receipt,
+          heldMs,
+          given,
+          isPaused: consumer.isPaused === true,
+          leaseMs: consumer.leases?.leaseMs,
+        }
       }
       await this.#newMessages.wait(consumer, wait, { timeoutMs: leftMs, caller })
     }

@@ -39,7 +39,7 @@ export class DeliveryCounts {
     )
     metrics.counter(
       'sluice_settled_messages_total',
-      'Messages under lease, by what their readers said: acknowledge, return or extend',
+      'Leased messages by settlement: acknowledge, return (nack), reject (final nack), release or extend',
       () => Object.entries(this.settled).map(([settlement, count]) => [{ settlement }, count]),
     )
     metrics.counter(

@@ -34,48 +34,58 @@ export class DeadLetters {
     this.#parts = parts
   }
 
-  /** Returns at once. @param requestId of the call that has the messages under lease */
-  move(consumer: ConsumerInfo, requestId: string, letters: readonly DeadLetter[]): void {
-    if (letters.length === 0) return
-    const moving = this.#moveAll(consumer, requestId, letters).finally(() => this.#moving.delete(moving))
-    this.#moving.add(moving)
+  /**
+   * Moves the partitions concurrently, and the messages of each in order. Never rejects.
+   * @param requestId of the request that holds the leases
+   */
+  async move(consumer: ConsumerInfo, requestId: string, letters: readonly DeadLetter[]): Promise<void> {
+    const moves = Array.from(new Set(letters.map(({ partition }) => partition)), (partition) => {
+      const own = letters.filter((letter) => letter.partition === partition)
+      const moving = this.#moveInOrder(consumer, requestId, own).finally(() => this.#moving.delete(moving))
+      this.#moving.add(moving)
+      return moving
+    })
+    await Promise.all(moves)
   }
 
   async close(): Promise<void> {
     await endedWithin(this.#moving, CLOSE_MS)
   }
 
-  async #moveAll(consumer: ConsumerInfo, requestId: string, letters: readonly DeadLetter[]): Promise<void> {
-    const { counts, logger } = this.#parts
+  /** Each message is settled while the next one is stored. */
+  async #moveInOrder(
+    consumer: ConsumerInfo,
+    requestId: string,
+    letters: readonly DeadLetter[],
+  ): Promise<void> {
+    const { partitions, counts, logger, timeoutMs } = this.#parts
+    const consumerId = consumer.id
+    const settling: Promise<void>[] = []
     for (const letter of letters) {
-      const { name } = letter.partition
+      const { groupId, name } = letter.partition
       const { offset } = letter.record
+      const facts = { consumerId, partition: name, offset, requestId }
+      const messages = [{ requestId, from: offset, to: offset + 1 }]
       const settle = (settlement: Settlement): Promise<unknown> =>
-        this.#parts.partitions.settle(
-          letter.partition.groupId,
-          { consumerId: consumer.id, settlement, messages: [{ requestId, from: offset, to: offset + 1 }] },
-          { timeoutMs: this.#parts.timeoutMs },
-        )
-      try {
-        const topic = await this.#store(consumer, letter)
-        await settle({ kind: 'acknowledge' })
-        counts.deadLetters++
-        logger.info(
-          { consumerId: consumer.id, partition: name, offset, topic, requestId },
-          'moved a message that kept failing',
-        )
-      } catch (error) {
-        counts.deadLetterFailures++
-        const reason = messageOf(error)
-        logger.warn(
-          { consumerId: consumer.id, partition: name, offset, reason, requestId },
-          'a dead letter was not moved yet',
-        )
-        // Else it comes back when its lease ends.
-        const { error: text } = letter.part
-        await settle({ kind: 'return', afterMs: RETRY_MS, error: text }).catch(() => undefined)
+        partitions.settle(groupId, { consumerId, settlement, messages }, { timeoutMs })
+      const finish = async (stored: Promise<TopicName>): Promise<void> => {
+        try {
+          const topic = await stored
+          await settle({ kind: consumer.leases!.parksDead === true ? 'park' : 'acknowledge' })
+          counts.deadLetters++
+          logger.info({ ...facts, topic }, 'moved a message that kept failing')
+        } catch (error) {
+          counts.deadLetterFailures++
+          logger.warn({ ...facts, reason: messageOf(error) }, 'a dead letter was not moved yet')
+          // If this fails too, the move is retried when the lease expires.
+          await settle({ kind: 'return', afterMs: RETRY_MS, error: letter.part.error }).catch(() => undefined)
+        }
       }
+      const stored = this.#store(consumer, letter)
+      settling.push(finish(stored))
+      await stored.catch(() => undefined)
     }
+    await Promise.all(settling)
   }
 
   async #store(consumer: ConsumerInfo, letter: DeadLetter): Promise<TopicName> {

@@ -1,6 +1,6 @@
 import type { PartitionClient } from '@sluice/broker-client'
 import { ackIdSuffix, type DeliveryReceipt, type LeaseAnswer, type LeasedPart } from '@sluice/contracts'
-import type { LeaseTerms, StoredRecord } from '@sluice/domain'
+import { isLastDelivery, type LeaseTerms, type StoredRecord } from '@sluice/domain'
 import { type Clock, toError } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { CallerWatch } from '../consume/caller.js'
@@ -174,6 +174,7 @@ export class LeaseRound {
         deliveriesMax: terms.deliveriesMax,
         hasOthers: this.messages.count > 0,
         order: terms.order ?? 'any',
+        parksDead: terms.parksDead === true,
       },
       {
         timeoutMs: Math.max(Math.min(timeoutMs, this.#timeLeft()), 1),
@@ -195,7 +196,8 @@ export class LeaseRound {
 
   #add(partition: PartitionInfo, { deliveries }: LeasedPart, record: StoredRecord): void {
     const ackId = `${partition.number}.${record.offset}.${deliveries}.${this.#ackIdSuffix}`
-    this.messages.add(partition.name, record, `,"ack_id":"${ackId}","delivery_count":${deliveries}`)
+    const last = isLastDelivery(deliveries, this.#request.terms.deliveriesMax) ? ',"last_attempt":true' : ''
+    this.messages.add(partition.name, record, `,"ack_id":"${ackId}","delivery_count":${deliveries}${last}`)
     this.given.add(partition.groupId, deliveries)
     this.#bytesLeft -= sizeOfRecord(record)
   }

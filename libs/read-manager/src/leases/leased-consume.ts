@@ -90,7 +90,7 @@ export class LeasedConsume implements LeasedConsumers {
     { requestId }: LeaseRoundRequest,
     round: LeaseRound | TimeOrderedRound,
   ): Delivery {
-    this.#deadLetters.move(consumer, requestId, round.dead)
+    void this.#deadLetters.move(consumer, requestId, round.dead)
     if (round.lost !== undefined) this.#requeues.addDelivery(round.lost)
     if (round.messages.count === 0 && round.failure !== undefined) throw round.failure
     const { messages, skipped, receipt, given } = round

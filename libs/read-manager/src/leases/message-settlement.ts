@@ -1,4 +1,4 @@
-import type { ActivityReporter, PartitionClient } from '@sluice/broker-client'
+import type { ActivityReporter, MetadataFollower, PartitionClient } from '@sluice/broker-client'
 import {
   ackIdOf,
   type ConsumerCall,
@@ -9,75 +9,97 @@ import {
   type SettleMessagesRequest,
   type Settlement,
 } from '@sluice/contracts'
-import { BrokerError, type GroupId, type LeaseTerms, retryDelayMs } from '@sluice/domain'
+import { BrokerError, type LeaseTerms, retryDelayMs } from '@sluice/domain'
 import type { Random } from '@sluice/foundation'
-import type { ConsumerInfo } from '@sluice/metadata'
+import { type ConsumerInfo, DELIVERY_STATES_LEVEL, type PartitionInfo } from '@sluice/metadata'
 import type { DeliveryCounts } from '../consume/delivery-counts.js'
 import type { ConsumerDirectory } from '../consumer-directory.js'
+import type { DeadLetterSweep } from './dead-letter-sweep.js'
 import type { MemberPartitions } from './member-partitions.js'
 
-/** Carries out what readers say about the messages that they have: done, to be delivered again, or more time. */
-export class MessageSettlement {
-  readonly #directory: ConsumerDirectory
-  readonly #partitions: Pick<PartitionClient, 'settle'>
-  readonly #activity: Pick<ActivityReporter, 'seen'>
-  readonly #random: Random
-  readonly #timeoutMs: number
-  readonly #counts: Pick<DeliveryCounts, 'settled'>
-  readonly #members: Pick<MemberPartitions, 'readBy'>
+interface SettlementParts {
+  readonly directory: ConsumerDirectory
+  readonly metadata: Pick<MetadataFollower, 'state' | 'refresh'>
+  readonly partitions: Pick<PartitionClient, 'settle'>
+  readonly activity: Pick<ActivityReporter, 'seen'>
+  readonly random: Random
+  /** Timeout of one request to a partition, in milliseconds. */
+  readonly timeoutMs: number
+  readonly counts: Pick<DeliveryCounts, 'settled'>
+  readonly members: Pick<MemberPartitions, 'readBy'>
+  readonly sweep: Pick<DeadLetterSweep, 'collect'>
+}
 
-  constructor(parts: {
-    readonly directory: ConsumerDirectory
-    readonly partitions: Pick<PartitionClient, 'settle'>
-    readonly activity: Pick<ActivityReporter, 'seen'>
-    readonly random: Random
-    /** For one call. */
-    readonly timeoutMs: number
-    readonly counts: Pick<DeliveryCounts, 'settled'>
-    readonly members: Pick<MemberPartitions, 'readBy'>
-  }) {
-    this.#directory = parts.directory
-    this.#partitions = parts.partitions
-    this.#activity = parts.activity
-    this.#random = parts.random
-    this.#timeoutMs = parts.timeoutMs
-    this.#counts = parts.counts
-    this.#members = parts.members
+/**
+ * Acks, nacks, releases and extends leased messages. Each method throws LEASE_EXPIRED with the messages that the worker no
+ * longer holds, and takes effect for the others.
+ */
+export class MessageSettlement {
+  readonly #parts: SettlementParts
+
+  constructor(parts: SettlementParts) {
+    this.#parts = parts
   }
 
-  /** @throws BrokerError LEASE_EXPIRED naming the messages that others are given; the rest is done */
-  async acknowledge(call: SettleMessagesRequest): Promise<void> {
+  async ack(call: SettleMessagesRequest): Promise<void> {
     const { consumer } = await this.#leased(call)
     await this.#settle(consumer, call.messages, () => ({ kind: 'acknowledge' }))
   }
 
-  /** @throws BrokerError LEASE_EXPIRED as above */
-  async giveBack(call: NackRequest): Promise<void> {
+  /** The final attempt has no backoff: its message goes to the dead-letter topic at once. */
+  async nack(call: NackRequest): Promise<void> {
     const { consumer, terms } = await this.#leased(call)
-    const { delayMs, error } = call
-    await this.#settle(consumer, call.messages, (deliveries) => ({
-      kind: 'return',
-      afterMs: delayMs ?? retryDelayMs(terms.retry, deliveries, this.#random),
-      error,
-    }))
+    const { delayMs, error, stack, isDeadLetter } = call
+    if (isDeadLetter) await this.#checkLevel('A nack with dead_letter')
+    const canReject = this.#featureLevel >= DELIVERY_STATES_LEVEL
+    await this.#settle(consumer, call.messages, (deliveries) =>
+      canReject && (isDeadLetter || deliveries >= terms.deliveriesMax)
+        ? { kind: 'reject', error, stack }
+        : {
+            kind: 'return',
+            afterMs: delayMs ?? retryDelayMs(terms.retry, deliveries, this.#parts.random),
+            error,
+          },
+    )
   }
 
-  /** @throws BrokerError LEASE_EXPIRED as above */
+  async release(call: SettleMessagesRequest): Promise<void> {
+    const { consumer } = await this.#leased(call)
+    await this.#checkLevel('A release')
+    await this.#settle(consumer, call.messages, () => ({ kind: 'release' }))
+  }
+
   async extend(call: ExtendRequest): Promise<void> {
     const { consumer, terms } = await this.#leased(call)
     // It is at work, and keeps its partitions.
-    if (call.member !== undefined) await this.#members.readBy(consumer, call.member)
+    if (call.member !== undefined) await this.#parts.members.readBy(consumer, call.member)
     await this.#settle(consumer, call.messages, () => ({
       kind: 'extend',
       forMs: call.leaseMs ?? terms.leaseMs,
     }))
   }
 
+  get #featureLevel(): number {
+    return this.#parts.metadata.state.settings.featureLevel
+  }
+
+  /** @throws BrokerError UNSUPPORTED_VERSION */
+  async #checkLevel(subject: string): Promise<void> {
+    // The level may have been raised a moment ago.
+    if (this.#featureLevel < DELIVERY_STATES_LEVEL) await this.#parts.metadata.refresh()
+    if (this.#featureLevel < DELIVERY_STATES_LEVEL)
+      throw new BrokerError(
+        'UNSUPPORTED_VERSION',
+        `${subject} needs feature level ${DELIVERY_STATES_LEVEL}, and the cluster is at ${this.#featureLevel}. Raise the level, or send a plain nack.`,
+        { outcome: 'no' },
+      )
+  }
+
   async #leased(
     call: ConsumerCall,
   ): Promise<{ readonly consumer: ConsumerInfo; readonly terms: LeaseTerms }> {
-    const consumer = await this.#directory.consumer(call)
-    this.#activity.seen('consumer', consumer.id)
+    const consumer = await this.#parts.directory.consumer(call)
+    this.#parts.activity.seen('consumer', consumer.id)
     if (consumer.leases === undefined)
       throw new BrokerError(
         'INVALID_REQUEST',
@@ -99,7 +121,7 @@ export class MessageSettlement {
       const { partition, deliveries } = message
       const key = `${partition}/${deliveries}`
       const share = shares.get(key) ?? {
-        groupId: (await this.#directory.partition(consumer.topic, partition)).groupId,
+        partition: await this.#parts.directory.partition(consumer.topic, partition),
         settlement: settlementOf(deliveries),
         messages: [],
       }
@@ -122,27 +144,29 @@ export class MessageSettlement {
   /** @returns the messages that were refused */
   async #settleShare(
     { id }: ConsumerInfo,
-    { groupId, settlement, messages }: Share,
+    { partition, settlement, messages }: Share,
   ): Promise<readonly DeliveredMessage[]> {
-    const refused = await this.#partitions.settle(
-      groupId,
+    const refused = await this.#parts.partitions.settle(
+      partition.groupId,
       { consumerId: id, settlement, messages: rangesOf(messages) },
-      { timeoutMs: this.#timeoutMs },
+      { timeoutMs: this.#parts.timeoutMs },
     )
+    if (settlement.kind === 'reject')
+      this.#parts.sweep.collect({ groupId: partition.groupId, consumerId: id })
     const lost =
       refused.length === 0
         ? []
         : messages.filter(({ offset, requestId }) =>
             refused.some((one) => one.requestId === requestId && one.from <= offset && offset < one.to),
           )
-    this.#counts.settled[settlement.kind] += messages.length - lost.length
+    this.#parts.counts.settled[settlement.kind] += messages.length - lost.length
     return lost
   }
 }
 
 /** Messages of one partition that are settled alike. */
 interface Share {
-  readonly groupId: GroupId
+  readonly partition: PartitionInfo
   readonly settlement: Settlement
   readonly messages: DeliveredMessage[]
 }

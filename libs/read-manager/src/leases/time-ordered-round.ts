@@ -231,11 +231,14 @@ export class TimeOrderedRound {
       newest = Math.max(newest, time)
       const ackId = `${partition.number}.${offset}.${part.deliveries}.${suffix}`
       this.given.add(partition.groupId, part.deliveries)
+      const last = isLastDelivery(part.deliveries, this.#request.terms.deliveriesMax)
+        ? ',"last_attempt":true'
+        : ''
       const late = isLate ? ',"late":true' : ''
       this.messages.add(
         partition.name,
         record,
-        `${late},"ack_id":"${ackId}","delivery_count":${part.deliveries}`,
+        `${late},"ack_id":"${ackId}","delivery_count":${part.deliveries}${last}`,
       )
     }
   }

@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto'
-import type { ActivityReporter, PartitionClient } from '@sluice/broker-client'
-import type { Clock } from '@sluice/foundation'
-import { delay } from '@sluice/foundation'
-import type { ConsumerInfo } from '@sluice/metadata'
+import type { ActivityReporter, MetadataFollower, PartitionClient } from '@sluice/broker-client'
+import { BrokerError } from '@sluice/domain'
+import { type Clock, delay } from '@sluice/foundation'
+import { type ConsumerInfo, DELIVERY_STATES_LEVEL } from '@sluice/metadata'
 import { CallerWatch } from '../consume/caller.js'
 import type { Consumed, ConsumeService } from '../consume/consume-service.js'
 import type { NewMessages } from '../consume/new-messages.js'
@@ -15,6 +15,7 @@ import { UnsettledMessages } from './unsettled-messages.js'
 
 export interface LeasedStreamParts {
   readonly directory: ConsumerDirectory
+  readonly metadata: Pick<MetadataFollower, 'state'>
   readonly partitions: Pick<PartitionClient, 'held' | 'settle'>
   readonly consumeService: Pick<ConsumeService, 'consume' | 'undelivered'>
   readonly newMessages: NewMessages
@@ -67,7 +68,7 @@ export class LeasedStream {
 
   /** @throws BrokerError when the consumer can be given no more messages */
   async run(): Promise<void> {
-    const { newMessages } = this.#parts
+    const { newMessages, metadata } = this.#parts
     try {
       while (!this.#client.gone && !newMessages.isStopped && !this.#unsettled.hasExpired) {
         if (this.#room > 0) await this.#sendNext(this.#room)
@@ -76,7 +77,8 @@ export class LeasedStream {
       }
       if (this.#unsettled.hasExpired) await this.#client.write(namedEvent('expired', EXPIRED))
     } finally {
-      if (this.#client.gone && (await this.#client.saidGoodbye?.()) === true) await this.#unsettled.giveBack()
+      if (this.#client.gone && (await this.#client.saidGoodbye?.()) === true)
+        await this.#unsettled.release(metadata.state.settings.featureLevel >= DELIVERY_STATES_LEVEL)
       await this.#unsettled.close()
     }
   }
@@ -93,11 +95,14 @@ export class LeasedStream {
         ...{ waitMs: SILENCE_MS, isRetry: false, tryNumber: undefined },
       })
     } catch (error) {
+      if (error instanceof BrokerError && error.skipped !== undefined)
+        await this.#write(namedEvent('skipped', error.skipped))
       checkPasses(error)
       await delay(RETRY_MS)
       return
     }
-    const { messages, skipped, receipt, given } = consumed
+    const { messages, skipped, receipt, given, leaseMs } = consumed
+    if (skipped.size > 0) await this.#write(namedEvent('skipped', Object.fromEntries(skipped)))
     const hasLast = given?.hasLast === true
     const isTooMany = hasLast && this.#unsettled.count + messages.count > 1
     if (this.#client.gone || this.#unsettled.hasExpired || isTooMany) {
@@ -105,14 +110,15 @@ export class LeasedStream {
       this.#isAlone = isTooMany
       return
     }
-    if (skipped.size > 0) await this.#write(namedEvent('skipped', Object.fromEntries(skipped)))
     if (messages.count === 0) {
       await this.#breakSilence()
       return
     }
     this.#isAlone = hasLast
     this.#unsettled.add(requestId, given!.counts)
-    await this.#write(Buffer.concat([openEvents(messages.each), END]))
+    const end = Buffer.from(`,"lease_ms":${leaseMs!}}`)
+    const events = messages.each.map((message) => Buffer.concat([message.subarray(0, -1), end]))
+    await this.#write(Buffer.concat([openEvents(events), END]))
   }
 
   async #awaitRoom(): Promise<void> {

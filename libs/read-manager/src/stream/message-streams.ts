@@ -1,4 +1,4 @@
-import type { MetadataFollower, PartitionClient } from '@sluice/broker-client'
+import type { PartitionClient } from '@sluice/broker-client'
 import { type StreamRequest, UNSETTLED_MESSAGES } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
@@ -21,7 +21,6 @@ export interface Stream {
 }
 
 export interface MessageStreamsParts extends LeasedStreamParts {
-  readonly metadata: Pick<MetadataFollower, 'state'>
   readonly partitions: Pick<PartitionClient, 'position' | 'held' | 'settle'>
   readonly reads: SharedReads
   readonly counts: Pick<DeliveryCounts, 'delivered'>

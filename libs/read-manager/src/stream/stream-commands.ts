@@ -8,14 +8,15 @@ import type { MessageSettlement } from '../leases/message-settlement.js'
 
 interface StreamCommandsParts {
   readonly offsets: Pick<ConsumerOffsets, 'acknowledge'>
-  readonly settlement: Pick<MessageSettlement, 'acknowledge' | 'giveBack' | 'extend'>
+  readonly settlement: Pick<MessageSettlement, 'ack' | 'nack' | 'release' | 'extend'>
   readonly logger: Logger
 }
 
 /** The fields of each command beside its own, which names the messages. */
 const COMMANDS: Readonly<Record<string, readonly string[]>> = {
   ack: [],
-  nack: ['delay_ms', 'error'],
+  nack: ['delay_ms', 'error', 'stack', 'dead_letter'],
+  release: [],
   extend: ['lease_ms'],
 }
 
@@ -55,11 +56,13 @@ export class StreamCommands {
     }
   }
 
-  async #carryOut(identity: Fields, { ack, nack, extend, ...more }: Fields): Promise<void> {
+  async #carryOut(identity: Fields, { ack, nack, release, extend, ...more }: Fields): Promise<void> {
     const { settlement, offsets } = this.#parts
-    if (Array.isArray(ack)) await settlement.acknowledge(parseAckMessages({ ...identity, ack_ids: ack }))
+    if (Array.isArray(ack)) await settlement.ack(parseAckMessages({ ...identity, ack_ids: ack }))
     else if (ack !== undefined) await offsets.acknowledge(parseAck({ ...positionOf(ack), ...identity }))
-    else if (nack !== undefined) await settlement.giveBack(parseNack({ ...more, ...identity, ack_ids: nack }))
+    else if (nack !== undefined) await settlement.nack(parseNack({ ...more, ...identity, ack_ids: nack }))
+    else if (release !== undefined)
+      await settlement.release(parseAckMessages({ ...identity, ack_ids: release }))
     else await settlement.extend(parseExtend({ ...more, ...identity, ack_ids: extend }))
   }
 
@@ -87,7 +90,7 @@ function parseCommand(text: string): Fields {
   const names = Object.keys(fields)
   const name = Object.keys(COMMANDS).find((known) => names.includes(known))
   if (name === undefined)
-    throw new BrokerError('INVALID_REQUEST', 'a command is an object with ack, nack or extend')
+    throw new BrokerError('INVALID_REQUEST', 'a command is an object with ack, nack, release or extend')
   const unknown = names.find((one) => one !== name && !COMMANDS[name]!.includes(one))
   if (unknown !== undefined)
     throw new BrokerError('INVALID_REQUEST', `${unknown} is not for ${name}`, { field: unknown })

@@ -1,5 +1,5 @@
 import type { PartitionClient } from '@sluice/broker-client'
-import type { HeldRange } from '@sluice/contracts'
+import type { HeldRange, Settlement } from '@sluice/contracts'
 import { toGroupId } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
 import { isGone } from '../consume/partition-failures.js'
@@ -79,23 +79,30 @@ export class UnsettledMessages {
     return () => this.#listeners.delete(wake)
   }
 
-  /** Others are given the messages at once. What the client settled meanwhile stays as it is. */
-  async giveBack(): Promise<void> {
-    const giving = Array.from(this.#groups, async ([id, { calls }]) => {
+  /**
+   * Makes the messages available to other workers at once. What the client settled meanwhile stays as it is.
+   * @param canRelease false below the feature level for releases, where the messages are nacked instead
+   */
+  async release(canRelease: boolean): Promise<void> {
+    const releasing = Array.from(this.#groups, async ([id, { calls }]) => {
       const groupId = toGroupId(id)
       const consumerId = this.#consumerId
       const time = { timeoutMs: this.#timeoutMs }
-      const messages = await this.#partitions.held(
+      const held = await this.#partitions.held(
         groupId,
         { consumerId, requestIds: [...calls.keys()], whileCount: 0, waitMs: 0 },
         time,
       )
+      // A lease that has expired was an attempt.
+      const messages = held.filter(({ leftMs }) => leftMs > 0)
       if (messages.length === 0) return
-      const settlement = { kind: 'return', afterMs: 0, error: LEFT } as const
+      const settlement: Settlement = canRelease
+        ? { kind: 'release' }
+        : { kind: 'return', afterMs: 0, error: LEFT }
       await this.#partitions.settle(groupId, { consumerId, settlement, messages }, time)
     })
     // Those of partitions that do not answer come back when their leases end.
-    await Promise.allSettled(giving)
+    await Promise.allSettled(releasing)
   }
 
   async close(): Promise<void> {

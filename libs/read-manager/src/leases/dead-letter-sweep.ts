@@ -1,0 +1,126 @@
+import { randomBytes } from 'node:crypto'
+import type { MetadataFollower, PartitionClient } from '@sluice/broker-client'
+import type { DeadBacklog } from '@sluice/contracts'
+import { delay, endedWithin, messageOf, type Random } from '@sluice/foundation'
+import { DELIVERY_STATES_LEVEL } from '@sluice/metadata'
+import type { Logger } from 'pino'
+import { recordsIn } from '../consume/fetched-records.js'
+import type { DeadLetters } from './dead-letters.js'
+
+interface SweepParts {
+  readonly metadata: Pick<MetadataFollower, 'state'>
+  readonly partitions: Pick<PartitionClient, 'findDead' | 'leaseDead'>
+  readonly deadLetters: Pick<DeadLetters, 'move'>
+  readonly random: Random
+  /** Timeout of one request to a partition, in milliseconds. */
+  readonly timeoutMs: number
+  readonly logger: Logger
+}
+
+/** Mean time between two sweeps, and the timeout for the brokers' responses, in milliseconds. */
+const SWEEP_MS = 1000
+/** Backlogs that are moved at once. A later sweep finds the others. */
+const BACKLOGS_MAX = 32
+/** Messages of one lease, and their size. */
+const MESSAGES_MAX = 100
+const BYTES_MAX = 1024 * 1024
+/** Leases in a row for one backlog, after which the others get their turn. */
+const LEASES_MAX = 100
+/** A move may take longer than a group's own short lease. If this process dies, another one takes over after this time. */
+const LEASE_MS = 10_000
+/** How long a stop waits for the moves in flight, in milliseconds. */
+const CLOSE_MS = 2000
+
+/**
+ * Finds messages whose attempts are used up and moves them to the dead-letter topic, whether or not a consumer polls. Every
+ * read manager sweeps; the lease on a message keeps the others from moving it too.
+ */
+export class DeadLetterSweep {
+  readonly #parts: SweepParts
+  readonly #closing = new AbortController()
+  /** The moves in flight, by partition and consumer. `isStale`: more messages may have died since the last lease. */
+  readonly #moves = new Map<string, { isStale: boolean; done: Promise<void> }>()
+
+  constructor(parts: SweepParts) {
+    this.#parts = parts
+  }
+
+  start(): void {
+    // It ends when a delay is aborted.
+    this.#sweep().catch(() => undefined)
+  }
+
+  /** Starts to move the dead messages of one consumer in one partition, and returns at once. */
+  collect(backlog: DeadBacklog): void {
+    const key = `${backlog.groupId}/${backlog.consumerId}`
+    const running = this.#moves.get(key)
+    if (running !== undefined) running.isStale = true
+    if (running !== undefined || this.#moves.size >= BACKLOGS_MAX) return
+    const move = { isStale: true, done: Promise.resolve() }
+    const drain = async (): Promise<void> => {
+      for (let i = 0; i < LEASES_MAX && move.isStale && !this.#closing.signal.aborted; i++) {
+        move.isStale = false
+        if (await this.#moveNext(backlog)) move.isStale = true
+      }
+    }
+    this.#moves.set(key, move)
+    move.done = drain()
+      .catch((error: unknown) =>
+        this.#parts.logger.warn({ ...backlog, reason: messageOf(error) }, 'could not lease dead letters'),
+      )
+      .finally(() => this.#moves.delete(key))
+  }
+
+  async close(): Promise<void> {
+    this.#closing.abort()
+    await endedWithin(
+      Array.from(this.#moves.values(), ({ done }) => done),
+      CLOSE_MS,
+    )
+  }
+
+  async #sweep(): Promise<void> {
+    const { metadata, partitions, random } = this.#parts
+    for (;;) {
+      await delay(SWEEP_MS * (0.5 + random.next()), this.#closing.signal)
+      if (metadata.state.settings.featureLevel < DELIVERY_STATES_LEVEL) continue
+      const backlogs = await partitions.findDead({ timeoutMs: SWEEP_MS })
+      // A random start keeps backlogs that cannot be moved from taking every turn.
+      const start = backlogs.length > BACKLOGS_MAX ? random.below(backlogs.length) : 0
+      for (const backlog of [...backlogs.slice(start), ...backlogs.slice(0, start)]) this.collect(backlog)
+    }
+  }
+
+  /** @returns false when the partition had no dead messages */
+  async #moveNext({ groupId, consumerId }: DeadBacklog): Promise<boolean> {
+    const { metadata, partitions, deadLetters, timeoutMs } = this.#parts
+    const consumer = metadata.state.consumer(consumerId)
+    const partition = metadata.state.partitionByGroup(groupId)
+    if (consumer?.leases === undefined || partition === undefined) return false
+    const { deliveriesMax, order = 'any', parksDead = false } = consumer.leases
+    const requestId = randomBytes(16).toString('hex')
+    const { parts, batches } = await partitions.leaseDead(
+      partition.groupId,
+      {
+        consumerId,
+        requestId,
+        holder: 1,
+        messagesMax: MESSAGES_MAX,
+        bytesMax: BYTES_MAX,
+        leaseMs: LEASE_MS,
+        deliveriesMax,
+        hasOthers: false,
+        lookupOnly: false,
+        skipDeleted: true,
+        order,
+        parksDead,
+      },
+      { timeoutMs },
+    )
+    const letters = recordsIn(batches, parts).flatMap((records, i) =>
+      records.map((record) => ({ partition, part: parts[i]!, record })),
+    )
+    await deadLetters.move(consumer, requestId, letters)
+    return parts.length > 0
+  }
+}

@@ -39,7 +39,7 @@ const floors = {
     folders: ['partition', 'copying', 'placement', 'metadata', 'upkeep', 'joining', 'forced-recovery'],
   },
   'libs/write-manager/src': { base: ['config'], folders: ['produce', 'admin'] },
-  'libs/read-manager/src': { base: ['consumer-directory'], folders: ['consume', 'leases'] },
+  'libs/read-manager/src': { base: ['consumer-directory'], folders: ['consume', 'leases', 'modes'] },
   'libs/raft/src': {
     base: [],
     folders: ['core', 'storage', 'host', 'wal', 'transport', 'snapshot', 'objects', 'node'],

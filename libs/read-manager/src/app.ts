@@ -1,7 +1,6 @@
 import type { AddressInfo } from 'node:net'
 import { AccessControl, guardHttp, GuardedStreams, opennessOf } from '@sluice/access'
 import { ClusterClient, noteClock } from '@sluice/broker-client'
-import { toGroupId } from '@sluice/domain'
 import { type Clock, Closers, type Random } from '@sluice/foundation'
 import {
   BrowserGuard,
@@ -22,11 +21,11 @@ import type { Logger } from 'pino'
 import type { ReadManagerConfig } from './config.js'
 import { TopicBrowser } from './browse/topic-browser.js'
 import { ConsumerDirectory } from './consumer-directory.js'
-import { ConsumeService } from './consume/consume-service.js'
+import { ConsumeService } from './consume-service.js'
 import { DeliveryCounts } from './consume/delivery-counts.js'
-import { EndWatch } from './consume/end-watch.js'
-import { NewMessages } from './consume/new-messages.js'
-import { relayedConsume } from './consume/relayed-consume.js'
+import { LongPoll } from './consume/long-poll.js'
+import { PartitionWatch } from './consume/partition-watch.js'
+import { relayedConsume } from './relayed-consume.js'
 import { Requeues } from './consume/requeues.js'
 import { ServedPartitions } from './consume/served-partitions.js'
 import { SuspectPartitions } from './consume/suspect-partitions.js'
@@ -34,9 +33,7 @@ import { ConsumerGroups } from './consumer-groups.js'
 import { ConsumerOffsets } from './consumer-offsets.js'
 import { DeadLetterSweep } from './leases/dead-letter-sweep.js'
 import { DeadLetters } from './leases/dead-letters.js'
-import { LeaseWatch } from './leases/lease-watch.js'
 import { MemberPartitions } from './leases/member-partitions.js'
-import { LeasedConsume } from './leases/leased-consume.js'
 import { MessageSettlement } from './leases/message-settlement.js'
 import { Redrive } from './leases/redrive.js'
 import { addRoutes } from './routes.js'
@@ -91,40 +88,36 @@ export async function startReadManager(
     })
     closers.add('cluster client', () => cluster.close())
     const { metadata, partitions, activity } = cluster
-    const ends = new EndWatch((groupId, offset, options) =>
-      partitions.awaitEnd(toGroupId(groupId), offset, options),
-    )
-    closers.add('waits for new messages', () => ends.close())
+    const watch = new PartitionWatch(partitions)
+    closers.add('waits for new messages', () => watch.close())
     const requeues = new Requeues({ partitions, clock, logger })
     closers.add('messages to be requeued', () => requeues.close())
     const directory = new ConsumerDirectory(metadata)
     const counts = new DeliveryCounts()
     counts.describe(metrics)
-    const newMessages = new NewMessages({ directory, metadata, ends })
-    const rounds = {
-      partitions,
-      served: new ServedPartitions(),
-      suspects: new SuspectPartitions(clock),
-      clock,
-      limits: {
-        timeoutMs: config.consumeTimeoutMs,
-        partitionTimeoutMs: config.partitionTimeoutMs,
-        answerBytesMax: config.answerBytesMax,
-      },
-    }
+    const longPoll = new LongPoll(metadata)
     const timeoutMs = config.consumeTimeoutMs
-    const watch = new LeaseWatch((groupId, consumerId, options) =>
-      partitions.awaitLease(toGroupId(groupId), consumerId, options),
-    )
-    closers.add('waits for free messages', () => watch.close())
     const deadLetters = new DeadLetters({ metadata, partitions, clock, timeoutMs, counts, logger })
     closers.add('messages for dead-letter topics', () => deadLetters.close())
     const sweep = new DeadLetterSweep({ metadata, partitions, deadLetters, random, timeoutMs, logger })
     closers.add('sweep for dead letters', () => sweep.close())
     const members = new MemberPartitions({ directory, partitions, clock, timeoutMs })
-    const leased = new LeasedConsume({ directory, requeues, deadLetters, watch, members, rounds })
+    const { partitionTimeoutMs, answerBytesMax } = config
     const consumeService = new ConsumeService({
-      ...{ directory, activity, newMessages, requeues, leased, rounds, random, counts },
+      directory,
+      partitions,
+      activity,
+      longPoll,
+      watch,
+      requeues,
+      deadLetters,
+      members,
+      counts,
+      clock,
+      random,
+      served: new ServedPartitions(),
+      suspects: new SuspectPartitions(clock),
+      limits: { timeoutMs, partitionTimeoutMs, answerBytesMax },
     })
     const redrive = new Redrive({ directory, partitions, clock, timeoutMs })
     const settlement = new MessageSettlement({
@@ -148,15 +141,10 @@ export async function startReadManager(
     })
     const reads = new SharedReads({ partitions, timeoutMs, clock })
     const streams = new MessageStreams({
-      ...{ directory, metadata, partitions, reads, newMessages, activity, clock, logger, timeoutMs },
-      ...{ consumeService, members, counts },
+      ...{ directory, metadata, partitions, reads, longPoll, activity, clock, logger, timeoutMs },
+      ...{ consumeService, watch, members, counts },
     })
     metrics.gauge('sluice_open_streams', 'Streams of messages that are open', () => streams.openCount)
-    metrics.counter(
-      'sluice_late_messages_total',
-      'Messages delivered behind later ones, to consumers that want the order of time',
-      () => leased.lateCount,
-    )
     const groups = new ConsumerGroups({ offsets, members, metadata, activity, clock, timeoutMs })
     const service: HttpServiceOptions = {
       component: 'read-manager',
@@ -193,12 +181,12 @@ export async function startReadManager(
     const webSockets = new WebSocketStreams({ streams, commands, browsers, access, guarded, logger })
     webSockets.attach(app.server)
     closers.add('streams over WebSockets', () => webSockets.close())
-    closers.add('waiting consumers', () => newMessages.stop())
+    closers.add('waiting consumers', () => longPoll.stop())
     addRoutes(app, {
       browser: new TopicBrowser({ directory, partitions, clock, timeoutMs }),
       ...{ consumeService, offsets, groups, streams, guarded, settlement, redrive, members, directory },
     })
-    app.get('/clock', () => ({ ...time.report, lateMessages: leased.lateCount }))
+    app.get('/clock', () => ({ ...time.report, lateMessages: counts.lateMessages }))
     // Load balancers ask for it.
     const askCluster = (): Promise<Openness> =>
       opennessOf({ access, metadata, predatesCredentials: () => cluster.predatesCredentials() })

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals'
 import { SeededRandom } from '@sluice/foundation'
-import { ReorderingWindow } from '../src/leases/reordering-window.js'
+import { ReorderingWindow } from '../src/modes/reordering-window.js'
 
 interface Message {
   readonly appendedAt: number

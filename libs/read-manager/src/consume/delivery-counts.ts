@@ -16,6 +16,8 @@ export class DeliveryCounts {
     reject: 0,
     park: 0,
   }
+  /** Messages that were delivered after later ones, in timestamp order. */
+  lateMessages = 0
   /** Messages that were moved to a dead-letter topic. */
   deadLetters = 0
   /** Tries to move one that failed, and are repeated. */
@@ -41,6 +43,11 @@ export class DeliveryCounts {
       'sluice_settled_messages_total',
       'Leased messages by settlement: acknowledge, return (nack), reject (final nack), release or extend',
       () => Object.entries(this.settled).map(([settlement, count]) => [{ settlement }, count]),
+    )
+    metrics.counter(
+      'sluice_late_messages_total',
+      'Messages delivered behind later ones, to consumers that want the order of time',
+      () => this.lateMessages,
     )
     metrics.counter(
       'sluice_dead_letters_total',

@@ -12,13 +12,13 @@ const PARTITIONS_MAX = 64
 const TIMEOUT_MS = 500
 
 /**
- * Finds the empty partitions of one round, many at a time. A round takes messages from one partition after the other, so that
+ * Finds the empty partitions of one pass, many at a time. A pass takes messages from one partition after the other, so that
  * it takes no more than its answer holds; without this, each empty partition would cost it a round trip to a majority.
  */
 export class LookAhead {
   readonly #askEmpty: AskEmpty
   readonly #timeoutMs: number
-  /** By group; made with the first look, since most rounds need none. */
+  /** By group; made with the first look, since most passes need none. */
   #answers: Map<number, Promise<boolean>> | undefined
   #count = GROWTH
 

@@ -1,4 +1,4 @@
-/** Consumers remembered; one that is forgotten merely starts its next walk at the first partition. */
+/** Consumers remembered; one that is forgotten merely starts its next pass at the first partition. */
 const CONSUMERS_MAX = 50_000
 
 /** Which partition each consumer was served from last, so that its partitions take turns. */
@@ -12,7 +12,7 @@ export class ServedPartitions {
   }
 
   /**
-   * The partitions in the order of the consumer's next walk: from the one behind the last served on,
+   * The partitions in the order of the consumer's next pass: from the one behind the last served on,
    * those that `isLast` names at the end, because they did not answer lately.
    *
    * @param partitions in order of their numbers

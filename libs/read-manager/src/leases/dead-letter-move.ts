@@ -1,20 +1,13 @@
-import type { LeasedPart } from '@sluice/contracts'
 import type { StoredRecord } from '@sluice/domain'
-import { type ConsumerInfo, openPartitions, type PartitionInfo, type TopicInfo } from '@sluice/metadata'
+import { type ConsumerInfo, openPartitions, type TopicInfo } from '@sluice/metadata'
 import { DEAD_LETTER_HEADERS, messageHeaders, originHeader } from './dead-letter-headers.js'
+import type { LeasedMessage } from './leased-message.js'
 import type { Move } from './message-mover.js'
-
-/** A leased message whose attempts are used up. */
-export interface DeadLetter {
-  readonly partition: PartitionInfo
-  readonly part: LeasedPart
-  readonly record: StoredRecord
-}
 
 /** The move of a message to the dead-letter topic, with headers that say where it came from and how it failed. */
 export function deadLetterMove(
   consumer: ConsumerInfo,
-  { partition, part, record }: DeadLetter,
+  { partition, part, record }: LeasedMessage,
   topic: TopicInfo,
 ): Move {
   const { deliveriesMax } = consumer.leases!

@@ -4,8 +4,8 @@ import type { DeadBacklog } from '@sluice/contracts'
 import { delay, endedWithin, messageOf, type Random } from '@sluice/foundation'
 import { DELIVERY_STATES_LEVEL } from '@sluice/metadata'
 import type { Logger } from 'pino'
-import { recordsIn } from '../consume/fetched-records.js'
 import type { DeadLetters } from './dead-letters.js'
+import { messagesOf } from './leased-message.js'
 
 interface SweepParts {
   readonly metadata: Pick<MetadataFollower, 'state'>
@@ -99,7 +99,7 @@ export class DeadLetterSweep {
     if (consumer?.leases === undefined || partition === undefined) return false
     const { deliveriesMax, order = 'any', parksDead = false } = consumer.leases
     const requestId = randomBytes(16).toString('hex')
-    const { parts, batches } = await partitions.leaseDead(
+    const response = await partitions.leaseDead(
       partition.groupId,
       {
         consumerId,
@@ -117,10 +117,7 @@ export class DeadLetterSweep {
       },
       { timeoutMs },
     )
-    const letters = recordsIn(batches, parts).flatMap((records, i) =>
-      records.map((record) => ({ partition, part: parts[i]!, record })),
-    )
-    await deadLetters.move(consumer, requestId, letters)
-    return parts.length > 0
+    await deadLetters.move(consumer, requestId, messagesOf(partition, response))
+    return response.parts.length > 0
   }
 }

@@ -2,10 +2,11 @@ import type { MetadataFollower, PartitionClient } from '@sluice/broker-client'
 import type { Settlement } from '@sluice/contracts'
 import { BrokerError, type TopicName } from '@sluice/domain'
 import { type Clock, endedWithin, messageOf } from '@sluice/foundation'
-import { type ConsumerInfo, type TopicInfo } from '@sluice/metadata'
+import type { ConsumerInfo, TopicInfo } from '@sluice/metadata'
 import type { Logger } from 'pino'
 import type { DeliveryCounts } from '../consume/delivery-counts.js'
-import { type DeadLetter, deadLetterMove } from './dead-letter-move.js'
+import { deadLetterMove } from './dead-letter-move.js'
+import type { LeasedMessage } from './leased-message.js'
 import { storeMoved } from './message-mover.js'
 
 interface DeadLettersParts {
@@ -35,17 +36,14 @@ export class DeadLetters {
   }
 
   /**
-   * Moves the partitions concurrently, and the messages of each in order. Never rejects.
+   * Moves messages of one partition, in order. Moves of different partitions run concurrently. Never rejects.
    * @param requestId of the request that holds the leases
    */
-  async move(consumer: ConsumerInfo, requestId: string, letters: readonly DeadLetter[]): Promise<void> {
-    const moves = Array.from(new Set(letters.map(({ partition }) => partition)), (partition) => {
-      const own = letters.filter((letter) => letter.partition === partition)
-      const moving = this.#moveInOrder(consumer, requestId, own).finally(() => this.#moving.delete(moving))
-      this.#moving.add(moving)
-      return moving
-    })
-    await Promise.all(moves)
+  async move(consumer: ConsumerInfo, requestId: string, letters: readonly LeasedMessage[]): Promise<void> {
+    if (letters.length === 0) return
+    const moving = this.#moveInOrder(consumer, requestId, letters).finally(() => this.#moving.delete(moving))
+    this.#moving.add(moving)
+    await moving
   }
 
   async close(): Promise<void> {
@@ -56,7 +54,7 @@ export class DeadLetters {
   async #moveInOrder(
     consumer: ConsumerInfo,
     requestId: string,
-    letters: readonly DeadLetter[],
+    letters: readonly LeasedMessage[],
   ): Promise<void> {
     const { partitions, counts, logger, timeoutMs } = this.#parts
     const consumerId = consumer.id
@@ -88,7 +86,7 @@ export class DeadLetters {
     await Promise.all(settling)
   }
 
-  async #store(consumer: ConsumerInfo, letter: DeadLetter): Promise<TopicName> {
+  async #store(consumer: ConsumerInfo, letter: LeasedMessage): Promise<TopicName> {
     const topic = await this.#topicFor(consumer)
     await storeMoved(this.#parts, deadLetterMove(consumer, letter, topic))
     return topic.name

@@ -4,8 +4,8 @@ import { BrokerError } from '@sluice/domain'
 import { type Clock, delay } from '@sluice/foundation'
 import { type ConsumerInfo, DELIVERY_STATES_LEVEL } from '@sluice/metadata'
 import { CallerWatch } from '../consume/caller.js'
-import type { Consumed, ConsumeService } from '../consume/consume-service.js'
-import type { NewMessages } from '../consume/new-messages.js'
+import type { Consumed, ConsumeService } from '../consume-service.js'
+import type { LongPoll } from '../consume/long-poll.js'
 import type { ConsumerDirectory, ConsumerIdentity } from '../consumer-directory.js'
 import type { MemberPartitions } from '../leases/member-partitions.js'
 import { namedEvent, openEvents, SILENCE } from './server-events.js'
@@ -18,7 +18,7 @@ export interface LeasedStreamParts {
   readonly metadata: Pick<MetadataFollower, 'state'>
   readonly partitions: Pick<PartitionClient, 'held' | 'settle'>
   readonly consumeService: Pick<ConsumeService, 'consume' | 'undelivered'>
-  readonly newMessages: NewMessages
+  readonly longPoll: LongPoll
   readonly members: Pick<MemberPartitions, 'readBy'>
   readonly activity: Pick<ActivityReporter, 'seen'>
   readonly clock: Clock
@@ -68,9 +68,9 @@ export class LeasedStream {
 
   /** @throws BrokerError when the consumer can be given no more messages */
   async run(): Promise<void> {
-    const { newMessages, metadata } = this.#parts
+    const { longPoll, metadata } = this.#parts
     try {
-      while (!this.#client.gone && !newMessages.isStopped && !this.#unsettled.hasExpired) {
+      while (!this.#client.gone && !longPoll.isStopped && !this.#unsettled.hasExpired) {
         if (this.#room > 0) await this.#sendNext(this.#room)
         else await this.#awaitRoom()
         this.#caller.forget()
@@ -101,9 +101,9 @@ export class LeasedStream {
       await delay(RETRY_MS)
       return
     }
-    const { messages, skipped, receipt, given, leaseMs } = consumed
+    const { consumer, messages, skipped, receipt, leased } = consumed
     if (skipped.size > 0) await this.#write(namedEvent('skipped', Object.fromEntries(skipped)))
-    const hasLast = given?.hasLast === true
+    const hasLast = leased!.hasLast
     const isTooMany = hasLast && this.#unsettled.count + messages.count > 1
     if (this.#client.gone || this.#unsettled.hasExpired || isTooMany) {
       consumeService.undelivered(receipt)
@@ -115,14 +115,14 @@ export class LeasedStream {
       return
     }
     this.#isAlone = hasLast
-    this.#unsettled.add(requestId, given!.counts)
-    const end = Buffer.from(`,"lease_ms":${leaseMs!}}`)
+    this.#unsettled.add(requestId, leased!.counts)
+    const end = Buffer.from(`,"lease_ms":${consumer.leases!.leaseMs}}`)
     const events = messages.each.map((message) => Buffer.concat([message.subarray(0, -1), end]))
     await this.#write(Buffer.concat([openEvents(events), END]))
   }
 
   async #awaitRoom(): Promise<void> {
-    const { directory, activity, members, newMessages, clock } = this.#parts
+    const { directory, activity, members, longPoll, clock } = this.#parts
     const { identity, member } = this.#request
     const consumer: ConsumerInfo = await directory.reader(identity)
     activity.seen('consumer', consumer.id)
@@ -130,7 +130,7 @@ export class LeasedStream {
     if (member !== undefined) await members.readBy(consumer, member).catch(checkPasses)
     const caller = new CallerWatch(this.#caller, clock)
     const timeoutMs = member === undefined ? SILENCE_MS : SHOW_MS
-    await newMessages.wait(consumer, (wake) => this.#watchRoom(wake), { timeoutMs, caller })
+    await longPoll.wait(consumer, (wake) => [this.#watchRoom(wake)], { timeoutMs, caller })
     await this.#breakSilence()
   }
 

@@ -6,6 +6,7 @@ import { type ConsumerInfo, type PartitionInfo, STREAMS_LEVEL } from '@sluice/me
 import type { Logger } from 'pino'
 import { CallerWatch } from '../consume/caller.js'
 import type { DeliveryCounts } from '../consume/delivery-counts.js'
+import type { PartitionWatch } from '../consume/partition-watch.js'
 import { type ConsumerIdentity, hasNoMembers } from '../consumer-directory.js'
 import { LeasedStream, type LeasedStreamParts } from './leased-stream.js'
 import { namedEvent, SILENCE } from './server-events.js'
@@ -23,6 +24,7 @@ export interface Stream {
 export interface MessageStreamsParts extends LeasedStreamParts {
   readonly partitions: Pick<PartitionClient, 'position' | 'held' | 'settle'>
   readonly reads: SharedReads
+  readonly watch: Pick<PartitionWatch, 'onMessage'>
   readonly counts: Pick<DeliveryCounts, 'delivered'>
   readonly logger: Logger
 }
@@ -156,12 +158,12 @@ export class MessageStreams {
   }
 
   async #follow({ identity, client, position }: OpenStream): Promise<void> {
-    const { directory, newMessages, activity, clock } = this.#parts
+    const { directory, longPoll, activity, clock } = this.#parts
     const listeners = new StreamCaller(client)
     const caller = new CallerWatch(listeners, clock)
     /** Numbers of the partitions that may have messages for the stream. */
     const due = new Set(directory.partitions(identity.topic).map(({ number }) => number))
-    for (let lastMs = -Infinity; !client.gone && !newMessages.isStopped;) {
+    for (let lastMs = -Infinity; !client.gone && !longPoll.isStopped;) {
       const consumer = await directory.reader(identity)
       activity.seen('consumer', consumer.id)
       const partitions = directory.partitions(identity.topic)
@@ -176,7 +178,7 @@ export class MessageStreams {
         } else await delay(due.size > 0 ? RETRY_MS : EMPTY_MS)
         continue
       }
-      await newMessages.wait(consumer, (wake) => this.#watch(partitions, position, due, wake), {
+      await longPoll.wait(consumer, (wake) => this.#watch(partitions, position, due, wake), {
         timeoutMs: SILENCE_MS,
         caller,
       })
@@ -217,16 +219,13 @@ export class MessageStreams {
     position: ReadonlyMap<number, number>,
     due: Set<number>,
     wake: () => void,
-  ): () => void {
-    const stops = partitions.map(({ groupId, number }) =>
-      this.#parts.newMessages.behind(new Map([[groupId, position.get(number) ?? 0]]), () => {
+  ): readonly (() => void)[] {
+    return partitions.map(({ groupId, number }) =>
+      this.#parts.watch.onMessage(groupId, position.get(number) ?? 0, () => {
         due.add(number)
         wake()
       }),
     )
-    return () => {
-      for (const stop of stops) stop()
-    }
   }
 }
 

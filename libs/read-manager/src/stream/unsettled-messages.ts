@@ -2,7 +2,7 @@ import type { PartitionClient } from '@sluice/broker-client'
 import type { HeldRange, Settlement } from '@sluice/contracts'
 import { toGroupId } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
-import { isGone } from '../consume/partition-failures.js'
+import { isGone } from '../consume/pass.js'
 
 /** What the client of a stream has of one partition. */
 interface Held {

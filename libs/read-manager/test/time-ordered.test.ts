@@ -9,9 +9,14 @@ import {
   type TopicName,
 } from '@sluice/domain'
 import { systemClock } from '@sluice/foundation'
-import type { PartitionInfo } from '@sluice/metadata'
+import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
+import { DeliveryCounts } from '../src/consume/delivery-counts.js'
+import { Pass } from '../src/consume/pass.js'
+import { ServedPartitions } from '../src/consume/served-partitions.js'
 import { SuspectPartitions } from '../src/consume/suspect-partitions.js'
-import { type TimeOrderedParts, TimeOrderedRound } from '../src/leases/time-ordered-round.js'
+import type { LeasedMessage } from '../src/leases/leased-message.js'
+import type { ModeParts } from '../src/modes/mode.js'
+import { timeOrdered } from '../src/modes/time-ordered.js'
 
 /** What a partition has: the time of each message, and how often it was delivered. */
 type Held = readonly { readonly time: number; readonly deliveries?: number }[]
@@ -39,9 +44,9 @@ async function round(
     skews = [] as readonly number[],
     ageMs = 500,
   } = {},
-): Promise<TimeOrderedRound> {
+) {
   let hasChosen = false
-  const partitions: TimeOrderedParts['partitions'] = {
+  const partitions: Pick<ModeParts['partitions'], 'arrivals' | 'leaseChosen'> = {
     arrivals: (groupId) => {
       const messages = held[groupId - 1]
       if (messages === undefined)
@@ -70,30 +75,37 @@ async function round(
       return Promise.resolve({ parts, skipped: 0, lastWaits: false, batches })
     },
   }
-  const retry = { delayMs: 0, growth: 'fixed', delayMsMax: 0, jitter: false } as const
-  const made = new TimeOrderedRound(
-    {
-      ...{ partitions, clock: systemClock, suspects: new SuspectPartitions(systemClock) },
-      limits: { timeoutMs: 1000, partitionTimeoutMs: 100, answerBytesMax: 10_000 },
-    },
-    {
-      ...{
-        consumerId: 1,
-        requestId: '1'.repeat(32),
-        tryNumber: 1,
-        messagesMax,
-        skipDeleted: true,
-        isRetry: false,
-      },
-      terms: { leaseMs: 1000, deliveriesMax: 3, deadLetterTopic: 'a.dead' as TopicName, retry, windowMs: 50 },
-      caller: { gone: false, isThere: () => Promise.resolve(true) },
-    },
-  )
-  await made.fetch(held.map((_, i) => partition(i + 1)))
-  return made
+  const all = held.map((_, i) => partition(i + 1))
+  const dead: LeasedMessage[] = []
+  const parts = {
+    partitions,
+    directory: { partitions: () => all, partitionsOfNow: () => Promise.resolve(all) },
+    deadLetters: {
+      move: (_consumer, _requestId, letters) => Promise.resolve(void dead.push(...letters)),
+    } satisfies ModeParts['deadLetters'],
+    counts: new DeliveryCounts(),
+    served: new ServedPartitions(),
+    suspects: new SuspectPartitions(systemClock),
+    clock: systemClock,
+    limits: { timeoutMs: 1000, partitionTimeoutMs: 100, answerBytesMax: 10_000 },
+  } as unknown as ModeParts
+  const leases = { leaseMs: 1000, deliveriesMax: 3, windowMs: 50 }
+  const pass = new Pass(parts, {
+    consumer: { id: 1, topic: 'a', ack: 'each', leases } as ConsumerInfo,
+    requestId: '1'.repeat(32),
+    tryNumber: 1,
+    messagesMax,
+    member: undefined,
+    isRetry: false,
+    caller: { gone: false, isThere: () => Promise.resolve(true) },
+    startedMs: systemClock.monotonic(),
+  })
+  const { receipt, heldMs } = await timeOrdered(parts, pass)
+  const { messages, failure } = pass
+  return { messages, failure, receipt, heldMs, dead, lateCount: parts.counts.lateMessages }
 }
 
-const told = ({ messages }: TimeOrderedRound): readonly (readonly [string, boolean])[] =>
+const told = ({ messages }: Pick<Pass, 'messages'>): readonly (readonly [string, boolean])[] =>
   (JSON.parse(`[${messages.bytes.toString()}]`) as { message: string; late?: boolean }[]).map(
     ({ message, late = false }) => [message, late] as const,
   )
@@ -126,8 +138,8 @@ test('holds messages by their age, whatever the clocks of the leaders say', asyn
     ['20', false],
   ])
   const young = await round(held, { skews, ageMs: 0 })
-  expect([told(young), young.waitMs]).toEqual([[], expect.any(Number)])
-  expect(young.waitMs).toBeLessThanOrEqual(60)
+  expect([told(young), young.heldMs]).toEqual([[], expect.any(Number)])
+  expect(young.heldMs).toBeLessThanOrEqual(60)
 })
 
 test('looks again when others took everything that it chose', async () => {

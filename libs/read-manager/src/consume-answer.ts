@@ -8,11 +8,12 @@ import type { Consumed } from './consume-service.js'
  */
 export function consumeAnswer(
   request: ConsumeRequest,
-  { messages, skipped, isPaused, heldMs, leaseMs }: Consumed,
+  { consumer, messages, skipped, heldMs }: Consumed,
 ): Buffer {
   const { count } = messages
+  const { isPaused = false, leases } = consumer
   const lost = skipped.size === 0 ? '' : `,"skipped":${JSON.stringify(Object.fromEntries(skipped))}`
-  const lease = leaseMs === undefined ? '' : `,"lease_ms":${leaseMs}`
+  const lease = leases === undefined ? '' : `,"lease_ms":${leases.leaseMs}`
   if (request.messagesMax !== undefined)
     return messages.finishList(
       `{"status":"success","count":${count},"messages":[`,

@@ -1,0 +1,122 @@
+import type { ActivityReporter } from '@sluice/broker-client'
+import type { DeliveryReceipt } from '@sluice/contracts'
+import { BrokerError } from '@sluice/domain'
+import type { Random } from '@sluice/foundation'
+import type { ConsumerInfo } from '@sluice/metadata'
+import { CallerWatch } from './consume/caller.js'
+import type { ConsumeCall } from './consume/consume-request.js'
+import type { LongPoll } from './consume/long-poll.js'
+import type { MessageJson } from './consume/message-json.js'
+import { Pass } from './consume/pass.js'
+import { type ConsumerDirectory, hasNoMembers } from './consumer-directory.js'
+import { autoAck } from './modes/auto-ack.js'
+import { leased } from './modes/leased.js'
+import { manualAck } from './modes/manual-ack.js'
+import type { Delivery, Mode, ModeParts } from './modes/mode.js'
+import { timeOrdered } from './modes/time-ordered.js'
+
+/** The result of a consume request. */
+export interface Consumed extends Omit<Delivery, 'watch'> {
+  /** The consumer as it was when the messages were taken. */
+  readonly consumer: ConsumerInfo
+  readonly messages: MessageJson
+  /** Messages that were deleted before the consumer read them, by partition. */
+  readonly skipped: ReadonlyMap<string, number>
+}
+
+interface ConsumeParts extends ModeParts {
+  readonly directory: ConsumerDirectory
+  readonly activity: Pick<ActivityReporter, 'seen'>
+  readonly longPoll: LongPoll
+  readonly random: Random
+}
+
+/** Tries that begin in the same millisecond get different numbers, by chance. */
+const TRIES_PER_MS = 1024
+
+/** Serves consume requests: a pass over the partitions in the consumer's mode, and a long poll between passes. */
+export class ConsumeService {
+  readonly #parts: ConsumeParts
+
+  constructor(parts: ConsumeParts) {
+    this.#parts = parts
+  }
+
+  /**
+   * Returns the next messages. There are none only when every partition is empty for the consumer, or it is paused. A retry
+   * still receives what its earlier try received before the pause.
+   * @throws BrokerError TOPIC_NOT_FOUND, CONSUMER_NOT_FOUND, CONSUMER_TOPIC_MISMATCH; OFFSET_OUT_OF_RANGE; NO_QUORUM,
+   * TIMEOUT and others when a partition could not be asked and no other had messages; MANAGER_UNAVAILABLE when the
+   * caller had left before the request was started
+   */
+  async consume(call: ConsumeCall): Promise<Consumed> {
+    const { directory, activity, longPoll, counts, clock, random } = this.#parts
+    const { messagesMax, member, requestId } = call
+    const startedMs = clock.monotonic()
+    const tryNumber = call.tryNumber ?? clock.now() * TRIES_PER_MS + random.below(TRIES_PER_MS)
+    const caller = new CallerWatch(call.caller, clock)
+    // A caller that has left may have received its messages through another read manager by now.
+    if (!(await caller.isThere())) throw hasLeft()
+    for (let { isRetry } = call; ; isRetry = false) {
+      // The consumer may have been paused, changed or deregistered during a wait.
+      const consumer = await directory.reader(call)
+      activity.seen('consumer', consumer.id)
+      if (member !== undefined && consumer.leases?.order !== 'partition') throw hasNoMembers(consumer)
+      const pass = new Pass(this.#parts, {
+        consumer,
+        messagesMax,
+        member,
+        requestId,
+        isRetry,
+        tryNumber,
+        caller,
+        startedMs,
+      })
+      const { watch, ...delivery } = await modeOf(consumer)(this.#parts, pass)
+      const { messages, skipped, failure } = pass
+      if (messages.count === 0) {
+        if (failure !== undefined) throw withSkipped(failure, skipped)
+        // A consumer that was removed during the pass gets an error, not an empty response.
+        await directory.consumer(call)
+      }
+      const leftMs = startedMs + call.waitMs - clock.monotonic()
+      // Partitions report deleted messages only once, so that report does not wait for messages.
+      if (messages.count > 0 || skipped.size > 0 || leftMs <= 0 || caller.gone || longPoll.isStopped) {
+        // The sender of the response checks whether the caller has left, so that must be known by now.
+        await caller.isThere()
+        counts.delivered(messages.count, messages.sizeBytes)
+        return { consumer, messages, skipped, ...delivery }
+      }
+      await longPoll.wait(consumer, watch, { timeoutMs: leftMs, caller })
+    }
+  }
+
+  /** Requeues a delivery whose client did not receive the response. */
+  undelivered(receipt: DeliveryReceipt | undefined): void {
+    if (receipt !== undefined) this.#parts.requeues.addDelivery(receipt)
+  }
+}
+
+function modeOf({ ack, leases }: ConsumerInfo): Mode {
+  if (ack === 'each') return leases!.windowMs === undefined ? leased : timeOrdered
+  return ack === 'auto' ? autoAck : manualAck
+}
+
+/** One partition's failure must not hide the deleted messages that another one has reported. */
+function withSkipped(failure: Error, skipped: ReadonlyMap<string, number>): Error {
+  if (skipped.size === 0 || !(failure instanceof BrokerError)) return failure
+  const { code, message, component, outcome } = failure
+  return new BrokerError(code, message, {
+    component,
+    outcome,
+    skipped: Object.fromEntries(skipped),
+    cause: failure,
+  })
+}
+
+function hasLeft(): BrokerError {
+  return new BrokerError('MANAGER_UNAVAILABLE', 'the caller left before the call was begun', {
+    component: 'read-manager',
+    outcome: 'no',
+  })
+}

@@ -1,0 +1,27 @@
+import type { ConsumerInfo } from '@sluice/metadata'
+import type { ConsumerIdentity } from '../consumer-directory.js'
+import type { Caller, CallerWatch } from './caller.js'
+
+export interface ConsumeCall extends ConsumerIdentity {
+  readonly messagesMax: number
+  /** How long to wait for a message when there is none, in milliseconds. */
+  readonly waitMs: number
+  /** Name of the group member, where each partition has one member at a time. */
+  readonly member: string | undefined
+  /** 32 hex digits that are the same for all tries of a request. A broker recognises a retry by them. */
+  readonly requestId: string
+  /** True when another read manager may have executed this request. */
+  readonly isRetry: boolean
+  /** Larger than the numbers of all earlier tries; `undefined` when the caller counts no tries. */
+  readonly tryNumber: number | undefined
+  readonly caller: Caller
+}
+
+/** A consume request as one pass over the partitions sees it. */
+export interface PassRequest extends Pick<ConsumeCall, 'messagesMax' | 'member' | 'requestId' | 'isRetry'> {
+  readonly consumer: ConsumerInfo
+  readonly tryNumber: number
+  readonly caller: Pick<CallerWatch, 'gone' | 'isThere'>
+  /** Monotonic time at which the request arrived, in milliseconds. */
+  readonly startedMs: number
+}

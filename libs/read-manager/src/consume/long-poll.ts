@@ -1,0 +1,69 @@
+import type { MetadataFollower } from '@sluice/broker-client'
+import { TurnoverList } from '@sluice/foundation'
+import type { ConsumerInfo } from '@sluice/metadata'
+import type { CallerWatch } from './caller.js'
+
+/** Calls `wake` when another pass may find messages. @returns the functions that end the watching */
+export type Watch = (wake: () => void) => readonly (() => void)[]
+
+/** Lets consume requests and streams of every mode wait for messages. */
+export class LongPoll {
+  readonly #metadata: Pick<MetadataFollower, 'onChange' | 'state'>
+  readonly #waiting = new TurnoverList<() => void>()
+  #isStopped = false
+
+  constructor(metadata: Pick<MetadataFollower, 'onChange' | 'state'>) {
+    this.#metadata = metadata
+  }
+
+  /** True when this process is stopping: requests no longer wait. */
+  get isStopped(): boolean {
+    return this.#isStopped
+  }
+
+  /** Ends every wait. */
+  stop(): void {
+    this.#isStopped = true
+    for (const wake of this.#waiting) wake()
+  }
+
+  /**
+   * Resolves when there may be messages, when the consumer or the number of partitions has changed, when the caller has
+   * left, or after the timeout.
+   * @param consumer as it was during the last pass
+   */
+  wait(
+    { id, topic, isPaused }: ConsumerInfo,
+    watch: Watch,
+    { timeoutMs, caller }: { readonly timeoutMs: number; readonly caller: CallerWatch },
+  ): Promise<void> {
+    return new Promise((resolve) => {
+      const stops: (() => void)[] = []
+      const wait = { isOver: false }
+      const wake = (): void => {
+        if (wait.isOver) return
+        wait.isOver = true
+        clearTimeout(timer)
+        leave()
+        for (const stop of stops) stop()
+        resolve()
+      }
+      const timer = setTimeout(wake, timeoutMs)
+      const leave = this.#waiting.add(wake)
+      caller.onGone(wake)
+      const count = this.#metadata.state.partitionsOf(topic).length
+      const wakeIfChanged = (): void => {
+        const { state } = this.#metadata
+        const consumer = state.consumer(id)
+        const isOther = consumer === undefined || consumer.isPaused !== isPaused
+        if (isOther || state.partitionsOf(topic).length !== count) wake()
+      }
+      const stopListening = this.#metadata.onChange(wakeIfChanged)
+      stops.push(() => stopListening())
+      wakeIfChanged()
+      if (isPaused !== true) stops.push(...watch(wake))
+      // It was woken before everything was set up.
+      if (wait.isOver) for (const stop of stops) stop()
+    })
+  }
+}

@@ -1,0 +1,100 @@
+import { setMaxListeners } from 'node:events'
+import type { PartitionClient } from '@sluice/broker-client'
+import { toGroupId } from '@sluice/domain'
+import { delay, TurnoverList } from '@sluice/foundation'
+import type { ConsumerInfo } from '@sluice/metadata'
+
+/** Asks a partition's leader for a number that only grows. The leader responds once it is above `mark`, or after `waitMs`. */
+type Poll = (
+  mark: number,
+  options: { readonly waitMs: number; readonly signal: AbortSignal },
+) => Promise<number>
+
+interface Waiter {
+  readonly mark: number
+  readonly wake: () => void
+  leave: () => void
+}
+
+interface Watch {
+  readonly waiters: TurnoverList<Waiter>
+  reached: number
+}
+
+/** One request to a broker waits at most this long. It is sent again while there are waiters. */
+const POLL_MS = 5000
+const RETRY_MS = 200
+
+/**
+ * Wakes requests that wait for messages of a partition. All that wait for the same thing share one request to the broker.
+ * Each method returns a function that ends the wait.
+ */
+export class PartitionWatch {
+  readonly #partitions: Pick<PartitionClient, 'awaitEnd' | 'awaitLease'>
+  readonly #watches = new Map<number | string, Watch>()
+  readonly #closing = new AbortController()
+  readonly #running = new Set<Promise<void>>()
+
+  constructor(partitions: Pick<PartitionClient, 'awaitEnd' | 'awaitLease'>) {
+    this.#partitions = partitions
+    // Every request in flight listens to it.
+    setMaxListeners(0, this.#closing.signal)
+  }
+
+  /** Calls `wake` once there is a message at `offset` or after it. */
+  onMessage(groupId: number, offset: number, wake: () => void): () => void {
+    return this.#wait(groupId, offset, wake, (mark, options) =>
+      this.#partitions.awaitEnd(toGroupId(groupId), mark, options),
+    )
+  }
+
+  /** Calls `wake` once the consumer can lease a message, whether it is new or redelivered. */
+  onLeasable(groupId: number, { id, leases }: ConsumerInfo, wake: () => void): () => void {
+    const isOrdered = leases?.order === 'partition'
+    return this.#wait(`${groupId}/${id}`, 0, wake, async (_mark, options) =>
+      Number(await this.#partitions.awaitLease(toGroupId(groupId), id, { ...options, isOrdered })),
+    )
+  }
+
+  async close(): Promise<void> {
+    this.#closing.abort()
+    await Promise.all(this.#running)
+  }
+
+  #wait(key: number | string, mark: number, wake: () => void, poll: Poll): () => void {
+    const known = this.#watches.get(key)
+    if (known !== undefined && known.reached > mark) {
+      wake()
+      return () => undefined
+    }
+    const watch = known ?? { waiters: new TurnoverList<Waiter>(), reached: mark }
+    const waiter: Waiter = { mark, wake, leave: () => undefined }
+    waiter.leave = watch.waiters.add(waiter)
+    if (known === undefined) {
+      this.#watches.set(key, watch)
+      const running = this.#follow(key, watch, poll).finally(() => this.#running.delete(running))
+      this.#running.add(running)
+    }
+    return waiter.leave
+  }
+
+  async #follow(key: number | string, watch: Watch, poll: Poll): Promise<void> {
+    const { signal } = this.#closing
+    while (watch.waiters.size > 0 && !signal.aborted) {
+      // No waiter has a mark below `reached`, so one request serves all of them.
+      const mark = Math.min(...Array.from(watch.waiters, (waiter) => waiter.mark))
+      try {
+        watch.reached = Math.max(watch.reached, await poll(mark, { waitMs: POLL_MS, signal }))
+        for (const waiter of watch.waiters) {
+          if (waiter.mark >= watch.reached) continue
+          waiter.leave()
+          waiter.wake()
+        }
+      } catch {
+        // The pass that follows the wait reports what is wrong with this partition.
+        await delay(RETRY_MS, signal).catch(() => undefined)
+      }
+    }
+    this.#watches.delete(key)
+  }
+}

@@ -1,0 +1,38 @@
+import { BrokerError } from '@sluice/domain'
+import { CursorSource } from './cursor-source.js'
+import type { Mode } from './mode.js'
+
+/**
+ * `ack: auto`: the cursor moves with each delivery. These steps keep the messages in order, whichever read managers the
+ * consumer's requests reach:
+ *
+ * 1. Wait for the messages that earlier requests are requeuing, because they come before all others.
+ * 2. A retry receives what its earlier try received.
+ * 3. If that was nothing, or the request is new, fetch new messages.
+ * 4. Requeue what partitions delivered, or may have delivered, and the response does not hold.
+ * 5. Wait for that too, before the consumer receives the response and asks for more.
+ */
+export const autoAck: Mode = async (parts, pass) => {
+  const { requeues, limits, clock } = parts
+  const { consumer, isRetry, startedMs } = pass.request
+  const source = new CursorSource(parts, pass)
+  try {
+    await requeues.settled(consumer.id, limits.partitionTimeoutMs)
+    if (isRetry) await source.lookUp()
+    if (pass.messages.count === 0) await pass.visitAll((partitions) => pass.takeInTurn(partitions, source))
+  } finally {
+    for (const release of source.undelivered) requeues.add(release)
+  }
+  const { undelivered, watch } = source
+  const receipt = pass.receipt()
+  if (receipt === undefined || undelivered.length === 0) return { receipt, watch }
+  const leftMs = startedMs + limits.timeoutMs - clock.monotonic()
+  await requeues.settled(consumer.id, Math.max(leftMs, limits.partitionTimeoutMs))
+  if (!undelivered.some(({ groupId }) => requeues.isPending(consumer.id, groupId))) return { receipt, watch }
+  requeues.addDelivery(receipt)
+  await requeues.settled(consumer.id, limits.partitionTimeoutMs)
+  throw new BrokerError('NO_QUORUM', 'Cannot tell what the previous try received. Retry the request.', {
+    component: 'broker',
+    outcome: 'no',
+  })
+}

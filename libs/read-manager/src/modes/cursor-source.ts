@@ -1,0 +1,131 @@
+import type { ReleaseCall } from '@sluice/contracts'
+import { BrokerError, type StoredRecord } from '@sluice/domain'
+import type { PartitionInfo } from '@sluice/metadata'
+import { recordsOf, sizeOfRecord } from '../consume/fetched-records.js'
+import type { Watch } from '../consume/long-poll.js'
+import { isInDoubt, type PartitionSource, type Pass, RETRY_MS_MIN } from '../consume/pass.js'
+import type { ModeParts } from './mode.js'
+
+interface Fetched {
+  readonly records: readonly StoredRecord[]
+  readonly skipped: number
+}
+
+/** How long a partition that may have delivered messages may keep the others waiting, in milliseconds. */
+const IN_DOUBT_MS = 5000
+/** Timeout of a look-up in a partition that has failed recently, in milliseconds. */
+const SUSPECT_LOOKUP_MS = 200
+
+/** Reads the messages after a consumer's cursor. With `ack: auto` that moves the cursor. */
+export class CursorSource implements PartitionSource {
+  readonly #parts: ModeParts
+  readonly #pass: Pass
+  readonly #autoAck: boolean
+  /** The cursor in each partition that was empty, by Raft group. */
+  readonly #cursors = new Map<number, number>()
+  /** Deliveries for which the response had no room. */
+  readonly #surplus: ReleaseCall[] = []
+
+  constructor(parts: ModeParts, pass: Pass) {
+    this.#parts = parts
+    this.#pass = pass
+    this.#autoAck = pass.request.consumer.ack === 'auto'
+  }
+
+  /** What partitions delivered, or may have delivered, and the response does not hold. */
+  get undelivered(): readonly ReleaseCall[] {
+    const lost = new Set([...this.#pass.inDoubt, ...this.#pass.notLookedUp])
+    return [...this.#surplus, ...Array.from(lost, (groupId) => this.#releaseOf(groupId))]
+  }
+
+  readonly requeues: NonNullable<PartitionSource['requeues']> = {
+    isPending: ({ groupId }) => this.#parts.requeues.isPending(this.#pass.request.consumer.id, groupId),
+    ended: ({ groupId }, timeoutMs) =>
+      this.#parts.requeues.returned(this.#pass.request.consumer.id, groupId, timeoutMs),
+  }
+
+  readonly watch: Watch = (wake) =>
+    Array.from(this.#cursors, ([groupId, cursor]) => this.#parts.watch.onMessage(groupId, cursor, wake))
+
+  /** Receives again what an earlier try of the request received, perhaps through another read manager. */
+  async lookUp(): Promise<void> {
+    const { suspects, limits } = this.#parts
+    const found = await this.#pass.lookUp((partition) => {
+      const timeoutMs = suspects.has(partition.groupId) ? SUSPECT_LOOKUP_MS : Infinity
+      return this.#fetch(partition, Math.min(timeoutMs, limits.partitionTimeoutMs), { lookupOnly: true })
+    })
+    for (const [partition, fetched] of found) this.#keep(partition, fetched)
+  }
+
+  async take(partition: PartitionInfo, timeoutMs: number): Promise<boolean> {
+    const pass = this.#pass
+    try {
+      const fetched = await this.#fetch(partition, timeoutMs).catch((error: unknown) => {
+        if (!this.#autoAck || !isInDoubt(error)) throw error
+        // It is asked again before the others, or the messages that it may have delivered would be late.
+        pass.inDoubt.add(partition.groupId)
+        return this.#fetch(partition, Math.min(IN_DOUBT_MS, Math.max(pass.timeLeftMs, RETRY_MS_MIN)))
+      })
+      this.#keep(partition, fetched)
+    } catch (error) {
+      // The consumer has to seek, so a retry would not help.
+      if (error instanceof BrokerError && error.code === 'OFFSET_OUT_OF_RANGE') pass.stop(error)
+      throw error
+    }
+    return false
+  }
+
+  async isEmpty({ groupId }: PartitionInfo, timeoutMs: number): Promise<boolean> {
+    const request = { ...this.#pass.identity, isLeased: false }
+    const { isEmpty, end } = await this.#parts.partitions.isEmpty(groupId, request, { timeoutMs })
+    if (isEmpty) this.#cursors.set(groupId, end)
+    return isEmpty
+  }
+
+  async #fetch(
+    { groupId }: PartitionInfo,
+    timeoutMs: number,
+    { lookupOnly } = { lookupOnly: false },
+  ): Promise<Fetched> {
+    const pass = this.#pass
+    const response = await this.#parts.partitions.fetch(
+      groupId,
+      {
+        ...pass.identity,
+        messagesMax: pass.room,
+        bytesMax: pass.bytesLeft,
+        autoAck: this.#autoAck,
+        lookupOnly,
+      },
+      pass.within(timeoutMs),
+    )
+    try {
+      const records = recordsOf(response)
+      if (records.length === 0) this.#cursors.set(groupId, response.cursor)
+      return { records, skipped: response.skipped }
+    } catch (error) {
+      // The cursor has moved past messages that cannot be delivered.
+      if (response.granted) pass.inDoubt.add(groupId)
+      throw error
+    }
+  }
+
+  #keep(partition: PartitionInfo, { records, skipped }: Fetched): void {
+    const pass = this.#pass
+    const kept = Math.min(records.length, pass.room)
+    pass.messages.expect(
+      records.reduce((sum, record) => sum + sizeOfRecord(record) + partition.name.length, 0),
+    )
+    for (let i = 0; i < kept; i++) pass.add(partition, records[i]!)
+    if (skipped > 0 && (kept > 0 || records.length === 0)) pass.skipped.set(partition.name, skipped)
+    if (kept > 0) pass.delivered(partition)
+    if (kept < records.length)
+      this.#surplus.push(this.#releaseOf(partition.groupId, kept === 0 ? 0 : records[kept]!.offset))
+  }
+
+  /** @param from the messages before this offset are in the response */
+  #releaseOf(groupId: number, from = 0): ReleaseCall {
+    const { consumerId, requestId, holder } = this.#pass.identity
+    return { consumerId, groupId, requestId, from, holder, orEarlier: this.#pass.notLookedUp.has(groupId) }
+  }
+}

@@ -1,0 +1,62 @@
+import type { LeaseAnswer } from '@sluice/contracts'
+import { endedWithin } from '@sluice/foundation'
+import type { PartitionInfo } from '@sluice/metadata'
+import type { PartitionSource } from '../consume/pass.js'
+import { LeasedMessages } from './leased-messages.js'
+import type { Mode } from './mode.js'
+
+/** `ack: each`: every message is leased to one worker at a time. */
+export const leased: Mode = async (parts, pass) => {
+  const { partitions, members, limits } = parts
+  const { consumer, member, isRetry } = pass.request
+  const { leaseMs, deliveriesMax, order = 'any', parksDead = false } = consumer.leases!
+  const messages = new LeasedMessages(parts, pass)
+  /** Moves of dead letters that are in flight in partitions that are to be asked again, by Raft group. */
+  const moves = new Map<number, Promise<void>>()
+
+  const lease = ({ groupId }: PartitionInfo, timeoutMs: number, lookupOnly: boolean): Promise<LeaseAnswer> =>
+    partitions.lease(
+      groupId,
+      {
+        ...pass.identity,
+        messagesMax: pass.room,
+        bytesMax: pass.bytesLeft,
+        hasOthers: pass.messages.count > 0,
+        lookupOnly,
+        leaseMs,
+        deliveriesMax,
+        order,
+        parksDead,
+      },
+      pass.within(Math.min(timeoutMs, pass.timeLeftMs)),
+    )
+
+  const source: PartitionSource = {
+    take: async (partition, timeoutMs) => {
+      const { groupId } = partition
+      // Another lease under the same request id would take back the dead letters that are being moved.
+      const move = moves.get(groupId)
+      if (move !== undefined) await endedWithin([move], timeoutMs)
+      if (moves.has(groupId)) return true
+      const response = await lease(partition, timeoutMs, false)
+      const { live, moved } = messages.receive(partition, response)
+      for (const message of live) messages.add(message)
+      // The next request starts nearer to a message that waits for a worker without others, so that it does not wait forever.
+      if (response.lastWaits || messages.hasLast) pass.stop()
+      if (response.hasMore === true)
+        moves.set(
+          groupId,
+          moved.finally(() => moves.delete(groupId)),
+        )
+      return response.hasMore === true
+    },
+    isEmpty: async ({ groupId }, timeoutMs) =>
+      (await partitions.isEmpty(groupId, { ...pass.identity, isLeased: true }, { timeoutMs })).isEmpty,
+  }
+
+  const isRead = member === undefined ? () => true : await members.readBy(consumer, member)
+  // The partitions release what an earlier try leased, so that other workers need not wait for those leases to expire.
+  if (isRetry) await pass.lookUp((partition) => lease(partition, limits.partitionTimeoutMs, true))
+  await pass.visitAll((all) => pass.takeInTurn(all.filter(isRead), source))
+  return messages.finish()
+}

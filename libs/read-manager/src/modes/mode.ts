@@ -1,0 +1,33 @@
+import type { PartitionClient } from '@sluice/broker-client'
+import type { DeliveryReceipt } from '@sluice/contracts'
+import type { DeliveryCounts } from '../consume/delivery-counts.js'
+import type { Watch } from '../consume/long-poll.js'
+import type { PartitionWatch } from '../consume/partition-watch.js'
+import type { Pass, PassParts } from '../consume/pass.js'
+import type { Requeues } from '../consume/requeues.js'
+import type { DeadLetters } from '../leases/dead-letters.js'
+import type { MemberPartitions } from '../leases/member-partitions.js'
+
+export interface ModeParts extends PassParts {
+  readonly partitions: Pick<PartitionClient, 'fetch' | 'isEmpty' | 'lease' | 'arrivals' | 'leaseChosen'>
+  readonly watch: PartitionWatch
+  readonly requeues: Requeues
+  readonly deadLetters: Pick<DeadLetters, 'move'>
+  readonly members: Pick<MemberPartitions, 'readBy' | 'lastReadBy' | 'watch'>
+  readonly counts: DeliveryCounts
+}
+
+/** What a mode knows about the messages that it has added to a pass. */
+export interface Delivery {
+  /** Requeues the messages if the client does not receive the response; `undefined` when that changes nothing. */
+  readonly receipt?: DeliveryReceipt | undefined
+  /** In timestamp order: how long the next message waits for earlier ones, in milliseconds. */
+  readonly heldMs?: number | undefined
+  /** With `ack: each`: the number of messages by Raft group, and whether one of them is on its last attempt. */
+  readonly leased?: { readonly counts: ReadonlyMap<number, number>; readonly hasLast: boolean }
+  /** What to wait for when there were no messages. */
+  readonly watch: Watch
+}
+
+/** A way of consuming. It says what a pass asks the partitions for, and what it keeps of their responses. */
+export type Mode = (parts: ModeParts, pass: Pass) => Promise<Delivery>

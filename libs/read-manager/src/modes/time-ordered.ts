@@ -1,0 +1,181 @@
+import type { Arrival, ArrivalsAnswer, ChosenRange } from '@sluice/contracts'
+import { isLastDelivery } from '@sluice/domain'
+import type { PartitionInfo } from '@sluice/metadata'
+import type { Pass } from '../consume/pass.js'
+import type { LeasedMessage } from '../leases/leased-message.js'
+import { LeasedMessages } from './leased-messages.js'
+import type { Mode, ModeParts } from './mode.js'
+import { ReorderingWindow } from './reordering-window.js'
+
+/** A message that can be leased, and its partition. */
+interface Candidate extends Arrival {
+  readonly partition: PartitionInfo
+}
+
+/** Timeout for a partition that has failed recently, in milliseconds. */
+const SUSPECT_MS = 200
+/** Leaders whose clocks differ by less need no correction, in milliseconds. */
+const SKEW_MS = 100
+/** The approximate size of a message in a response, without its own bytes. */
+const OVERHEAD_BYTES = 100
+/** Dead letters that one pass leases. */
+const DEAD_MAX = 100
+/** While messages are held, the partitions are asked again after this time, because a redelivery may be due. In milliseconds. */
+const HELD_MS_MAX = 1000
+
+/**
+ * `ack: each` with `order: time`: asks every partition what it has, chooses in timestamp order, and leases what it chose.
+ * A partition that does not respond in time is left out, and its messages are late.
+ */
+export const timeOrdered: Mode = async (parts, pass) => {
+  const messages = new LeasedMessages(parts, pass)
+  const merge = new Merge(parts, pass, messages)
+  await pass.visitAll(async (partitions) => {
+    // When other workers leased everything that was chosen, there may be more after it.
+    while ((await merge.takeNext(partitions)) === 'taken' && pass.failure === undefined && !pass.isOver);
+  })
+  const delivery = messages.finish()
+  const heldMs = merge.waitMs
+  if (heldMs === undefined || heldMs === 0) return delivery
+  const watch = (wake: () => void): readonly (() => void)[] => {
+    const timer = setTimeout(wake, Math.min(heldMs, HELD_MS_MAX))
+    return [() => clearTimeout(timer)]
+  }
+  return { ...delivery, heldMs, watch }
+}
+
+class Merge {
+  /** How long the next message has to wait for earlier ones, 0 when it need not; `undefined` when there is none. */
+  waitMs: number | undefined
+  readonly #parts: ModeParts
+  readonly #pass: Pass
+  readonly #messages: LeasedMessages
+  readonly #terms: { readonly leaseMs: number; readonly deliveriesMax: number; readonly windowMs: number }
+
+  constructor(parts: ModeParts, pass: Pass, messages: LeasedMessages) {
+    const { leaseMs, deliveriesMax, windowMs } = pass.request.consumer.leases!
+    this.#parts = parts
+    this.#pass = pass
+    this.#messages = messages
+    this.#terms = { leaseMs, deliveriesMax, windowMs: windowMs! }
+  }
+
+  async takeNext(partitions: readonly PartitionInfo[]): Promise<'done' | 'taken'> {
+    const candidates: Candidate[] = []
+    let completeTo = Number.MAX_SAFE_INTEGER
+    let newest = 0
+    const responses = await Promise.all(
+      partitions.map((partition) =>
+        this.#pass.ask(partition, () => this.#arrivals(partition), { delivers: false }),
+      ),
+    )
+    for (const [i, response] of responses.entries()) {
+      if (response === undefined) continue
+      const partition = partitions[i]!
+      for (const arrival of response.arrivals) candidates.push({ ...arrival, partition })
+      completeTo = Math.min(completeTo, response.completeTo)
+      newest = Math.max(newest, response.newest)
+    }
+    const chosen = this.#choose(candidates, completeTo)
+    if (chosen.length === 0) return 'done'
+    const { live, count } = await this.#lease(chosen, newest)
+    for (const { partition, offset, time } of chosen) {
+      // Another worker may have leased it meanwhile.
+      const message = live.get(`${partition.groupId}/${offset}`)
+      if (message === undefined) continue
+      if (time < newest) this.#parts.counts.lateMessages++
+      this.#messages.add(message, time < newest ? ',"late":true' : '')
+      newest = Math.max(newest, time)
+    }
+    return count === 0 ? 'taken' : 'done'
+  }
+
+  async #arrivals({ groupId }: PartitionInfo): Promise<ArrivalsAnswer> {
+    const { partitions, suspects, limits, clock } = this.#parts
+    const pass = this.#pass
+    const { messagesMax, isRetry } = pass.request
+    const { windowMs } = this.#terms
+    // Messages are held for the window anyway.
+    const timeoutMs = suspects.has(groupId) ? SUSPECT_MS : Math.max(limits.partitionTimeoutMs, windowMs)
+    const sentAt = clock.now()
+    const began = clock.monotonic()
+    const response = await partitions.arrivals(
+      groupId,
+      { ...pass.identity, messagesMax, isRetry, windowMs },
+      pass.within(Math.min(timeoutMs, pass.timeLeftMs)),
+    )
+    const halfMs = (clock.monotonic() - began) / 2
+    const skewMs = Math.round(response.now - sentAt - halfMs)
+    return Math.abs(skewMs) > halfMs + SKEW_MS ? shifted(response, skewMs) : response
+  }
+
+  #choose(candidates: readonly Candidate[], completeTo: number): readonly Candidate[] {
+    const { windowMs, deliveriesMax } = this.#terms
+    const window = new ReorderingWindow({ windowMs, messages: candidates, completeTo })
+    const chosen: Candidate[] = []
+    let liveCount = 0
+    let deadCount = 0
+    let { bytesLeft } = this.#pass
+    while (liveCount < this.#pass.room && deadCount < DEAD_MAX && bytesLeft > 0) {
+      const next = window.next()
+      if (next === undefined) break
+      const { deliveries, size } = next
+      const isLast = isLastDelivery(deliveries + 1, deliveriesMax)
+      if (isLast && liveCount > 0) break
+      chosen.push(next)
+      if (deliveries >= deliveriesMax) deadCount++
+      else liveCount++
+      bytesLeft -= size + OVERHEAD_BYTES
+      if (isLast) break
+    }
+    this.waitMs = window.waitMs
+    return chosen
+  }
+
+  /** @returns the messages for the worker by Raft group and offset, and the number of leased ranges, dead letters included */
+  async #lease(
+    chosen: readonly Candidate[],
+    newestBefore: number,
+  ): Promise<{ readonly live: ReadonlyMap<string, LeasedMessage>; readonly count: number }> {
+    const pass = this.#pass
+    const { leaseMs, deliveriesMax } = this.#terms
+    const offsets = new Map(chosen.map(({ partition }) => [partition, [] as number[]]))
+    for (const { partition, offset } of chosen) offsets.get(partition)!.push(offset)
+    const isAlone = chosen.filter(({ deliveries }) => deliveries < deliveriesMax).length === 1
+    const newest = chosen.reduce((max, { time }) => Math.max(max, time), newestBefore)
+    const live = new Map<string, LeasedMessage>()
+    let count = 0
+    const lease = async (partition: PartitionInfo): Promise<void> => {
+      const ranges = rangesOf(offsets.get(partition)!)
+      const request = { ...pass.identity, ranges, newest, isAlone, leaseMs, deliveriesMax }
+      const response = await this.#parts.partitions.leaseChosen(
+        partition.groupId,
+        request,
+        pass.within(pass.timeLeftMs),
+      )
+      count += response.parts.length
+      for (const message of this.#messages.receive(partition, response).live)
+        live.set(`${partition.groupId}/${message.record.offset}`, message)
+    }
+    await Promise.all(
+      Array.from(offsets.keys(), (one) => pass.ask(one, () => lease(one), { delivers: true })),
+    )
+    return { live, count }
+  }
+}
+
+/** Converts a response to the clock of this process, or a leader whose clock is behind would hold back all other partitions. */
+function shifted(response: ArrivalsAnswer, skewMs: number): ArrivalsAnswer {
+  const arrivals = response.arrivals.map((one) => ({ ...one, appendedAt: one.appendedAt - skewMs }))
+  return { ...response, arrivals, completeTo: response.completeTo - skewMs }
+}
+
+function rangesOf(offsets: readonly number[]): readonly ChosenRange[] {
+  const ranges: ChosenRange[] = []
+  for (const offset of offsets.toSorted((a, b) => a - b)) {
+    const last = ranges.at(-1)
+    if (last?.to === offset) ranges[ranges.length - 1] = { ...last, to: offset + 1 }
+    else ranges.push({ from: offset, to: offset + 1 })
+  }
+  return ranges
+}

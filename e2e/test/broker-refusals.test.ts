@@ -1,5 +1,5 @@
 import { rm } from 'node:fs/promises'
-import { FakeBroker } from '@sluice/broker-client/testing'
+import { ScriptedBroker } from '@sluice/broker/testing'
 import { FEATURES } from '@sluice/metadata'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import type { Answer } from '../src/api.js'
@@ -81,7 +81,7 @@ test('a broker of a version that the cluster does not understand, or that does n
   ]
   for (const { protocol, features, code } of versions) {
     const asked: number[] = []
-    const node = new FakeBroker({
+    const node = new ScriptedBroker({
       nodeId: 'waiting',
       clusterId: () => '',
       answer: (method) => {

@@ -2,15 +2,15 @@ import http from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import { encodeJson, type FetchRequest, RpcMethod } from '@sluice/contracts'
+import { ScriptedBroker, TestCluster } from '@sluice/broker/testing'
 import { BrokerError, encodeRecordBatch, toGroupId } from '@sluice/domain'
 import { SeededRandom, systemClock } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { pino } from 'pino'
 import { ClusterClient } from '../src/index.js'
-import { FakeBroker, FakeCluster } from '../src/testing/index.js'
 
 const logger = pino({ level: 'silent' })
-let cluster: FakeCluster
+let cluster: TestCluster
 let client: ClusterClient
 
 function connect(): ClusterClient {
@@ -40,7 +40,7 @@ function createTopic(topic: string, partitions = 1): void {
 }
 
 beforeEach(async () => {
-  cluster = await FakeCluster.start()
+  cluster = await TestCluster.start()
   client = connect()
   await eventually(() => expect(client.metadata.ready).toBe(true))
 })
@@ -381,7 +381,7 @@ describe('activity', () => {
 
 describe('calls to a broker process that is not of this cluster', () => {
   test('nothing listens: BROKER_UNREACHABLE', async () => {
-    const gone = new FakeBroker({ nodeId: 'x', clusterId: () => '', answer: () => new Uint8Array(0) })
+    const gone = new ScriptedBroker({ nodeId: 'x', clusterId: () => '', answer: () => new Uint8Array(0) })
     await gone.start()
     await gone.stop()
     const node = client.node({ host: '127.0.0.1', port: gone.port })
@@ -411,7 +411,7 @@ describe('calls to a broker process that is not of this cluster', () => {
   })
 
   test('something that is no broker answers: BROKER_REFUSED', async () => {
-    const stranger = new FakeBroker({
+    const stranger = new ScriptedBroker({
       nodeId: 'x',
       clusterId: () => 'another',
       answer: () => new TextEncoder().encode('{"hello":1}'),

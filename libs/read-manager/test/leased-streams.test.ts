@@ -85,10 +85,12 @@ test('two streams share the messages, whichever partition they come to', async (
 
 test('a client that lets the time for a message pass gets no others before it connects again', async () => {
   const consumer = await running.register('A', { ack: 'each', lease_ms: 5000 })
-  await publish(running.cluster, { topic: 'A' }, ['a', 'b', 'c'])
+  await publish(running.cluster, { topic: 'A' }, ['a', 'b'])
   const stream = await follow(consumer, '&max_messages=2')
   await next(stream, 2)
   running.cluster.partition('A', 1).aheadMs += 6000
+  // A new message makes the broker look at its clock.
+  await publish(running.cluster, { topic: 'A' }, ['c'])
   expect(await stream.next()).toMatchObject({ event: 'expired' })
   expect(await stream.next()).toBeUndefined()
   expect(await next(await follow(consumer), 3)).toMatchObject([

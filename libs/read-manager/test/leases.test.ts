@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
-import type { ManagerAnswer } from '@sluice/broker-client/testing'
+import type { ManagerAnswer } from '@sluice/broker/testing'
 import { RpcMethod } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { eventually } from '@sluice/foundation/testing'

@@ -1,8 +1,7 @@
 import { createHash } from 'node:crypto'
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import { hashOfKey, newKey } from '@sluice/access'
-import type { ManagerAnswer } from '@sluice/broker-client/testing'
-import { encodeProduceCall, RpcMethod } from '@sluice/contracts'
+import type { ManagerAnswer } from '@sluice/broker/testing'
 import {
   BrokerError,
   encodeRecordBatch,
@@ -73,8 +72,7 @@ async function append(
   const producer = { producerId: nextProducerId++, producerEpoch: 0, baseSequence: 0 }
   const records = withAppendTime(withDedupEntries([record], [{ id, at: Date.now(), first: 0, count: 1 }]))
   const batch = encodeRecordBatch(writer === 'producer' ? { records, ...producer } : { records })
-  const call = encodeProduceCall({ groupId: running.cluster.groupOf(topic, 1), batch })
-  await running.cluster.partition(topic, 1).answer(RpcMethod.PRODUCE, call)
+  await running.cluster.partition(topic, 1).produce(batch)
 }
 
 /** Publishes a message that a new consumer fails on until it is a dead letter, and deregisters that consumer. */
@@ -147,7 +145,7 @@ test('dead letters of version 0.3.0 go back to their own topics from a shared to
 test('a dead letter can be redriven after compaction has removed the headers of its batch', async () => {
   await fail('orders', 'real')
   const compacted = running.cluster.partition('dead', 1).records().map(withoutBatchHeaders)
-  running.cluster.partition('dead', 1).trim(1)
+  await running.cluster.partition('dead', 1).trim(1)
   await publish(running.cluster, { topic: 'dead' }, compacted)
   expect((await redrive()).body).toMatchObject({ moved: 1, skipped: 0, left: 0 })
   expect(running.cluster.partition('orders', 1).records().map(withoutBatchHeaders)[1]!.headers).toEqual([])

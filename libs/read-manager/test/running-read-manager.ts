@@ -1,10 +1,4 @@
-import {
-  type FakeCluster,
-  type ManagerAnswer,
-  runManager,
-  type RunningManager,
-} from '@sluice/broker-client/testing'
-import { encodeProduceCall, RpcMethod } from '@sluice/contracts'
+import { type TestCluster, type ManagerAnswer, runManager, type RunningManager } from '@sluice/broker/testing'
 import { encodeRecordBatch, type RecordData } from '@sluice/domain'
 import { eventually } from '@sluice/foundation/testing'
 import { type ReadManager, startReadManager } from '../src/app.js'
@@ -16,10 +10,10 @@ export interface Running extends RunningManager<ReadManager> {
   consume(consumerId: number, topic: string, more?: Record<string, unknown>): Promise<ManagerAnswer>
 }
 
-/** A read manager in front of a fake cluster, ready to serve. */
+/** A read manager in front of a test cluster, ready to serve. */
 export async function runReadManager(
   env: Record<string, string> = {},
-  shared?: FakeCluster,
+  shared?: TestCluster,
 ): Promise<Running> {
   const running = await runManager(
     (found, dependencies) =>
@@ -43,9 +37,9 @@ export async function runReadManager(
   }
 }
 
-/** Stores messages in a partition of the fake cluster. */
+/** Stores messages in a partition of the test cluster. */
 export async function publish(
-  cluster: FakeCluster,
+  cluster: TestCluster,
   place: { readonly topic: string; readonly partition?: number },
   messages: readonly (string | Partial<RecordData>)[],
 ): Promise<void> {
@@ -56,9 +50,5 @@ export async function publish(
     headers: [],
     ...(typeof message === 'string' ? {} : message),
   }))
-  const groupId = cluster.groupOf(place.topic, place.partition ?? 1)
-  const batch = encodeRecordBatch({ records })
-  await cluster
-    .partition(place.topic, place.partition ?? 1)
-    .answer(RpcMethod.PRODUCE, encodeProduceCall({ groupId, batch }))
+  await cluster.partition(place.topic, place.partition ?? 1).produce(encodeRecordBatch({ records }))
 }

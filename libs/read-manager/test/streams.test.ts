@@ -73,7 +73,7 @@ test('a stream says what was deleted, and why it ends', async () => {
   const consumer = await running.register('A', { ack: 'manual' })
   await publish(running.cluster, { topic: 'A' }, ['a'])
   await publish(running.cluster, { topic: 'A' }, ['b'])
-  running.cluster.partition('A', 1).trim(1)
+  await running.cluster.partition('A', 1).trim(1)
   const stream = await follow(consumer, '1.0,2.0')
   await stream.next()
   expect(await stream.next()).toMatchObject({ event: 'skipped', data: '{"A.1":1}' })

@@ -1,11 +1,11 @@
 import { afterEach, expect, test } from '@jest/globals'
-import { FakeCluster } from '@sluice/broker-client/testing'
+import { TestCluster } from '@sluice/broker/testing'
 import { RpcMethod } from '@sluice/contracts'
 import { type Running, runWriteManager } from './running-write-manager.js'
 
 let running: Running
 /** A cluster that a test started itself, which stopping the manager leaves running. */
-let cluster: FakeCluster | undefined
+let cluster: TestCluster | undefined
 
 afterEach(async () => {
   await running.stop()
@@ -64,7 +64,7 @@ test('a repeated call is told that the quorum has its message, because it waited
 })
 
 test('while brokers of the previous version may be there, calls wait for the quorum and say so', async () => {
-  cluster = await FakeCluster.start(3, { featureLevel: 3 })
+  cluster = await TestCluster.start(3, { featureLevel: 3 })
   running = await runWriteManager({}, cluster)
   const produce = await produceTo('A')
   expect(await produce({ acks: 'leader' })).toMatchObject({ status: 200, body: { durability: 'quorum' } })

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
-import { FakeCluster } from '@sluice/broker-client/testing'
+import { TestCluster } from '@sluice/broker/testing'
 import { RpcMethod } from '@sluice/contracts'
 import { Closers, type Deferred, deferred, SeededRandom, systemClock } from '@sluice/foundation'
 import { pino } from 'pino'
@@ -19,7 +19,7 @@ test.each([
   ['/brokers', { message: '3 brokers' }],
   ['/settings', { dead_after_ms: deadAfterMs }],
 ])('GET %s waits for the metadata in a manager that has just started', async (url, expected) => {
-  const cluster = await FakeCluster.start(3, { deadAfterMs })
+  const cluster = await TestCluster.start(3, { deadAfterMs })
   closers.add('cluster', () => cluster.close())
   const metadata: Deferred<void> = deferred()
   cluster.script = async ({ method }, next) => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
-import { FakeCluster } from '@sluice/broker-client/testing'
+import { TestCluster } from '@sluice/broker/testing'
 import { RpcMethod } from '@sluice/contracts'
 import { BrokerError, toTopicName } from '@sluice/domain'
 import { eventually } from '@sluice/foundation/testing'
@@ -17,7 +17,7 @@ let second: Running
 let producer: number
 
 async function start(featureLevel = FEATURES.max): Promise<void> {
-  const cluster = await FakeCluster.start(3, { featureLevel })
+  const cluster = await TestCluster.start(3, { featureLevel })
   first = await runWriteManager(
     { SLUICE_PRODUCE_TIMEOUT_MS: '2000', WRITE_MANAGER_ID: 'write-manager-1' },
     cluster,

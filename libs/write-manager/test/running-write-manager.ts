@@ -1,4 +1,4 @@
-import { type FakeCluster, runManager, type RunningManager } from '@sluice/broker-client/testing'
+import { type TestCluster, runManager, type RunningManager } from '@sluice/broker/testing'
 import { startWriteManager, type WriteManager } from '../src/app.js'
 import { readWriteManagerConfig } from '../src/config.js'
 
@@ -7,10 +7,10 @@ export interface Running extends RunningManager<WriteManager> {
   register(topic: string): Promise<number>
 }
 
-/** A write manager in front of a fake cluster, ready to serve. */
+/** A write manager in front of a test cluster, ready to serve. */
 export async function runWriteManager(
   env: Record<string, string> = {},
-  shared?: FakeCluster,
+  shared?: TestCluster,
 ): Promise<Running> {
   const running = await runManager(
     (found, dependencies) =>

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
-import { FakeBroker, FakeCluster } from '@sluice/broker-client/testing'
+import { ScriptedBroker, TestCluster } from '@sluice/broker/testing'
 import { decodeJson, encodeJson, RpcMethod } from '@sluice/contracts'
 import { BrokerError, toTopicName } from '@sluice/domain'
 import { delay, SeededRandom, systemClock } from '@sluice/foundation'
@@ -210,7 +210,7 @@ describe('topics and producers', () => {
   })
 
   test('below the level that can name the topic a deletion is said once', async () => {
-    const cluster = await FakeCluster.start(3, { featureLevel: REPEATED_DELETION_LEVEL - 1 })
+    const cluster = await TestCluster.start(3, { featureLevel: REPEATED_DELETION_LEVEL - 1 })
     const older = await runWriteManager({}, cluster)
     try {
       await older.call('POST', '/topics', { name: 'A' })
@@ -297,7 +297,7 @@ describe('topics and producers', () => {
   test('a message goes elsewhere when its partition was closed before this manager heard of it', async () => {
     const producer = await running.register('A')
     await running.call('POST', '/partition', { topic_name: 'A' })
-    running.cluster.partition('A', 2).closeForGood()
+    await running.cluster.partition('A', 2).closeForGood()
     const message = { producer_id: producer, topic_name: 'A', message: 'm' }
     const close = { kind: 'close-partition', at: Date.now(), topic: 'A' } as const
     running.cluster.script = (call, carryOut) => {
@@ -515,7 +515,7 @@ describe('health', () => {
 
 describe('POST /broker', () => {
   let joins: unknown[]
-  let node: FakeBroker
+  let node: ScriptedBroker
   let info: Record<string, unknown>
   let joinFailures: number
 
@@ -532,7 +532,7 @@ describe('POST /broker', () => {
       groups: 0,
       led: 0,
     }
-    node = new FakeBroker({
+    node = new ScriptedBroker({
       nodeId: 'waiting',
       clusterId: () => String(info['clusterId']),
       answer: (method, payload) => {

@@ -1,13 +1,13 @@
-import { FakeCluster } from '@sluice/broker-client/testing'
+import { TestCluster } from '@sluice/broker/testing'
 import { decodeProduceCall, encodeProduceAnswer, RpcMethod } from '@sluice/contracts'
 import { readBatchHeader } from '@sluice/domain'
 
 /** A broker that takes every batch and forgets it, so that only the write manager in front of it works. */
 
-const cluster = await FakeCluster.start(1)
+const cluster = await TestCluster.start(1)
 const ends = new Map<number, number>()
 cluster.script = ({ method, payload }, next) => {
-  // The fake remembers its calls, for tests.
+  // The cluster remembers its calls, for tests.
   cluster.calls.length = 0
   if (method !== RpcMethod.PRODUCE) return next()
   const { groupId, batch } = decodeProduceCall(payload)

@@ -5,15 +5,11 @@ import { BrokerError } from '@sluice/domain'
 import { messageOf } from '@sluice/foundation'
 import { type RpcPeer, RpcServer } from '@sluice/rpc'
 
-export type FakeAnswer = (
-  method: number,
-  payload: Uint8Array,
-  peer: RpcPeer,
-) => Uint8Array | Promise<Uint8Array>
+type ScriptedAnswer = (method: number, payload: Uint8Array, peer: RpcPeer) => Uint8Array | Promise<Uint8Array>
 
 /** A process that speaks to managers over the real wire and answers as it is told. */
-export class FakeBroker {
-  readonly #answer: FakeAnswer
+export class ScriptedBroker {
+  readonly #answer: ScriptedAnswer
   readonly #clusterId: () => string
   readonly #nodeId: string
   #http: Server | undefined
@@ -23,7 +19,7 @@ export class FakeBroker {
   constructor(parts: {
     readonly nodeId: string
     readonly clusterId: () => string
-    readonly answer: FakeAnswer
+    readonly answer: ScriptedAnswer
   }) {
     this.#nodeId = parts.nodeId
     this.#clusterId = parts.clusterId

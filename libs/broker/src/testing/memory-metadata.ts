@@ -7,7 +7,7 @@ import {
 } from '@sluice/metadata'
 
 /** The replicated metadata in memory: one log, every command committed at once. */
-export class FakeMetadata {
+export class MemoryMetadata {
   readonly state = new MetadataState()
   readonly log: (readonly [number, MetadataCommand])[] = []
   readonly #waiters = new Set<() => void>()

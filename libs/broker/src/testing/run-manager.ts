@@ -2,7 +2,7 @@ import { undocumented } from '@sluice/contracts/testing'
 import { type Clock, Closers, type Random, SeededRandom, systemClock } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { type Logger, pino } from 'pino'
-import { FakeCluster } from './fake-cluster.js'
+import { TestCluster } from './test-cluster.js'
 
 export interface ManagerAnswer {
   readonly status: number
@@ -30,7 +30,7 @@ interface Manager {
 type ManagerMethod = 'GET' | 'POST' | 'PATCH' | 'DELETE'
 
 export interface RunningManager<M extends Manager> {
-  readonly cluster: FakeCluster
+  readonly cluster: TestCluster
   readonly manager: M
   /** Fails when a successful answer is not as the OpenAPI document says. */
   readonly call: (
@@ -43,7 +43,7 @@ export interface RunningManager<M extends Manager> {
 }
 
 /**
- * Runs a manager in front of a fake cluster, until it is ready to serve.
+ * Runs a manager in front of a test cluster, until it is ready to serve.
  * @param start is given the settings that let the manager find the cluster
  * @param shared a cluster that the caller stops
  */
@@ -52,10 +52,10 @@ export async function runManager<M extends Manager>(
     env: Record<string, string>,
     dependencies: { readonly clock: Clock; readonly random: Random; readonly logger: Logger },
   ) => Promise<M>,
-  shared?: FakeCluster,
+  shared?: TestCluster,
 ): Promise<RunningManager<M>> {
   const closers = new Closers()
-  const cluster = shared ?? (await FakeCluster.start())
+  const cluster = shared ?? (await TestCluster.start())
   if (shared === undefined) closers.add('cluster', () => cluster.close())
   const manager = await start(
     {

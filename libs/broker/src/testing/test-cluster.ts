@@ -1,13 +1,13 @@
+import type { BrokerAddress } from '@sluice/broker-client'
 import { type ClusterSettings, DEFAULT_SETTINGS } from '@sluice/metadata'
 import { decodeJson, encodeJson, RpcMethod } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { BUILD_VERSION } from '@sluice/foundation'
-import type { BrokerAddress } from '../broker-address.js'
-import { FakeBroker } from './fake-broker.js'
-import { FakeMetadata } from './fake-metadata.js'
-import { FakePartition } from './fake-partition.js'
+import { ScriptedBroker } from './scripted-broker.js'
+import { MemoryMetadata } from './memory-metadata.js'
+import { type MemoryPartition, MemoryPartitions } from './memory-partitions.js'
 
-export interface FakeCall {
+interface BrokerCall {
   readonly method: number
   readonly brokerId: number
   readonly payload: Uint8Array
@@ -15,28 +15,31 @@ export interface FakeCall {
 
 /** Stands between a call and its answer: may fail before or after `next` has carried the call out. */
 export type Script = (
-  call: FakeCall,
+  call: BrokerCall,
   next: () => Uint8Array | Promise<Uint8Array>,
 ) => Uint8Array | Promise<Uint8Array>
 
-/** A cluster's brokers as managers see them over the wire, with one memory behind them. */
-export class FakeCluster {
-  readonly clusterId = 'fake-cluster'
-  readonly metadata = new FakeMetadata()
+/**
+ * A cluster in this process, for tests of managers. Its brokers listen on the real wire and share one set of real partitions.
+ * Tests choose which broker leads, and inject faults with a script.
+ */
+export class TestCluster {
+  readonly clusterId = 'test-cluster'
+  readonly metadata = new MemoryMetadata()
   /** Every call in the order of arrival. */
-  readonly calls: FakeCall[] = []
+  readonly calls: BrokerCall[] = []
   /** What managers reported of who was active. */
   readonly activity: unknown[] = []
   metadataLeader = 1
   script: Script = (_call, next) => next()
-  readonly #brokers = new Map<number, FakeBroker>()
-  readonly #partitions = new Map<number, FakePartition>()
+  readonly #brokers = new Map<number, ScriptedBroker>()
+  readonly #partitions = new MemoryPartitions(this.metadata.state)
   readonly #leaders = new Map<number, number>()
 
-  static async start(brokerCount = 3, settings: Partial<ClusterSettings> = {}): Promise<FakeCluster> {
-    const cluster = new FakeCluster()
+  static async start(brokerCount = 3, settings: Partial<ClusterSettings> = {}): Promise<TestCluster> {
+    const cluster = new TestCluster()
     for (let id = 1; id <= brokerCount; id++) {
-      const broker = new FakeBroker({
+      const broker = new ScriptedBroker({
         nodeId: `broker-${id}`,
         clusterId: () => cluster.clusterId,
         answer: (method, payload) => cluster.#answer({ method, brokerId: id, payload }),
@@ -63,13 +66,13 @@ export class FakeCluster {
     return Array.from(this.#brokers.values(), ({ port }) => ({ host: '127.0.0.1', port }))
   }
 
-  broker(id: number): FakeBroker {
+  broker(id: number): ScriptedBroker {
     return this.#brokers.get(id)!
   }
 
   /** The partition `orders.1` and so on. */
-  partition(topic: string, number = 1): FakePartition {
-    return this.#partition(this.groupOf(topic, number))
+  partition(topic: string, number = 1): MemoryPartition {
+    return this.#partitions.get(this.groupOf(topic, number))!
   }
 
   groupOf(topic: string, number = 1): number {
@@ -85,22 +88,22 @@ export class FakeCluster {
   }
 
   /** Calls of one kind so far. */
-  callsOf(method: number): readonly FakeCall[] {
+  callsOf(method: number): readonly BrokerCall[] {
     return this.calls.filter((call) => call.method === method)
   }
 
   async close(): Promise<void> {
     this.metadata.close()
-    for (const partition of this.#partitions.values()) partition.close()
+    this.#partitions.close()
     await Promise.all(Array.from(this.#brokers.values(), (broker) => broker.stop()))
   }
 
-  #answer(call: FakeCall): Uint8Array | Promise<Uint8Array> {
+  #answer(call: BrokerCall): Uint8Array | Promise<Uint8Array> {
     this.calls.push(call)
     return this.script(call, () => this.#carryOut(call))
   }
 
-  #carryOut({ method, payload, brokerId }: FakeCall): Uint8Array | Promise<Uint8Array> {
+  #carryOut({ method, payload, brokerId }: BrokerCall): Uint8Array | Promise<Uint8Array> {
     switch (method) {
       case RpcMethod.META_FOLLOW:
         return this.metadata.answerFollow(payload)
@@ -125,10 +128,14 @@ export class FakeCluster {
           groups: 0,
           led: 0,
         })
+      case RpcMethod.FIND_DEAD:
+        return this.#partitions.answer(method, payload)
       default: {
         const groupId = new DataView(payload.buffer, payload.byteOffset).getUint32(0, true)
+        const partition = this.#partitions.get(groupId)
+        if (partition === undefined) return this.#partitions.answer(method, payload)
         this.#leads(this.leaderOf(groupId), brokerId)
-        return this.#partition(groupId).answer(method, payload)
+        return partition.leader().then(() => this.#partitions.answer(method, payload))
       }
     }
   }
@@ -140,16 +147,5 @@ export class FakeCluster {
         leaderId,
         outcome: 'no',
       })
-  }
-
-  #partition(groupId: number): FakePartition {
-    const known = this.#partitions.get(groupId)
-    if (known !== undefined) return known
-    const partition = new FakePartition(() => {
-      const { state } = this.metadata
-      return state.partitionsOf(state.partitionByGroup(groupId)!.topic).map(({ number }) => number)
-    })
-    this.#partitions.set(groupId, partition)
-    return partition
   }
 }

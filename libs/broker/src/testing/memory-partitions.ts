@@ -1,0 +1,164 @@
+import { setImmediate } from 'node:timers/promises'
+import { decodeRecords, readBatchHeader, type StoredRecord } from '@sluice/domain'
+import { type Clock, SeededRandom, systemClock } from '@sluice/foundation'
+import type { MetadataState, PartitionInfo } from '@sluice/metadata'
+import { DuplicateBudget, RecentBudget } from '@sluice/partition'
+import { type NodeId, type RaftGroupId, RaftHost, VolatileStore } from '@sluice/raft'
+import { BrokerCalls } from '../broker-calls.js'
+import { ConsumerFetches } from '../partition/consumer-fetches.js'
+import { EarlyAnswers } from '../partition/early-answers.js'
+import { LeaderCounts } from '../partition/leader-counts.js'
+import { PageCache } from '../partition/page-cache.js'
+import { PartitionReader } from '../partition/partition-reader.js'
+import { PartitionReplica } from '../partition/partition-replica.js'
+
+const NODE = 1 as NodeId
+/** Large enough that no batch leaves memory. */
+const BYTES_MAX = 1024 ** 3
+
+const noDatabase = (): Promise<never> => Promise.reject(new Error('A test cluster has no database.'))
+
+/** The real broker code for the partitions of a test cluster. Each is a Raft group of one replica, with its log in memory. */
+export class MemoryPartitions {
+  readonly #state: MetadataState
+  readonly #partitions = new Map<number, MemoryPartition>()
+  readonly #calls: BrokerCalls
+  readonly #host = new RaftHost({
+    nodeId: NODE,
+    store: new VolatileStore(),
+    transport: { send: () => false },
+    random: new SeededRandom(1),
+    onFatal: (error) => {
+      throw error
+    },
+  })
+
+  constructor(state: MetadataState) {
+    this.#state = state
+    // Nothing is flushed, so the database is empty.
+    const reader = new PartitionReader({
+      readBatches: noDatabase,
+      offsetAtTime: () => Promise.resolve(undefined),
+    })
+    const parts = {
+      replicas: {
+        get: (groupId: number) => this.get(groupId)?.replica,
+        all: () => Array.from(this.#partitions.values(), ({ replica }) => replica).values(),
+      },
+      fetches: new ConsumerFetches(reader, (consumerId) => state.wasDeregistered(consumerId)),
+      clock: systemClock,
+      metadata: { state },
+      isGone: (groupId: number) => state.wasRemoved(groupId),
+    }
+    // Requests for partitions use no other parts.
+    this.#calls = new BrokerCalls(parts as unknown as ConstructorParameters<typeof BrokerCalls>[0])
+    this.#host.start()
+  }
+
+  /** Opens the partition at its first use. @returns `undefined` when the metadata has no such partition */
+  get(groupId: number): MemoryPartition | undefined {
+    const info = this.#state.partitionByGroup(groupId)
+    if (info === undefined) return undefined
+    const partition = this.#partitions.get(groupId) ?? new MemoryPartition(this.#host, info, this.#state)
+    this.#partitions.set(groupId, partition)
+    return partition
+  }
+
+  answer(method: number, payload: Uint8Array): Promise<Uint8Array> {
+    return this.#calls.answer(method, payload)
+  }
+
+  close(): void {
+    this.#host.stop()
+    for (const partition of this.#partitions.values()) partition.close()
+  }
+}
+
+/** One partition of a test cluster, with what tests need to inspect and to change it. */
+export class MemoryPartition {
+  readonly replica: PartitionReplica
+  /** How far its clock is ahead, in milliseconds: leases expire sooner. */
+  aheadMs = 0
+  #isClosed = false
+
+  constructor(host: RaftHost, info: PartitionInfo, state: MetadataState) {
+    const clock: Clock = { now: () => Date.now() + this.aheadMs, monotonic: () => systemClock.monotonic() }
+    this.replica = new PartitionReplica({
+      info,
+      snapshot: undefined,
+      limits: {
+        unflushedBytesMax: BYTES_MAX,
+        recent: new RecentBudget({ bytesMax: BYTES_MAX, heldBytesMax: BYTES_MAX }),
+        duplicates: new DuplicateBudget(),
+        pages: new PageCache({ bytesMax: BYTES_MAX }),
+        earlyAnswers: new EarlyAnswers({ bytesMax: BYTES_MAX }),
+        counts: new LeaderCounts(),
+        clock,
+        featureLevel: () => state.settings.featureLevel,
+        diskShortage: () => undefined,
+      },
+      owner: { dirty: () => undefined, backlogBytes: () => 0, exclusively: (_replica, run) => run() },
+      snapshots: { open: noDatabase, restore: noDatabase },
+    })
+    const id = info.groupId as number as RaftGroupId
+    const uuid = new Uint8Array(16)
+    this.replica.attach(
+      host.openGroup({ id, uuid, name: info.name, voters: [NODE], applied: 0, machine: this.replica }),
+    )
+    this.replica.group.campaign()
+  }
+
+  get end(): number {
+    return this.replica.nextOffset
+  }
+
+  /** Resolves once the replica has won its election. */
+  async leader(): Promise<PartitionReplica> {
+    while (!this.replica.isLeading && !this.#isClosed) await setImmediate()
+    return this.replica
+  }
+
+  /** The stored messages. */
+  records(): readonly StoredRecord[] {
+    return this.#batches().flatMap((batch) => decodeRecords(batch))
+  }
+
+  /** The headers of the stored batches. */
+  headers(): readonly ReturnType<typeof readBatchHeader>[] {
+    return this.#batches().map((batch) => readBatchHeader(batch))
+  }
+
+  cursor(consumerId: number): number {
+    return this.replica.committedUnread(consumerId).position
+  }
+
+  async produce(batch: Uint8Array): Promise<void> {
+    await (await this.leader()).produce(batch)
+  }
+
+  /** Deletes everything before `logStart`, as retention does. */
+  async trim(logStart: number): Promise<void> {
+    await (await this.leader()).trim(logStart)
+  }
+
+  /** Makes the partition reject messages permanently. */
+  async closeForGood(): Promise<void> {
+    await (await this.leader()).closeForGood()
+  }
+
+  /** Inverts a byte of a stored batch, so that its checksum fails. A second call repairs it. */
+  corrupt(batchNumber: number): void {
+    const batch = this.#batches()[batchNumber]!
+    batch[batch.length - 1]! ^= 0xff
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.replica.close()
+  }
+
+  #batches(): readonly Uint8Array[] {
+    const { recent, logStart, nextOffset } = this.replica
+    return recent.read(logStart, BYTES_MAX, nextOffset)?.map(({ bytes }) => bytes) ?? []
+  }
+}

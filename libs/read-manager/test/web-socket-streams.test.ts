@@ -148,8 +148,20 @@ test('others have the messages at once when a client closes its stream, and not 
   await closed.next()
   expect(await closed.next()).toMatchObject({ message: 'b' })
   closed.socket.close()
-  expect((await take(5000)).body['messages']).toMatchObject([{ message: 'b', delivery_count: 2 }])
+  expect((await take(5000)).body['messages']).toMatchObject([{ message: 'b', delivery_count: 1 }])
   expect((await take(0)).body['messages']).toEqual([])
+})
+
+test('a client releases a message without using up an attempt', async () => {
+  const consumer = await running.register('A', { ack: 'each', lease_ms: 7000 })
+  await publish(running.cluster, { topic: 'A' }, ['a'])
+  const client = new Client(`consumer_id=${consumer}`)
+  await client.next()
+  const release = [(await client.next())['ack_id']]
+  client.send({ release })
+  const texts = [await client.next(), await client.next()]
+  expect(texts).toContainEqual({ status: 'success', release })
+  expect(texts).toContainEqual(expect.objectContaining({ message: 'a', delivery_count: 1, lease_ms: 7000 }))
 })
 
 test('a consumer with a position acknowledges up to a message', async () => {

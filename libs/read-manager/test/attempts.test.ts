@@ -1,0 +1,212 @@
+import { afterEach, describe, expect, test } from '@jest/globals'
+import { type ManagerAnswer, TestCluster } from '@sluice/broker/testing'
+import { decodeLeaseCall, encodeLeaseAnswer, type LeaseAnswer, RpcMethod } from '@sluice/contracts'
+import { BrokerError } from '@sluice/domain'
+import { Closers } from '@sluice/foundation'
+import { eventually } from '@sluice/foundation/testing'
+import { DELIVERY_STATES_LEVEL } from '@sluice/metadata'
+import { publish, type Running, runReadManager } from './running-read-manager.js'
+
+interface Delivered {
+  readonly message: string
+  readonly ack_id: string
+  readonly headers: Readonly<Record<string, string>>
+}
+
+let closers: Closers
+let running: Running
+let consumer: number
+
+afterEach(() => closers.closeAll())
+
+/** Starts a cluster with the topic `A` of two partitions, and registers a consumer with `ack: each`. */
+async function start(settings: object = {}, featureLevel = DELIVERY_STATES_LEVEL): Promise<void> {
+  closers = new Closers()
+  const cluster = await TestCluster.start(3, { featureLevel })
+  closers.add('cluster', () => cluster.close())
+  running = await runReadManager({ SLUICE_CONSUME_TIMEOUT_MS: '1000' }, cluster)
+  closers.add('manager', () => running.stop())
+  await running.createTopic('A', 2)
+  consumer = await running.register('A', { ack: 'each', deliveries_max: 2, ...settings })
+}
+
+async function take(count = 10, more: object = {}): Promise<readonly Delivered[]> {
+  const { body } = await running.consume(consumer, 'A', { max_messages: count, ...more })
+  return body['messages'] as readonly Delivered[]
+}
+
+function settle(how: string, messages: readonly Delivered[], more: object = {}): Promise<ManagerAnswer> {
+  const ack_ids = messages.map(({ ack_id }) => ack_id)
+  return running.call('POST', `/consumer/${how}`, { consumer_id: consumer, topic: 'A', ack_ids, ...more })
+}
+
+const lag = async (): Promise<unknown> =>
+  (await running.call('GET', `/consumer/lag?consumer_id=${consumer}&topic=A`)).body
+
+/** Waits for dead letters, without a consume request for `A`. */
+function deadLetters(count: number): Promise<readonly Delivered[]> {
+  return eventually(async () => {
+    const reader = await running.register('A.dead')
+    const { body } = await running.consume(reader, 'A.dead', { max_messages: 1000 })
+    expect(body).toMatchObject({ count })
+    return body['messages'] as readonly Delivered[]
+  })
+}
+
+describe('attempts', () => {
+  test('a release does not use up an attempt, and the final attempt is marked', async () => {
+    await start({ lease_ms: 7000 })
+    await publish(running.cluster, { topic: 'A' }, ['a'])
+    for (let i = 0; i < 3; i++)
+      expect((await settle('release', await take())).body).toMatchObject({ released: 1 })
+    const first = await take()
+    expect(first).toMatchObject([{ delivery_count: 1 }])
+    expect(first[0]).not.toHaveProperty('last_attempt')
+    await settle('nack', first)
+    const { body } = await running.consume(consumer, 'A')
+    expect(body).toMatchObject({ delivery_count: 2, last_attempt: true, lease_ms: 7000 })
+    expect((await settle('release', first)).body).toMatchObject({ code: 'LEASE_EXPIRED' })
+    expect((await running.consume(consumer, 'A', { max_messages: 1 })).body).toMatchObject({
+      count: 0,
+      lease_ms: 7000,
+    })
+  })
+
+  test('a nack of the final attempt moves the message without its backoff', async () => {
+    await start({ deliveries_max: 1, retry_delay_ms: 3_600_000 })
+    await publish(running.cluster, { topic: 'A' }, ['a'])
+    await settle('nack', await take(), { error: 'no paper', stack: 's'.repeat(5000) })
+    const [letter] = await deadLetters(1)
+    expect(letter!.headers).toMatchObject({
+      'dead-letter-error': 'no paper',
+      'dead-letter-stack': 's'.repeat(4000),
+    })
+  })
+
+  test('a nack with dead_letter gives messages no further attempt, and they keep their order', async () => {
+    await start({ deliveries_max: 5 })
+    const texts = Array.from({ length: 120 }, (_, i) => `m${i}`)
+    await publish(running.cluster, { topic: 'A' }, texts)
+    await settle('nack', await take(1000), { dead_letter: true })
+    const letters = await deadLetters(texts.length)
+    expect(letters.map(({ message }) => message)).toEqual(texts)
+    expect(letters[0]!.headers).toMatchObject({ 'dead-letter-deliveries': '1' })
+    await eventually(async () => expect(await lag()).toMatchObject({ lag: 0 }))
+  })
+
+  test.each(['any', 'time'])(
+    'with order %s, a message whose last lease expired is moved although no consumer polls',
+    async (order) => {
+      await start({ deliveries_max: 1, order, ...(order === 'time' ? { window_ms: 1 } : {}) })
+      await publish(running.cluster, { topic: 'A' }, ['a'])
+      expect(await take(1, { wait_ms: 5000 })).toHaveLength(1)
+      running.cluster.partition('A').aheadMs += 60_000
+      expect(await deadLetters(1)).toMatchObject([{ message: 'a' }])
+    },
+  )
+
+  test('with on_dead_letter: block, a dead letter keeps blocking its key after the move', async () => {
+    await start({ order: 'key', on_dead_letter: 'block' })
+    const keyed = (key: string, value: string) => ({ key: Buffer.from(key), value: Buffer.from(value) })
+    await publish(running.cluster, { topic: 'A' }, [keyed('k', 'a'), keyed('k', 'b'), keyed('other', 'c')])
+    await settle('nack', await take(1), { dead_letter: true })
+    await deadLetters(1)
+    await eventually(async () => expect(await lag()).toMatchObject({ parked: 1 }))
+    expect(await take()).toMatchObject([{ message: 'c' }])
+  })
+
+  test.each([
+    [{ stack: 1 }, 'stack'],
+    [{ dead_letter: 'yes' }, 'dead_letter'],
+  ])('a nack with %j is rejected and changes nothing', async (fields, field) => {
+    await start()
+    await publish(running.cluster, { topic: 'A' }, ['a'])
+    expect((await settle('nack', await take(), fields)).body).toMatchObject({
+      code: 'INVALID_REQUEST',
+      field,
+    })
+    expect(await lag()).toMatchObject({ leased: 1 })
+  })
+
+  test('below their feature level, release and dead_letter are rejected, and a poll moves dead letters', async () => {
+    await start({ deliveries_max: 1 }, DELIVERY_STATES_LEVEL - 1)
+    await publish(running.cluster, { topic: 'A' }, ['a'])
+    const messages = await take()
+    const unsupported = { status: 501, body: { code: 'UNSUPPORTED_VERSION', outcome: 'no' } }
+    expect(await settle('release', messages)).toMatchObject(unsupported)
+    expect(await settle('nack', messages, { dead_letter: true })).toMatchObject(unsupported)
+    expect((await settle('nack', messages, { stack: 'ignored' })).status).toBe(200)
+    expect(await take()).toEqual([])
+    expect(await deadLetters(1)).toMatchObject([{ message: 'a' }])
+  })
+})
+
+test('the lag counts messages by state, unless a broker is too old for that', async () => {
+  await start({ group: 'g' })
+  await publish(running.cluster, { topic: 'A', partition: 1 }, ['a', 'b', 'c', 'd'])
+  await publish(running.cluster, { topic: 'A', partition: 2 }, ['x'])
+  await settle('nack', (await take(3)).slice(2), { delay_ms: 60_000 })
+  const counts = { undelivered: 2, leased: 2, backing_off: 1, blocked: 0, parked: 0 }
+  const expected = {
+    ...counts,
+    partitions: [
+      { ...counts, undelivered: 1 },
+      { undelivered: 1, leased: 0 },
+    ],
+  }
+  expect(await lag()).toMatchObject(expected)
+  expect((await running.call('GET', '/groups/g')).body).toMatchObject({ topics: [expected] })
+  running.cluster.script = ({ method }, next) => {
+    if (method !== RpcMethod.LEASE_COUNTS) return next()
+    throw new BrokerError('UNSUPPORTED_VERSION', 'no such request', { outcome: 'no' })
+  }
+  expect(Object.keys((await lag()) as object)).toEqual(['status', 'lag', 'partitions'])
+})
+
+describe('a lease response without messages', () => {
+  /** Replaces the next lease responses of partition `A.1`. */
+  function respondWith(details: Partial<LeaseAnswer>, times: number): void {
+    let left = times
+    running.cluster.script = ({ method, payload }, next) => {
+      const isFirst =
+        method === RpcMethod.LEASE && decodeLeaseCall(payload).groupId === running.cluster.groupOf('A')
+      if (!isFirst || left-- <= 0) return next()
+      return encodeLeaseAnswer({ parts: [], skipped: 0, lastWaits: false, batches: [], ...details })
+    }
+  }
+
+  test('with hasMore is followed by further requests, and the skipped counts add up', async () => {
+    await start()
+    await publish(running.cluster, { topic: 'A' }, ['a'])
+    respondWith({ hasMore: true, skipped: 2 }, 3)
+    expect((await running.consume(consumer, 'A')).body).toMatchObject({ message: 'a', skipped: { 'A.1': 6 } })
+  })
+
+  test('with hasMore holds up no other partition, and never counts as empty', async () => {
+    await start()
+    respondWith({ hasMore: true }, Infinity)
+    const taking = take()
+    await eventually(() => expect(running.cluster.callsOf(RpcMethod.LEASE).length).toBeGreaterThan(4))
+    await publish(running.cluster, { topic: 'A', partition: 2 }, ['x'])
+    expect(await taking).toMatchObject([{ message: 'x' }])
+    expect((await running.consume(consumer, 'A')).body).toMatchObject({ code: 'TIMEOUT', retriable: true })
+  })
+
+  test.each([
+    ['an empty list', { max_messages: 1 }, { count: 0 }],
+    ['NO_MESSAGES', {}, { code: 'NO_MESSAGES' }],
+  ])('with a skipped count ends a long poll with %s', async (_name, fields, expected) => {
+    await start()
+    respondWith({ skipped: 3 }, 1)
+    const { body } = await running.consume(consumer, 'A', { wait_ms: 5000, ...fields })
+    expect(body).toMatchObject({ ...expected, skipped: { 'A.1': 3 } })
+  })
+
+  test('with a skipped count is reported although another partition fails', async () => {
+    await start()
+    respondWith({ skipped: 3 }, 1)
+    running.cluster.moveLeader(running.cluster.groupOf('A', 2), 99)
+    const { body } = await running.consume(consumer, 'A', { max_messages: 1 })
+    expect(body).toMatchObject({ code: 'NO_QUORUM', skipped: { 'A.1': 3 } })
+  })
+})

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto'
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import { hashOfKey, newKey } from '@sluice/access'
 import type { ManagerAnswer } from '@sluice/broker/testing'
+import { RpcMethod } from '@sluice/contracts'
 import {
   BrokerError,
   encodeRecordBatch,

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
-import { decodeFetchCall, RpcMethod } from '@sluice/contracts'
+import { RpcMethod } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
@@ -585,12 +585,12 @@ describe('when something fails', () => {
       const consumer = await running.register('A')
       const nth = (number: number) => ({ ...ID, 'x-sluice-try': String(number) })
       expect(await take(running, consumer, 2, nth(2000))).toEqual(['a', 'b'])
-      // Read by a manager that had stood still.
-      expect(await take(other, consumer, 2, nth(1000))).toEqual(['a', 'b'])
-      const holders = running.cluster
-        .callsOf(RpcMethod.FETCH)
-        .map(({ payload }) => decodeFetchCall(payload).holder)
-      expect(Math.max(...holders.slice(-1))).toBeLessThan(Math.min(...holders.slice(0, 1)))
+      // A manager that was paused reads the earlier try. The broker rejects it, and its release takes nothing back.
+      const call = { consumer_id: consumer, topic: 'A', max_messages: 2 }
+      expect((await other.call('POST', '/consumer/consume', call, nth(1000))).body).toMatchObject({
+        code: 'MANAGER_UNAVAILABLE',
+      })
+      expect(await take(other, consumer, 2)).toEqual(['c', 'd'])
     })
   })
 

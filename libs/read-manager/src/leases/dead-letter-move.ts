@@ -1,4 +1,3 @@
-import type { StoredRecord } from '@sluice/domain'
 import { type ConsumerInfo, openPartitions, type TopicInfo } from '@sluice/metadata'
 import { DEAD_LETTER_HEADERS, messageHeaders, originHeader } from './dead-letter-headers.js'
 import type { LeasedMessage } from './leased-message.js'

@@ -28,7 +28,7 @@ export const leased: Mode = async (parts, pass) => {
         order,
         parksDead,
       },
-      pass.within(Math.min(timeoutMs, pass.timeLeftMs)),
+      pass.within(timeoutMs),
     )
 
   const source: PartitionSource = {

@@ -1,11 +1,12 @@
 import { setImmediate } from 'node:timers/promises'
 import { decodeRecords, readBatchHeader, type StoredRecord } from '@sluice/domain'
 import { type Clock, SeededRandom, systemClock } from '@sluice/foundation'
-import type { MetadataState, PartitionInfo } from '@sluice/metadata'
+import { dedupWindowMsOf, type MetadataState, type PartitionInfo } from '@sluice/metadata'
 import { DuplicateBudget, RecentBudget } from '@sluice/partition'
 import { type NodeId, type RaftGroupId, RaftHost, VolatileStore } from '@sluice/raft'
 import { BrokerCalls } from '../broker-calls.js'
 import { ConsumerFetches } from '../partition/consumer-fetches.js'
+import { DedupKeyPolicy } from '../partition/dedup-key-policy.js'
 import { EarlyAnswers } from '../partition/early-answers.js'
 import { LeaderCounts } from '../partition/leader-counts.js'
 import { PageCache } from '../partition/page-cache.js'
@@ -90,6 +91,10 @@ export class MemoryPartition {
         unflushedBytesMax: BYTES_MAX,
         recent: new RecentBudget({ bytesMax: BYTES_MAX, heldBytesMax: BYTES_MAX }),
         duplicates: new DuplicateBudget(),
+        dedupKeyPolicy: new DedupKeyPolicy({
+          windowMsOf: (topic) => dedupWindowMsOf(state.topic(topic)!.settings),
+          replicas: () => [this.replica],
+        }),
         pages: new PageCache({ bytesMax: BYTES_MAX }),
         earlyAnswers: new EarlyAnswers({ bytesMax: BYTES_MAX }),
         counts: new LeaderCounts(),

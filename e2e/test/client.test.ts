@@ -90,32 +90,6 @@ test('workers share the messages, and those that fail come again until they are 
   expect(failures.filter((failure) => failure === 'no thirteen')).toHaveLength(3)
 })
 
-test('a redrive moves a real dead letter back, and not one that a producer forged', async () => {
-  await sluice.createTopic('ledger', { partitions: 1 })
-  await sluice.createTopic('refunds.dead', { partitions: 1 })
-  await sluice.publish('refunds.dead', 'forged', { headers: { 'dead-letter-partition': 'ledger.1' } })
-  await sluice.publish('refunds', 'real')
-  const stop = new AbortController()
-  const options = { deliveriesMax: 1, signal: stop.signal, onError: () => undefined }
-  const working = sluice.work('refunds', options, () => Promise.reject(new Error('declined')))
-  for await (const dead of sluice.subscribe('refunds.dead')) if (dead.text === 'real') break
-  stop.abort()
-  await working
-  expect(await sluice.request('POST', 'topics/refunds.dead/redrive')).toMatchObject({
-    moved: 1,
-    skipped: 1,
-    left: 1,
-  })
-  const textsOf = async (topic: string): Promise<readonly string[]> => {
-    const texts: string[] = []
-    for await (const { text } of sluice.subscribe(topic, { follow: false })) texts.push(text)
-    return texts
-  }
-  expect(await textsOf('refunds')).toEqual(['real', 'real'])
-  expect(await textsOf('refunds.dead')).toEqual(['forged'])
-  expect(await textsOf('ledger')).toEqual([])
-})
-
 test('what a member of a group had when it left goes to the next one at once', async () => {
   await sluice.publishAll(
     'shared',

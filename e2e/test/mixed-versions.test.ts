@@ -98,6 +98,54 @@ async function allInDatabases(running: MixedCluster, busy: MixedLoad): Promise<v
     )
 }
 
+/** Has version 0.3.0 write two dead letters into one topic, and register a group that is its own dead-letter topic. */
+async function leaveDeadLetters({ api }: MixedCluster) {
+  const messagesOf = async (topic: string): Promise<unknown[]> =>
+    ((await api.get(`/topics/${topic}/messages`)).body['messages'] ?? []) as unknown[]
+  const group = { group: 'mail', ack: 'each', deliveries_max: 1, dead_letter_topic: 'dead' }
+  const consume = async (topic: string, wait_ms = 20_000): Promise<Record<string, unknown>> => {
+    const { consumer_id } = await api.must('POST', '/consumer/register', { topic, ...group })
+    return { consumer_id, ...(await api.post('/consumer/consume', { consumer_id, topic, wait_ms })).body }
+  }
+  for (const [i, topic] of ['state', 'plain'].entries()) {
+    await api.must('POST', '/topics', { topic, partitions: 1, retention_by_key: topic === 'state' })
+    const producer_id = await api.registerProducer(topic)
+    await api.must('POST', '/producer/produce', { producer_id, topic, key: 'k', message: topic })
+    const { consumer_id, ack_id } = await consume(topic)
+    await api.must('POST', '/consumer/nack', { consumer_id, topic, ack_ids: [ack_id] })
+    await consume(topic, 0)
+    await until(
+      async () => (await messagesOf('dead')).length > i,
+      60_000,
+      () => `no dead letter of ${topic}`,
+    )
+  }
+  const loop = { topic: 'plain', group: 'loop', ack: 'each', dead_letter_topic: 'plain' }
+  await api.must('POST', '/consumer/register', loop)
+  const codeOf = async (method: string, path: string, body: object): Promise<unknown> =>
+    (await api.raw(method, path, JSON.stringify(body))).body['code']
+  return {
+    async checkAtOldLevel(): Promise<void> {
+      await api.must('POST', '/consumer/register', loop)
+      expect(await codeOf('POST', '/consumer/register', { ...loop, lease_ms: 5000 })).toBe('GROUP_MISMATCH')
+      expect(await codeOf('PATCH', '/groups/mail', { lease_ms: 5000 })).toBe('UNSUPPORTED_VERSION')
+      expect(await codeOf('POST', '/topics/dead/discard', { offset: 1 })).toBe('UNSUPPORTED_VERSION')
+      expect(await codeOf('POST', '/topics/dead/redrive', { to: 'group' })).toBe('UNSUPPORTED_VERSION')
+      expect(await api.must('POST', '/topics/dead/redrive')).toMatchObject({ republished: 1, skipped: 1 })
+      expect(await messagesOf('plain')).toHaveLength(2)
+    },
+    /** The dead letter of the compacted topic was skipped, and is now a copy at a new offset. */
+    async checkAtNewLevel(): Promise<void> {
+      expect(await api.must('POST', '/topics/dead/redrive')).toMatchObject({
+        moved: 1,
+        republished: 0,
+        left: 0,
+      })
+      expect(await consume('state')).toMatchObject({ message: 'state', offset: 0, delivery_count: 1 })
+    },
+  }
+}
+
 const NUL_ERROR = 'Unexpected token \0 in JSON'
 
 /** Version 0.3.0 cannot flush a handler's error that contains NUL, and then flushes nothing more. */
@@ -239,6 +287,7 @@ test.each(RELEASES)(
       const busy = await MixedLoad.start(api, TOPIC)
       load = busy
       await movesOn(busy, await ledBy(running, busy, released))
+      const deadLetters = version === '0.3.0' ? await leaveDeadLetters(running) : undefined
       const consumeNacked = version === '0.3.0' ? await stallFlushes(running) : undefined
 
       await running.stop()
@@ -246,9 +295,11 @@ test.each(RELEASES)(
       await movesOn(busy, await ledBy(running, busy, later))
       expect((await api.get('/settings')).body['feature_level']).toBe(featureLevel)
       await everyCall(running, 'never-raised')
+      await deadLetters?.checkAtOldLevel()
 
       const raised = await api.raw('PATCH', '/settings', JSON.stringify({ feature_level: LATER_LEVEL }))
       expect(raised.body).toMatchObject({ status: 'success', feature_level: LATER_LEVEL })
+      await deadLetters?.checkAtNewLevel()
       await movesOn(busy, await ledBy(running, busy, later))
       expect(await busy.finish()).toEqual([])
       expect(busy.delivered).toEqual([busy.acknowledged, busy.acknowledged])

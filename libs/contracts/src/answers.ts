@@ -390,9 +390,13 @@ export const ANSWERS = {
     topic: Type.String(),
     dry_run: Type.Boolean(),
     moved: Count('Messages that were moved, or would be'),
+    republished: Count(
+      'Moved messages that are appended to their topic again, in place of a redelivery to one group',
+    ),
     skipped: Count('Messages that cannot be moved, and stay in the dead-letter topic'),
     left: Count('Messages that are still in the dead-letter topic'),
   }),
+  discard: told({ topic: Type.String(), left: Count('Messages that are still in the dead-letter topic') }),
   nack: told({ returned: Count('Messages that were nacked') }),
   release: told({ released: Count('Messages that were released') }),
   leave: told({ member: Type.String() }),

@@ -44,6 +44,7 @@ export const EXAMPLES: Readonly<Record<keyof typeof SCHEMAS, Example>> = {
   size: { query: consumer },
   listPartitions: { path: topic },
   browseMessages: { path: topic, query: { key: 'customer-7' } },
+  discard: { path: { topic: 'orders.dead' }, body: { partition: 1, offset: 0 } },
   redrive: { path: { topic: 'orders.dead' }, body: { dry_run: true } },
   addBroker: { body: { host: '127.0.0.1', port: 7004 } },
   removeBroker: { path: { broker_id: 4 } },

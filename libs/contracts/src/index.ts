@@ -228,7 +228,13 @@ export {
 } from './calls/dead-letters.js'
 export type { LeaseCounts } from './calls/lease-counts.js'
 export { decodeTrimCall, encodeTrimCall, type TrimCall } from './calls/trim.js'
-export { parseRedrive, type RedriveRequest } from './redrive-request.js'
+export {
+  type DeadLetterPosition,
+  type DiscardRequest,
+  parseDiscard,
+  parseRedrive,
+  type RedriveRequest,
+} from './redrive-request.js'
 export { type BrowsePlace, type BrowseRequest, parseBrowse } from './browse-request.js'
 export { parseSqlCall, type SqlAnswer, type SqlCall } from './calls/sql.js'
 export { parseSqlRequest, type SqlRequest } from './sql-request.js'

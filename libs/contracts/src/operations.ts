@@ -56,6 +56,7 @@ export const OPERATIONS = [
     needs: ['consume:{topic}'],
   },
   { method: 'POST', path: '/topics/{topic}/redrive', operation: 'redrive', needs: ['admin:{topic}'] },
+  { method: 'POST', path: '/topics/{topic}/discard', operation: 'discard', needs: ['admin:{topic}'] },
   { method: 'POST', path: '/consumer/nack', operation: 'nack', needs: ['consume:{topic}'] },
   { method: 'POST', path: '/consumer/release', operation: 'release', needs: ['consume:{topic}'] },
   { method: 'POST', path: '/consumer/extend', operation: 'extend', needs: ['consume:{topic}'] },

@@ -52,6 +52,7 @@ export const ROUTES: readonly RouteRule[] = [
   rule('read', '/topics/:topic/partitions', ['GET']),
   rule('read', '/topics/:topic/messages', ['GET']),
   rule('read', '/topics/:topic/redrive', ['POST']),
+  rule('read', '/topics/:topic/discard', ['POST']),
   rule('write', '/partition', ['POST']),
   { ...rule('write', '/producer/register', ['POST']), repeatable: always },
   { ...rule('write', '/producer/deregister', ['POST']), repeatable: always, leavesDoubt: never },

@@ -58,6 +58,7 @@ export {
   CONSUMER_GROUPS_LEVEL,
   DELIVERY_STATES_LEVEL,
   DETAILED_AUDIT_LEVEL,
+  ERASED_MESSAGES_LEVEL,
   type FeatureRange,
   FEATURES,
   FIRST_FEATURES,
@@ -71,3 +72,4 @@ export {
 } from './entities/feature-level.js'
 export { changesBrokers } from './entities/entities.js'
 export { changedSettings, settingsOf } from './entities/consumer-settings.js'
+export { ERASED_MESSAGES_MAX, erasedFrom } from './state/erase-message.js'

@@ -35,7 +35,7 @@ import { DeadLetterSweep } from './leases/dead-letter-sweep.js'
 import { DeadLetters } from './leases/dead-letters.js'
 import { MemberPartitions } from './leases/member-partitions.js'
 import { MessageSettlement } from './leases/message-settlement.js'
-import { Redrive } from './leases/redrive.js'
+import { Redrive } from './redrive/redrive.js'
 import { addRoutes } from './routes.js'
 import { MessageStreams } from './stream/message-streams.js'
 import { SharedReads } from './stream/shared-reads.js'
@@ -119,7 +119,7 @@ export async function startReadManager(
       suspects: new SuspectPartitions(clock),
       limits: { timeoutMs, partitionTimeoutMs, answerBytesMax },
     })
-    const redrive = new Redrive({ directory, partitions, clock, timeoutMs })
+    const redrive = new Redrive({ directory, metadata, partitions, clock, timeoutMs })
     const settlement = new MessageSettlement({
       directory,
       metadata,

@@ -8,6 +8,7 @@ import {
   parseBrowse,
   parseConsumerCall,
   parseConsumeRequest,
+  parseDiscard,
   parseExtend,
   parseLeave,
   parseNack,
@@ -28,7 +29,7 @@ import { type ConsumerOffsets, totalsOf } from './consumer-offsets.js'
 import type { ConsumerDirectory } from './consumer-directory.js'
 import type { MemberPartitions } from './leases/member-partitions.js'
 import type { MessageSettlement } from './leases/message-settlement.js'
-import type { Redrive } from './leases/redrive.js'
+import type { Redrive } from './redrive/redrive.js'
 import { callerOf, callFactsOf, inputOf, streamClientOf } from './request-call.js'
 import type { MessageStreams } from './stream/message-streams.js'
 
@@ -49,6 +50,7 @@ export function addRoutes(app: FastifyInstance, parts: RouteParts): void {
   addConsumeRoutes(app, parts)
   addOffsetRoutes(app, parts)
   addLeaseRoutes(app, parts)
+  addDeadLetterRoutes(app, parts)
   addGroupRoutes(app, parts)
   addStreamRoute(app, parts)
   addBrowseRoutes(app, parts)
@@ -216,7 +218,7 @@ function addBrowseRoutes(app: FastifyInstance, { browser }: RouteParts): void {
 }
 
 /** For consumers that acknowledge each message. */
-function addLeaseRoutes(app: FastifyInstance, { settlement, redrive, members, directory }: RouteParts): void {
+function addLeaseRoutes(app: FastifyInstance, { settlement, members, directory }: RouteParts): void {
   app.post('/consumer/leave', { schema: SCHEMAS.leave }, async (request) => {
     const { member, ...call } = parseLeave(request.body)
     await members.leave(await directory.consumer(call), member)
@@ -243,18 +245,43 @@ function addLeaseRoutes(app: FastifyInstance, { settlement, redrive, members, di
     const extended = call.messages.length
     return { status: 'success', extended, message: `There is more time for ${extended} messages` }
   })
+}
 
-  app.post('/topics/:topic/redrive', { schema: SCHEMAS.redrive }, async (request) => {
-    const call = parseRedrive((request.params as Record<string, unknown>)['topic'], request.body)
-    const { moved, skipped, skipReason, left } = await redrive.redrive(call, (topic) =>
-      checkScope('publish', topic, keyHolderOf(request)),
-    )
-    const { topic, isDryRun } = call
-    const skips =
-      skipReason === undefined ? '' : `; ${skipped} were skipped, the first because ${skipReason.message}`
-    const message = `${moved} messages ${isDryRun ? 'would go' : 'went'} back to where they came from, ${left} are left${skips}`
-    return { status: 'success', topic, dry_run: isDryRun, moved, skipped, left, message }
-  })
+function addDeadLetterRoutes(app: FastifyInstance, { redrive }: RouteParts): void {
+  const checkOriginFor = (request: FastifyRequest) => (topic: string) =>
+    checkScope('publish', topic, keyHolderOf(request))
+
+  app.post<{ Params: { topic: string } }>(
+    '/topics/:topic/redrive',
+    { schema: SCHEMAS.redrive },
+    async (request) => {
+      const call = parseRedrive(request.params.topic, request.body)
+      const { skipReason, ...counts } = await redrive.redrive(call, checkOriginFor(request))
+      const { moved, republished, skipped, left } = counts
+      const message = [
+        `${call.isDryRun ? 'Would redrive' : 'Redrove'} ${moved} of the dead letters: ${moved - republished} to the group that failed, ${republished} to the whole topic.`,
+        `Left in ${call.topic}: ${left}.`,
+        ...(skipReason === undefined ? [] : [`Skipped: ${skipped}. The first reason: ${skipReason.message}`]),
+      ].join(' ')
+      return { status: 'success', topic: call.topic, dry_run: call.isDryRun, ...counts, message }
+    },
+  )
+
+  app.post<{ Params: { topic: string } }>(
+    '/topics/:topic/discard',
+    { schema: SCHEMAS.discard },
+    async (request) => {
+      const call = parseDiscard(request.params.topic, request.body)
+      const { left } = await redrive.discard(call, checkOriginFor(request))
+      const { topic, offset } = call
+      return {
+        status: 'success',
+        topic,
+        left,
+        message: `Discarded the dead letter at offset ${offset}. Left in ${topic}: ${left}.`,
+      }
+    },
+  )
 }
 
 function addOffsetRoutes(app: FastifyInstance, { offsets, settlement }: RouteParts): void {

@@ -1,8 +1,7 @@
 import { createHash } from 'node:crypto'
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
-import { hashOfKey, newKey } from '@sluice/access'
 import type { ManagerAnswer } from '@sluice/broker/testing'
-import { RpcMethod } from '@sluice/contracts'
+import { encodeJson, RpcMethod } from '@sluice/contracts'
 import {
   BrokerError,
   encodeRecordBatch,
@@ -27,9 +26,8 @@ beforeEach(async () => {
 })
 afterEach(() => running.stop())
 
-const post = (path: string, body: object, key = ADMIN): Promise<ManagerAnswer> =>
-  running.call('POST', path, body, key)
-const redrive = (body = {}, key = ADMIN): Promise<ManagerAnswer> => post('/topics/dead/redrive', body, key)
+const post = (path: string, body: object): Promise<ManagerAnswer> => running.call('POST', path, body, ADMIN)
+const redrive = (body = {}): Promise<ManagerAnswer> => post('/topics/dead/redrive', body)
 const keyOfMove = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 32)
 
 /** The messages that a topic still has. */
@@ -41,18 +39,6 @@ async function textsOf(topic: string): Promise<readonly string[]> {
     ADMIN,
   )
   return (body['messages'] as readonly { message: string }[]).map(({ message }) => message)
-}
-
-function keyFor(...scopes: readonly string[]): typeof ADMIN {
-  const { id, key } = newKey()
-  running.cluster.metadata.propose({
-    kind: 'create-access-key',
-    at: Date.now(),
-    id,
-    hash: hashOfKey(key),
-    scopes,
-  })
-  return { authorization: `Bearer ${key}` }
 }
 
 /** A message with the public headers of a dead letter of `topic`. */
@@ -77,15 +63,10 @@ async function append(
 }
 
 /** Publishes a message that a new consumer fails on until it is a dead letter, and deregisters that consumer. */
-async function fail(
-  topic: string,
-  text: string,
-  prepare?: (consumerId: number) => Promise<void>,
-): Promise<void> {
+async function fail(topic: string, text: string): Promise<void> {
   const terms = { ack: 'each', deliveries_max: 1, dead_letter_topic: 'dead', start: 'latest' }
   const { body } = await post('/consumer/register', { topic, ...terms })
   const consumer = { topic, consumer_id: body['consumer_id'] as number }
-  await prepare?.(consumer.consumer_id)
   await publish(running.cluster, { topic }, [text])
   const taken = await post('/consumer/consume', { ...consumer, max_messages: 1 })
   const ackIds = (taken.body['messages'] as readonly { ack_id: string }[]).map(({ ack_id }) => ack_id)
@@ -102,27 +83,6 @@ async function fail(
   })
   expect((await post('/consumer/deregister', consumer)).status).toBe(200)
 }
-
-test('a forged dead letter is not moved, blocks no real one, and stays in the dead-letter topic', async () => {
-  await append('producer', 'dead', claiming('payments', 'forged'))
-  await fail('orders', 'real')
-  await append('producer', 'dead', { ...claiming('payments', 'plain'), headers: [] })
-  expect((await redrive({ dry_run: true })).body).toMatchObject({ moved: 1, skipped: 2, left: 3 })
-  const { body } = await redrive()
-  expect(body).toMatchObject({
-    moved: 1,
-    skipped: 2,
-    left: 2,
-    message: expect.stringContaining('message 0 of dead.1'),
-  })
-  expect(await textsOf('orders')).toEqual(['real', 'real'])
-  expect(await textsOf('dead')).toEqual(['forged', 'plain'])
-
-  // The forged message is now in a batch that a read manager wrote.
-  await fail('orders', 'later')
-  expect((await redrive()).body).toMatchObject({ moved: 1, skipped: 2, left: 2 })
-  expect(await textsOf('payments')).toEqual([])
-})
 
 test('a topic without a real dead letter is rejected and not changed', async () => {
   await append('producer', 'dead', claiming('payments', 'forged'))
@@ -152,30 +112,34 @@ test('a dead letter can be redriven after compaction has removed the headers of 
   expect(running.cluster.partition('orders', 1).records().map(withoutBatchHeaders)[1]!.headers).toEqual([])
 })
 
-test('a dead letter of a deleted or forbidden topic blocks no other, and can be redriven later', async () => {
-  await append('0.3.0', 'dead', claiming('deleted', 'orphan'))
-  await append('0.3.0', 'dead', claiming('payments', 'payment'))
-  await fail('orders', 'order')
-  const narrow = keyFor('admin:dead', 'publish:orders')
-  expect((await redrive({}, narrow)).body).toMatchObject({ moved: 1, skipped: 2, left: 2 })
-  expect((await redrive({}, narrow)).body).toMatchObject({ code: 'FORBIDDEN' })
-  expect(await textsOf('payments')).toEqual([])
-  expect((await redrive()).body).toMatchObject({ moved: 1, skipped: 1, left: 1 })
-  expect(await textsOf('payments')).toEqual(['payment'])
-  expect((await redrive()).body).toMatchObject({ code: 'TOPIC_NOT_FOUND' })
-  expect(await textsOf('dead')).toEqual(['orphan'])
-})
-
 test('a producer that uses the idempotency key of a move first suppresses no message', async () => {
+  await fail('orders', 'real')
   const decoy = { ...claiming('orders', 'decoy'), headers: [] }
-  const groupOf = (topic: string): number => running.cluster.groupOf(topic, 1)
-  await fail('orders', 'real', (consumerId) =>
-    append('producer', 'dead', decoy, keyOfMove(`${groupOf('orders')}/0/${consumerId}`)),
-  )
-  expect(await textsOf('dead')).toEqual(['decoy', 'real'])
-  await append('producer', 'orders', decoy, keyOfMove(`${groupOf('dead')}/1/redrive`))
+  await append('producer', 'orders', decoy, keyOfMove(`${running.cluster.groupOf('dead', 1)}/0/redrive`))
   expect((await redrive()).body).toMatchObject({ moved: 1 })
   expect(await textsOf('orders')).toEqual(['real', 'decoy', 'real'])
+})
+
+test('a message that its partition cannot reopen stays a dead letter, or is republished when it was just deleted', async () => {
+  await post('/consumer/register', { topic: 'orders', ack: 'each' })
+  await publish(running.cluster, { topic: 'orders' }, ['order'])
+  await append('0.3.0', 'dead', claiming('orders', 'order'))
+  let outcome = 'full'
+  running.cluster.script = (call, next) =>
+    call.method === RpcMethod.RESOLVE_DEAD ? Promise.resolve(encodeJson([outcome])) : next()
+  expect((await redrive()).body).toMatchObject({ moved: 0, skipped: 1, left: 1 })
+  outcome = 'deleted'
+  expect((await redrive()).body).toMatchObject({ moved: 1, republished: 1, left: 0 })
+  expect(await textsOf('orders')).toEqual(['order', 'order'])
+})
+
+test('a discard removes only its own dead letter from a batch that compaction has joined', async () => {
+  for (const text of ['a', 'b', 'c']) await fail('orders', text)
+  const compacted = running.cluster.partition('dead', 1).records().map(withoutBatchHeaders)
+  await running.cluster.partition('dead', 1).trim(3)
+  await publish(running.cluster, { topic: 'dead' }, compacted)
+  expect((await post('/topics/dead/discard', { offset: 4 })).body).toMatchObject({ left: 2 })
+  expect(await textsOf('dead')).toEqual(['a', 'c'])
 })
 
 test('a redrive that is retried after a failure stores every message once', async () => {

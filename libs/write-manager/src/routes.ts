@@ -54,6 +54,7 @@ const DESCRIPTION = {
     'POST /consumer/release',
     'POST /consumer/extend',
     'POST /topics/{topic}/redrive',
+    'POST /topics/{topic}/discard',
     'POST /consumer/seek',
     'GET /groups',
     'GET /groups/{group}',

@@ -1,5 +1,6 @@
 import { type Command, Option } from 'commander'
 import { parseDuration, parseSize, parseWhole } from './quantity.js'
+import { addRedriveCommand } from './redrive-command.js'
 import { printRows, remoteCommand, type RemoteContext } from './remote-command.js'
 
 /** A topic in an answer of the API. */
@@ -71,6 +72,8 @@ export function addTopicCommands(program: Command, context: RemoteContext): void
     const answer = await sluice.request('PATCH', pathOf(name), settingsOf(flags))
     say(flags.json === true ? JSON.stringify(answer, null, 2) : `Topic ${name} is changed.`)
   })
+
+  addRedriveCommand(topic, context)
 
   const remove = topic
     .command('delete')

@@ -89,7 +89,12 @@ function Redrive({ topic }: { readonly topic: string }) {
       <h2>Dead letters</h2>
       <Action
         label="Deliver again"
-        question={<p>Up to 1000 messages go back to the partitions that they came from.</p>}
+        question={
+          <p>
+            Up to 1000 dead letters are redelivered, each to the group that failed. Below feature level 5,
+            every group receives them.
+          </p>
+        }
         run={async () =>
           (await call<{ readonly message: string }>('POST', `${at('topics', topic)}/redrive`, {})).message
         }

@@ -237,6 +237,19 @@ export class PartitionFetches {
       if (from >= this.#replica.nextOffset) return this.#nothing(request.consumerId)
       const range = await this.#reader.read(this.#replica, from, request)
       if (range === undefined) continue
+      // The partition ends with erased messages, which the consumer cannot acknowledge.
+      const { consumerId } = request
+      if (range.count === 0 && skipped === 0 && this.#replica.projection().unread(consumerId).from === from) {
+        const requestId = randomBytes(16).toString('hex')
+        await this.#replica.moveCursor({
+          kind: 'set',
+          consumerId,
+          requestId,
+          offset: range.to,
+          forwardOnly: true,
+        })
+        continue
+      }
       return this.#answer(request.consumerId, range, { granted: false, skipped })
     }
   }

@@ -11,6 +11,7 @@ import {
 import { invariant } from '@sluice/foundation'
 import type { StoredBatch } from '@sluice/partition'
 import { WalRangeError } from '@sluice/raft'
+import { withoutErased } from './erased-messages.js'
 import type { HeldBatch, ReadBounds } from './page-cache.js'
 import type { PartitionReplica } from './partition-replica.js'
 
@@ -95,7 +96,7 @@ export class PartitionReader {
         bytesLeft = 0
         break
       }
-      for (const batch of part) {
+      for (const batch of withoutErased(part, replica.info)) {
         batches.push(batch)
         bytesLeft -= batch.bytes.length
         count += countIn(batch, at, end)
@@ -134,7 +135,7 @@ export class PartitionReader {
     while (from >= replica.logStart) {
       const held =
         replica.recent.read(from, bounds.bytesMax, bounds.messagesMax) ?? replica.pages.read(from, bounds)
-      if (held !== undefined) return held
+      if (held !== undefined) return withoutErased(held, replica.info)
       await this.load(replica, from)
     }
     return undefined

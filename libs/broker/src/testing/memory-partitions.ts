@@ -61,6 +61,7 @@ export class MemoryPartitions {
     const info = this.#state.partitionByGroup(groupId)
     if (info === undefined) return undefined
     const partition = this.#partitions.get(groupId) ?? new MemoryPartition(this.#host, info, this.#state)
+    partition.replica.changed(info)
     this.#partitions.set(groupId, partition)
     return partition
   }

@@ -2,7 +2,7 @@ import Type from 'typebox'
 import { PARTITIONS_PER_CREATE_MAX, REPLICATION_FACTOR_MAX } from '../admin-requests.js'
 import { BROWSED_MESSAGES, OFFSETS } from '../browse-request.js'
 import { DURABILITIES } from '@sluice/domain'
-import { REDRIVE_RATE_MAX, REDRIVEN_MESSAGES } from '../redrive-request.js'
+import { REDRIVE_RATE_MAX, REDRIVE_TARGETS, REDRIVEN_MESSAGES } from '../redrive-request.js'
 import { GROWTH_LIMIT_MAX, GROWTHS, PARTITIONS_PER_TOPIC_MAX, LIMIT_MIN } from '../topic-change.js'
 import {
   Optional,
@@ -19,6 +19,10 @@ import {
 
 const TopicLimit = (description: string) =>
   Optional(Whole({ minimum: LIMIT_MIN, maximum: Number.MAX_SAFE_INTEGER }, description))
+const DeadLetterOffset = Whole(
+  OFFSETS,
+  'The offset of one dead letter. It needs partition, unless the topic has only one',
+)
 const topicChangeFields = {
   growth: Optional(
     Type.Enum(GROWTHS, {
@@ -108,12 +112,26 @@ export const TOPIC_SCHEMAS = {
       STRICT,
     ),
   },
+  discard: {
+    summary: 'Removes one dead letter, and unblocks the key or partition that it blocks',
+    params: Type.Object({ topic: TopicName }),
+    body: Type.Object({ partition: Optional(Partition), offset: DeadLetterOffset }, STRICT),
+  },
   redrive: {
-    summary: 'Moves messages of a dead-letter topic back to where they came from, the oldest first',
+    summary:
+      'Redelivers dead letters to the groups that failed, the oldest first, and removes them from the dead-letter topic',
     params: Type.Object({ topic: TopicName }),
     body: Optional(
       Type.Object(
         {
+          to: Optional(
+            Type.Enum(REDRIVE_TARGETS, {
+              description:
+                'topic: republishes the messages, so every group receives them. Default group, and topic below feature level 5',
+            }),
+          ),
+          partition: Optional(Partition),
+          offset: Optional(DeadLetterOffset),
           dry_run: Optional(Switch('Only says what would be moved')),
           max_messages: Optional(
             Whole({ minimum: 1, maximum: REDRIVEN_MESSAGES.max }, `Default ${REDRIVEN_MESSAGES.default}`),

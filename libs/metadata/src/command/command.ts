@@ -101,6 +101,15 @@ type CommandFields =
       readonly topic: string
       readonly expectedCount?: number
     }
+  /** Hides one message of a partition from all readers. The same command again changes nothing. */
+  | {
+      readonly kind: 'erase-message'
+      readonly at: number
+      readonly groupId: number
+      readonly offset: number
+      /** The first offset that the partition keeps. Erased offsets before it are forgotten. */
+      readonly logStart: number
+    }
   | { readonly kind: 'register-producer'; readonly at: number; readonly topic: string }
   | {
       readonly kind: 'register-consumer'

@@ -88,6 +88,14 @@ function kindFields(fields: Record<string, unknown>): MetadataCommand {
         topic: toTopicName(fields['topic']),
         ...optional(fields, 'expectedCount', natural),
       }
+    case 'erase-message':
+      return {
+        kind,
+        at,
+        groupId: positive(fields['groupId'], 'groupId'),
+        offset: natural(fields['offset'], 'offset'),
+        logStart: natural(fields['logStart'], 'logStart'),
+      }
     case 'register-producer':
       return { kind, at, topic: toTopicName(fields['topic']) }
     case 'register-consumer':

@@ -64,6 +64,8 @@ export interface PartitionInfo {
   readonly departing: readonly BrokerId[]
   /** Dropped what they had, while others may still count on it: no candidates for the time being. */
   readonly departed: readonly BrokerId[]
+  /** Offsets of dead letters that were removed one by one. Readers see a gap there, as after compaction. */
+  readonly erased?: readonly number[]
   readonly createdAt: number
 }
 

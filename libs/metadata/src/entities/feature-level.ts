@@ -80,6 +80,9 @@ export const CONSUMER_CHANGES_LEVEL = 5
 /** From this level on, messages may have a dedup key, and topics a window for them. */
 export const DEDUP_KEYS_LEVEL = 5
 
+/** From this level on, one dead letter can be removed from the middle of a partition. */
+export const ERASED_MESSAGES_LEVEL = 5
+
 /** What a broker says that it can; one that says nothing is of the first version. */
 export const FIRST_FEATURES: FeatureRange = { min: 1, max: 1 }
 

@@ -30,6 +30,7 @@ import {
   registerConsumer,
   registerProducer,
 } from './actor-commands.js'
+import { eraseMessage } from './erase-message.js'
 import { addBroker, bootstrap, changeBroker, updateBroker } from './broker-commands.js'
 import type { HealthTable } from './health-table.js'
 import { type MetadataResult, type Outcome, refused } from './outcome.js'
@@ -303,6 +304,8 @@ export class MetadataState {
         return deleteTopic(this.#tables, command)
       case 'add-partition':
         return addPartition(this.#tables, command)
+      case 'erase-message':
+        return eraseMessage(this.#tables, command)
       case 'register-producer':
         return registerProducer(this.#tables, command)
       case 'register-consumer':

@@ -4,6 +4,7 @@ import {
   parsePartitionName,
   type RecordData,
   type RecordHeader,
+  type TopicName,
 } from '@sluice/domain'
 
 /** Headers that describe a dead letter to its consumers. Producers can set them too, so they do not decide its route. */
@@ -31,15 +32,30 @@ export function originHeader(partition: string): RecordHeader {
   return { key: ORIGIN_HEADER, value: Buffer.from(partition) }
 }
 
+/** The message that a dead letter is a copy of, and the consumer that failed on it. */
+export interface Origin {
+  readonly topic: TopicName
+  /** The number of the partition. */
+  readonly number: number
+  readonly offset: number
+  readonly consumerId: number
+}
+
 /**
- * The partition that a dead letter came from, or `undefined` unless a read manager wrote the dead letter. Version 0.3.0
- * wrote no origin header, so the public header counts in its place when the batch proves who wrote it.
+ * Returns `undefined` unless a read manager wrote the dead letter. It replaces every public header that the message had,
+ * so those can be trusted then. Version 0.3.0 wrote no origin header, and the batch proves who wrote its dead letters.
  */
-export function originOf(
-  { headers }: RecordData,
-  isInMovedBatch: boolean,
-): ReturnType<typeof parsePartitionName> {
-  const named = (name: string): RecordHeader | undefined => headers.find(({ key }) => key === name)
-  const header = named(ORIGIN_HEADER) ?? (isInMovedBatch ? named(DEAD_LETTER_HEADERS.partition) : undefined)
-  return parsePartitionName(Buffer.from(header?.value ?? []).toString())
+export function originOf({ headers }: RecordData, isInMovedBatch: boolean): Origin | undefined {
+  const textOf = (name: string): string | undefined => {
+    const header = headers.find(({ key }) => key === name)
+    return header === undefined ? undefined : Buffer.from(header.value ?? []).toString()
+  }
+  const name = textOf(ORIGIN_HEADER) ?? (isInMovedBatch ? textOf(DEAD_LETTER_HEADERS.partition) : undefined)
+  const partition = parsePartitionName(name ?? '')
+  if (partition === undefined) return undefined
+  return {
+    ...partition,
+    offset: Number(textOf(DEAD_LETTER_HEADERS.offset)),
+    consumerId: Number(textOf(DEAD_LETTER_HEADERS.consumer)),
+  }
 }

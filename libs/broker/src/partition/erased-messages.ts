@@ -1,0 +1,36 @@
+import {
+  decodeRecords,
+  encodeSparseBatch,
+  readBatchHeader,
+  stampBatch,
+  toOffset,
+  withoutBatchHeaders,
+} from '@sluice/domain'
+import type { PartitionInfo } from '@sluice/metadata'
+import type { HeldBatch } from './page-cache.js'
+
+/** The batches as readers see them: an erased message leaves a gap, like one that was compacted away. */
+export function withoutErased(
+  batches: readonly HeldBatch[],
+  { erased }: PartitionInfo,
+): readonly HeldBatch[] {
+  if (erased === undefined) return batches
+  return batches.map((batch) =>
+    erased.some((offset) => batch.baseOffset <= offset && offset <= batch.lastOffset)
+      ? withGaps(batch, erased)
+      : batch,
+  )
+}
+
+function withGaps(
+  { baseOffset, lastOffset, bytes: stored }: HeldBatch,
+  erased: readonly number[],
+): HeldBatch {
+  const { maxTimestamp, leaderEpoch } = readBatchHeader(stored)
+  const records = decodeRecords(stored)
+    .filter(({ offset }) => !erased.includes(offset))
+    .map((record) => ({ delta: record.offset - baseOffset, record: withoutBatchHeaders(record) }))
+  const bytes = encodeSparseBatch({ records, offsetCount: lastOffset + 1 - baseOffset, maxTimestamp })
+  stampBatch(bytes, toOffset(baseOffset), leaderEpoch)
+  return { baseOffset, lastOffset, bytes, isSparse: true }
+}

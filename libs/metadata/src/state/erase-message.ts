@@ -1,0 +1,29 @@
+import type { PartitionInfo } from '../entities/entities.js'
+import { type CommandOf, type Outcome, refused } from './outcome.js'
+import type { ClusterTables } from './tables.js'
+
+/** Erased offsets of one partition. Every broker and manager holds them in memory. */
+export const ERASED_MESSAGES_MAX = 1000
+
+/** The erased offsets that the partition still stores. */
+export function erasedFrom({ erased = [] }: PartitionInfo, logStart: number): readonly number[] {
+  return erased.filter((offset) => offset >= logStart)
+}
+
+export function eraseMessage(tables: ClusterTables, command: CommandOf<'erase-message'>): Outcome {
+  const { groupId, offset, logStart } = command
+  const partition = tables.partitions.get(groupId)
+  if (partition === undefined)
+    return refused('PARTITION_NOT_FOUND', `there is no partition of group ${groupId}`, 'partition')
+  const erased = erasedFrom(partition, logStart)
+  if (erased.includes(offset)) return { result: {}, changes: {} }
+  if (erased.length >= ERASED_MESSAGES_MAX)
+    return refused(
+      'INVALID_REQUEST',
+      `${partition.name} already has ${ERASED_MESSAGES_MAX} erased messages.`,
+      'offset',
+    )
+  const changed = { ...partition, erased: [...erased, offset] }
+  tables.replacePartition(partition, changed)
+  return { result: {}, changes: { partitions: [changed] } }
+}

@@ -1,0 +1,149 @@
+import {
+  BrokerError,
+  isBatchHeader,
+  ORIGIN_HEADER,
+  partitionName,
+  readBatchHeader,
+  type StoredRecord,
+} from '@sluice/domain'
+import { delay } from '@sluice/foundation'
+import {
+  ERASED_MESSAGES_LEVEL,
+  ERASED_MESSAGES_MAX,
+  erasedFrom,
+  openPartitions,
+  type PartitionInfo,
+  type TopicInfo,
+} from '@sluice/metadata'
+import { recordsOf } from '../consume/fetched-records.js'
+import { type Origin, originHeader, originOf } from '../leases/dead-letter-headers.js'
+import { isMovedBatch, storeMoved } from '../leases/message-mover.js'
+import type { RedriveParts } from './redrive-parts.js'
+
+/** A message of a dead-letter topic. */
+export interface Letter {
+  /** The partition of the dead-letter topic that holds it. */
+  readonly partition: PartitionInfo
+  readonly record: StoredRecord
+  /** Absent when it is not a dead letter that Sluice wrote. */
+  readonly origin: Origin | undefined
+}
+
+const BYTES_AT_ONCE = 1024 * 1024
+/** How often a removal checks whether the partition's leader has learned of it, in milliseconds. */
+const ERASED_POLL_MS = 10
+
+/** One partition of a dead-letter topic, with the offsets [from, to) that it had when it was opened. */
+export class DeadLetterLog {
+  readonly from: number
+  readonly to: number
+  readonly #parts: RedriveParts
+  readonly #partition: PartitionInfo
+  readonly #erased: readonly number[]
+
+  private constructor(parts: RedriveParts, partition: PartitionInfo, from: number, to: number) {
+    this.from = from
+    this.to = to
+    this.#parts = parts
+    this.#partition = partition
+    this.#erased = erasedFrom(partition, from)
+  }
+
+  static async open(parts: RedriveParts, partition: PartitionInfo): Promise<DeadLetterLog> {
+    const { logStart, end } = await parts.partitions.offsets(partition.groupId, 0, parts)
+    return new DeadLetterLog(parts, partition, logStart, end)
+  }
+
+  get count(): number {
+    return this.to - this.from - this.#erased.length
+  }
+
+  /** @returns `next`: the offset at which the next read starts */
+  async read(
+    offset: number,
+    messagesMax: number,
+  ): Promise<{ readonly letters: readonly Letter[]; readonly next: number }> {
+    const partition = this.#partition
+    const bounds = { offset, messagesMax, bytesMax: BYTES_AT_ONCE }
+    const response = await this.#parts.partitions.read(partition.groupId, bounds, this.#parts)
+    const moved = new Set(
+      response.batches.filter(isMovedBatch).map((batch) => readBatchHeader(batch).baseOffset),
+    )
+    const letters = recordsOf(response)
+      .filter((record) => record.offset < this.to && !this.#erased.includes(record.offset))
+      .map((record) => ({ partition, record, origin: originOf(record, moved.has(record.offset)) }))
+    return { letters, next: Math.min(Math.max(response.to, offset + 1), this.to) }
+  }
+
+  /** Deletes the messages before the offset. */
+  async trim(offset: number): Promise<void> {
+    await this.#parts.partitions.trim(this.#partition.groupId, offset, this.#parts)
+  }
+
+  /** Appends a message to the dead-letter topic again, so that it survives a trim. */
+  async requeue({ partition, record, origin }: Letter): Promise<void> {
+    const { timestamp, key, value, offset } = record
+    // The copy is in a batch of a read manager. Its origin header keeps that from making a forged message trusted.
+    const headers = [
+      ...record.headers.filter((header) => !isBatchHeader(header) && header.key !== ORIGIN_HEADER),
+      originHeader(origin === undefined ? '' : partitionName(origin.topic, origin.number)),
+    ]
+    const target = openPartition(await this.#parts.directory.topic(partition.topic), partition.number)
+    await storeMoved(this.#parts, {
+      source: { groupId: partition.groupId, offset },
+      mover: 'requeue',
+      target: target.groupId,
+      record: { timestamp, key, value, headers },
+    })
+  }
+
+  /**
+   * Finds one message, and checks that it can be removed without changing the offsets of the others.
+   * @throws BrokerError OFFSET_OUT_OF_RANGE, UNSUPPORTED_VERSION, INVALID_REQUEST
+   */
+  async find(offset: number): Promise<{ readonly letter: Letter; readonly remove: () => Promise<void> }> {
+    const { name } = this.#partition
+    const [letter] = offset < this.to ? (await this.read(offset, 1)).letters : []
+    if (letter?.record.offset !== offset)
+      throw new BrokerError(
+        'OFFSET_OUT_OF_RANGE',
+        `${name} has no message at offset ${offset}. It may already be redriven or discarded.`,
+        { field: 'offset' },
+      )
+    const [oldest] = (await this.read(this.from, 1)).letters
+    if (oldest?.record.offset === offset) return { letter, remove: () => this.trim(offset + 1) }
+    const problem = `Only the oldest message of ${name} can be removed`
+    if (this.#parts.metadata.state.settings.featureLevel < ERASED_MESSAGES_LEVEL)
+      throw new BrokerError(
+        'UNSUPPORTED_VERSION',
+        `${problem} below feature level ${ERASED_MESSAGES_LEVEL}. Raise the level.`,
+        { outcome: 'no' },
+      )
+    if (this.#erased.length >= ERASED_MESSAGES_MAX)
+      throw new BrokerError(
+        'INVALID_REQUEST',
+        `${problem}, because ${ERASED_MESSAGES_MAX} later ones already are. Redrive or discard the oldest first.`,
+        { field: 'offset' },
+      )
+    return { letter, remove: () => this.#erase(offset) }
+  }
+
+  async #erase(offset: number): Promise<void> {
+    const { metadata, clock, timeoutMs } = this.#parts
+    const { groupId } = this.#partition
+    await metadata.propose(
+      { kind: 'erase-message', at: clock.now(), groupId, offset, logStart: this.from },
+      { timeoutMs, repeatable: true },
+    )
+    // The partition's leader applies the metadata a moment later, and serves the message until then.
+    const deadline = clock.monotonic() + timeoutMs
+    while (clock.monotonic() < deadline && (await this.read(offset, 1)).letters[0]?.record.offset === offset)
+      await delay(ERASED_POLL_MS)
+  }
+}
+
+/** The partition with this number, or a substitute when it no longer accepts messages. */
+export function openPartition(topic: TopicInfo, number: number): PartitionInfo {
+  const open = openPartitions(topic)
+  return open.find((partition) => partition.number === number) ?? open[(number - 1) % open.length]!
+}

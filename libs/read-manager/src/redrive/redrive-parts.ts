@@ -1,0 +1,12 @@
+import type { MetadataFollower, PartitionClient } from '@sluice/broker-client'
+import type { ConsumerDirectory } from '../consumer-directory.js'
+import type { MoverParts } from '../leases/message-mover.js'
+
+export interface RedriveParts extends MoverParts {
+  readonly directory: ConsumerDirectory
+  readonly metadata: Pick<MetadataFollower, 'state' | 'propose'>
+  readonly partitions: Pick<PartitionClient, 'read' | 'produce' | 'trim' | 'offsets' | 'resolveDead'>
+}
+
+/** @throws BrokerError FORBIDDEN when the caller may not publish to the topic that a dead letter came from */
+export type CheckOrigin = (topic: string) => void

@@ -1,0 +1,130 @@
+import type { RedriveRequest } from '@sluice/contracts'
+import type { BrokerError } from '@sluice/domain'
+import { delay } from '@sluice/foundation'
+import type { DeadLetterLog } from './dead-letter-log.js'
+import { redeliver } from './redeliver.js'
+import type { RedriveParts } from './redrive-parts.js'
+import type { RedriveRouter, Route } from './redrive-router.js'
+
+export interface RedriveCounts {
+  moved: number
+  /** Moved messages that were appended to their topic again. */
+  republished: number
+  /** Messages that cannot be moved, and stay in the dead-letter topic. */
+  skipped: number
+  /** Why the first skipped message cannot be moved. */
+  skipReason: BrokerError | undefined
+}
+
+/** A request ends after this long, and reports what is left. */
+const REQUEST_MS = 10_000
+/** Messages that are moved between two deletions from the dead-letter topic. */
+const MOVED_AT_ONCE = 100
+/** Messages in one read when nothing is moved. */
+const SCANNED_AT_ONCE = 10_000
+
+/** One redrive request. A message is removed from the dead-letter topic only after it is reopened or stored elsewhere. */
+export class RedriveRun {
+  readonly counts: RedriveCounts = { moved: 0, republished: 0, skipped: 0, skipReason: undefined }
+  readonly #parts: RedriveParts
+  readonly #request: RedriveRequest
+  readonly #router: RedriveRouter
+  readonly #deadline: number
+
+  constructor(parts: RedriveParts, request: RedriveRequest, router: RedriveRouter) {
+    this.#parts = parts
+    this.#request = request
+    this.#router = router
+    this.#deadline = parts.clock.monotonic() + REQUEST_MS
+  }
+
+  /** @throws BrokerError with the reason when the message cannot be moved */
+  async moveOne(log: DeadLetterLog, offset: number): Promise<void> {
+    const { isDryRun } = this.#request
+    const { letter, remove } = await log.find(offset)
+    const planned = [await this.#router.routeOf(letter)]
+    const [route] = isDryRun ? planned : await redeliver(this.#parts, this.#router, planned)
+    if (route!.kind === 'skip') throw route!.reason()
+    if (!isDryRun) await remove()
+    this.#count(route!)
+  }
+
+  async preview(logs: readonly DeadLetterLog[]): Promise<void> {
+    for (const log of logs)
+      for await (const { routes } of this.#pages(log, () => SCANNED_AT_ONCE))
+        for (const route of routes) if (this.#room > 0) this.#count(route)
+  }
+
+  /**
+   * Deletes each partition from its start, and appends the messages that cannot be moved to it again. A partition in which
+   * no message can be moved is not changed.
+   * @throws BrokerError with the reason of the first message when that is true of all partitions
+   */
+  async moveAll(logs: readonly DeadLetterLog[]): Promise<void> {
+    let hasDrained = false
+    for (const log of logs) {
+      if (!(await this.#hasMovable(log))) continue
+      hasDrained = true
+      await this.#drain(log)
+    }
+    if (!hasDrained && this.counts.skipReason !== undefined) throw this.counts.skipReason
+  }
+
+  get #room(): number {
+    return this.#request.messagesMax - this.counts.moved
+  }
+
+  /** Counts the messages as skipped when none of them can be moved. */
+  async #hasMovable(log: DeadLetterLog): Promise<boolean> {
+    let first: Route | undefined
+    let count = 0
+    for await (const { routes } of this.#pages(log, () => (count === 0 ? 1 : SCANNED_AT_ONCE))) {
+      if (routes.some(({ kind }) => kind !== 'skip')) return true
+      first ??= routes[0]
+      count += routes.length
+    }
+    if (first !== undefined) this.#count(first, count)
+    return false
+  }
+
+  async #drain(log: DeadLetterLog): Promise<void> {
+    const { clock } = this.#parts
+    const { rate } = this.#request
+    const size = (): number => Math.min(this.#room, MOVED_AT_ONCE, rate ?? MOVED_AT_ONCE)
+    for await (const { routes, next } of this.#pages(log, size)) {
+      const startedMs = clock.monotonic()
+      const movedBefore = this.counts.moved
+      for (const route of await redeliver(this.#parts, this.#router, routes)) {
+        if (route.kind === 'skip') await log.requeue(route.letter)
+        this.#count(route)
+      }
+      await log.trim(next)
+      const dueMs = rate === undefined ? 0 : ((this.counts.moved - movedBefore) * 1000) / rate
+      const waitMs = dueMs - (clock.monotonic() - startedMs)
+      if (waitMs > 0) await delay(waitMs)
+    }
+  }
+
+  #count(route: Route, count = 1): void {
+    if (route.kind === 'skip') {
+      this.counts.skipped += count
+      this.counts.skipReason ??= route.reason()
+    } else this.counts.moved += count
+    if (route.kind === 'republish') this.counts.republished += count
+  }
+
+  /** Reads the log until the request reaches its message limit or its deadline. */
+  async *#pages(
+    log: DeadLetterLog,
+    size: () => number,
+  ): AsyncGenerator<{ readonly routes: readonly Route[]; readonly next: number }> {
+    const { clock } = this.#parts
+    for (let offset = log.from; offset < log.to && this.#room > 0 && clock.monotonic() < this.#deadline;) {
+      const { letters, next } = await log.read(offset, size())
+      const routes: Route[] = []
+      for (const letter of letters) routes.push(await this.#router.routeOf(letter))
+      yield { routes, next }
+      offset = next
+    }
+  }
+}

@@ -1,0 +1,80 @@
+import type { DeadLetterPosition, DiscardRequest, RedriveRequest } from '@sluice/contracts'
+import { BrokerError, type TopicName } from '@sluice/domain'
+import type { PartitionInfo } from '@sluice/metadata'
+import { topicNotFound } from '../consumer-directory.js'
+import { DeadLetterLog } from './dead-letter-log.js'
+import { resolveOriginals } from './redeliver.js'
+import type { CheckOrigin, RedriveParts } from './redrive-parts.js'
+import { RedriveRouter } from './redrive-router.js'
+import { type RedriveCounts, RedriveRun } from './redrive-run.js'
+
+interface Left {
+  /** Messages that are still in the dead-letter topic. */
+  readonly left: number
+}
+
+/** Redrives and discards the messages of a dead-letter topic. */
+export class Redrive {
+  readonly #parts: RedriveParts
+
+  constructor(parts: RedriveParts) {
+    this.#parts = parts
+  }
+
+  /**
+   * @throws BrokerError TOPIC_NOT_FOUND. When there are messages and none can be moved, nothing changes and the error is the
+   * reason of the first message.
+   */
+  async redrive(request: RedriveRequest, checkOrigin: CheckOrigin): Promise<RedriveCounts & Left> {
+    const { topic, to, only, isDryRun } = request
+    const partitions = await this.#currentPartitions(topic)
+    const run = new RedriveRun(this.#parts, request, new RedriveRouter(this.#parts, checkOrigin, to))
+    if (only !== undefined) await run.moveOne(await this.#logAt(partitions, only), only.offset)
+    else if (isDryRun) await run.preview(await this.#logsOf(topic))
+    else await run.moveAll(await this.#logsOf(topic))
+    return { ...run.counts, left: await this.#count(topic) }
+  }
+
+  /** Removes one dead letter, after it has unblocked the key or partition that the letter blocks. */
+  async discard(request: DiscardRequest, checkOrigin: CheckOrigin): Promise<Left> {
+    const log = await this.#logAt(await this.#currentPartitions(request.topic), request)
+    const { letter, remove } = await log.find(request.offset)
+    const router = new RedriveRouter(this.#parts, checkOrigin)
+    const rejection = router.rejectionOf(letter)
+    if (rejection !== undefined) throw rejection()
+    const original = router.originalOf(letter)
+    if (original !== undefined) await resolveOriginals(this.#parts, 'discard', [original])
+    await remove()
+    return { left: await this.#count(request.topic) }
+  }
+
+  /** Also refreshes the metadata, by which the router decides. */
+  async #currentPartitions(topic: TopicName): Promise<readonly PartitionInfo[]> {
+    const partitions = await this.#parts.directory.partitionsOfNow(topic)
+    if (partitions.length === 0) throw topicNotFound(topic, 'topic')
+    return partitions
+  }
+
+  async #logAt(
+    partitions: readonly PartitionInfo[],
+    { partition }: DeadLetterPosition,
+  ): Promise<DeadLetterLog> {
+    const { topic, number } = partitions[0]!
+    if (partition === undefined && partitions.length > 1)
+      throw new BrokerError(
+        'INVALID_REQUEST',
+        `Topic ${topic} has ${partitions.length} partitions. Name the partition of the dead letter.`,
+        { field: 'partition' },
+      )
+    return DeadLetterLog.open(this.#parts, await this.#parts.directory.partition(topic, partition ?? number))
+  }
+
+  #logsOf(topic: TopicName): Promise<readonly DeadLetterLog[]> {
+    const partitions = this.#parts.directory.partitions(topic)
+    return Promise.all(partitions.map((partition) => DeadLetterLog.open(this.#parts, partition)))
+  }
+
+  async #count(topic: TopicName): Promise<number> {
+    return (await this.#logsOf(topic)).reduce((sum, { count }) => sum + count, 0)
+  }
+}

@@ -190,6 +190,15 @@ test('a group goes on where it was, and can be looked at, moved, paused and dele
   })
 })
 
+test('consume joins with the settings of the group, and uses up no attempt of what it did not print', async () => {
+  await answer('sluice produce letters a b c d e')
+  const registration = { topic_name: 'letters', group: 'once', ack: 'each', deliveries_max: 2 }
+  await cluster.api.must('POST', '/consumer/register', registration)
+  for (const letter of 'abc')
+    expect(await answer('sluice consume letters --group once --count 1')).toBe(`${letter}\n`)
+  expect(await answer('sluice consume letters --group once --no-follow')).toBe('d\ne\n')
+})
+
 test('consumers without a group are looked after by their number, and a cluster is measured', async () => {
   await answer('sluice produce numbered one two three')
   const { body } = await cluster.api.post('/consumer/register', { topic_name: 'numbered' })

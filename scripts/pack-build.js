@@ -9,6 +9,7 @@
 import { execFileSync } from 'node:child_process'
 import {
   cpSync,
+  existsSync,
   lstatSync,
   mkdirSync,
   mkdtempSync,
@@ -67,7 +68,9 @@ function linkDependencies(sources) {
 
 function compile(sources) {
   const compiler = createRequire(import.meta.url).resolve('@typescript/native/package.json')
-  const projects = PROCESSES.map((name) => join('apps', name))
+  // Version 0.2.0 has no client library.
+  const client = existsSync(join(sources, 'libs/client')) ? ['libs/client'] : []
+  const projects = [...PROCESSES.map((name) => join('apps', name)), ...client]
   execFileSync(process.execPath, [join(dirname(compiler), 'bin/tsc'), '-b', ...projects], {
     cwd: sources,
     stdio: 'inherit',

@@ -147,8 +147,8 @@ export const MUTANTS: readonly Mutant[] = [
     changes: [
       {
         file: 'libs/persistence/dist/partition-store.js',
-        find: 'cursors: (cursors.get(state.group_id) ?? []).map((row)',
-        replace: 'cursors: [].map((row)',
+        find: 'cursors: (cursors.get(state.group_id) ?? []).map(',
+        replace: 'cursors: [].map(',
       },
     ],
     faults: ['kill-all', 'rolling-restart'],

@@ -12,8 +12,7 @@ const commonFields = {
   skipped: {
     type: 'object',
     additionalProperties: { type: 'integer' },
-    description:
-      'For a consume request: messages that were deleted before the consumer read them, by partition',
+    description: 'With NO_MESSAGES: messages that were deleted before the consumer read them, by partition',
   },
 }
 

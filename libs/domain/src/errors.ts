@@ -140,7 +140,7 @@ export interface BrokerErrorDetails {
   readonly field?: string | undefined
   /** Those of the request that were refused, for LEASE_EXPIRED; the others took effect. */
   readonly ackIds?: readonly string[] | undefined
-  /** For a consume request: messages that were deleted before the consumer received them, by partition. */
+  /** For NO_MESSAGES: messages that were deleted before the consumer received them, by partition. */
   readonly skipped?: Readonly<Record<string, number>> | undefined
   /** Where to try instead: the leader's broker id, for NOT_LEADER. */
   readonly leaderId?: number | undefined

@@ -75,7 +75,11 @@ export class ConsumeService {
       const { watch, ...delivery } = await modeOf(consumer)(this.#parts, pass)
       const { messages, skipped, failure } = pass
       if (messages.count === 0) {
-        if (failure !== undefined) throw withSkipped(failure, skipped)
+        if (failure !== undefined) {
+          // The other partitions take their skipped counts back, and report them to a later request.
+          if (skipped.size > 0) this.undelivered(delivery.receipt)
+          throw failure
+        }
         // A consumer that was removed during the pass gets an error, not an empty response.
         await directory.consumer(call)
       }
@@ -100,18 +104,6 @@ export class ConsumeService {
 function modeOf({ ack, leases }: ConsumerInfo): Mode {
   if (ack === 'each') return leases!.windowMs === undefined ? leased : timeOrdered
   return ack === 'auto' ? autoAck : manualAck
-}
-
-/** One partition's failure must not hide the deleted messages that another one has reported. */
-function withSkipped(failure: Error, skipped: ReadonlyMap<string, number>): Error {
-  if (skipped.size === 0 || !(failure instanceof BrokerError)) return failure
-  const { code, message, component, outcome } = failure
-  return new BrokerError(code, message, {
-    component,
-    outcome,
-    skipped: Object.fromEntries(skipped),
-    cause: failure,
-  })
 }
 
 function hasLeft(): BrokerError {

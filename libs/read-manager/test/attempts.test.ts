@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from '@jest/globals'
 import { type ManagerAnswer, TestCluster } from '@sluice/broker/testing'
-import { decodeLeaseCall, encodeLeaseAnswer, type LeaseAnswer, RpcMethod } from '@sluice/contracts'
+import { decodeLeaseCall, encodeLeaseAnswer, RpcMethod } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { Closers } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
@@ -51,6 +51,12 @@ function deadLetters(count: number): Promise<readonly Delivered[]> {
     expect(body).toMatchObject({ count })
     return body['messages'] as readonly Delivered[]
   })
+}
+
+/** Retention deletes two messages of `A.2` that the consumer has not read. */
+async function skipTwoOfSecond(): Promise<void> {
+  await publish(running.cluster, { topic: 'A', partition: 2 }, ['x', 'y'])
+  await running.cluster.partition('A', 2).trim(2)
 }
 
 describe('attempts', () => {
@@ -163,50 +169,61 @@ test('the lag counts messages by state, unless a broker is too old for that', as
   expect(Object.keys((await lag()) as object)).toEqual(['status', 'lag', 'partitions'])
 })
 
-describe('a lease response without messages', () => {
-  /** Replaces the next lease responses of partition `A.1`. */
-  function respondWith(details: Partial<LeaseAnswer>, times: number): void {
+describe('a partition that stops at its work limit', () => {
+  /** The next lease responses of `A.1` have no messages, and say that there may be more. */
+  function stopEarly(times: number): void {
     let left = times
     running.cluster.script = ({ method, payload }, next) => {
       const isFirst =
         method === RpcMethod.LEASE && decodeLeaseCall(payload).groupId === running.cluster.groupOf('A')
       if (!isFirst || left-- <= 0) return next()
-      return encodeLeaseAnswer({ parts: [], skipped: 0, lastWaits: false, batches: [], ...details })
+      return encodeLeaseAnswer({ parts: [], skipped: 0, lastWaits: false, batches: [], hasMore: true })
     }
   }
 
-  test('with hasMore is followed by further requests, and the skipped counts add up', async () => {
+  test('is asked again, and the skipped messages of another partition count once', async () => {
     await start()
     await publish(running.cluster, { topic: 'A' }, ['a'])
-    respondWith({ hasMore: true, skipped: 2 }, 3)
-    expect((await running.consume(consumer, 'A')).body).toMatchObject({ message: 'a', skipped: { 'A.1': 6 } })
+    await skipTwoOfSecond()
+    stopEarly(3)
+    expect((await running.consume(consumer, 'A')).body).toMatchObject({ message: 'a', skipped: { 'A.2': 2 } })
   })
 
-  test('with hasMore holds up no other partition, and never counts as empty', async () => {
+  test('holds up no other partition, and never counts as empty', async () => {
     await start()
-    respondWith({ hasMore: true }, Infinity)
+    stopEarly(Infinity)
     const taking = take()
     await eventually(() => expect(running.cluster.callsOf(RpcMethod.LEASE).length).toBeGreaterThan(4))
     await publish(running.cluster, { topic: 'A', partition: 2 }, ['x'])
     expect(await taking).toMatchObject([{ message: 'x' }])
     expect((await running.consume(consumer, 'A')).body).toMatchObject({ code: 'TIMEOUT', retriable: true })
   })
+})
 
+describe('a skipped count without messages', () => {
   test.each([
     ['an empty list', { max_messages: 1 }, { count: 0 }],
     ['NO_MESSAGES', {}, { code: 'NO_MESSAGES' }],
-  ])('with a skipped count ends a long poll with %s', async (_name, fields, expected) => {
+  ])('ends a long poll with %s', async (_name, fields, expected) => {
     await start()
-    respondWith({ skipped: 3 }, 1)
+    await skipTwoOfSecond()
     const { body } = await running.consume(consumer, 'A', { wait_ms: 5000, ...fields })
-    expect(body).toMatchObject({ ...expected, skipped: { 'A.1': 3 } })
+    expect(body).toMatchObject({ ...expected, skipped: { 'A.2': 2 } })
+    expect((await running.consume(consumer, 'A', fields)).body).not.toHaveProperty('skipped')
   })
 
-  test('with a skipped count is reported although another partition fails', async () => {
+  test('is reported later when another partition fails the request', async () => {
     await start()
-    respondWith({ skipped: 3 }, 1)
-    running.cluster.moveLeader(running.cluster.groupOf('A', 2), 99)
-    const { body } = await running.consume(consumer, 'A', { max_messages: 1 })
-    expect(body).toMatchObject({ code: 'NO_QUORUM', skipped: { 'A.1': 3 } })
+    await skipTwoOfSecond()
+    running.cluster.script = ({ method, payload }, next) => {
+      if (method !== RpcMethod.LEASE || decodeLeaseCall(payload).groupId !== running.cluster.groupOf('A'))
+        return next()
+      throw new BrokerError('OVERLOADED', 'It has too much to do.', { outcome: 'no' })
+    }
+    expect((await running.consume(consumer, 'A')).body).toMatchObject({ code: 'OVERLOADED' })
+    running.cluster.script = (_call, next) => next()
+    await eventually(async () =>
+      expect((await running.consume(consumer, 'A')).body).toMatchObject({ skipped: { 'A.2': 2 } }),
+    )
   })
 })

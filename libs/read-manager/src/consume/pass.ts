@@ -228,7 +228,8 @@ export class Pass {
         this.#unfinished.set(partition, { error: stillRequeuing(partition) })
       else if (isEmpty) this.#unfinished.delete(partition)
       else await this.#take(partition, source, limits.partitionTimeoutMs)
-      if (this.messages.count === countBefore && !this.isOver) ahead.lookBehind(partitions, place)
+      if (this.#isStopped) return
+      if (this.messages.count === countBefore) ahead.lookBehind(partitions, place)
     }
   }
 

@@ -33,10 +33,10 @@ export class LeasedMessages {
   ): { readonly live: readonly LeasedMessage[]; readonly moved: Promise<void> } {
     const pass = this.#pass
     const { consumer, requestId } = pass.request
-    if (response.skipped > 0)
-      pass.skipped.set(partition.name, (pass.skipped.get(partition.name) ?? 0) + response.skipped)
+    // A partition that is asked again under the same request id repeats its count.
+    if (response.skipped > 0) pass.skipped.set(partition.name, response.skipped)
     const messages = messagesOf(partition, response)
-    if (response.parts.length > 0) pass.delivered(partition)
+    if (response.parts.length > 0 || response.skipped > 0) pass.delivered(partition)
     const dead = messages.filter(({ part }) => part.deliveries > this.#deliveriesMax)
     return {
       live: messages.filter(({ part }) => part.deliveries <= this.#deliveriesMax),

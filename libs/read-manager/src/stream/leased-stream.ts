@@ -1,6 +1,5 @@
 import { randomBytes } from 'node:crypto'
 import type { ActivityReporter, MetadataFollower, PartitionClient } from '@sluice/broker-client'
-import { BrokerError } from '@sluice/domain'
 import { type Clock, delay } from '@sluice/foundation'
 import { type ConsumerInfo, DELIVERY_STATES_LEVEL } from '@sluice/metadata'
 import { CallerWatch } from '../consume/caller.js'
@@ -95,14 +94,11 @@ export class LeasedStream {
         ...{ waitMs: SILENCE_MS, isRetry: false, tryNumber: undefined },
       })
     } catch (error) {
-      if (error instanceof BrokerError && error.skipped !== undefined)
-        await this.#write(namedEvent('skipped', error.skipped))
       checkPasses(error)
       await delay(RETRY_MS)
       return
     }
     const { consumer, messages, skipped, receipt, leased } = consumed
-    if (skipped.size > 0) await this.#write(namedEvent('skipped', Object.fromEntries(skipped)))
     const hasLast = leased!.hasLast
     const isTooMany = hasLast && this.#unsettled.count + messages.count > 1
     if (this.#client.gone || this.#unsettled.hasExpired || isTooMany) {
@@ -110,6 +106,7 @@ export class LeasedStream {
       this.#isAlone = isTooMany
       return
     }
+    if (skipped.size > 0) await this.#write(namedEvent('skipped', Object.fromEntries(skipped)))
     if (messages.count === 0) {
       await this.#breakSilence()
       return

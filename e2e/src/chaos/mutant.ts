@@ -37,7 +37,7 @@ export function mutate(source: string, id: string, { find, replace }: Omit<Chang
 }
 
 /** The changed texts by their files' URLs, for the loader. @throws as `mutate` */
-export function mutatedSources({ id, changes }: Mutant): ReadonlyMap<string, string> {
+export function mutatedSources({ id, changes }: Pick<Mutant, 'id' | 'changes'>): ReadonlyMap<string, string> {
   const sources = new Map<string, string>()
   for (const change of changes) {
     const url = new URL(change.file, ROOT)

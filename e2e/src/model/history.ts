@@ -1,0 +1,64 @@
+/** One call of user code with one message. Times are monotonic milliseconds. */
+export interface Attempt {
+  readonly id: number
+  readonly worker: number
+  readonly deliveryCount: number
+  readonly startedAt: number
+  endedAt: number
+  /** `interrupted`: the worker crashed, or the message's signal aborted, so the result had no effect. */
+  outcome: 'running' | 'succeeded' | 'failed' | 'unrecoverable' | 'released' | 'interrupted'
+}
+
+/** A message in a consume response, as the relay saw it. The oracle uses it only to excuse what a fault destroyed. */
+export interface Delivery {
+  readonly id: number
+  readonly worker: number
+  readonly deliveryCount: number
+  /** The cluster confirmed an ack, a nack or a release. */
+  isSettled: boolean
+  /** It was unsettled during a crash, a lost connection, or a stall of the test machine. */
+  wasExposed: boolean
+}
+
+export interface StoredMessage {
+  readonly id: number
+  readonly key: string | undefined
+  readonly partition: string
+  readonly offset: number
+}
+
+export interface DeadLetter {
+  readonly id: number
+  readonly deliveries: number
+}
+
+/** What happened in one round. */
+export class History {
+  /** The messages that the group has to finish in this round. */
+  readonly due = new Map<number, StoredMessage>()
+  /** In the order in which they started. */
+  readonly attempts: Attempt[] = []
+  readonly deliveries: Delivery[] = []
+  readonly deadLetters: DeadLetter[] = []
+  /** By partition: how many deleted messages were reported to workers, or in responses that a fault destroyed. */
+  readonly skipped = new Map<string, number>()
+  /** By partition: its first offset at the end of the round. */
+  readonly starts = new Map<string, number>()
+  /** When a seek began while messages were in flight. It restarts their attempts at a moment that workers cannot see. */
+  rewoundAt: number | undefined
+
+  addSkipped(partition: string, count: number): void {
+    this.skipped.set(partition, (this.skipped.get(partition) ?? 0) + count)
+  }
+}
+
+/** A broken promise. */
+export interface Violation {
+  readonly check: string
+  readonly detail: string
+}
+
+/** True when a fault may have let the lease expire, which counts as an attempt whether or not user code ran. */
+export function isLost({ isSettled, wasExposed }: Delivery): boolean {
+  return wasExposed && !isSettled
+}

@@ -1,0 +1,73 @@
+import type { ServerResponse } from 'node:http'
+import type { Delivery, History } from './history.js'
+
+interface Fetched {
+  readonly messages?: readonly { message: string; ack_id: string; delivery_count: number }[]
+  readonly skipped?: Readonly<Record<string, number>>
+}
+
+/** The network of one worker. It records the deliveries that a cut puts at risk. */
+export class Link {
+  readonly id: number
+  readonly #history: () => History
+  readonly #responses = new Set<ServerResponse>()
+  /** By ack id. */
+  readonly #unsettled = new Map<string, Delivery>()
+  #openCuts = 0
+  #cutCount = 0
+
+  /** @param history returns that of the current round */
+  constructor(id: number, history: () => History) {
+    this.id = id
+    this.#history = history
+  }
+
+  get isCut(): boolean {
+    return this.#openCuts > 0
+  }
+
+  /** Drops the requests in flight, and all new ones until `restore`. */
+  cut(): void {
+    this.#openCuts++
+    this.#cutCount++
+    this.expose()
+    for (const response of this.#responses) response.destroy()
+  }
+
+  restore(): void {
+    this.#openCuts--
+  }
+
+  expose(): void {
+    for (const delivery of this.#unsettled.values()) delivery.wasExposed = true
+  }
+
+  /** Tracks a request in flight. @returns a function that tells whether a cut has dropped it */
+  carry(response: ServerResponse): () => boolean {
+    const cutCount = this.#cutCount
+    this.#responses.add(response)
+    response.once('close', () => this.#responses.delete(response))
+    return () => this.#cutCount > cutCount
+  }
+
+  noteFetched({ messages = [], skipped = {} }: Fetched, isDropped: boolean): void {
+    const history = this.#history()
+    for (const { message, ack_id: ackId, delivery_count: deliveryCount } of messages) {
+      const delivery = { id: Number(message), worker: this.id, deliveryCount, isSettled: false, wasExposed: isDropped }
+      history.deliveries.push(delivery)
+      this.#unsettled.set(ackId, delivery)
+    }
+    if (isDropped) for (const [partition, count] of Object.entries(skipped)) history.addSkipped(partition, count)
+  }
+
+  noteSettled(ackIds: readonly string[], response: Readonly<Record<string, unknown>>): void {
+    if (response['status'] !== 'success' && response['code'] !== 'LEASE_EXPIRED') return
+    const expired = new Set(response['code'] === 'LEASE_EXPIRED' ? (response['ack_ids'] as string[]) : [])
+    for (const ackId of ackIds) {
+      const delivery = this.#unsettled.get(ackId)
+      if (delivery === undefined || expired.has(ackId)) continue
+      delivery.isSettled = true
+      this.#unsettled.delete(ackId)
+    }
+  }
+}

@@ -1,0 +1,70 @@
+import type { Mutant } from '../chaos/mutant.js'
+
+/** The environment variable that names the mutant for `preload.ts`. */
+export const MUTANT_VARIABLE = 'MODEL_MUTANT'
+
+const CONSUMER = 'libs/client/dist/consume/consumer.js'
+
+/** Faults that released versions had, as changes of the built code. */
+export const MUTANTS: readonly Omit<Mutant, 'faults'>[] = [
+  {
+    id: 'prefetch-counts',
+    bug: 'A prefetched message that no code saw uses up an attempt.',
+    changes: [
+      {
+        file: CONSUMER,
+        find: 'if (delivery.ackId !== undefined)\n                this.#settlements.release(delivery);',
+        replace: 'if (delivery.ackId !== undefined) this.#settlements.nack(delivery, undefined, 0);',
+      },
+    ],
+    caughtBy: ['untried-attempt'],
+  },
+  {
+    id: 'last-attempt-shares',
+    bug: 'A last attempt runs beside other messages, whose crash would dead-letter it.',
+    changes: [{ file: CONSUMER, find: 'return last_attempt === true;', replace: 'return false;' }],
+    caughtBy: ['last-attempt-alone'],
+  },
+  {
+    id: 'close-rejects-publish',
+    bug: 'A handler cannot publish once close() has been called.',
+    changes: [
+      {
+        file: 'libs/client/dist/sluice.js',
+        find: 'if (this.#consumers.isClosed)',
+        replace: 'if (this.#consumers.isClosing)',
+      },
+    ],
+    caughtBy: ['handler-publishes'],
+  },
+  {
+    id: 'redrives-to-topic',
+    bug: 'A redrive reaches every group.',
+    changes: [
+      {
+        file: 'libs/read-manager/dist/redrive/redrive-router.js',
+        find: "to === 'topic' ||",
+        replace: 'true ||',
+      },
+    ],
+    caughtBy: ['other-group'],
+  },
+  {
+    id: 'skips-silently',
+    bug: 'Retention deletes messages that are backing off or waiting for their key, and no consumer is told.',
+    changes: [
+      {
+        file: 'libs/partition/dist/consumer.js',
+        find: 'this.#table.skipped += this.#table.dropBefore(logStart);',
+        replace: 'this.#table.dropBefore(logStart);',
+      },
+    ],
+    caughtBy: ['skipped'],
+  },
+  {
+    id: 'ends-early',
+    bug: 'A loop with follow: false ends at the first empty response.',
+    changes: [{ file: CONSUMER, find: 'else if (!wasIdle)', replace: 'else if (true) this.#end(); else if (!wasIdle)' }],
+    caughtBy: ['other-group'],
+  },
+]

@@ -1,0 +1,141 @@
+import { type Attempt, type History, isLost, type StoredMessage, type Violation } from './history.js'
+import type { Plan } from './plan.js'
+
+export interface Terms {
+  readonly order: Plan['order']
+  /** Every value that `deliveriesMax` has had. */
+  readonly deliveriesMax: readonly number[]
+}
+
+/** What one message went through in a round. */
+interface Life {
+  readonly message: StoredMessage
+  readonly attempts: readonly Attempt[]
+  /** The delivery counts whose lease a fault may have let expire. */
+  readonly lostCounts: ReadonlySet<number>
+  /** For each of its dead letters, the number of deliveries that it states. */
+  readonly deaths: readonly number[]
+}
+
+/** Checks a round against the promises of the manual. */
+export function checkRound(history: History, terms: Terms): readonly Violation[] {
+  const lives = Array.from(history.due.values(), (message) => lifeOf(message, history))
+  const violations = [...checkOnlyDue(history), ...checkFinished(lives, history)]
+  if (history.rewoundAt !== undefined) return violations
+  return [
+    ...violations,
+    ...lives.flatMap((life) => [...checkAttempts(life, terms), ...checkDeath(life, terms)]),
+    ...checkOrder(lives, terms),
+    ...checkLastAttemptsAlone(history, terms),
+  ]
+}
+
+function lifeOf(message: StoredMessage, { attempts, deliveries, deadLetters }: History): Life {
+  const isOwn = ({ id }: { readonly id: number }): boolean => id === message.id
+  const lost = deliveries.filter((delivery) => isOwn(delivery) && isLost(delivery))
+  return {
+    message,
+    attempts: attempts.filter(isOwn),
+    lostCounts: new Set(lost.map(({ deliveryCount }) => deliveryCount)),
+    deaths: deadLetters.filter(isOwn).map(({ deliveries: count }) => count),
+  }
+}
+
+function* checkOnlyDue({ attempts, deadLetters, due }: History): Iterable<Violation> {
+  for (const id of new Set([...attempts, ...deadLetters].map((seen) => seen.id)))
+    if (!due.has(id)) yield { check: 'not-due', detail: `message ${id} was finished in an earlier round, and came back` }
+}
+
+/** Every message was handled, dead-lettered, or deleted and reported as skipped. */
+function* checkFinished(lives: readonly Life[], { starts, skipped, rewoundAt = 0 }: History): Iterable<Violation> {
+  const isHandled = ({ outcome, startedAt }: Attempt): boolean => outcome === 'succeeded' && startedAt >= rewoundAt
+  const unfinished = lives.filter(({ attempts, deaths }) => deaths.length === 0 && !attempts.some(isHandled))
+  const isDeleted = ({ message }: Life): boolean => message.offset < (starts.get(message.partition) ?? 0)
+  for (const life of unfinished)
+    if (!isDeleted(life)) yield violation('unfinished', life, 'was neither handled nor dead-lettered')
+  for (const [partition, start] of starts) {
+    const deleted = unfinished.filter((life) => life.message.partition === partition && isDeleted(life))
+    const reported = skipped.get(partition) ?? 0
+    if (reported < deleted.length || (start === 0 && reported > 0)) {
+      const detail = `${partition} starts at ${start}, and ${reported} were reported as skipped; deleted unfinished: `
+      yield { check: 'skipped', detail: detail + deleted.map(describe).join('; ') }
+    }
+  }
+}
+
+/** The delivery count goes up by one for each attempt, and for nothing else but a lease that a fault let expire. */
+function* checkAttempts(life: Life, { deliveriesMax }: Terms): Iterable<Violation> {
+  const { attempts, lostCounts, deaths } = life
+  const counted = attempts.filter(({ outcome }) => outcome !== 'released')
+  const highest = Math.max(0, ...deaths, ...counted.map(({ deliveryCount }) => deliveryCount))
+  for (let count = 1; count <= highest; count++) {
+    const runs = counted.filter(({ deliveryCount }) => deliveryCount === count).length
+    if (runs === 0 && !lostCounts.has(count))
+      yield violation('untried-attempt', life, `used up attempt ${count}, which no code saw`)
+    if (runs > 1) yield violation('uncounted-attempt', life, `ran ${runs} times as attempt ${count}`)
+  }
+  if (highest > Math.max(...deliveriesMax)) yield violation('too-many-attempts', life, 'exceeded deliveriesMax')
+  for (const [i, attempt] of attempts.entries()) {
+    if (lostCounts.has(attempt.deliveryCount)) continue
+    const isFollowed = i < attempts.length - 1
+    if (attempt.outcome === 'succeeded' && (isFollowed || deaths.length > 0))
+      yield violation('after-success', life, 'was redelivered or dead-lettered after its acknowledgement')
+    if (attempt.outcome === 'unrecoverable' && isFollowed)
+      yield violation('after-unrecoverable', life, 'was redelivered after an UnrecoverableError')
+  }
+}
+
+function* checkDeath(life: Life, { deliveriesMax }: Terms): Iterable<Violation> {
+  const [deliveries, ...others] = life.deaths
+  if (deliveries === undefined) return
+  if (others.length > 0) yield violation('dead-twice', life, 'has several dead letters')
+  if (life.attempts.some(({ deliveryCount }) => deliveryCount > deliveries))
+    yield violation('dead-count', life, 'had more attempts than its dead letter states')
+  const wasRejected = life.attempts.some(({ outcome }) => outcome === 'unrecoverable')
+  if (!wasRejected && deliveries < Math.min(...deliveriesMax))
+    yield violation('dead-early', life, 'was dead-lettered with attempts left')
+}
+
+/** With an order by key or partition, a message starts only when the earlier ones of its lane have had their last attempt. */
+function* checkOrder(lives: readonly Life[], { order }: Terms): Iterable<Violation> {
+  if (order !== 'key' && order !== 'partition') return
+  const latestOfLane = new Map<string, { readonly life: Life; readonly endedAt: number }>()
+  for (const life of lives.toSorted((a, b) => a.message.offset - b.message.offset)) {
+    const lane = life.message[order]
+    // A worker that has lost a lease may not know it yet.
+    const attempts = life.attempts.filter(({ deliveryCount }) => !life.lostCounts.has(deliveryCount))
+    const last = attempts.at(-1)
+    if (lane === undefined || last === undefined) continue
+    const earlier = latestOfLane.get(lane)
+    if (earlier !== undefined && attempts[0]!.startedAt < earlier.endedAt)
+      yield violation('order', life, `overtook ${describe(earlier.life)}`)
+    latestOfLane.set(lane, { life, endedAt: last.outcome === 'succeeded' ? last.endedAt : last.startedAt })
+  }
+}
+
+/** A message that crashes its worker takes no other message to the dead-letter topic. */
+function* checkLastAttemptsAlone({ attempts }: History, { deliveriesMax }: Terms): Iterable<Violation> {
+  const [max, ...others] = new Set(deliveriesMax)
+  if (max === 1 || others.length > 0) return
+  for (const last of attempts.filter(({ deliveryCount }) => deliveryCount === max)) {
+    const other = attempts.find(
+      (one) => one !== last && one.worker === last.worker && one.startedAt < last.endedAt && last.startedAt < one.endedAt,
+    )
+    if (other !== undefined)
+      yield { check: 'last-attempt-alone', detail: `the last attempt of message ${last.id} ran beside message ${other.id}` }
+  }
+}
+
+function violation(check: string, life: Life, what: string): Violation {
+  return { check, detail: `${describe(life)} ${what}` }
+}
+
+function describe({ message, attempts, lostCounts, deaths }: Life): string {
+  const facts = [
+    `${message.partition}:${message.offset}`,
+    ...attempts.map(({ deliveryCount, outcome, worker }) => `#${deliveryCount} ${outcome} in worker ${worker}`),
+    ...Array.from(lostCounts, (count) => `#${count} exposed to a fault`),
+    ...deaths.map((count) => `dead after ${count}`),
+  ]
+  return `message ${message.id} (${facts.join(', ')})`
+}

@@ -1,0 +1,156 @@
+import { type Random, SeededRandom } from '@sluice/foundation'
+
+/** Long enough that a busy test machine rarely lets a lease expire. */
+export const LEASE_MS = 2000
+
+/** What user code does with a message. */
+export type Behaviour =
+  | 'succeed'
+  | 'wait'
+  | 'compute'
+  | 'publish'
+  /** Runs for longer than a lease, unless its signal aborts. */
+  | 'hang'
+  | 'throw'
+  | 'throw-non-error'
+  | 'nack'
+  | 'unrecoverable'
+  | 'release'
+  | 'crash'
+  /** These two leave a loop. In a handler they are `succeed` and `throw`. */
+  | 'ack-and-break'
+  | 'break'
+
+export interface PlannedMessage {
+  /** Unique in its scenario, and ascending in the order of publishing. It is the value of the message. */
+  readonly id: number
+  readonly key: string | undefined
+  /** One behaviour for each call of user code in a round; the last one repeats. */
+  readonly script: readonly Behaviour[]
+}
+
+export interface Settings {
+  readonly deliveriesMax: number
+  readonly leaseMs: number
+  readonly retryDelayMs: number
+}
+
+export interface WorkerPlan {
+  readonly style: 'work' | 'batch' | 'loop'
+  readonly concurrency: number
+  /** A new release that changes the group's settings. */
+  readonly settings?: Settings
+}
+
+export type Action =
+  | { readonly kind: 'publish'; readonly messages: readonly PlannedMessage[] }
+  | { readonly kind: 'start'; readonly worker: WorkerPlan }
+  | { readonly kind: 'close' | 'close-with-timeout' | 'abort' | 'crash' | 'disconnect'; readonly pick: number }
+  | { readonly kind: 'seek' | 'redrive' | 'retention' }
+
+/** A round ends when the group has no message left, and is checked by itself. */
+export interface Round {
+  /** Replaces the workers that have ended. */
+  readonly worker: WorkerPlan
+  readonly steps: readonly { readonly afterMs: number; readonly action: Action }[]
+}
+
+export interface Plan {
+  readonly seed: number
+  readonly order: (typeof ORDERS)[number]
+  readonly partitions: number
+  readonly settings: Settings
+  readonly rounds: readonly Round[]
+}
+
+const ORDERS = ['any', 'key', 'partition', 'time'] as const
+const SUCCESSES = ['succeed', 'succeed', 'succeed', 'wait', 'wait', 'compute', 'publish', 'ack-and-break'] as const
+const FAILURES = ['throw', 'throw', 'throw-non-error', 'nack', 'break'] as const
+
+/** The same seed gives the same plan. The timing of its run still varies. */
+export function planOf(seed: number): Plan {
+  return new Planner(seed).plan()
+}
+
+class Planner {
+  readonly #seed: number
+  readonly #random: Random
+  readonly #order: Plan['order']
+  /** Crashes cost a lease each, and excuse lost attempts, so most scenarios have none. */
+  readonly #hasFaults: boolean
+  #nextId = 0
+
+  constructor(seed: number) {
+    this.#seed = seed
+    this.#random = new SeededRandom(seed)
+    this.#order = ORDERS[seed % ORDERS.length]!
+    this.#hasFaults = this.#chance(0.4)
+  }
+
+  plan(): Plan {
+    const rounds = [this.#round({ kind: 'publish', messages: this.#messages() })]
+    if (this.#chance(0.5)) rounds.push(this.#round({ kind: this.#pick(['redrive', 'redrive', 'seek']) }))
+    if (this.#chance(0.3)) {
+      const round = this.#round({ kind: 'publish', messages: this.#messages() })
+      const steps = round.steps.toSpliced(1 + this.#random.below(round.steps.length), 0, {
+        afterMs: this.#random.below(100),
+        action: { kind: this.#pick(['seek', 'retention', 'retention']) },
+      })
+      rounds.push({ ...round, steps })
+    }
+    const partitions = 1 + this.#random.below(3)
+    return { seed: this.#seed, order: this.#order, partitions, settings: this.#settings(), rounds }
+  }
+
+  #round(first: Action): Round {
+    const actions = [first, ...Array.from({ length: this.#random.below(7) }, () => this.#action())]
+    const steps = actions.map((action) => ({ afterMs: this.#pick([0, 5, 20, 60, 150]), action }))
+    return { worker: this.#worker(), steps }
+  }
+
+  #action(): Action {
+    const faults = this.#hasFaults ? (['crash', 'disconnect', 'disconnect'] as const) : []
+    const kind = this.#pick(['publish', 'start', 'start', 'close', 'close-with-timeout', 'abort', ...faults] as const)
+    if (kind === 'publish') return { kind, messages: this.#messages() }
+    if (kind !== 'start') return { kind, pick: this.#random.below(100) }
+    return { kind, worker: { ...this.#worker(), ...(this.#chance(0.2) ? { settings: this.#settings() } : {}) } }
+  }
+
+  #worker(): WorkerPlan {
+    // In an ordered batch, the messages after a failure run but are not counted, which the oracle does not model.
+    const style = this.#pick(['work', 'work', 'loop', this.#order === 'partition' ? 'loop' : 'batch'] as const)
+    return { style, concurrency: this.#pick([1, 2, 8]) }
+  }
+
+  #settings(): Settings {
+    return {
+      deliveriesMax: this.#pick([1, 2, 2, 3, 4]),
+      leaseMs: LEASE_MS + this.#pick([0, 0, 500]),
+      retryDelayMs: this.#pick([0, 0, 20, 150]),
+    }
+  }
+
+  #messages(): readonly PlannedMessage[] {
+    return Array.from({ length: 1 + this.#random.below(14) }, () => ({
+      id: this.#nextId++,
+      key: this.#pick(['a', 'a', 'b', 'c', undefined]),
+      script: this.#script(),
+    }))
+  }
+
+  #script(): readonly Behaviour[] {
+    if (this.#chance(0.6)) return [this.#pick(SUCCESSES)]
+    if (this.#chance(0.03)) return ['hang', 'succeed']
+    if (this.#hasFaults && this.#chance(0.06)) return this.#chance(0.3) ? ['crash'] : ['crash', 'succeed']
+    const first = Array.from({ length: 1 + this.#random.below(2) }, () => this.#pick([...FAILURES, 'release'] as const))
+    return [...first, this.#pick([...SUCCESSES, ...FAILURES, 'unrecoverable'] as const)]
+  }
+
+  #pick<const Item>(items: readonly Item[]): Item {
+    return items[this.#random.below(items.length)]!
+  }
+
+  #chance(share: number): boolean {
+    return this.#random.next() < share
+  }
+}

@@ -1,0 +1,152 @@
+import type { Sluice } from '@sluice/client'
+import { delay, messageOf } from '@sluice/foundation'
+import { History, isLost, type Violation } from './history.js'
+import { checkRound } from './oracle.js'
+import type { Action, Behaviour, Plan, Round } from './plan.js'
+import type { Relay } from './relay.js'
+import { ScenarioTopics } from './scenario-topics.js'
+import { type Application, Worker } from './worker.js'
+
+export interface ScenarioResult {
+  readonly violations: readonly Violation[]
+  readonly attemptCount: number
+  readonly deadLetterCount: number
+  readonly skippedCount: number
+  /** Deliveries that a fault excuses from the exact count. */
+  readonly lostCount: number
+}
+
+/** A round is stuck when no attempt has started for this long. */
+const STUCK_MS = 20_000
+const ROUND_MS_MAX = 90_000
+const RESTART_MS = 25
+const LAG_CHECK_MS = 150
+
+/** Runs the plan of one seed against a cluster, on topics of its own. */
+export class Scenario {
+  readonly #plan: Plan
+  readonly #topics: ScenarioTopics
+  readonly #app: Application
+  readonly #deliveriesMax: number[]
+  readonly #scripts = new Map<number, readonly Behaviour[]>()
+  /** By message: how often user code was called in this round. */
+  readonly #callCounts = new Map<number, number>()
+  readonly #histories: History[] = []
+  readonly #violations: Violation[] = []
+  #workers: Worker[] = []
+
+  constructor(plan: Plan, admin: Sluice, relay: Relay) {
+    this.#plan = plan
+    this.#topics = new ScenarioTopics(admin, plan)
+    this.#deliveriesMax = [plan.settings.deliveriesMax]
+    this.#app = {
+      relay,
+      topic: this.#topics.topic,
+      outbox: this.#topics.outbox,
+      published: new Set(),
+      history: () => this.#history,
+      nextBehaviour: (id) => this.#nextBehaviour(id),
+      report: (check, detail) => this.#violations.push({ check, detail }),
+    }
+  }
+
+  async run(): Promise<ScenarioResult> {
+    try {
+      await this.#topics.create()
+      for (const round of this.#plan.rounds) if (this.#violations.length === 0) await this.#runRound(round)
+      this.#violations.push(...(await this.#topics.checkOtherConsumers(this.#app.published)))
+      await this.#topics.delete()
+    } catch (error) {
+      this.#app.report('scenario-failed', messageOf(error))
+      for (const worker of this.#workers) worker.crash()
+    }
+    const total = (count: (history: History) => number): number =>
+      this.#histories.reduce((sum, history) => sum + count(history), 0)
+    return {
+      violations: this.#violations,
+      attemptCount: total(({ attempts }) => attempts.length),
+      deadLetterCount: total(({ deadLetters }) => deadLetters.length),
+      skippedCount: total(({ skipped }) => [...skipped.values()].reduce((sum, count) => sum + count, 0)),
+      lostCount: total(({ deliveries }) => deliveries.filter(isLost).length),
+    }
+  }
+
+  get #history(): History {
+    return this.#histories.at(-1)!
+  }
+
+  async #runRound(round: Round): Promise<void> {
+    const history = new History()
+    this.#histories.push(history)
+    this.#callCounts.clear()
+    const restart = (): void => {
+      if (!this.#workers.some(({ isActive }) => isActive)) this.#workers.push(new Worker(this.#app, round.worker))
+    }
+    const supervisor = setInterval(restart, RESTART_MS)
+    try {
+      for (const { afterMs, action } of round.steps) {
+        await delay(afterMs)
+        await this.#perform(action)
+      }
+      await this.#awaitDrained()
+    } finally {
+      clearInterval(supervisor)
+    }
+    for (const worker of this.#workers) worker.close()
+    await Promise.all(this.#workers.map(({ ended }) => ended))
+    this.#workers = []
+    await this.#topics.finishRound(history)
+    const terms = { order: this.#plan.order, deliveriesMax: this.#deliveriesMax }
+    this.#violations.push(...checkRound(history, terms))
+  }
+
+  async #perform(action: Action): Promise<void> {
+    const active = this.#workers.filter(({ isActive }) => isActive)
+    const picked = 'pick' in action ? active[action.pick % active.length] : undefined
+    switch (action.kind) {
+      case 'publish':
+        for (const { id, script } of action.messages) this.#scripts.set(id, script)
+        return this.#topics.publish(action.messages, this.#history)
+      case 'seek':
+        if (this.#history.due.size > 0) this.#history.rewoundAt = performance.now()
+        return this.#topics.seek(this.#history)
+      case 'redrive':
+        return this.#topics.redrive(this.#history)
+      case 'retention':
+        return this.#topics.deleteOldMessages()
+      case 'start':
+        if (action.worker.settings !== undefined) this.#deliveriesMax.push(action.worker.settings.deliveriesMax)
+        this.#workers.push(new Worker(this.#app, action.worker))
+        break
+      case 'close-with-timeout':
+        picked?.close({ hasTimeout: true })
+        break
+      case 'close':
+      case 'abort':
+      case 'crash':
+      case 'disconnect':
+        picked?.[action.kind]()
+    }
+  }
+
+  async #awaitDrained(): Promise<void> {
+    const startedAt = performance.now()
+    for (;;) {
+      const backlog = await this.#topics.backlog()
+      if (backlog === undefined) return
+      const progressAt = Math.max(startedAt, this.#history.attempts.at(-1)?.startedAt ?? 0)
+      if (performance.now() > Math.min(progressAt + STUCK_MS, startedAt + ROUND_MS_MAX)) {
+        this.#app.report('stuck', `the group does not finish its messages: ${backlog}`)
+        return
+      }
+      await delay(LAG_CHECK_MS)
+    }
+  }
+
+  #nextBehaviour(id: number): Behaviour {
+    const script = this.#scripts.get(id)!
+    const callCount = this.#callCounts.get(id) ?? 0
+    this.#callCounts.set(id, callCount + 1)
+    return script[Math.min(callCount, script.length - 1)]!
+  }
+}

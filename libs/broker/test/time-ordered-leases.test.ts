@@ -98,6 +98,14 @@ test('messages that were deleted unread are counted', async () => {
   expect(offsetsOf(await arrivals())).toEqual([1])
 })
 
+test('deleted messages are reported when no message is left', async () => {
+  for (const value of ['a', 'b']) await append(value, 0)
+  await one.replica.trim(2)
+  expect(await arrivals()).toMatchObject({ arrivals: [], hasSkipped: true })
+  expect(await lease([])).toMatchObject({ skipped: 2, parts: [] })
+  expect(await arrivals()).not.toHaveProperty('hasSkipped')
+})
+
 test('a message that came back for the last time since it was chosen is not given with others', async () => {
   for (const value of ['a', 'b']) await append(value, 0)
   await lease([0], 1, 7)

@@ -64,7 +64,9 @@ export class TimeOrderedLeases {
       }
       const newest = await this.#newest(request, cursor)
       // Else some were deleted meanwhile.
-      if (arrivals !== undefined && newest !== undefined) return { ...arrivals, newest, now: completeTo }
+      if (arrivals === undefined || newest === undefined) continue
+      const hasSkipped = skipped > 0 && this.#replica.hasLeaseTable
+      return { ...arrivals, newest, now: completeTo, ...(hasSkipped ? { hasSkipped } : {}) }
     }
   }
 
@@ -111,6 +113,12 @@ export class TimeOrderedLeases {
         leased.proposed(part, { decided, skipped })
         if (part.count > 0) leased.add(part, { earlier, now, isDead: false })
       }
+    const { cursor, skipped } = this.#leases(consumerId)
+    // With no message to carry it, the count of deleted messages is reported alone.
+    if (request.ranges.length === 0 && skipped > 0 && this.#replica.hasLeaseTable) {
+      const decided = this.#replica.moveCursor({ kind: 'report-skipped', consumerId, requestId, holder })
+      leased.proposed({ from: cursor, to: cursor }, { skipped, decided })
+    }
     this.#delivered.delivered(groupId, consumerId, request.newest)
     await leased.committed()
     return leased.answer()

@@ -42,6 +42,8 @@ export interface ArrivalsAnswer {
   readonly newest: number
   /** The leader's clock, by which it appends. */
   readonly now: number
+  /** Retention deleted messages that the consumer was not told of. LEASE_CHOSEN without ranges reports them. Feature level 5. */
+  readonly hasSkipped?: true
 }
 
 const SKIP_DELETED = 1
@@ -78,14 +80,16 @@ export function decodeArrivalsCall(bytes: Uint8Array): ArrivalsCall {
   }
 }
 
-export function encodeArrivalsAnswer({ arrivals, completeTo, newest, now }: ArrivalsAnswer): Uint8Array {
-  const writer = new BinaryWriter(3 * 8 + 4 + arrivals.length * ARRIVAL_BYTES)
+export function encodeArrivalsAnswer(answer: ArrivalsAnswer): Uint8Array {
+  const { arrivals, completeTo, newest, now, hasSkipped = false } = answer
+  const writer = new BinaryWriter(3 * 8 + 4 + arrivals.length * ARRIVAL_BYTES + (hasSkipped ? 1 : 0))
     .natural(completeTo)
     .natural(newest)
     .natural(now)
     .u32(arrivals.length)
   for (const { offset, appendedAt, time, deliveries, size } of arrivals)
     writer.natural(offset).natural(appendedAt).natural(time).u32(deliveries).u32(size)
+  if (hasSkipped) writer.u8(1)
   return writer.bytes
 }
 
@@ -101,6 +105,7 @@ export function decodeArrivalsAnswer(bytes: Uint8Array): ArrivalsAnswer {
       deliveries: reader.u32(),
       size: reader.u32(),
     })
+  const hasSkipped = reader.remaining > 0 && reader.u8() !== 0
   reader.end()
-  return { arrivals, completeTo, newest, now }
+  return { arrivals, completeTo, newest, now, ...(hasSkipped ? { hasSkipped } : {}) }
 }

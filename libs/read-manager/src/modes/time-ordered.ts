@@ -77,8 +77,9 @@ class Merge {
       newest = Math.max(newest, response.newest)
     }
     const chosen = this.#choose(candidates, completeTo)
-    if (chosen.length === 0) return 'done'
-    const { live, count } = await this.#lease(chosen, newest)
+    const skipping = partitions.filter((_partition, i) => responses[i]?.hasSkipped === true)
+    if (chosen.length === 0 && skipping.length === 0) return 'done'
+    const { live, count } = await this.#lease(chosen, skipping, newest)
     for (const { partition, offset, time } of chosen) {
       // Another worker may have leased it meanwhile.
       const message = live.get(`${partition.groupId}/${offset}`)
@@ -87,7 +88,7 @@ class Merge {
       this.#messages.add(message, time < newest ? ',"late":true' : '')
       newest = Math.max(newest, time)
     }
-    return count === 0 ? 'taken' : 'done'
+    return count === 0 && this.#pass.skipped.size === 0 ? 'taken' : 'done'
   }
 
   async #arrivals({ groupId }: PartitionInfo): Promise<ArrivalsAnswer> {
@@ -132,14 +133,19 @@ class Merge {
     return chosen
   }
 
-  /** @returns the messages for the worker by Raft group and offset, and the number of leased ranges, dead letters included */
+  /**
+   * @param skipping partitions that have deleted messages to report, whether or not any of theirs was chosen
+   * @returns the messages for the worker by Raft group and offset, and the number of leased ranges, dead letters included
+   */
   async #lease(
     chosen: readonly Candidate[],
+    skipping: readonly PartitionInfo[],
     newestBefore: number,
   ): Promise<{ readonly live: ReadonlyMap<string, LeasedMessage>; readonly count: number }> {
     const pass = this.#pass
     const { leaseMs, deliveriesMax } = this.#terms
-    const offsets = new Map(chosen.map(({ partition }) => [partition, [] as number[]]))
+    const asked = [...chosen.map(({ partition }) => partition), ...skipping]
+    const offsets = new Map(asked.map((partition) => [partition, [] as number[]]))
     for (const { partition, offset } of chosen) offsets.get(partition)!.push(offset)
     const isAlone = chosen.filter(({ deliveries }) => deliveries < deliveriesMax).length === 1
     const newest = chosen.reduce((max, { time }) => Math.max(max, time), newestBefore)

@@ -16,8 +16,10 @@ export interface Delivery {
   readonly deliveryCount: number
   /** The cluster confirmed an ack, a nack or a release. */
   isSettled: boolean
-  /** It was unsettled during a crash, a lost connection, or a stall of the test machine. */
-  wasExposed: boolean
+  /** It was unsettled during a crash or a lost connection. */
+  wasCut: boolean
+  /** It was unsettled during a stall of the test machine. The cluster may confirm a settlement that came too late. */
+  wasStalled: boolean
 }
 
 export interface StoredMessage {
@@ -59,6 +61,6 @@ export interface Violation {
 }
 
 /** True when a fault may have let the lease expire, which counts as an attempt whether or not user code ran. */
-export function isLost({ isSettled, wasExposed }: Delivery): boolean {
-  return wasExposed && !isSettled
+export function isLost({ isSettled, wasCut, wasStalled }: Delivery): boolean {
+  return wasStalled || (wasCut && !isSettled)
 }

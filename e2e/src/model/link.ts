@@ -30,7 +30,7 @@ export class Link {
   cut(): void {
     this.#openCuts++
     this.#cutCount++
-    this.expose()
+    for (const delivery of this.#unsettled.values()) delivery.wasCut = true
     for (const response of this.#responses) response.destroy()
   }
 
@@ -38,8 +38,8 @@ export class Link {
     this.#openCuts--
   }
 
-  expose(): void {
-    for (const delivery of this.#unsettled.values()) delivery.wasExposed = true
+  noteStall(): void {
+    for (const delivery of this.#unsettled.values()) delivery.wasStalled = true
   }
 
   /** Tracks a request in flight. @returns a function that tells whether a cut has dropped it */
@@ -53,7 +53,7 @@ export class Link {
   noteFetched({ messages = [], skipped = {} }: Fetched, isDropped: boolean): void {
     const history = this.#history()
     for (const { message, ack_id: ackId, delivery_count: deliveryCount } of messages) {
-      const delivery = { id: Number(message), worker: this.id, deliveryCount, isSettled: false, wasExposed: isDropped }
+      const delivery = { id: Number(message), worker: this.id, deliveryCount, isSettled: false, wasCut: isDropped, wasStalled: false }
       history.deliveries.push(delivery)
       this.#unsettled.set(ackId, delivery)
     }

@@ -77,7 +77,7 @@ export class Relay {
     const fields = JSON.parse(received) as Record<string, unknown>
     if (path === '/consumer/consume') link.noteFetched(fields, wasCut())
     if (SETTLEMENT.test(path) || path === '/consumer/extend') this.#checkDelay(performance.now() - sentAt)
-    if (performance.now() < this.#stalledUntil) link.expose()
+    if (performance.now() < this.#stalledUntil) link.noteStall()
     if (SETTLEMENT.test(path)) link.noteSettled(body!.ack_ids!, fields)
     response.writeHead(reply.statusCode!, { 'content-type': 'application/json' }).end(received)
   }
@@ -93,6 +93,6 @@ export class Relay {
     const now = performance.now()
     if (now >= this.#stalledUntil) this.stallCount++
     this.#stalledUntil = now + STALL_MS
-    for (const link of this.#links.values()) link.expose()
+    for (const link of this.#links.values()) link.noteStall()
   }
 }

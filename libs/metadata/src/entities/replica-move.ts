@@ -58,24 +58,12 @@ export function startMove(
 
 /** The partition's Raft group has the target for its members. */
 export function finishMove(partition: PartitionInfo, moveId: number): PartitionInfo | MoveRefusal {
-  const { name, replicas, move } = partition
+  const { move, ...rest } = partition
+  const { name, replicas } = rest
   if (move === undefined || partition.moveId !== moveId)
     return refusal('MOVE_CONFLICT', `move ${moveId} of ${name} is not under way`)
   const left = [...replicas, ...move.joining].filter((id) => !move.target.includes(id))
-  const { groupId, topic, number, founders, departed, createdAt } = partition
-  const departing = union(partition.departing, left)
-  return {
-    groupId,
-    topic,
-    number,
-    name,
-    replicas: move.target,
-    founders,
-    moveId,
-    departing,
-    departed,
-    createdAt,
-  }
+  return { ...rest, replicas: move.target, departing: union(partition.departing, left) }
 }
 
 /** The broker says that nothing of the partition is left on it. */
@@ -109,6 +97,7 @@ export function forgetBroker(partition: PartitionInfo, brokerId: BrokerId): Part
 /**
  * The survivors as the replicas, on the word of an operator: nobody is asked. Nothing of those who are lost is
  * waited for; survivors that hold something and are no replicas any more drop it, as after any other change.
+ * Erased offsets are forgotten, because new messages may get the offsets of lost ones.
  */
 export function forceReplicas(
   partition: PartitionInfo,

@@ -135,8 +135,11 @@ test('a busy partition does not hold up another one', async () => {
   expect(handled).toEqual([0, 5])
 })
 
-test('a last attempt is released while another message runs, and later runs with no request in flight', async () => {
-  await start([[leased(0)], [last(1)], [last(1)]])
+test('a last attempt is fetched when the other messages are done, and runs with no request in flight', async () => {
+  await start([[leased(0)], [], [last(1)]], {
+    answer: ({ body }) =>
+      body['has_others'] === true ? { messages: [], last_attempt_waits: true } : undefined,
+  })
   const first = gate()
   const second = gate()
   const handled: number[] = []
@@ -144,7 +147,7 @@ test('a last attempt is released while another message runs, and later runs with
     handled.push(offset)
     return offset === 0 ? first.opened : second.opened
   })
-  await until(() => idsOf('release').length > 0)
+  await until(() => stub.of('/consumer/consume').length === 2)
   await sluice.request('GET', '/')
   expect(handled).toEqual([0])
   first.open()
@@ -153,7 +156,26 @@ test('a last attempt is released while another message runs, and later runs with
   second.open()
   await until(() => stub.of('/consumer/consume').length > 3)
   const actions = stub.calls.map(({ path }) => path.replace('/consumer/', ''))
-  expect(actions.slice(1, 10).join(' ')).toBe('consume consume release / ack consume / ack consume')
+  expect(actions.slice(1, 9).join(' ')).toBe('consume consume / ack consume / ack consume')
+})
+
+test('a read manager of 0.3.0 behind a new load balancer is asked again without the newer fields', async () => {
+  await start([[leased(0)]], {
+    answer: ({ body }) => {
+      const field = ['has_others', 'stack'].find((name) => name in body)
+      return field === undefined ? undefined : failure('INVALID_REQUEST', { field })
+    },
+  })
+  const working = sluice.work('t', quiet, () => Promise.reject(new Error('no')))
+  await until(() => stub.of('/consumer/nack').length === 2)
+  await sluice.close()
+  await expect(working).resolves.toBeUndefined()
+  expect(stub.of('/consumer/nack')[1]!.body).toEqual({
+    consumer_id: 7,
+    topic_name: 't',
+    ack_ids: ['0'],
+    error: 'no',
+  })
 })
 
 test('with a single attempt nothing is prefetched, and each ack precedes the next fetch', async () => {
@@ -242,9 +264,11 @@ test('a loop body may await close, and its message is still acknowledged', async
 }, 30_000)
 
 test('follow: false continues past empty responses until nothing is undelivered, and reports skipped messages', async () => {
-  await start([[], [], [leased(3)]], {
+  await start([[], [], [], [leased(3)]], {
     answer: ({ path }, nth) => {
       if (path === '/consumer/consume' && nth === 1) return { messages: [], skipped: { 't.1': 3 } }
+      if (path === '/consumer/consume' && nth === 2)
+        return failure('TIMEOUT', { retriable: true, skipped: { 't.2': 4 } })
       return path.startsWith('/consumer/lag') ? { undelivered: nth === 1 ? 1 : 0 } : undefined
     },
   })
@@ -253,7 +277,10 @@ test('follow: false continues past empty responses until nothing is undelivered,
   for await (const { offset } of sluice.subscribe('t', { group: 'g', follow: false, onSkipped }))
     read.push(offset)
   expect(read).toEqual([3])
-  expect(onSkipped.mock.calls).toEqual([['t.1', 3]])
+  expect(onSkipped.mock.calls).toEqual([
+    ['t.1', 3],
+    ['t.2', 4],
+  ])
 })
 
 test('a message can be extended, nacked with a delay, and printed', async () => {

@@ -118,6 +118,9 @@ const Delivered = Type.Union([
       lease_ms,
       skipped,
       held,
+      last_attempt_waits: Type.Optional(
+        Type.Literal(true, { description: 'A last attempt waits for a worker that holds no other message' }),
+      ),
       paused: Type.Optional(
         Type.Literal(true, { description: 'The consumer gets nothing new until it is resumed' }),
       ),

@@ -34,6 +34,8 @@ export interface ConsumeRequest extends ConsumerCall {
   /** Absent: the form with one message. */
   readonly messagesMax: number | undefined
   readonly waitMs: number
+  /** The worker holds other messages, so it must not receive a last attempt. */
+  readonly hasOthers?: true
   /** Name of the reader, in a group whose partitions have one reader at a time. */
   readonly member: string | undefined
 }
@@ -80,6 +82,7 @@ const CONSUME_FIELDS: ReadonlySet<string> = new Set([
   ...CONSUMER_CALL_FIELDS,
   'max_messages',
   'wait_ms',
+  'has_others',
   'member',
 ])
 const STREAM_FIELDS: ReadonlySet<string> = new Set([...CONSUMER_CALL_FIELDS, 'max_messages', 'member'])
@@ -132,6 +135,7 @@ export function parseConsumeRequest(input: unknown): ConsumeRequest {
     topicField,
     messagesMax: fields.integer('max_messages', { min: 1, max: CONSUMED_MESSAGES_MAX }),
     waitMs: fields.integer('wait_ms', { min: 0, max: WAIT_MS_MAX }) ?? 0,
+    ...(fields.boolean('has_others') ? { hasOthers: true } : {}),
     member: memberOf(fields),
   }
 }

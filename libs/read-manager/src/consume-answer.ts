@@ -8,16 +8,17 @@ import type { Consumed } from './consume-service.js'
  */
 export function consumeAnswer(
   request: ConsumeRequest,
-  { consumer, messages, skipped, heldMs }: Consumed,
+  { consumer, messages, skipped, heldMs, leased }: Consumed,
 ): Buffer {
   const { count } = messages
   const { isPaused = false, leases } = consumer
   const lost = skipped.size === 0 ? '' : `,"skipped":${JSON.stringify(Object.fromEntries(skipped))}`
   const lease = leases === undefined ? '' : `,"lease_ms":${leases.leaseMs}`
+  const waits = leased?.lastWaits === true ? ',"last_attempt_waits":true' : ''
   if (request.messagesMax !== undefined)
     return messages.finishList(
       `{"status":"success","count":${count},"messages":[`,
-      `]${lease}${lost}${heldMs === undefined ? '' : ',"held":true'}${isPaused ? ',"paused":true' : ''}}`,
+      `]${lease}${lost}${waits}${heldMs === undefined ? '' : ',"held":true'}${isPaused ? ',"paused":true' : ''}}`,
     )
   if (count === 0)
     throw new BrokerError(

@@ -51,7 +51,7 @@ export class ConsumeService {
    */
   async consume(call: ConsumeCall): Promise<Consumed> {
     const { directory, activity, longPoll, counts, clock, random } = this.#parts
-    const { messagesMax, member, requestId } = call
+    const { messagesMax, hasOthers, member, requestId } = call
     const startedMs = clock.monotonic()
     const tryNumber = call.tryNumber ?? clock.now() * TRIES_PER_MS + random.below(TRIES_PER_MS)
     const caller = new CallerWatch(call.caller, clock)
@@ -65,6 +65,7 @@ export class ConsumeService {
       const pass = new Pass(this.#parts, {
         consumer,
         messagesMax,
+        hasOthers,
         member,
         requestId,
         isRetry,
@@ -85,7 +86,8 @@ export class ConsumeService {
       }
       const leftMs = startedMs + call.waitMs - clock.monotonic()
       // Partitions report deleted messages only once, so that report does not wait for messages.
-      if (messages.count > 0 || skipped.size > 0 || leftMs <= 0 || caller.gone || longPoll.isStopped) {
+      const hasNews = messages.count > 0 || skipped.size > 0 || delivery.leased?.lastWaits === true
+      if (hasNews || leftMs <= 0 || caller.gone || longPoll.isStopped) {
         // The sender of the response checks whether the caller has left, so that must be known by now.
         await caller.isThere()
         counts.delivered(messages.count, messages.sizeBytes)

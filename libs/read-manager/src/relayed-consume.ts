@@ -25,6 +25,7 @@ export function relayedConsume(
             topic: call.topic,
             topicField: call.topicField,
             member: call.member,
+            hasOthers: call.hasOthers,
             waitMs: call.waitMs,
             messagesMax: call.messagesMax ?? 1,
             requestId,

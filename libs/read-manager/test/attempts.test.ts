@@ -78,6 +78,22 @@ describe('attempts', () => {
     })
   })
 
+  test.each([{}, { order: 'time', window_ms: 1 }])(
+    'a worker that has other messages is told of a last attempt, and does not receive it: %j',
+    async (settings) => {
+      await start(settings)
+      await publish(running.cluster, { topic: 'A' }, ['a'])
+      await settle('nack', await take(10, { has_others: true, wait_ms: 30_000 }))
+      const { body } = await running.consume(consumer, 'A', {
+        max_messages: 10,
+        has_others: true,
+        wait_ms: 30_000,
+      })
+      expect(body).toMatchObject({ count: 0, last_attempt_waits: true })
+      expect(await take()).toMatchObject([{ delivery_count: 2, last_attempt: true }])
+    },
+  )
+
   test('a nack of the final attempt moves the message without its backoff', async () => {
     await start({ deliveries_max: 1, retry_delay_ms: 3_600_000 })
     await publish(running.cluster, { topic: 'A' }, ['a'])

@@ -17,6 +17,8 @@ export interface CallOptions {
   readonly signal?: AbortSignal | undefined
   /** Lets the caller retry a POST later. Default: a new key. */
   readonly idempotencyKey?: string
+  /** Called with the failure of every try, also of those that are retried. */
+  readonly onFailure?: (error: SluiceError) => void
 }
 
 /** The load balancer gives a call up after 15 s unless it is told otherwise, and says so itself. Milliseconds. */
@@ -88,7 +90,7 @@ export class ClusterCalls {
 
   async #repeat(
     call: Omit<Attempt, 'timeoutMs' | 'signal'>,
-    { deadline, waitMs = 0, signal }: CallOptions,
+    { deadline, waitMs = 0, signal, onFailure }: CallOptions,
     mayRepeat = true,
   ): Promise<Answer> {
     const firstContactDeadline = performance.now() + FIRST_CONTACT_MS
@@ -103,6 +105,7 @@ export class ClusterCalls {
         return answer
       } catch (error) {
         if (!(error instanceof SluiceError)) throw error
+        onFailure?.(error)
         isInDoubt ||= error.outcome === 'unknown'
         this.#wasReached ||= error.code !== 'UNREACHABLE'
         const pauseMs = error.retryAfterMs + backOffMs(failures)

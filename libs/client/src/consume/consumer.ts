@@ -5,7 +5,7 @@ import { Delivery, type DeliveryOwner } from './delivery.js'
 import { endsWithin } from './ends-within.js'
 import { type Failure, failureOf } from './failure.js'
 import { type Capacity, FetchPolicy, isIdle, type Load } from './fetch-policy.js'
-import { type Fetched, Fetcher } from './fetcher.js'
+import { type Fetched, Fetcher, type Skipped } from './fetcher.js'
 import { leaseExpired, Leases } from './leases.js'
 import type { MessageFields, NackOptions } from './message.js'
 import type { ConsumerOptions } from './options.js'
@@ -58,7 +58,7 @@ export class Consumer implements DeliveryOwner {
     this.topic = registration.identity.topic_name
     this.#registration = registration
     this.#parts = parts
-    this.#fetcher = new Fetcher(registration)
+    this.#fetcher = new Fetcher(registration, (skipped) => this.#reportSkipped(skipped))
     this.#policy = new FetchPolicy(parts.capacity, registration)
     this.#leases =
       registration.leases &&
@@ -246,11 +246,10 @@ export class Consumer implements DeliveryOwner {
   async #fetch(countMax: number, wasIdle: boolean): Promise<void> {
     this.#isFetching = true
     try {
-      const fetched = await this.#fetcher.fetch(countMax, this.#policy.waitMs)
+      const fetched = await this.#fetcher.fetch(countMax, this.#policy.waitMs, !wasIdle)
       this.#receive(fetched)
-      const skipped = Object.entries(fetched.skipped ?? {})
-      for (const [partition, count] of skipped) this.report(() => this.#parts.onSkipped?.(partition, count))
-      if (!this.#parts.capacity.follows && fetched.messages.length === 0 && skipped.length === 0)
+      this.#reportSkipped(fetched.skipped)
+      if (!this.#parts.capacity.follows && fetched.messages.length === 0 && fetched.skipped === undefined)
         await this.#endIfDrained(fetched, wasIdle)
     } catch (error) {
       if (!this.#isStopped()) this.#failure ??= { error }
@@ -261,12 +260,20 @@ export class Consumer implements DeliveryOwner {
     }
   }
 
-  #receive({ messages, lease_ms }: Fetched): void {
+  #receive({ messages, lease_ms, last_attempt_waits }: Fetched): void {
     const deliveries = messages.map((fields) => new Delivery(this, fields, this.#isLastAttempt(fields)))
     this.#leases?.grant(deliveries, lease_ms)
-    const keptCount = this.#isStopped() ? 0 : this.#policy.admit(deliveries, this.#load())
-    this.#releaseAll(deliveries.splice(keptCount))
-    this.#prefetched = this.#prefetched.concat(deliveries)
+    this.#policy.reset()
+    // A last attempt runs alone, because a crash that another message causes would dead-letter it.
+    if (last_attempt_waits === true || deliveries.some(({ isLastAttempt }) => isLastAttempt))
+      this.#policy.fetchWhenIdle()
+    if (this.#isStopped()) this.#releaseAll(deliveries)
+    else this.#prefetched = this.#prefetched.concat(deliveries)
+  }
+
+  #reportSkipped(skipped: Skipped = {}): void {
+    for (const [partition, count] of Object.entries(skipped))
+      this.report(() => this.#parts.onSkipped?.(partition, count))
   }
 
   #isLastAttempt({ last_attempt, delivery_count = 1 }: MessageFields): boolean {
@@ -278,6 +285,7 @@ export class Consumer implements DeliveryOwner {
   /** @param wasIdle the consumer held nothing when the empty fetch began */
   async #endIfDrained(empty: Fetched, wasIdle: boolean): Promise<void> {
     if (this.#leases === undefined) this.#end()
+    // What the consumer holds may unblock other messages, or be redelivered.
     else if (!wasIdle) this.#policy.fetchWhenIdle()
     else if (await this.#fetcher.isDrained(empty)) this.#end()
     else this.#policy.pollForRest()

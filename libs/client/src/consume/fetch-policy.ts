@@ -1,4 +1,3 @@
-import type { Delivery } from './delivery.js'
 import { MESSAGES_MAX } from './options.js'
 import type { Registration } from './registration.js'
 
@@ -26,8 +25,6 @@ export interface Load {
 const LONG_POLL_MS = 20_000
 /** How long a fetch waits for messages that exist but cannot be delivered yet, with `follow: false`. */
 const DRAIN_POLL_MS = 500
-/** Other partitions may be served first, but a released last attempt is not waited for beyond this many fetches. */
-const IDLE_FETCHES_MAX = 32
 
 /** Decides when a consumer fetches, how many messages, and how long the request waits. */
 export class FetchPolicy {
@@ -35,10 +32,7 @@ export class FetchPolicy {
   readonly #isPartitionOrdered: boolean
   /** With a single attempt, a crash dead-letters everything that the process holds. */
   readonly #isSingleAttempt: boolean
-  /** This many of the next fetches start only when the consumer holds nothing. */
-  #idleFetches = 0
-  /** The partition of a last attempt that was released because it could not run alone. */
-  #awaitedPartition: string | undefined
+  #waitsForIdle = false
   #drainPollMs = 0
 
   constructor(capacity: Capacity, { isPartitionOrdered, isGroup, leases }: Registration) {
@@ -48,7 +42,6 @@ export class FetchPolicy {
   }
 
   get waitMs(): number {
-    if (this.#awaitedPartition !== undefined) return 0
     return this.#capacity.follows ? LONG_POLL_MS : this.#drainPollMs
   }
 
@@ -58,7 +51,7 @@ export class FetchPolicy {
    */
   countFor(load: Load, isStarved: boolean): number {
     const { concurrency, batchSize, aheadMax } = this.#capacity
-    if (this.#idleFetches > 0 && !isIdle(load)) return 0
+    if (this.#waitsForIdle && !isIdle(load)) return 0
     const room = (concurrency - load.running) * batchSize
     if (this.#isSingleAttempt) {
       if (load.prefetched > 0 || load.isSettling) return 0
@@ -70,33 +63,15 @@ export class FetchPolicy {
     return isStarved ? Math.max(Math.min(aheadMax, MESSAGES_MAX - load.prefetched), 0) : 0
   }
 
-  /**
-   * Takes note of a response. A last attempt is kept only when it is alone, because a crash caused by another message would
-   * dead-letter it. Otherwise it is released, and the consumer finishes what it holds before it fetches again.
-   * @returns how many of the deliveries to keep; the rest must be released
-   */
-  admit(deliveries: readonly Delivery[], { prefetched, running }: Load): number {
-    const awaited = this.#awaitedPartition
-    const isAwaiting =
-      awaited !== undefined &&
-      this.#idleFetches > 1 &&
-      deliveries.length > 0 &&
-      !deliveries.some(({ message }) => message.partition === awaited)
-    this.#idleFetches = isAwaiting ? this.#idleFetches - 1 : 0
-    if (!isAwaiting) this.#awaitedPartition = undefined
+  /** Ends `fetchWhenIdle` and `pollForRest`. Call it for every response. */
+  reset(): void {
+    this.#waitsForIdle = false
     this.#drainPollMs = 0
-
-    const last = deliveries.findIndex(({ isLastAttempt }) => isLastAttempt)
-    if (last === -1) return deliveries.length
-    const isAlone = last === 0 && prefetched === 0 && running === 0
-    this.#idleFetches = isAlone ? 1 : IDLE_FETCHES_MAX
-    this.#awaitedPartition = isAlone ? undefined : deliveries[last]!.message.partition
-    return isAlone ? 1 : last
   }
 
-  /** With `follow: false`, after an empty response: what the consumer holds may unblock messages, or be redelivered. */
+  /** The next fetch starts only when the consumer holds nothing. */
   fetchWhenIdle(): void {
-    this.#idleFetches = 1
+    this.#waitsForIdle = true
   }
 
   /** With `follow: false`, when undelivered messages remain. */

@@ -1,13 +1,19 @@
-import { newKey } from '../calls/cluster-calls.js'
+import { type CallOptions, newKey } from '../calls/cluster-calls.js'
+import type { SluiceError } from '../sluice-error.js'
 import { lagOf } from './consumer-identity.js'
 import type { MessageFields } from './message.js'
+import { postWithNewerFields } from './newer-fields.js'
 import { cleanupOptions, type Registration } from './registration.js'
+
+/** Messages that retention deleted before they were handled, by partition. */
+export type Skipped = Readonly<Record<string, number>>
 
 /** A response of POST /consumer/consume. */
 export interface Fetched {
   readonly messages: readonly MessageFields[]
-  /** Messages that retention deleted before they were handled, by partition. */
-  readonly skipped?: Readonly<Record<string, number>>
+  readonly skipped?: Skipped
+  /** The next message is a last attempt, and the request or the response had other messages. */
+  readonly last_attempt_waits?: boolean
   readonly lease_ms?: number
   /** Messages are waiting in the window of `order: 'time'`. */
   readonly held?: boolean
@@ -25,10 +31,13 @@ const NOTHING: Fetched = { messages: [] }
 export class Fetcher {
   readonly #registration: Registration
   readonly #stopping = new AbortController()
+  readonly #onFailure: (error: SluiceError) => void
   #previousLag: number | undefined
 
-  constructor(registration: Registration) {
+  /** @param onSkipped called when a failed request reports deleted messages, which its retry does not report again */
+  constructor(registration: Registration, onSkipped: (skipped: Skipped | undefined) => void) {
     this.#registration = registration
+    this.#onFailure = ({ answer }) => onSkipped(answer['skipped'] as Skipped | undefined)
   }
 
   /** Ends the request in flight. It may still return messages, which the caller has to release. */
@@ -36,20 +45,15 @@ export class Fetcher {
     this.#stopping.abort()
   }
 
-  /** @throws SluiceError */
-  async fetch(countMax: number, waitMs: number): Promise<Fetched> {
-    const { calls, identity, member, leases } = this.#registration
+  /** @param hasOthers the consumer holds messages, so the cluster must not deliver a last attempt. @throws SluiceError */
+  async fetch(countMax: number, waitMs: number, hasOthers: boolean): Promise<Fetched> {
+    const { member, leases } = this.#registration
     const { signal } = this.#stopping
-    const body = { ...identity, member, max_messages: countMax, wait_ms: waitMs }
+    const fields = { member, max_messages: countMax, wait_ms: waitMs }
     const deadline = leases === undefined ? performance.now() + RETRY_MS : Number.POSITIVE_INFINITY
     const idempotencyKey = newKey()
     try {
-      return (await calls.post('consumer/consume', body, {
-        deadline,
-        waitMs,
-        signal,
-        idempotencyKey,
-      })) as unknown as Fetched
+      return await this.#consume(fields, hasOthers, { deadline, waitMs, signal, idempotencyKey })
     } catch (error) {
       if (signal.aborted) return this.#recall(idempotencyKey)
       throw error
@@ -79,13 +83,18 @@ export class Fetcher {
    * same key makes the cluster take them back.
    */
   async #recall(idempotencyKey: string): Promise<Fetched> {
-    const { calls, identity, member, isGroup, leases } = this.#registration
+    const { member, isGroup, leases } = this.#registration
     if (!isGroup || leases?.isLegacy !== false) return NOTHING
-    const body = { ...identity, member, max_messages: 1, wait_ms: 0 }
-    const recalled = calls.post('consumer/consume', body, { ...cleanupOptions(), idempotencyKey })
-    return recalled.then(
-      (answer) => answer as unknown as Fetched,
-      () => NOTHING,
-    )
+    const fields = { member, max_messages: 1, wait_ms: 0 }
+    return this.#consume(fields, true, { ...cleanupOptions(), idempotencyKey }).catch(() => NOTHING)
+  }
+
+  async #consume(fields: object, hasOthers: boolean, options: CallOptions): Promise<Fetched> {
+    const body = { fields, newer: hasOthers ? { has_others: true } : {} }
+    const answer = await postWithNewerFields(this.#registration, 'consumer/consume', body, {
+      ...options,
+      onFailure: this.#onFailure,
+    })
+    return answer as unknown as Fetched
   }
 }

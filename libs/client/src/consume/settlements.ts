@@ -3,6 +3,7 @@ import { isCode, SluiceError } from '../sluice-error.js'
 import type { Delivery } from './delivery.js'
 import type { Failure } from './failure.js'
 import { extensionsOf } from './leases.js'
+import { postWithNewerFields } from './newer-fields.js'
 import { MESSAGES_MAX } from './options.js'
 import type { Registration } from './registration.js'
 
@@ -22,13 +23,11 @@ type Send = (deliveries: readonly Delivery[]) => Promise<void>
 /** Sends acks, nacks and releases. Those of one kind that accumulate while a request is in flight share the next request. */
 export class Settlements {
   readonly #parts: SettlementsParts
-  readonly #isLegacy: boolean
   /** By kind. A queue exists until its last request has ended. */
   readonly #queues = new Map<string, Delivery[]>()
 
   constructor(parts: SettlementsParts) {
     this.#parts = parts
-    this.#isLegacy = parts.registration.leases?.isLegacy === true
   }
 
   get isIdle(): boolean {
@@ -45,18 +44,14 @@ export class Settlements {
 
   /** @param delayMs undefined for the group's retry delay */
   nack(delivery: Delivery, failure: Failure | undefined, delayMs: number | undefined): void {
-    const fields = {
-      error: failure?.error,
-      delay_ms: delayMs,
-      stack: this.#isLegacy ? undefined : failure?.stack,
-    }
-    const isFinal = failure?.isUnrecoverable === true && !this.#isLegacy
-    this.#enqueue(JSON.stringify([fields, isFinal]), delivery, async (deliveries) => {
+    const fields = { error: failure?.error, delay_ms: delayMs }
+    const newer = { stack: failure?.stack }
+    this.#enqueue(JSON.stringify([failure, delayMs]), delivery, async (deliveries) => {
       // An extension that arrived after the nack would replace its delay.
       await extensionsOf(deliveries)
-      if (isFinal && (await isSupported(this.#post('nack', deliveries, { ...fields, dead_letter: true }))))
-        return
-      await this.#post('nack', deliveries, fields)
+      const nack = (more?: object): Promise<void> =>
+        this.#post('nack', deliveries, fields, { ...newer, ...more })
+      if (failure?.isUnrecoverable !== true || !(await isSupported(nack({ dead_letter: true })))) await nack()
     })
   }
 
@@ -65,7 +60,10 @@ export class Settlements {
   readonly #sendRelease: Send = async (deliveries) => {
     await extensionsOf(deliveries)
     try {
-      if (this.#isLegacy || !(await isSupported(this.#post('release', deliveries))))
+      if (
+        this.#parts.registration.leases!.isLegacy ||
+        !(await isSupported(this.#post('release', deliveries)))
+      )
         this.#parts.onUnreleased(deliveries)
     } catch (error) {
       // Another member already has them, which is what a release is for.
@@ -90,11 +88,11 @@ export class Settlements {
     if (this.isIdle) this.#parts.onIdle()
   }
 
-  async #post(action: string, deliveries: readonly Delivery[], fields: object = {}): Promise<void> {
+  async #post(action: string, deliveries: readonly Delivery[], more = {}, newer = {}): Promise<void> {
     const { registration, signal } = this.#parts
-    const { calls, identity, timeoutMs } = registration
-    const body = { ...identity, ack_ids: deliveries.map(({ ackId }) => ackId), ...fields }
-    await calls.post(`consumer/${action}`, body, { deadline: performance.now() + timeoutMs, signal })
+    const fields = { ack_ids: deliveries.map(({ ackId }) => ackId), ...more }
+    const deadline = performance.now() + registration.timeoutMs
+    await postWithNewerFields(registration, `consumer/${action}`, { fields, newer }, { deadline, signal })
   }
 }
 

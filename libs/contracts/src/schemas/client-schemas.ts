@@ -120,6 +120,11 @@ const ConsumeFields = Type.Object(
       Whole({ minimum: 1, maximum: CONSUMED_MESSAGES_MAX }, 'Asks for the form with a list'),
     ),
     wait_ms: Optional(Whole({ minimum: 0, maximum: WAIT_MS_MAX }, 'How long to wait for a message')),
+    has_others: Optional(
+      Type.Boolean({
+        description: 'With ack: each. The worker holds other messages, so it receives no last attempt',
+      }),
+    ),
     member: Optional(Member),
   },
   STRICT,

@@ -6,6 +6,8 @@ export interface ConsumeCall extends ConsumerIdentity {
   readonly messagesMax: number
   /** How long to wait for a message when there is none, in milliseconds. */
   readonly waitMs: number
+  /** The worker holds other messages, so it must not receive a last attempt. */
+  readonly hasOthers?: true | undefined
   /** Name of the group member, where each partition has one member at a time. */
   readonly member: string | undefined
   /** 32 hex digits that are the same for all tries of a request. A broker recognises a retry by them. */
@@ -18,7 +20,10 @@ export interface ConsumeCall extends ConsumerIdentity {
 }
 
 /** A consume request as one pass over the partitions sees it. */
-export interface PassRequest extends Pick<ConsumeCall, 'messagesMax' | 'member' | 'requestId' | 'isRetry'> {
+export interface PassRequest extends Pick<
+  ConsumeCall,
+  'messagesMax' | 'hasOthers' | 'member' | 'requestId' | 'isRetry'
+> {
   readonly consumer: ConsumerInfo
   readonly tryNumber: number
   readonly caller: Pick<CallerWatch, 'gone' | 'isThere'>

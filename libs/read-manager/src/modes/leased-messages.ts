@@ -11,6 +11,8 @@ export class LeasedMessages {
   readonly counts = new Map<number, number>()
   /** True when a message is on its last attempt: its worker is to have no others. */
   hasLast = false
+  /** True when a last attempt was left out, because the worker has other messages. */
+  lastWaits = false
   readonly #parts: ModeParts
   readonly #pass: Pass
   readonly #deliveriesMax: number

@@ -8,7 +8,7 @@ import type { Mode } from './mode.js'
 /** `ack: each`: every message is leased to one worker at a time. */
 export const leased: Mode = async (parts, pass) => {
   const { partitions, members, limits } = parts
-  const { consumer, member, isRetry } = pass.request
+  const { consumer, member, isRetry, hasOthers = false } = pass.request
   const { leaseMs, deliveriesMax, order = 'any', parksDead = false } = consumer.leases!
   const messages = new LeasedMessages(parts, pass)
   /** Moves of dead letters that are in flight in partitions that are to be asked again, by Raft group. */
@@ -21,7 +21,7 @@ export const leased: Mode = async (parts, pass) => {
         ...pass.identity,
         messagesMax: pass.room,
         bytesMax: pass.bytesLeft,
-        hasOthers: pass.messages.count > 0,
+        hasOthers: hasOthers || pass.messages.count > 0,
         lookupOnly,
         leaseMs,
         deliveriesMax,
@@ -41,6 +41,7 @@ export const leased: Mode = async (parts, pass) => {
       const response = await lease(partition, timeoutMs, false)
       const { live, moved } = messages.receive(partition, response)
       for (const message of live) messages.add(message)
+      messages.lastWaits ||= response.lastWaits
       // The next request starts nearer to a message that waits for a worker without others, so that it does not wait forever.
       if (response.lastWaits || messages.hasLast) pass.stop()
       if (response.hasMore === true)

@@ -23,8 +23,12 @@ export interface Delivery {
   readonly receipt?: DeliveryReceipt | undefined
   /** In timestamp order: how long the next message waits for earlier ones, in milliseconds. */
   readonly heldMs?: number | undefined
-  /** With `ack: each`: the number of messages by Raft group, and whether one of them is on its last attempt. */
-  readonly leased?: { readonly counts: ReadonlyMap<number, number>; readonly hasLast: boolean }
+  /** With `ack: each`: the number of messages by Raft group, whether one of them is on its last attempt, and whether a last attempt was left out. */
+  readonly leased?: {
+    readonly counts: ReadonlyMap<number, number>
+    readonly hasLast: boolean
+    readonly lastWaits: boolean
+  }
   /** What to wait for when there were no messages. */
   readonly watch: Watch
 }

@@ -117,12 +117,16 @@ class Merge {
     let liveCount = 0
     let deadCount = 0
     let { bytesLeft } = this.#pass
+    const { hasOthers = false } = this.#pass.request
     while (liveCount < this.#pass.room && deadCount < DEAD_MAX && bytesLeft > 0) {
       const next = window.next()
       if (next === undefined) break
       const { deliveries, size } = next
       const isLast = isLastDelivery(deliveries + 1, deliveriesMax)
-      if (isLast && liveCount > 0) break
+      if (isLast && (liveCount > 0 || hasOthers)) {
+        this.#messages.lastWaits = true
+        break
+      }
       chosen.push(next)
       if (deliveries >= deliveriesMax) deadCount++
       else liveCount++
@@ -147,7 +151,9 @@ class Merge {
     const asked = [...chosen.map(({ partition }) => partition), ...skipping]
     const offsets = new Map(asked.map((partition) => [partition, [] as number[]]))
     for (const { partition, offset } of chosen) offsets.get(partition)!.push(offset)
-    const isAlone = chosen.filter(({ deliveries }) => deliveries < deliveriesMax).length === 1
+    const isAlone =
+      pass.request.hasOthers !== true &&
+      chosen.filter(({ deliveries }) => deliveries < deliveriesMax).length === 1
     const newest = chosen.reduce((max, { time }) => Math.max(max, time), newestBefore)
     const live = new Map<string, LeasedMessage>()
     let count = 0

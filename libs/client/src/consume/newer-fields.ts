@@ -1,0 +1,25 @@
+import type { Answer } from '../calls/call.js'
+import type { CallOptions } from '../calls/cluster-calls.js'
+import { SluiceError } from '../sluice-error.js'
+import type { Registration } from './registration.js'
+
+/**
+ * Sends a request of a consumer with fields that version 0.3.0 rejects, and leaves them out for such a cluster. During a rolling
+ * upgrade, a request may reach an older read manager than the registration did.
+ */
+export async function postWithNewerFields(
+  { calls, identity, leases }: Registration,
+  path: string,
+  { fields, newer }: { readonly fields: object; readonly newer: object },
+  options: CallOptions,
+): Promise<Answer> {
+  const body = { ...identity, ...fields }
+  if (leases?.isLegacy === false)
+    try {
+      return await calls.post(path, { ...body, ...newer }, options)
+    } catch (error) {
+      const isUnknown = error instanceof SluiceError && error.code === 'INVALID_REQUEST'
+      if (!isUnknown || !Object.hasOwn(newer, String(error.answer['field']))) throw error
+    }
+  return calls.post(path, body, options)
+}

@@ -54,7 +54,7 @@ export interface LeaseRange extends DeliveryHistory {
 }
 
 /** Messages of one key that were never delivered. They cost one number each, so a key can have a long backlog. */
-export interface BlockedMessages {
+interface BlockedMessages {
   readonly state: 'blocked'
   /** The first of `offsets`. */
   readonly from: number

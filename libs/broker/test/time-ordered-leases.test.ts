@@ -106,6 +106,15 @@ test('deleted messages are reported when no message is left', async () => {
   expect(await arrivals()).not.toHaveProperty('hasSkipped')
 })
 
+test('a message that is dead because its limit was lowered keeps the number of its attempts', async () => {
+  await append('a', 0)
+  for (let attempt = 0; attempt < 2; attempt++) {
+    await lease([0])
+    one.clock.advance(31_000)
+  }
+  expect((await lease([0], 1, call++, { deliveriesMax: 1 })).parts).toMatchObject([{ death: { attempts: 2 } }])
+})
+
 test('a message that came back for the last time since it was chosen is not given with others', async () => {
   for (const value of ['a', 'b']) await append(value, 0)
   await lease([0], 1, 7)

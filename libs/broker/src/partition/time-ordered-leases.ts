@@ -6,7 +6,7 @@ import type {
   LeaseChosenRequest,
 } from '@sluice/contracts'
 import { isLastDelivery } from '@sluice/domain'
-import { type Available, type ConsumerLeases, LEASE_MS_MAX } from '@sluice/partition'
+import { type Available, type ConsumerLeases, isDead, LEASE_MS_MAX } from '@sluice/partition'
 import { behindTheStart } from './consumer-fetches.js'
 import { dropAbandoned, passGaps, settleGaps, takeBack } from './lease-cleanup.js'
 import type { DeliveredTimes } from './delivered-times.js'
@@ -98,6 +98,7 @@ export class TimeOrderedLeases {
           const passed = { kind: 'set-aside', consumerId, from: cursor, to: from } as const
           leased.proposed(passed, { skipped: 0, decided: this.#replica.moveCursor(passed) })
         }
+        const isMove = isDead(earlier, request.deliveriesMax) && this.#replica.hasLeaseTable
         const decided = this.#replica.moveCursor({
           kind: 'lease',
           consumerId,
@@ -107,11 +108,13 @@ export class TimeOrderedLeases {
           to,
           at: now,
           until,
+          ...(isMove ? { isDead: true } : {}),
         })
         const part = partOf(range, from, to)
         settleGaps(this.#replica, request, gapsIn(part))
-        leased.proposed(part, { decided, skipped })
-        if (part.count > 0) leased.add(part, { earlier, now, isDead: false })
+        leased.proposed(part, { decided, skipped: isMove ? 0 : skipped })
+        const death = isMove ? { deliveriesMax: request.deliveriesMax } : {}
+        if (part.count > 0) leased.add(part, { earlier, now, isDead: isMove, ...death })
       }
     const { cursor, skipped } = this.#leases(consumerId)
     // With no message to carry it, the count of deleted messages is reported alone.

@@ -32,6 +32,8 @@ export interface StoredMessage {
 export interface DeadLetter {
   readonly id: number
   readonly deliveries: number
+  /** When the operator saw it. Until then it was not discarded. */
+  readonly seenAt: number
 }
 
 /** What happened in one round. */

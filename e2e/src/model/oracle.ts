@@ -1,8 +1,7 @@
 import { type Attempt, type History, isLost, type StoredMessage, type Violation } from './history.js'
 import type { Plan } from './plan.js'
 
-export interface Terms {
-  readonly order: Plan['order']
+export interface Terms extends Pick<Plan, 'order' | 'blocks'> {
   /** Every value that `deliveriesMax` has had. */
   readonly deliveriesMax: readonly number[]
 }
@@ -15,6 +14,8 @@ interface Life {
   readonly lostCounts: ReadonlySet<number>
   /** For each of its dead letters, the number of deliveries that it states. */
   readonly deaths: readonly number[]
+  /** When the operator saw its dead letter. */
+  readonly deadSeenAt: number | undefined
 }
 
 /** Checks a round against the promises of the manual. */
@@ -38,6 +39,7 @@ function lifeOf(message: StoredMessage, { attempts, deliveries, deadLetters }: H
     attempts: attempts.filter(isOwn),
     lostCounts: new Set(lost.map(({ deliveryCount }) => deliveryCount)),
     deaths: deadLetters.filter(isOwn).map(({ deliveries: count }) => count),
+    deadSeenAt: deadLetters.find(isOwn)?.seenAt,
   }
 }
 
@@ -97,7 +99,7 @@ function* checkDeath(life: Life, { deliveriesMax }: Terms): Iterable<Violation> 
 }
 
 /** With an order by key or partition, a message starts only when the earlier ones of its lane have had their last attempt. */
-function* checkOrder(lives: readonly Life[], { order }: Terms): Iterable<Violation> {
+function* checkOrder(lives: readonly Life[], { order, blocks }: Terms): Iterable<Violation> {
   if (order !== 'key' && order !== 'partition') return
   const latestOfLane = new Map<string, { readonly life: Life; readonly endedAt: number }>()
   for (const life of lives.toSorted((a, b) => a.message.offset - b.message.offset)) {
@@ -109,7 +111,8 @@ function* checkOrder(lives: readonly Life[], { order }: Terms): Iterable<Violati
     const earlier = latestOfLane.get(lane)
     if (earlier !== undefined && attempts[0]!.startedAt < earlier.endedAt)
       yield violation('order', life, `overtook ${describe(earlier.life)}`)
-    latestOfLane.set(lane, { life, endedAt: last.outcome === 'succeeded' ? last.endedAt : last.startedAt })
+    const finishedAt = last.outcome === 'succeeded' ? last.endedAt : last.startedAt
+    latestOfLane.set(lane, { life, endedAt: (blocks ? life.deadSeenAt : undefined) ?? finishedAt })
   }
 }
 

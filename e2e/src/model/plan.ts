@@ -58,6 +58,8 @@ export interface Round {
 export interface Plan {
   readonly seed: number
   readonly order: (typeof ORDERS)[number]
+  /** A dead letter blocks its key or partition until the operator discards it. */
+  readonly blocks: boolean
   readonly partitions: number
   readonly settings: Settings
   readonly rounds: readonly Round[]
@@ -99,7 +101,9 @@ class Planner {
       rounds.push({ ...round, steps })
     }
     const partitions = 1 + this.#random.below(3)
-    return { seed: this.#seed, order: this.#order, partitions, settings: this.#settings(), rounds }
+    const settings = this.#settings()
+    const blocks = (this.#order === 'key' || this.#order === 'partition') && this.#chance(0.3)
+    return { seed: this.#seed, order: this.#order, blocks, partitions, settings, rounds }
   }
 
   #round(first: Action): Round {

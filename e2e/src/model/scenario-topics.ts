@@ -29,7 +29,7 @@ export class ScenarioTopics {
   }
 
   async create(): Promise<void> {
-    const { partitions, order, settings } = this.#plan
+    const { partitions, order, blocks, settings } = this.#plan
     await Promise.all([
       this.#admin.createTopic(this.topic, { partitions, partitionsMax: partitions }),
       this.#admin.createTopic(this.outbox, { partitions: 1 }),
@@ -41,6 +41,7 @@ export class ScenarioTopics {
       ack: 'each',
       order,
       window_ms: order === 'time' ? WINDOW_MS : undefined,
+      on_dead_letter: blocks ? 'block' : undefined,
       lease_ms: settings.leaseMs,
       deliveries_max: settings.deliveriesMax,
       retry_delay_ms: settings.retryDelayMs,
@@ -90,7 +91,7 @@ export class ScenarioTopics {
   async backlog(): Promise<string | undefined> {
     const query = `consumer_id=${this.#consumerId}&topic_name=${this.topic}`
     const response = await this.#admin.request('GET', `/consumer/lag?${query}`)
-    const open = ['lag', 'undelivered', 'leased', 'backing_off', 'blocked'].filter((name) => response[name] !== 0)
+    const open = ['lag', 'undelivered', 'leased', 'backing_off', 'blocked', 'parked'].filter((name) => response[name] !== 0)
     return open.length === 0 ? undefined : open.map((name) => `${name} ${String(response[name])}`).join(', ')
   }
 
@@ -101,11 +102,19 @@ export class ScenarioTopics {
     const leftover = await this.#readAll(this.topic, { group: GROUP, onSkipped })
     if (leftover.length > 0) throw new Error(`the group had no lag, and then received message ${leftover[0]!.text}`)
     for (const { partition, start } of await this.#partitions()) history.starts.set(partition, start)
+    await this.collectDeadLetters(history)
+  }
+
+  /** Records the new dead letters, and discards them if they block other messages. */
+  async collectDeadLetters(history: History): Promise<void> {
     for (const { text, offset, headers } of await this.#readAll(this.#deadLetterTopic)) {
       if (offset < this.#deadLetterEnd) continue
-      history.deadLetters.push({ id: Number(text), deliveries: Number(headers['dead-letter-deliveries']) })
-      this.#deadIds.push(Number(text))
       this.#deadLetterEnd = offset + 1
+      const id = Number(text)
+      const deliveries = Number(headers['dead-letter-deliveries'])
+      history.deadLetters.push({ id, deliveries, seenAt: performance.now() })
+      if (this.#plan.blocks) await this.#admin.request('POST', `/topics/${this.#deadLetterTopic}/discard`, { offset })
+      else this.#deadIds.push(id)
     }
   }
 

@@ -20,7 +20,7 @@ export interface ScenarioResult {
 const STUCK_MS = 20_000
 const ROUND_MS_MAX = 90_000
 const RESTART_MS = 25
-const LAG_CHECK_MS = 150
+const LAG_CHECK_MS = 300
 
 /** Runs the plan of one seed against a cluster, on topics of its own. */
 export class Scenario {
@@ -96,7 +96,7 @@ export class Scenario {
     await Promise.all(this.#workers.map(({ ended }) => ended))
     this.#workers = []
     await this.#topics.finishRound(history)
-    const terms = { order: this.#plan.order, deliveriesMax: this.#deliveriesMax }
+    const terms = { order: this.#plan.order, blocks: this.#plan.blocks, deliveriesMax: this.#deliveriesMax }
     this.#violations.push(...checkRound(history, terms))
   }
 
@@ -134,6 +134,7 @@ export class Scenario {
     for (;;) {
       const backlog = await this.#topics.backlog()
       if (backlog === undefined) return
+      if (this.#plan.blocks) await this.#topics.collectDeadLetters(this.#history)
       const progressAt = Math.max(startedAt, this.#history.attempts.at(-1)?.startedAt ?? 0)
       if (performance.now() > Math.min(progressAt + STUCK_MS, startedAt + ROUND_MS_MAX)) {
         this.#app.report('stuck', `the group does not finish its messages: ${backlog}`)

@@ -61,6 +61,9 @@ export function failureText(seed: number, { violations }: ScenarioResult): strin
   ].join('\n')
 }
 
-export function totalOf({ results }: CampaignResult, count: Exclude<keyof ScenarioResult, 'violations'>): number {
+export function totalOf(
+  { results }: CampaignResult,
+  count: Exclude<keyof ScenarioResult, 'violations'>,
+): number {
   return [...results.values()].reduce((sum, result) => sum + result[count], 0)
 }

@@ -53,11 +53,19 @@ export class Link {
   noteFetched({ messages = [], skipped = {} }: Fetched, isDropped: boolean): void {
     const history = this.#history()
     for (const { message, ack_id: ackId, delivery_count: deliveryCount } of messages) {
-      const delivery = { id: Number(message), worker: this.id, deliveryCount, isSettled: false, wasCut: isDropped, wasStalled: false }
+      const delivery = {
+        id: Number(message),
+        worker: this.id,
+        deliveryCount,
+        isSettled: false,
+        wasCut: isDropped,
+        wasStalled: false,
+      }
       history.deliveries.push(delivery)
       this.#unsettled.set(ackId, delivery)
     }
-    if (isDropped) for (const [partition, count] of Object.entries(skipped)) history.addSkipped(partition, count)
+    if (isDropped)
+      for (const [partition, count] of Object.entries(skipped)) history.addSkipped(partition, count)
   }
 
   noteSettled(ackIds: readonly string[], response: Readonly<Record<string, unknown>>): void {

@@ -25,7 +25,9 @@ export async function huntMutants(args: readonly string[], signal: AbortSignal):
     const lines = (await text(child.stdout)).trim().split('\n')
     const finding = lines.find((line) => caughtBy.some((check) => line.startsWith(`  ${check}:`)))
     if (finding !== undefined) caughtCount++
-    console.log(`${finding === undefined ? 'ESCAPED' : 'caught'} ${id}: ${bug}\n${finding ?? '  no finding'}\n  ${lines.at(-1)!}`)
+    console.log(
+      `${finding === undefined ? 'ESCAPED' : 'caught'} ${id}: ${bug}\n${finding ?? '  no finding'}\n  ${lines.at(-1)!}`,
+    )
   }
   console.log(`${caughtCount} of ${MUTANTS.length} mutants caught`)
   return caughtCount === MUTANTS.length

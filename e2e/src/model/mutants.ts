@@ -64,7 +64,13 @@ export const MUTANTS: readonly Omit<Mutant, 'faults'>[] = [
   {
     id: 'ends-early',
     bug: 'A loop with follow: false ends at the first empty response.',
-    changes: [{ file: CONSUMER, find: 'else if (!wasIdle)', replace: 'else if (true) this.#end(); else if (!wasIdle)' }],
+    changes: [
+      {
+        file: CONSUMER,
+        find: 'else if (!wasIdle)',
+        replace: 'else if (true) this.#end(); else if (!wasIdle)',
+      },
+    ],
     caughtBy: ['other-group'],
   },
 ]

@@ -45,12 +45,17 @@ function lifeOf(message: StoredMessage, { attempts, deliveries, deadLetters }: H
 
 function* checkOnlyDue({ attempts, deadLetters, due }: History): Iterable<Violation> {
   for (const id of new Set([...attempts, ...deadLetters].map((seen) => seen.id)))
-    if (!due.has(id)) yield { check: 'not-due', detail: `message ${id} was finished in an earlier round, and came back` }
+    if (!due.has(id))
+      yield { check: 'not-due', detail: `message ${id} was finished in an earlier round, and came back` }
 }
 
 /** Every message was handled, dead-lettered, or deleted and reported as skipped. */
-function* checkFinished(lives: readonly Life[], { starts, skipped, rewoundAt = 0 }: History): Iterable<Violation> {
-  const isHandled = ({ outcome, startedAt }: Attempt): boolean => outcome === 'succeeded' && startedAt >= rewoundAt
+function* checkFinished(
+  lives: readonly Life[],
+  { starts, skipped, rewoundAt = 0 }: History,
+): Iterable<Violation> {
+  const isHandled = ({ outcome, startedAt }: Attempt): boolean =>
+    outcome === 'succeeded' && startedAt >= rewoundAt
   const unfinished = lives.filter(({ attempts, deaths }) => deaths.length === 0 && !attempts.some(isHandled))
   const isDeleted = ({ message }: Life): boolean => message.offset < (starts.get(message.partition) ?? 0)
   for (const life of unfinished)
@@ -76,7 +81,8 @@ function* checkAttempts(life: Life, { deliveriesMax }: Terms): Iterable<Violatio
       yield violation('untried-attempt', life, `used up attempt ${count}, which no code saw`)
     if (runs > 1) yield violation('uncounted-attempt', life, `ran ${runs} times as attempt ${count}`)
   }
-  if (highest > Math.max(...deliveriesMax)) yield violation('too-many-attempts', life, 'exceeded deliveriesMax')
+  if (highest > Math.max(...deliveriesMax))
+    yield violation('too-many-attempts', life, 'exceeded deliveriesMax')
   for (const [i, attempt] of attempts.entries()) {
     if (lostCounts.has(attempt.deliveryCount)) continue
     const isFollowed = i < attempts.length - 1
@@ -122,10 +128,17 @@ function* checkLastAttemptsAlone({ attempts }: History, { deliveriesMax }: Terms
   if (max === 1 || others.length > 0) return
   for (const last of attempts.filter(({ deliveryCount }) => deliveryCount === max)) {
     const other = attempts.find(
-      (one) => one !== last && one.worker === last.worker && one.startedAt < last.endedAt && last.startedAt < one.endedAt,
+      (one) =>
+        one !== last &&
+        one.worker === last.worker &&
+        one.startedAt < last.endedAt &&
+        last.startedAt < one.endedAt,
     )
     if (other !== undefined)
-      yield { check: 'last-attempt-alone', detail: `the last attempt of message ${last.id} ran beside message ${other.id}` }
+      yield {
+        check: 'last-attempt-alone',
+        detail: `the last attempt of message ${last.id} ran beside message ${other.id}`,
+      }
   }
 }
 
@@ -136,7 +149,9 @@ function violation(check: string, life: Life, what: string): Violation {
 function describe({ message, attempts, lostCounts, deaths }: Life): string {
   const facts = [
     `${message.partition}:${message.offset}`,
-    ...attempts.map(({ deliveryCount, outcome, worker }) => `#${deliveryCount} ${outcome} in worker ${worker}`),
+    ...attempts.map(
+      ({ deliveryCount, outcome, worker }) => `#${deliveryCount} ${outcome} in worker ${worker}`,
+    ),
     ...Array.from(lostCounts, (count) => `#${count} exposed to a fault`),
     ...deaths.map((count) => `dead after ${count}`),
   ]

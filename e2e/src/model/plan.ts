@@ -45,7 +45,10 @@ export interface WorkerPlan {
 export type Action =
   | { readonly kind: 'publish'; readonly messages: readonly PlannedMessage[] }
   | { readonly kind: 'start'; readonly worker: WorkerPlan }
-  | { readonly kind: 'close' | 'close-with-timeout' | 'abort' | 'crash' | 'disconnect'; readonly pick: number }
+  | {
+      readonly kind: 'close' | 'close-with-timeout' | 'abort' | 'crash' | 'disconnect'
+      readonly pick: number
+    }
   | { readonly kind: 'seek' | 'redrive' | 'retention' }
 
 /** A round ends when the group has no message left, and is checked by itself. */
@@ -66,7 +69,16 @@ export interface Plan {
 }
 
 const ORDERS = ['any', 'key', 'partition', 'time'] as const
-const SUCCESSES = ['succeed', 'succeed', 'succeed', 'wait', 'wait', 'compute', 'publish', 'ack-and-break'] as const
+const SUCCESSES = [
+  'succeed',
+  'succeed',
+  'succeed',
+  'wait',
+  'wait',
+  'compute',
+  'publish',
+  'ack-and-break',
+] as const
 const FAILURES = ['throw', 'throw', 'throw-non-error', 'nack', 'break'] as const
 
 /** The same seed gives the same plan. The timing of its run still varies. */
@@ -114,15 +126,31 @@ class Planner {
 
   #action(): Action {
     const faults = this.#hasFaults ? (['crash', 'disconnect', 'disconnect'] as const) : []
-    const kind = this.#pick(['publish', 'start', 'start', 'close', 'close-with-timeout', 'abort', ...faults] as const)
+    const kind = this.#pick([
+      'publish',
+      'start',
+      'start',
+      'close',
+      'close-with-timeout',
+      'abort',
+      ...faults,
+    ] as const)
     if (kind === 'publish') return { kind, messages: this.#messages() }
     if (kind !== 'start') return { kind, pick: this.#random.below(100) }
-    return { kind, worker: { ...this.#worker(), ...(this.#chance(0.2) ? { settings: this.#settings() } : {}) } }
+    return {
+      kind,
+      worker: { ...this.#worker(), ...(this.#chance(0.2) ? { settings: this.#settings() } : {}) },
+    }
   }
 
   #worker(): WorkerPlan {
     // In an ordered batch, the messages after a failure run but are not counted, which the oracle does not model.
-    const style = this.#pick(['work', 'work', 'loop', this.#order === 'partition' ? 'loop' : 'batch'] as const)
+    const style = this.#pick([
+      'work',
+      'work',
+      'loop',
+      this.#order === 'partition' ? 'loop' : 'batch',
+    ] as const)
     return { style, concurrency: this.#pick([1, 2, 8]) }
   }
 
@@ -146,7 +174,9 @@ class Planner {
     if (this.#chance(0.6)) return [this.#pick(SUCCESSES)]
     if (this.#chance(0.03)) return ['hang', 'succeed']
     if (this.#hasFaults && this.#chance(0.06)) return this.#chance(0.3) ? ['crash'] : ['crash', 'succeed']
-    const first = Array.from({ length: 1 + this.#random.below(2) }, () => this.#pick([...FAILURES, 'release'] as const))
+    const first = Array.from({ length: 1 + this.#random.below(2) }, () =>
+      this.#pick([...FAILURES, 'release'] as const),
+    )
     return [...first, this.#pick([...SUCCESSES, ...FAILURES, 'unrecoverable'] as const)]
   }
 

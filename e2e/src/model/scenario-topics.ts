@@ -74,7 +74,9 @@ export class ScenarioTopics {
     const ids = this.#deadIds.splice(0)
     if (ids.length === 0) return
     for (const id of ids) history.due.set(id, this.#stored.get(id)!)
-    await this.#admin.request('POST', `/topics/${this.#deadLetterTopic}/redrive`, { max_messages: ids.length })
+    await this.#admin.request('POST', `/topics/${this.#deadLetterTopic}/redrive`, {
+      max_messages: ids.length,
+    })
   }
 
   /** Lets retention delete every message that is stored now, while workers hold some of them. */
@@ -91,7 +93,9 @@ export class ScenarioTopics {
   async backlog(): Promise<string | undefined> {
     const query = `consumer_id=${this.#consumerId}&topic_name=${this.topic}`
     const response = await this.#admin.request('GET', `/consumer/lag?${query}`)
-    const open = ['lag', 'undelivered', 'leased', 'backing_off', 'blocked', 'parked'].filter((name) => response[name] !== 0)
+    const open = ['lag', 'undelivered', 'leased', 'backing_off', 'blocked', 'parked'].filter(
+      (name) => response[name] !== 0,
+    )
     return open.length === 0 ? undefined : open.map((name) => `${name} ${String(response[name])}`).join(', ')
   }
 
@@ -100,7 +104,8 @@ export class ScenarioTopics {
     const onSkipped = (partition: string, count: number): void => history.addSkipped(partition, count)
     // Deleted messages are reported to the next fetch.
     const leftover = await this.#readAll(this.topic, { group: GROUP, onSkipped })
-    if (leftover.length > 0) throw new Error(`the group had no lag, and then received message ${leftover[0]!.text}`)
+    if (leftover.length > 0)
+      throw new Error(`the group had no lag, and then received message ${leftover[0]!.text}`)
     for (const { partition, start } of await this.#partitions()) history.starts.set(partition, start)
     await this.collectDeadLetters(history)
   }
@@ -113,7 +118,8 @@ export class ScenarioTopics {
       const id = Number(text)
       const deliveries = Number(headers['dead-letter-deliveries'])
       history.deadLetters.push({ id, deliveries, seenAt: performance.now() })
-      if (this.#plan.blocks) await this.#admin.request('POST', `/topics/${this.#deadLetterTopic}/discard`, { offset })
+      if (this.#plan.blocks)
+        await this.#admin.request('POST', `/topics/${this.#deadLetterTopic}/discard`, { offset })
       else this.#deadIds.push(id)
     }
   }
@@ -124,20 +130,29 @@ export class ScenarioTopics {
     const options = { group: 'audit', order, windowMs: order === 'time' ? WINDOW_MS : undefined }
     const audited = idsOf(await this.#readAll(this.topic, options))
     const starts = new Map((await this.#partitions()).map(({ partition, start }) => [partition, start]))
-    const kept = [...this.#stored.values()].filter(({ partition, offset }) => offset >= starts.get(partition)!)
+    const kept = [...this.#stored.values()].filter(
+      ({ partition, offset }) => offset >= starts.get(partition)!,
+    )
     const results = idsOf(await this.#readAll(this.outbox))
     const violations: Violation[] = []
     // Retention may have deleted messages after the group read them.
     if (hasRepeats(audited) || !kept.every(({ id }) => audited.includes(id)))
-      violations.push({ check: 'other-group', detail: `of ${kept.length} messages, it received ${audited.join()}` })
+      violations.push({
+        check: 'other-group',
+        detail: `of ${kept.length} messages, it received ${audited.join()}`,
+      })
     if (hasRepeats(results) || ![...published].every((id) => results.includes(id)))
-      violations.push({ check: 'outbox', detail: `handlers published ${[...published].join()}; it has ${results.join()}` })
+      violations.push({
+        check: 'outbox',
+        detail: `handlers published ${[...published].join()}; it has ${results.join()}`,
+      })
     return violations
   }
 
   async #readAll(topic: string, options: SubscribeOptions = {}): Promise<readonly Message[]> {
     const messages: Message[] = []
-    for await (const message of this.#admin.subscribe(topic, { ...options, follow: false })) messages.push(message)
+    for await (const message of this.#admin.subscribe(topic, { ...options, follow: false }))
+      messages.push(message)
     return messages
   }
 

@@ -80,7 +80,8 @@ export class Scenario {
     this.#histories.push(history)
     this.#callCounts.clear()
     const restart = (): void => {
-      if (!this.#workers.some(({ isActive }) => isActive)) this.#workers.push(new Worker(this.#app, round.worker))
+      if (!this.#workers.some(({ isActive }) => isActive))
+        this.#workers.push(new Worker(this.#app, round.worker))
     }
     const supervisor = setInterval(restart, RESTART_MS)
     try {
@@ -115,7 +116,8 @@ export class Scenario {
       case 'retention':
         return this.#topics.deleteOldMessages()
       case 'start':
-        if (action.worker.settings !== undefined) this.#deliveriesMax.push(action.worker.settings.deliveriesMax)
+        if (action.worker.settings !== undefined)
+          this.#deliveriesMax.push(action.worker.settings.deliveriesMax)
         this.#workers.push(new Worker(this.#app, action.worker))
         break
       case 'close-with-timeout':

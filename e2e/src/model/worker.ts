@@ -23,7 +23,14 @@ export interface Application {
 const DISCONNECT_MS = 200
 const CLOSE_TIMEOUT_MS = 30
 const COMPUTE_MS = 3
-const NON_ERRORS = [undefined, null, 'a string', { code: 7n }, Object.create(null) as object, Symbol('failure')]
+const NON_ERRORS = [
+  undefined,
+  null,
+  'a string',
+  { code: 7n },
+  Object.create(null) as object,
+  Symbol('failure'),
+]
 
 /** One process of the application: a client with one worker or loop, whose user code follows the scripts of the messages. */
 export class Worker {
@@ -130,7 +137,7 @@ export class Worker {
     const id = Number(message.text)
     if (behaviour === 'wait') await delay(5 + (id % 5) * 15)
     if (behaviour === 'hang') await delay(LEASE_MS * 1.4, message.signal)
-    if (behaviour === 'compute') for (const end = performance.now() + COMPUTE_MS; performance.now() < end; );
+    if (behaviour === 'compute') for (const end = performance.now() + COMPUTE_MS; performance.now() < end;);
     if (behaviour === 'publish') await this.#publish(id)
     if (behaviour === 'nack') message.nack({ delayMs: (id % 3) * 200 })
     if (behaviour === 'release') message.release()

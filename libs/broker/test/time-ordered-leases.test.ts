@@ -112,7 +112,9 @@ test('a message that is dead because its limit was lowered keeps the number of i
     await lease([0])
     one.clock.advance(31_000)
   }
-  expect((await lease([0], 1, call++, { deliveriesMax: 1 })).parts).toMatchObject([{ death: { attempts: 2 } }])
+  expect((await lease([0], 1, call++, { deliveriesMax: 1 })).parts).toMatchObject([
+    { death: { attempts: 2 } },
+  ])
 })
 
 test('a message that came back for the last time since it was chosen is not given with others', async () => {

@@ -9,6 +9,7 @@ import { messageOfLine } from '../src/remote/produce/message-fields.js'
 const NOW = Date.parse('2026-02-28T12:00:00Z')
 
 const message = (more: Partial<Message>): Message => ({
+  topic: 'orders',
   partition: 'orders.2',
   offset: 17,
   timestamp: NOW,
@@ -18,7 +19,11 @@ const message = (more: Partial<Message>): Message => ({
   deliveryCount: 1,
   isLate: false,
   json: () => undefined as never,
+  signal: new AbortController().signal,
   ack: () => undefined,
+  nack: () => undefined,
+  release: () => undefined,
+  extend: () => Promise.resolve(),
   ...more,
 })
 

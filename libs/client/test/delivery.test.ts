@@ -72,7 +72,10 @@ test('break nacks the message that the loop had, and releases the prefetched one
 test('a fetch that races with the stop is retried under its key, and its messages are released', async () => {
   const stop = new AbortController()
   await start([[leased(0)], [leased(0)]], {
-    answer: ({ path }) => void (path === '/consumer/consume' && stop.abort()),
+    answer: ({ path }) => {
+      if (path === '/consumer/consume') stop.abort()
+      return undefined
+    },
   })
   const handler = jest.fn()
   await sluice.work('t', { signal: stop.signal }, handler)

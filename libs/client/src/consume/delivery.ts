@@ -1,4 +1,5 @@
-import { type MessageFields, type NackOptions, ReceivedMessage } from './message.js'
+import type { NackOptions } from './message.js'
+import { type MessageDelivery, type MessageFields, ReceivedMessage } from './received-message.js'
 
 /**
  * ```
@@ -19,11 +20,9 @@ export interface DeliveryOwner {
 }
 
 /** One delivery of one message to this process. */
-export class Delivery {
+export class Delivery implements MessageDelivery {
   state: DeliveryState = 'prefetched'
-  readonly owner: DeliveryOwner
   readonly message: ReceivedMessage
-  /** Undefined for a consumer without leases. */
   readonly ackId: string | undefined
   /** It must run alone, because a crash of the process would dead-letter it. */
   readonly isLastAttempt: boolean
@@ -34,14 +33,19 @@ export class Delivery {
   wasStarted = false
   /** An earlier message of its batch and partition failed, so it must be handled again after that one. */
   followsFailure = false
+  readonly #owner: DeliveryOwner
   /** Created on first use, because most handlers never read the signal. */
   #controller: AbortController | undefined
 
   constructor(owner: DeliveryOwner, fields: MessageFields, isLastAttempt: boolean) {
-    this.owner = owner
+    this.#owner = owner
     this.ackId = fields.ack_id
     this.isLastAttempt = isLastAttempt
     this.message = new ReceivedMessage(fields, this)
+  }
+
+  get topic(): string {
+    return this.#owner.topic
   }
 
   get signal(): AbortSignal {
@@ -53,7 +57,24 @@ export class Delivery {
     return this.#controller !== undefined
   }
 
+  ack(): void {
+    this.#owner.ack(this)
+  }
+
+  nack(options: NackOptions): void {
+    this.#owner.nack(this, options)
+  }
+
+  release(): void {
+    this.#owner.release(this)
+  }
+
+  extend(leaseMs: number | undefined): Promise<void> {
+    return this.#owner.extend(this, leaseMs)
+  }
+
   abort(reason: Error): void {
-    ;(this.#controller ??= new AbortController()).abort(reason)
+    this.#controller ??= new AbortController()
+    this.#controller.abort(reason)
   }
 }

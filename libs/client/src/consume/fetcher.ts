@@ -1,8 +1,8 @@
 import { type CallOptions, newKey } from '../calls/cluster-calls.js'
 import type { SluiceError } from '../sluice-error.js'
 import { lagOf } from './consumer-identity.js'
-import type { MessageFields } from './message.js'
 import { postWithNewerFields } from './newer-fields.js'
+import type { MessageFields } from './received-message.js'
 import { cleanupOptions, type Registration } from './registration.js'
 
 /** Messages that retention deleted before they were handled, by partition. */

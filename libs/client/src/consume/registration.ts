@@ -11,7 +11,7 @@ import type { ConsumerOptions } from './options.js'
 import { startAtOffset } from './start-at-offset.js'
 
 /** The settings that the client has to know of a consumer with per-message acknowledgement. */
-export interface LeaseSettings {
+interface LeaseSettings {
   readonly leaseMs: number
   readonly deliveriesMax: number
   /** The cluster is older than 0.4.0: it has no release and no `last_attempt`, and rejects newer fields. */

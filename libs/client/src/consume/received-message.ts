@@ -1,0 +1,125 @@
+import { inspect } from 'node:util'
+import { SluiceError } from '../sluice-error.js'
+import type { ExtendOptions, Message, NackOptions } from './message.js'
+import { checkExtendOptions, checkNackOptions } from './option-checks.js'
+
+/** A message in a response of the API. */
+export interface MessageFields {
+  readonly partition: string
+  readonly offset: number
+  readonly timestamp: number
+  readonly message?: string
+  readonly message_base64?: string
+  readonly key?: string
+  readonly key_base64?: string
+  readonly dedup_key?: string
+  readonly headers?: Readonly<Record<string, string>>
+  /** Names this delivery; only where each message is acknowledged. */
+  readonly ack_id?: string
+  readonly delivery_count?: number
+  readonly last_attempt?: boolean
+  readonly late?: boolean
+}
+
+/** The delivery that a message came with. */
+export interface MessageDelivery {
+  readonly topic: string
+  /** Undefined for a consumer without leases. */
+  readonly ackId: string | undefined
+  readonly signal: AbortSignal
+  ack(): void
+  nack(options: NackOptions): void
+  release(): void
+  extend(leaseMs: number | undefined): Promise<void>
+}
+
+export class ReceivedMessage implements Message {
+  readonly topic: string
+  readonly partition: string
+  readonly offset: number
+  readonly timestamp: number
+  declare readonly key?: string | Uint8Array
+  declare readonly dedupKey?: string
+  readonly headers: Readonly<Record<string, string>>
+  readonly deliveryCount: number
+  readonly isLate: boolean
+  readonly #value: string | Uint8Array
+  readonly #delivery: MessageDelivery
+
+  constructor(fields: MessageFields, delivery: MessageDelivery) {
+    this.topic = delivery.topic
+    this.partition = fields.partition
+    this.offset = fields.offset
+    this.timestamp = fields.timestamp
+    const key = fields.key_base64 === undefined ? fields.key : Buffer.from(fields.key_base64, 'base64')
+    if (key !== undefined) this.key = key
+    if (fields.dedup_key !== undefined) this.dedupKey = fields.dedup_key
+    this.headers = fields.headers ?? {}
+    this.deliveryCount = fields.delivery_count ?? 1
+    this.isLate = fields.late === true
+    this.#value = fields.message ?? Buffer.from(fields.message_base64 ?? '', 'base64')
+    this.#delivery = delivery
+  }
+
+  get text(): string {
+    if (typeof this.#value === 'string') return this.#value
+    throw this.#unreadable('is no text')
+  }
+
+  get bytes(): Uint8Array {
+    return typeof this.#value === 'string' ? Buffer.from(this.#value) : this.#value
+  }
+
+  // eslint-disable-next-line @typescript-eslint/no-unnecessary-type-parameters -- see Message
+  json<Value = unknown>(): Value {
+    const { text } = this
+    try {
+      return JSON.parse(text) as Value
+    } catch (error) {
+      throw this.#unreadable('is not JSON', error)
+    }
+  }
+
+  get signal(): AbortSignal {
+    return this.#delivery.signal
+  }
+
+  ack(): void {
+    this.#delivery.ack()
+  }
+
+  nack(options: NackOptions = {}): void {
+    checkNackOptions(options)
+    this.#requireLease('nack')
+    this.#delivery.nack(options)
+  }
+
+  release(): void {
+    this.#requireLease('release')
+    this.#delivery.release()
+  }
+
+  extend(options: ExtendOptions = {}): Promise<void> {
+    checkExtendOptions(options)
+    const extended = this.#delivery.extend(options.leaseMs)
+    // A caller that does not await it must not crash the process: `signal` reports a lost lease too.
+    extended.catch(() => undefined)
+    return extended
+  }
+
+  /** Shows the value, which `console.log` would leave out because it is private. */
+  [inspect.custom](_depth: number, options: object): string {
+    const value = typeof this.#value === 'string' ? { text: this.#value } : { bytes: this.#value }
+    return `Message ${inspect({ ...Object.fromEntries(Object.entries(this)), ...value }, options)}`
+  }
+
+  #requireLease(method: string): void {
+    if (this.#delivery.ackId === undefined)
+      throw new TypeError(`message.${method}() needs a group, because nothing is redelivered without one.`)
+  }
+
+  #unreadable(reason: string, cause?: unknown): SluiceError {
+    const message = `the message at offset ${this.offset} of ${this.partition} ${reason}`
+    return new SluiceError('INVALID_MESSAGE', message, { retriable: false, outcome: 'no', cause })
+  }
+}

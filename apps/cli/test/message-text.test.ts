@@ -77,7 +77,7 @@ test('what is read as JSON can be sent as JSON', () => {
     ['{"key":"k"}', 'either a value or a value_base64'],
     ['{"value_base64":"?"}', 'value_base64 is not base64'],
     ['{"value":1,"headers":{"a":1}}', 'headers must be an object of texts'],
-    ['[1]', 'this is no object'],
+    ['[1]', 'this begins a JSON array'],
     ['{', 'this is not JSON'],
   ] as const)
     expect(() => messageOfLine(wrong, format)).toThrow(reason)

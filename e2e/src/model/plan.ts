@@ -29,7 +29,7 @@ export interface PlannedMessage {
   readonly script: readonly Behaviour[]
 }
 
-export interface Settings {
+interface Settings {
   readonly deliveriesMax: number
   readonly leaseMs: number
   readonly retryDelayMs: number

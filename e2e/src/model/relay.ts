@@ -64,7 +64,9 @@ export class Relay {
     const body = sent === '' ? undefined : (JSON.parse(sent) as { wait_ms?: number; ack_ids?: string[] })
     if (body?.wait_ms !== undefined) body.wait_ms = Math.min(body.wait_ms, WAIT_MS_MAX)
 
-    const { 'content-length': _length, host: _host, ...headers } = request.headers
+    const headers = { ...request.headers }
+    delete headers['content-length']
+    delete headers.host
     const target = { host: '127.0.0.1', port: this.#clusterPort, agent: this.#agent }
     const upstream = http.request({ ...target, method: request.method, path, headers })
     const wasCut = link.carry(response)

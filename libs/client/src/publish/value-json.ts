@@ -26,17 +26,17 @@ const BOXED = new Set(['String', 'Number', 'Boolean'])
  * @throws SluiceError INVALID_MESSAGE
  */
 export function jsonOf(value: unknown): string {
-  let json: string | undefined
+  let json: unknown
   let loss: Loss | undefined
   try {
     // Throws on cycles, which `findLoss` relies on.
-    json = JSON.stringify(value) as string | undefined
+    json = JSON.stringify(value)
     loss = findLoss(value)
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error)
     throw invalidMessage(`the value cannot be written as JSON: ${reason}`, error)
   }
-  if (json === undefined) throw invalidMessage(`a value of type ${typeof value} cannot be published`)
+  if (typeof json !== 'string') throw invalidMessage(`a value of type ${typeof value} cannot be published`)
   if (loss === undefined) return json
   const path = loss.path.map((step) => (typeof step === 'number' ? `[${step}]` : `.${step}`)).join('')
   throw invalidMessage(`value${path} is ${loss.what}, which JSON cannot represent. ${loss.advice}`)

@@ -4,6 +4,8 @@ import path from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { type Message, Sluice, type SubscribeOptions, UnrecoverableError } from '@sluice/client'
+import { deferred } from '@sluice/foundation'
+import { eventually } from '@sluice/foundation/testing'
 import { LocalCluster, until } from '../src/local-cluster.js'
 import { ROOT } from './documented-code.js'
 
@@ -162,4 +164,64 @@ test("onDeadLetter: 'block' holds up the key of a dead letter, and no other", as
     () => `handled ${handled.join()}`,
   )
   expect(sorted(handled)).toEqual([1, 2, 3, 4, 6, 7, 8, 9, 10])
+  await expect(read('blocked', { group: 'blocked', order: 'key' })).rejects.toMatchObject({
+    code: 'GROUP_BLOCKED',
+  })
+
+  // The way out when the dead letter itself is gone.
+  await sluice.request('DELETE', '/topics/blocked.dead')
+  await sluice.request('PATCH', '/groups/blocked', { on_dead_letter: 'skip' })
+  await drained('blocked')
+  expect(handled.at(-1)).toBe(5)
+})
+
+test.each(['any', 'key'] as const)(
+  'a slow handler delays a last attempt, and no other message (order %s)',
+  async (order) => {
+    const topic = `slow-${order}`
+    await fill(topic, 2)
+    const seen: string[] = []
+    const slow = deferred<undefined>()
+    const options = { group: topic, order, concurrency: 8, deliveriesMax: 2, onError: () => undefined }
+    void sluice.work(topic, options, async ({ text }) => {
+      seen.push(text)
+      if (text === '0') await slow.promise
+      if (text === '1') throw new Error('bad')
+    })
+    await eventually(() => expect(seen).toEqual(['0', '1']), 30_000)
+    await eventually(
+      async () =>
+        expect((await cluster.api.get(`/groups/${topic}`)).body).toMatchObject({
+          topics: [{ partitions: [{ backing_off: 1 }] }],
+        }),
+      30_000,
+    )
+    await sluice.publish(topic, 'later', { key: 'other' })
+    await eventually(() => expect(seen).toEqual(['0', '1', 'later']), 30_000)
+    slow.resolve(undefined)
+    await drained(topic)
+    expect(seen).toEqual(['0', '1', 'later', '1'])
+  },
+)
+
+test('a handler that outlasts handlerTimeoutMs fails its attempt, and frees its place', async () => {
+  await fill('hung', 2)
+  const [reasons, errors, handled] = [[], [], []] as [unknown[], unknown[], string[]]
+  const onError = (error: unknown): number => errors.push(error)
+  void sluice.work(
+    'hung',
+    { group: 'hung', deliveriesMax: 2, handlerTimeoutMs: 100, onError },
+    ({ text, signal }) => {
+      if (text !== '0') return handled.push(text)
+      signal.addEventListener('abort', () => reasons.push(signal.reason))
+      return new Promise(() => undefined)
+    },
+  )
+  await drained('hung')
+  expect(handled).toEqual(['1'])
+  expect(errors).toMatchObject([{ code: 'HANDLER_TIMEOUT' }, { code: 'HANDLER_TIMEOUT' }])
+  expect(reasons).toEqual(errors)
+  expect(await read('hung.dead')).toMatchObject([
+    { headers: { 'dead-letter-error': 'The handler was still running after 100 ms.' } },
+  ])
 })

@@ -262,7 +262,13 @@ export class BrokerCalls {
     const request = { ...call, bytesMax: Math.min(call.bytesMax, FETCH_BYTES_MAX) }
     if (request.messagesMax < 1)
       throw new BrokerError('INVALID_REQUEST', 'a lease is of at least one message')
-    return this.#leased(call, await this.#reading(this.#leases(call.groupId)[method](request)))
+    const leases = this.#leases(call.groupId)
+    // The read manager and this broker must both know of the change, because either may lag behind the metadata.
+    if (method === 'leaseDead' && call.parksDead !== true) {
+      const terms = this.#parts.metadata.state.consumer(call.consumerId)?.leases
+      if (terms !== undefined && terms.parksDead !== true) await leases.unpark(call.consumerId)
+    }
+    return this.#leased(call, await this.#reading(leases[method](request)))
   }
 
   #leased({ groupId, isLegacy }: Pick<LeaseCall, 'groupId' | 'isLegacy'>, answer: LeaseAnswer): Uint8Array {
@@ -279,11 +285,10 @@ export class BrokerCalls {
         ? replica.leasingConsumerIds()
         : []) {
         const terms = metadata.state.consumer(consumerId)?.leases
-        if (
-          terms === undefined ||
-          replica.committedLeases(consumerId).nextDead(terms.deliveriesMax) === undefined
-        )
-          continue
+        if (terms === undefined) continue
+        const leases = replica.committedLeases(consumerId)
+        const isUnblocked = terms.parksDead !== true && leases.counts.parked > 0
+        if (!isUnblocked && leases.nextDead(terms.deliveriesMax) === undefined) continue
         if (found.push({ groupId: replica.info.groupId, consumerId }) === DEAD_BACKLOGS_MAX) return found
       }
     return found

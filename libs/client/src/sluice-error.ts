@@ -69,6 +69,10 @@ type ClientErrorCode =
   | 'NOT_SLUICE'
   /** More is waiting to be published than `queueBytesMax` allows. */
   | 'QUEUE_FULL'
+  /** A handler ran for longer than `handlerTimeoutMs`. */
+  | 'HANDLER_TIMEOUT'
+  /** A loop with `follow: false` cannot reach the end, because dead letters block messages. */
+  | 'GROUP_BLOCKED'
   /** `close()` was called before. */
   | 'CLOSED'
   /** A value that cannot be sent, or a message that does not fit the schema of its topic. */

@@ -117,7 +117,8 @@ function checkAccessKey(name: string, value: unknown): void {
 }
 
 function checkProducers(name: string, value: unknown): void {
-  const isId = (id: unknown): boolean => id === undefined || /^\d+$/.test(typeof id === 'string' ? id : shown(id))
+  const isId = (id: unknown): boolean =>
+    id === undefined || /^\d+$/.test(typeof id === 'string' ? id : shown(id))
   if (tagOf(value) !== 'Object' || !Object.values(value as object).every(isId))
     throw new TypeError(`${name} must map topics to ids from createProducer(), not ${shown(value)}`)
 }

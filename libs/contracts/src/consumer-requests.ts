@@ -36,6 +36,8 @@ export interface ConsumeRequest extends ConsumerCall {
   readonly waitMs: number
   /** The worker holds other messages, so it must not receive a last attempt. */
   readonly hasOthers?: true
+  /** The worker will not be idle soon, so later messages overtake a last attempt. It implies `hasOthers`. */
+  readonly defersLast?: true
   /** Name of the reader, in a group whose partitions have one reader at a time. */
   readonly member: string | undefined
 }
@@ -83,6 +85,7 @@ const CONSUME_FIELDS: ReadonlySet<string> = new Set([
   'max_messages',
   'wait_ms',
   'has_others',
+  'defer_last_attempts',
   'member',
 ])
 const STREAM_FIELDS: ReadonlySet<string> = new Set([...CONSUMER_CALL_FIELDS, 'max_messages', 'member'])
@@ -136,6 +139,7 @@ export function parseConsumeRequest(input: unknown): ConsumeRequest {
     messagesMax: fields.integer('max_messages', { min: 1, max: CONSUMED_MESSAGES_MAX }),
     waitMs: fields.integer('wait_ms', { min: 0, max: WAIT_MS_MAX }) ?? 0,
     ...(fields.boolean('has_others') ? { hasOthers: true } : {}),
+    ...(fields.boolean('defer_last_attempts') ? { hasOthers: true, defersLast: true } : {}),
     member: memberOf(fields),
   }
 }

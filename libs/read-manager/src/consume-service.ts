@@ -51,7 +51,7 @@ export class ConsumeService {
    */
   async consume(call: ConsumeCall): Promise<Consumed> {
     const { directory, activity, longPoll, counts, clock, random } = this.#parts
-    const { messagesMax, hasOthers, member, requestId } = call
+    const { messagesMax, hasOthers, defersLast, member, requestId } = call
     const startedMs = clock.monotonic()
     const tryNumber = call.tryNumber ?? clock.now() * TRIES_PER_MS + random.below(TRIES_PER_MS)
     const caller = new CallerWatch(call.caller, clock)
@@ -66,6 +66,7 @@ export class ConsumeService {
         consumer,
         messagesMax,
         hasOthers,
+        defersLast,
         member,
         requestId,
         isRetry,

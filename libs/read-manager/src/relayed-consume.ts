@@ -26,6 +26,7 @@ export function relayedConsume(
             topicField: call.topicField,
             member: call.member,
             hasOthers: call.hasOthers,
+            defersLast: call.defersLast,
             waitMs: call.waitMs,
             messagesMax: call.messagesMax ?? 1,
             requestId,

@@ -23,6 +23,7 @@ interface GroupTopic extends GroupConsumer {
     readonly cursor: number
     readonly end: number
     readonly lag: number
+    readonly parked?: number
   }[]
   /** Only where each partition has one reader at a time. */
   readonly members?: readonly { readonly member: string; readonly partitions: readonly string[] }[]
@@ -59,8 +60,10 @@ export function addGroupCommands(program: Command, context: MessageContext): voi
     const seen = await Promise.all(topics.map(({ consumer_id: id }) => lastSeen(sluice, id)))
     const isShared = topics.some(({ members }) => members !== undefined)
     const rows = topics.flatMap(({ partitions, paused, members = [] }, i) =>
-      partitions.map(({ partition, cursor, end, lag }) => [
-        ...[partition, String(cursor), String(end), String(lag), paused ? 'paused' : 'active', seen[i]!],
+      partitions.map(({ partition, cursor, end, lag, parked = 0 }) => [
+        ...[partition, String(cursor), String(end), String(lag)],
+        paused ? 'paused' : parked > 0 ? `blocked by ${parked} dead` : 'active',
+        seen[i]!,
         ...(isShared ? [members.find((one) => one.partitions.includes(partition))?.member ?? '-'] : []),
       ]),
     )

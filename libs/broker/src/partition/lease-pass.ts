@@ -17,6 +17,8 @@ const KEYS_BYTES = 1024 * 1024
 const BLOCKED_MAX = 50_000
 /** Messages of one response that belong in the dead-letter topic. */
 const DEAD_MAX = 100
+/** Leases that wait for their last attempt, which one request steps over. */
+const DEFERRED_MAX = 1000
 
 /** What a pass does next: continue, return its response, or continue once the promise resolves. */
 type Step = Next | Promise<Next>
@@ -31,6 +33,9 @@ export class LeasePass {
   readonly #leased = new LeasedMessages()
   #keys: KeyRuns | undefined
   #loads = 0
+  #deferred = 0
+  /** Everything available before this offset waits for its last attempt. */
+  #deferredTo = 0
   #blocked = 0
   #blockedAtLastYield = 0
 
@@ -83,8 +88,9 @@ export class LeasePass {
     if (dropping !== undefined) return dropping.then(() => 'continue')
     if (order === 'partition' && leases.isBusy(requestId))
       return isFirst ? this.#replica.barrier().then(() => 'done') : 'done'
-    const next = leases.next()
+    const next = leases.next(this.#deferredTo)
     const isEmpty = next.from >= this.#replica.nextOffset
+    if (isEmpty && this.#deferred > 0) return 'done'
     // Below feature level 5 a consumer learns of deleted messages only together with the next ones.
     if (leases.skipped > 0 && (!isEmpty || this.#replica.hasLeaseTable)) {
       if (!skipDeleted) return isFirst ? this.#confirmSkipped() : 'done'
@@ -118,7 +124,9 @@ export class LeasePass {
     if (room <= 0) return 'done'
     if (isLast && (leased.liveCount > 0 || hasOthers)) {
       leased.lastWaits = true
-      return 'done'
+      this.#deferredTo = to
+      const { defersLast = false, order } = this.#request
+      return defersLast && order !== 'partition' && ++this.#deferred < DEFERRED_MAX ? 'continue' : 'done'
     }
     const bounds = {
       messagesMax: Math.min(isLast ? 1 : room, to - from),

@@ -35,6 +35,7 @@ export interface LeaseParts {
   readonly clock: Clock
 }
 
+const UNPARKED_AT_ONCE = 10_000
 const NOTHING: LeaseAnswer = { parts: [], skipped: 0, lastWaits: false, batches: [] }
 
 /**
@@ -68,6 +69,16 @@ export class MessageLeases {
     if (!this.#replica.hasLeaseTable) return NOTHING
     await takeBack(this.#replica, request)
     return new LeasePass(this.#replica, this.#parts, request).leaseDead()
+  }
+
+  /** Finishes the parked messages of a consumer whose dead letters no longer block. */
+  async unpark(consumerId: number): Promise<void> {
+    const messages = this.#replica
+      .projection()
+      .leases(consumerId, this.#replica.appendTime)
+      .parked()
+      .slice(0, UNPARKED_AT_ONCE)
+    if (messages.length > 0) await this.#replica.moveCursor({ kind: 'acknowledge', consumerId, messages })
   }
 
   /** Whether `lease` would return nothing, and report no deleted messages. */

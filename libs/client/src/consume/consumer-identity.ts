@@ -10,6 +10,9 @@ interface Lag {
   readonly partitions: readonly { readonly partition: string; readonly end: number; readonly lag: number }[]
   /** Messages that were never delivered. Clusters before 0.4.0 do not report it. */
   readonly undelivered?: number
+  readonly leased?: number
+  readonly backing_off?: number
+  readonly parked?: number
 }
 
 export async function lagOf(

@@ -1,11 +1,12 @@
 import { setMaxListeners } from 'node:events'
-import { setImmediate as nextTurn } from 'node:timers/promises'
+import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises'
 import type { SluiceError } from '../sluice-error.js'
 import { Delivery, type DeliveryOwner } from './delivery.js'
 import { endsWithin } from './ends-within.js'
 import { type Failure, failureOf } from './failure.js'
 import { type Capacity, FetchPolicy, isIdle, type Load } from './fetch-policy.js'
 import { type Fetched, Fetcher, type Skipped } from './fetcher.js'
+import { LastAttemptWait } from './last-attempt-wait.js'
 import { leaseExpired, Leases } from './leases.js'
 import type { NackOptions } from './message.js'
 import type { ConsumerOptions } from './options.js'
@@ -26,6 +27,8 @@ export type Batch = readonly Delivery[]
 
 /** How long handlers that only compute are paused for acks and extensions to complete, in milliseconds. */
 const CATCH_UP_MS_MAX = 1000
+/** The cluster ends a long poll at once while a last attempt waits, so a worker that defers it polls. In milliseconds. */
+const DEFERRING_POLL_MS = 200
 
 /** Moves deliveries through their states: it fetches them, hands them to user code, and settles them. */
 export class Consumer implements DeliveryOwner {
@@ -43,6 +46,10 @@ export class Consumer implements DeliveryOwner {
   readonly #cancelling = new AbortController()
   #prefetched: Delivery[] = []
   readonly #running = new Set<Batch>()
+  readonly #lastAttemptWait = new LastAttemptWait(this.#running, () => {
+    this.#policy.reset()
+    this.#wake()
+  })
   /** With `order: 'partition'`: the running batch of each partition. */
   readonly #busyPartitions = new Map<string, Batch>()
   /** `ending`: nothing more is fetched. `stopped`: prefetched messages are released too. `closing`: nothing more is taken. */
@@ -174,15 +181,18 @@ export class Consumer implements DeliveryOwner {
   /** Closes without waiting for user code: running messages are nacked, and their signals abort. */
   async abort(reason: Error): Promise<void> {
     const closed = this.close()
-    for (const batch of this.#running) {
-      for (const delivery of batch) {
-        this.fail(delivery, { error: reason.message }, 0)
-        delivery.abort(reason)
-      }
-      this.finish(batch)
-    }
+    for (const batch of this.#running) this.abandon(batch, reason, 0)
     if (!(await endsWithin(closed, CLEANUP_MS))) this.#cancelling.abort()
     await closed
+  }
+
+  /** Stops waiting for the user code of a batch: its messages are nacked, and their signals abort. */
+  abandon(batch: Batch, reason: Error, delayMs?: number): void {
+    for (const delivery of batch) {
+      this.fail(delivery, { error: reason.message }, delayMs)
+      delivery.abort(reason)
+    }
+    this.finish(batch)
   }
 
   /** Resolves when no fetch or settlement is in flight. */
@@ -193,6 +203,7 @@ export class Consumer implements DeliveryOwner {
   async #close(): Promise<void> {
     while (this.#running.size > 0 || !this.#isQuiet()) await this.#change()
     this.#leases?.close()
+    this.#lastAttemptWait.end()
     await leave(this.#registration)
   }
 
@@ -247,9 +258,16 @@ export class Consumer implements DeliveryOwner {
   async #fetch(countMax: number, wasIdle: boolean): Promise<void> {
     this.#isFetching = true
     try {
-      const fetched = await this.#fetcher.fetch(countMax, this.#policy.waitMs, !wasIdle)
+      if (wasIdle) this.#lastAttemptWait.end()
+      const defers = this.#lastAttemptWait.isDeferring
+      const holding = defers ? { has_others: true, defer_last_attempts: true } : { has_others: true }
+      const fetched = await this.#fetcher.fetch(countMax, this.#policy.waitMs, wasIdle ? {} : holding)
       this.#receive(fetched)
       this.#reportSkipped(fetched.skipped)
+      if (fetched.last_attempt_waits === true) {
+        if (!defers) this.#makeRoomForLastAttempt()
+        else if (fetched.messages.length === 0) await delay(DEFERRING_POLL_MS)
+      }
       if (!this.#parts.capacity.follows && fetched.messages.length === 0 && fetched.skipped === undefined)
         await this.#endIfDrained(fetched, wasIdle)
     } catch (error) {
@@ -261,20 +279,25 @@ export class Consumer implements DeliveryOwner {
     }
   }
 
-  #receive({ messages, lease_ms, last_attempt_waits }: Fetched): void {
+  #receive({ messages, lease_ms }: Fetched): void {
     const deliveries = messages.map((fields) => new Delivery(this, fields, this.#isLastAttempt(fields)))
     this.#leases?.grant(deliveries, lease_ms)
     this.#policy.reset()
     // A last attempt runs alone, because a crash that another message causes would dead-letter it.
-    if (last_attempt_waits === true || deliveries.some(({ isLastAttempt }) => isLastAttempt))
-      this.#policy.fetchWhenIdle()
+    if (deliveries.some(({ isLastAttempt }) => isLastAttempt)) this.#policy.fetchWhenIdle()
     if (this.#isStopped()) this.#releaseAll(deliveries)
     else this.#prefetched = this.#prefetched.concat(deliveries)
   }
 
+  #makeRoomForLastAttempt(): void {
+    this.#policy.fetchWhenIdle()
+    if (this.#parts.capacity.concurrency > 1) this.#lastAttemptWait.begin()
+  }
+
   #reportSkipped(skipped: Skipped = {}): void {
-    for (const [partition, count] of Object.entries(skipped))
-      this.report(() => this.#parts.onSkipped?.(partition, count))
+    // A consumer without a group has promised nothing about messages that were deleted before it started.
+    const onSkipped = this.#parts.onSkipped ?? (this.#registration.isGroup ? printSkipped : undefined)
+    for (const [partition, count] of Object.entries(skipped)) this.report(() => onSkipped?.(partition, count))
   }
 
   #isLastAttempt({ last_attempt, delivery_count = 1 }: MessageFields): boolean {
@@ -376,4 +399,8 @@ export class Consumer implements DeliveryOwner {
   #wake(): void {
     if (this.#waiters.length > 0) for (const resolve of this.#waiters.splice(0)) resolve()
   }
+}
+
+function printSkipped(partition: string, count: number): void {
+  console.error(`Sluice: retention deleted ${count} messages of ${partition} before they were handled.`)
 }

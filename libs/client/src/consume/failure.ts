@@ -28,7 +28,7 @@ export function failureOf(thrown: unknown): Failure {
     if (!isError(thrown)) return { error: textOf(thrown, ERROR_LENGTH_MAX) }
     const { message, stack } = thrown
     return {
-      error: textOf(message, ERROR_LENGTH_MAX),
+      error: textOf(message === '' ? thrown.name : message, ERROR_LENGTH_MAX),
       stack: typeof stack === 'string' ? textOf(stack, STACK_LENGTH_MAX) : undefined,
       isUnrecoverable: UNRECOVERABLE in thrown,
     }

@@ -1,5 +1,5 @@
 import { type CallOptions, newKey } from '../calls/cluster-calls.js'
-import type { SluiceError } from '../sluice-error.js'
+import { SluiceError } from '../sluice-error.js'
 import { lagOf } from './consumer-identity.js'
 import { postWithNewerFields } from './newer-fields.js'
 import type { MessageFields } from './received-message.js'
@@ -45,15 +45,15 @@ export class Fetcher {
     this.#stopping.abort()
   }
 
-  /** @param hasOthers the consumer holds messages, so the cluster must not deliver a last attempt. @throws SluiceError */
-  async fetch(countMax: number, waitMs: number, hasOthers: boolean): Promise<Fetched> {
+  /** @param holding the fields that keep a last attempt from a consumer that holds messages. @throws SluiceError */
+  async fetch(countMax: number, waitMs: number, holding: object): Promise<Fetched> {
     const { member, leases } = this.#registration
     const { signal } = this.#stopping
     const fields = { member, max_messages: countMax, wait_ms: waitMs }
     const deadline = leases === undefined ? performance.now() + RETRY_MS : Number.POSITIVE_INFINITY
     const idempotencyKey = newKey()
     try {
-      return await this.#consume(fields, hasOthers, { deadline, waitMs, signal, idempotencyKey })
+      return await this.#consume(fields, holding, { deadline, waitMs, signal, idempotencyKey })
     } catch (error) {
       if (signal.aborted) return this.#recall(idempotencyKey)
       throw error
@@ -69,7 +69,16 @@ export class Fetcher {
     if (held === true) return false
     const { calls, identity, timeoutMs } = this.#registration
     const options = { deadline: performance.now() + timeoutMs, signal: this.#stopping.signal }
-    const { undelivered, partitions } = await lagOf(calls, identity, options)
+    const { undelivered, parked = 0, leased, backing_off, partitions } = await lagOf(calls, identity, options)
+    // A second look tells a blocked group from one that received a message after the fetch.
+    const isBlocked = parked > 0 && undelivered !== 0 && leased === 0 && backing_off === 0
+    if (isBlocked && undelivered === this.#previousLag)
+      throw new SluiceError(
+        'GROUP_BLOCKED',
+        `${undelivered} messages of ${identity.topic_name} wait for ${parked} dead letters. Redrive or discard those.`,
+        { retriable: false, outcome: 'no' },
+      )
+    if (undelivered !== undefined) this.#previousLag = isBlocked ? undelivered : undefined
     if (undelivered !== undefined) return undelivered === 0
     // An older cluster's lag includes what other members hold, so it counts as drained once it stops changing.
     const lag = partitions.reduce((sum, partition) => sum + partition.lag, 0)
@@ -86,11 +95,13 @@ export class Fetcher {
     const { member, isGroup, leases } = this.#registration
     if (!isGroup || leases?.isLegacy !== false) return NOTHING
     const fields = { member, max_messages: 1, wait_ms: 0 }
-    return this.#consume(fields, true, { ...cleanupOptions(), idempotencyKey }).catch(() => NOTHING)
+    return this.#consume(fields, { has_others: true }, { ...cleanupOptions(), idempotencyKey }).catch(
+      () => NOTHING,
+    )
   }
 
-  async #consume(fields: object, hasOthers: boolean, options: CallOptions): Promise<Fetched> {
-    const body = { fields, newer: hasOthers ? { has_others: true } : {} }
+  async #consume(fields: object, newer: object, options: CallOptions): Promise<Fetched> {
+    const body = { fields, newer }
     const answer = await postWithNewerFields(this.#registration, 'consumer/consume', body, {
       ...options,
       onFailure: this.#onFailure,

@@ -63,7 +63,12 @@ const CONSUMER = {
   signal: mustBe('an AbortSignal', (value) => typeof (value as Partial<AbortSignal>).aborted === 'boolean'),
   onSkipped: callback,
 }
-const WORK = { ...CONSUMER, concurrency: integer(1, Number.POSITIVE_INFINITY), onError: callback }
+const WORK = {
+  ...CONSUMER,
+  concurrency: integer(1, Number.POSITIVE_INFINITY),
+  handlerTimeoutMs: integer(1, TIMER_MS_MAX),
+  onError: callback,
+}
 
 /** Advice for the option names of BullMQ, pg-boss, KafkaJS, NATS and SQS. */
 function hintsFor(namesByAdvice: Readonly<Record<string, readonly string[]>>): Record<string, string> {
@@ -90,15 +95,7 @@ const CONSUMER_HINTS = hintsFor({
     'delayMs',
     'retryDelay',
   ],
-  '"leaseMs"': [
-    'lockDuration',
-    'visibilityTimeout',
-    'ackWait',
-    'ack_wait',
-    'expireInSeconds',
-    'timeout',
-    'timeoutMs',
-  ],
+  '"leaseMs"': ['lockDuration', 'visibilityTimeout', 'ackWait', 'ack_wait'],
   '"deadLetterTopic"': ['deadLetter', 'deadLetterQueue', 'dlq'],
   '"from"': ['fromBeginning', 'start', 'offset', 'autoOffsetReset'],
   '"order"': ['fifo', 'ordered'],
@@ -107,6 +104,7 @@ const WORK_HINTS = {
   ...CONSUMER_HINTS,
   ...hintsFor({
     '"concurrency"': ['localConcurrency', 'teamSize', 'prefetch', 'aheadMax'],
+    '"handlerTimeoutMs"': ['timeout', 'timeoutMs', 'expireInSeconds', 'handleMessageTimeout'],
     '"onError"': ['onLost'],
     'subscribe() for a loop that ends': ['follow'],
     'workBatch()': ['batchSize'],
@@ -183,6 +181,9 @@ const checkClose = checker(
 
 /** Ignores anything but an object, such as the signal's name when `close` itself is a listener of the process. */
 export function closeTimeoutOf(options: unknown): number | undefined {
+  // It must not throw: `process.on('exit', close)` passes a number.
+  if (typeof options === 'number' && options > 255)
+    process.emitWarning(`close() ignores ${options}. Use close({ timeoutMs: ${options} }).`)
   if (typeof options !== 'object' || options === null) return undefined
   checkClose(options)
   return (options as CloseOptions).timeoutMs ?? undefined

@@ -48,7 +48,7 @@ export interface ConsumerOptions extends GroupOptions {
    * epoch. Without a group it may also be an offset, which applies to each partition.
    */
   readonly from?: 'earliest' | 'latest' | Date | number | { readonly offset: number } | undefined
-  /** Called when retention deleted messages before they were handled. */
+  /** Called when retention deleted messages before they were handled. Default in a group: a line on standard error. */
   readonly onSkipped?: ((partition: string, count: number) => void) | undefined
 }
 
@@ -68,6 +68,11 @@ export interface WorkOptions extends ConsumerOptions {
   readonly group?: string | undefined
   /** Handlers that run at the same time. Default 1. */
   readonly concurrency?: number | undefined
+  /**
+   * Fails an attempt that runs for longer, in milliseconds. `message.signal` aborts and the next handler starts, also for the same
+   * key, so the handler should stop at that signal. Default: no limit.
+   */
+  readonly handlerTimeoutMs?: number | undefined
   /** Stops the worker, which resolves when its running handlers have finished. */
   readonly signal?: AbortSignal | undefined
   /**

@@ -1,3 +1,4 @@
+import { SluiceError } from '../sluice-error.js'
 import { resultsOf } from './batch-results.js'
 import type { Batch, Consumer } from './consumer.js'
 import type { Delivery } from './delivery.js'
@@ -91,21 +92,41 @@ async function run(
   handle: Handle,
 ): Promise<void> {
   const concurrency = options.concurrency ?? 1
+  const handlerTimeoutMs = options.handlerTimeoutMs ?? undefined
   const aheadMax = Math.min(concurrency * batchSize, MESSAGES_MAX)
   const capacity = { concurrency, batchSize, aheadMax, isAheadChosen: false, follows: true }
   const onLost = options.onError ?? printError
   const consumer = await consumers.open({ kind: 'worker', topic, options, capacity, onLost })
   if (consumer === undefined) return
+  const timers = new Map<Batch, NodeJS.Timeout>()
+  const timeOut = (batch: Batch): void => {
+    timers.delete(batch)
+    failTimedOut(consumer, batch, options)
+  }
   try {
     for (;;) {
       const batch = await consumer.take()
       if (batch === undefined) break
-      void handle(consumer, batch).then(() => consumer.finish(batch))
+      if (handlerTimeoutMs !== undefined) timers.set(batch, setTimeout(timeOut, handlerTimeoutMs, batch))
+      void handle(consumer, batch).then(() => {
+        clearTimeout(timers.get(batch))
+        timers.delete(batch)
+        consumer.finish(batch)
+      })
     }
   } finally {
     await consumer.close()
+    for (const timer of timers.values()) clearTimeout(timer)
   }
   consumer.throwIfFailed()
+}
+
+function failTimedOut(consumer: Consumer, batch: Batch, { handlerTimeoutMs, onError }: WorkOptions): void {
+  const text = `The handler was still running after ${handlerTimeoutMs} ms.`
+  const error = new SluiceError('HANDLER_TIMEOUT', text, { retriable: true, outcome: 'unknown' })
+  const unfinished = batch.filter(({ state }) => state === 'running')
+  consumer.abandon(batch, error)
+  for (const { message } of unfinished) consumer.report(() => (onError ?? printError)(error, message))
 }
 
 function fail(consumer: Consumer, delivery: Delivery, error: unknown, { onError }: WorkOptions): void {

@@ -15,6 +15,8 @@ export interface LeaseRequest {
   readonly deliveriesMax: number
   /** The reader has messages of other partitions, so it gets none that is delivered for the last time. */
   readonly hasOthers: boolean
+  /** With `hasOthers`: later messages overtake one that waits for its last attempt, where the order allows it. */
+  readonly defersLast?: boolean
   /** Only takes back what an earlier try was given. */
   readonly lookupOnly: boolean
   /** Steps over messages that were deleted before the consumer read them; else that is OFFSET_OUT_OF_RANGE. */
@@ -69,6 +71,7 @@ const BY_PARTITION = 8
 const HAS_OTHERS = 16
 const READS_DETAILS = 32
 const PARKS_DEAD = 64
+const DEFERS_LAST = 128
 
 export function encodeLeaseCall(call: LeaseCall): Uint8Array {
   return new BinaryWriter(49)
@@ -83,9 +86,10 @@ export function encodeLeaseCall(call: LeaseCall): Uint8Array {
     .u8(flagsOf(call)).bytes
 }
 
-function flagsOf({ lookupOnly, skipDeleted, hasOthers, order, parksDead }: LeaseCall): number {
+function flagsOf({ lookupOnly, skipDeleted, hasOthers, order, parksDead, defersLast }: LeaseCall): number {
   return (
     READS_DETAILS |
+    (defersLast === true ? DEFERS_LAST : 0) |
     (parksDead === true ? PARKS_DEAD : 0) |
     (lookupOnly ? LOOKUP_ONLY : 0) |
     (skipDeleted ? SKIP_DELETED : 0) |
@@ -114,6 +118,7 @@ export function decodeLeaseCall(bytes: Uint8Array): LeaseCall {
     lookupOnly: (flags & LOOKUP_ONLY) !== 0,
     skipDeleted: (flags & SKIP_DELETED) !== 0,
     hasOthers: (flags & HAS_OTHERS) !== 0,
+    ...((flags & DEFERS_LAST) === 0 ? {} : { defersLast: true }),
     ...((flags & PARKS_DEAD) === 0 ? {} : { parksDead: true }),
     ...((flags & READS_DETAILS) === 0 ? { isLegacy: true } : {}),
     order: (flags & BY_KEY) !== 0 ? 'key' : (flags & BY_PARTITION) !== 0 ? 'partition' : 'any',

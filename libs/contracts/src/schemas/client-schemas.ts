@@ -125,6 +125,11 @@ const ConsumeFields = Type.Object(
         description: 'With ack: each. The worker holds other messages, so it receives no last attempt',
       }),
     ),
+    defer_last_attempts: Optional(
+      Type.Boolean({
+        description: 'As `has_others`, and later messages overtake a last attempt where the order allows it.',
+      }),
+    ),
     member: Optional(Member),
   },
   STRICT,

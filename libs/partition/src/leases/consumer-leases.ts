@@ -96,6 +96,12 @@ export class ConsumerLeases {
     return undefined
   }
 
+  /** Returns the parked messages. It looks at every lease when there are any. */
+  parked(): readonly LeaseRange[] {
+    if (this.counts.parked === 0) return []
+    return this.#index.within(0, Infinity).flatMap((lease) => (lease.state === 'parked' ? [lease] : []))
+  }
+
   /** Returns the expired leases of messages that retention has deleted. */
   abandoned(): readonly LeaseRange[] {
     const { logStart, now } = this.#parts

@@ -8,6 +8,8 @@ export interface ConsumeCall extends ConsumerIdentity {
   readonly waitMs: number
   /** The worker holds other messages, so it must not receive a last attempt. */
   readonly hasOthers?: true | undefined
+  /** Later messages overtake a last attempt. */
+  readonly defersLast?: true | undefined
   /** Name of the group member, where each partition has one member at a time. */
   readonly member: string | undefined
   /** 32 hex digits that are the same for all tries of a request. A broker recognises a retry by them. */
@@ -22,7 +24,7 @@ export interface ConsumeCall extends ConsumerIdentity {
 /** A consume request as one pass over the partitions sees it. */
 export interface PassRequest extends Pick<
   ConsumeCall,
-  'messagesMax' | 'hasOthers' | 'member' | 'requestId' | 'isRetry'
+  'messagesMax' | 'hasOthers' | 'defersLast' | 'member' | 'requestId' | 'isRetry'
 > {
   readonly consumer: ConsumerInfo
   readonly tryNumber: number

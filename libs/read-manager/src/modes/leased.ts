@@ -8,7 +8,7 @@ import type { Mode } from './mode.js'
 /** `ack: each`: every message is leased to one worker at a time. */
 export const leased: Mode = async (parts, pass) => {
   const { partitions, members, limits } = parts
-  const { consumer, member, isRetry, hasOthers = false } = pass.request
+  const { consumer, member, isRetry, hasOthers = false, defersLast = false } = pass.request
   const { leaseMs, deliveriesMax, order = 'any', parksDead = false } = consumer.leases!
   const messages = new LeasedMessages(parts, pass)
   /** Moves of dead letters that are in flight in partitions that are to be asked again, by Raft group. */
@@ -22,6 +22,7 @@ export const leased: Mode = async (parts, pass) => {
         messagesMax: pass.room,
         bytesMax: pass.bytesLeft,
         hasOthers: hasOthers || pass.messages.count > 0,
+        defersLast,
         lookupOnly,
         leaseMs,
         deliveriesMax,
@@ -43,7 +44,7 @@ export const leased: Mode = async (parts, pass) => {
       for (const message of live) messages.add(message)
       messages.lastWaits ||= response.lastWaits
       // The next request starts nearer to a message that waits for a worker without others, so that it does not wait forever.
-      if (response.lastWaits || messages.hasLast) pass.stop()
+      if ((response.lastWaits && !defersLast) || messages.hasLast) pass.stop()
       if (response.hasMore === true)
         moves.set(
           groupId,

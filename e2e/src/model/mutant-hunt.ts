@@ -26,7 +26,7 @@ export async function huntMutants(args: readonly string[], signal: AbortSignal):
     const finding = lines.find((line) => caughtBy.some((check) => line.startsWith(`  ${check}:`)))
     if (finding !== undefined) caughtCount++
     console.log(
-      `${finding === undefined ? 'ESCAPED' : 'caught'} ${id}: ${bug}\n${finding ?? '  no finding'}\n  ${lines.at(-1)!}`,
+      `${finding === undefined ? 'ESCAPED' : 'caught'} ${id}: ${bug}\n${finding ?? lines.slice(0, -1).join('\n')}\n  ${lines.at(-1)!}`,
     )
   }
   console.log(`${caughtCount} of ${MUTANTS.length} mutants caught`)

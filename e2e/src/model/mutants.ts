@@ -22,7 +22,14 @@ export const MUTANTS: readonly Omit<Mutant, 'faults'>[] = [
   {
     id: 'last-attempt-shares',
     bug: 'A last attempt runs beside other messages, whose crash would dead-letter it.',
-    changes: [{ file: CONSUMER, find: 'return last_attempt === true;', replace: 'return false;' }],
+    changes: [
+      { file: CONSUMER, find: 'return last_attempt === true;', replace: 'return false;' },
+      {
+        file: 'libs/client/dist/consume/fetcher.js',
+        find: '{ has_others: true }',
+        replace: '{ has_others: false }',
+      },
+    ],
     caughtBy: ['last-attempt-alone'],
   },
   {

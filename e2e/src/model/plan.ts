@@ -9,6 +9,8 @@ export type Behaviour =
   | 'wait'
   | 'compute'
   | 'publish'
+  /** A shutdown begins while the handler runs. */
+  | 'close-and-publish'
   /** Runs for longer than a lease, unless its signal aborts. */
   | 'hang'
   | 'throw'
@@ -173,6 +175,7 @@ class Planner {
   #script(): readonly Behaviour[] {
     if (this.#chance(0.6)) return [this.#pick(SUCCESSES)]
     if (this.#chance(0.03)) return ['hang', 'succeed']
+    if (this.#chance(0.05)) return ['close-and-publish', 'publish']
     if (this.#hasFaults && this.#chance(0.06)) return this.#chance(0.3) ? ['crash'] : ['crash', 'succeed']
     const first = Array.from({ length: 1 + this.#random.below(2) }, () =>
       this.#pick([...FAILURES, 'release'] as const),

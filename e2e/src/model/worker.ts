@@ -138,7 +138,8 @@ export class Worker {
     if (behaviour === 'wait') await delay(5 + (id % 5) * 15)
     if (behaviour === 'hang') await delay(LEASE_MS * 1.4, message.signal)
     if (behaviour === 'compute') for (const end = performance.now() + COMPUTE_MS; performance.now() < end;);
-    if (behaviour === 'publish') await this.#publish(id)
+    if (behaviour === 'close-and-publish') this.close()
+    if (behaviour === 'publish' || behaviour === 'close-and-publish') await this.#publish(id)
     if (behaviour === 'nack') message.nack({ delayMs: (id % 3) * 200 })
     if (behaviour === 'release') message.release()
     if (behaviour === 'crash') this.crash()

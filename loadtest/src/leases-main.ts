@@ -31,7 +31,8 @@ async function fill(topic: string, count: number, keyOf: (i: number) => string |
 /** Publishes to another topic every 10 ms. @returns the p99 of the latency in milliseconds */
 async function publishP99(): Promise<number> {
   const latencies: number[] = []
-  for (const end = performance.now() + SAMPLE_MS; performance.now() < end; await delay(10)) {
+  for (const end = performance.now() + SAMPLE_MS; performance.now() < end;) {
+    await delay(10)
     const started = performance.now()
     await sluice.publish('other', VALUE)
     latencies.push(performance.now() - started)

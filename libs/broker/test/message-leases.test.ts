@@ -387,7 +387,7 @@ describe('messages under lease', () => {
   })
 
   test('of many keys share one log entry', async () => {
-    await partition.replica.produce(keyedBatch([...'abcdefgh']))
+    await partition.replica.produce(keyedBatch('a b c d e f g h'.split(' ')))
     const before = partition.replica.appliedIndex
     expect(await take(1, byKey)).toHaveLength(8)
     expect(partition.replica.appliedIndex).toBe(before + 1)

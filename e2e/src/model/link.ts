@@ -13,6 +13,8 @@ export class Link {
   readonly #responses = new Set<ServerResponse>()
   /** By ack id. */
   readonly #unsettled = new Map<string, Delivery>()
+  /** By partition: deleted messages in responses that were sent to the worker, and that it has not reported yet. */
+  readonly #skippedInTransit = new Map<string, number>()
   #openCuts = 0
   #cutCount = 0
 
@@ -32,6 +34,7 @@ export class Link {
     this.#cutCount++
     for (const delivery of this.#unsettled.values()) delivery.wasCut = true
     for (const response of this.#responses) response.destroy()
+    this.#excuseSkipped()
   }
 
   restore(): void {
@@ -64,8 +67,15 @@ export class Link {
       history.deliveries.push(delivery)
       this.#unsettled.set(ackId, delivery)
     }
-    if (isDropped)
-      for (const [partition, count] of Object.entries(skipped)) history.addSkipped(partition, count)
+    for (const [partition, count] of Object.entries(skipped))
+      this.#skippedInTransit.set(partition, (this.#skippedInTransit.get(partition) ?? 0) + count)
+    if (isDropped) this.#excuseSkipped()
+  }
+
+  /** The worker's `onSkipped`. */
+  noteSkipped(partition: string, count: number): void {
+    this.#skippedInTransit.delete(partition)
+    this.#history().addSkipped(partition, count)
   }
 
   noteSettled(ackIds: readonly string[], response: Readonly<Record<string, unknown>>): void {
@@ -77,5 +87,11 @@ export class Link {
       delivery.isSettled = true
       this.#unsettled.delete(ackId)
     }
+  }
+
+  /** A fault destroys the responses that the worker has not read yet. */
+  #excuseSkipped(): void {
+    for (const [partition, count] of this.#skippedInTransit) this.#history().addSkipped(partition, count)
+    this.#skippedInTransit.clear()
   }
 }

@@ -97,8 +97,8 @@ export class Worker {
   }
 
   async #consume({ style, concurrency, settings }: WorkerPlan): Promise<void> {
-    const { topic, history } = this.#app
-    const onSkipped = (partition: string, count: number): void => history().addSkipped(partition, count)
+    const { topic } = this.#app
+    const onSkipped = (partition: string, count: number): void => this.#link.noteSkipped(partition, count)
     const common = { ...settings, group: GROUP, signal: this.#stopping.signal, onSkipped }
     const options = { ...common, concurrency, onError: () => undefined }
     if (style === 'work')

@@ -1,7 +1,8 @@
 import type { Message, Sluice, SubscribeOptions } from '@sluice/client'
+import { delay } from '@sluice/foundation'
 import { until } from '../local-cluster.js'
 import type { History, StoredMessage, Violation } from './history.js'
-import type { Plan, PlannedMessage } from './plan.js'
+import { LEASE_MS, type Plan, type PlannedMessage } from './plan.js'
 import { GROUP } from './worker.js'
 
 const WINDOW_MS = 30
@@ -102,7 +103,10 @@ export class ScenarioTopics {
   /** Adds what only the cluster knows to the history of a round whose workers have ended. */
   async finishRound(history: History): Promise<void> {
     const onSkipped = (partition: string, count: number): void => history.addSkipped(partition, count)
-    // Deleted messages are reported to the next fetch.
+    for (const { partition, start } of await this.#partitions()) history.starts.set(partition, start)
+    // Deleted messages are reported to the next fetch from their partition, which a member that is gone may own for one more lease.
+    if (this.#plan.order === 'partition' && [...history.starts.values()].some((start) => start > 0))
+      await delay(2 * LEASE_MS)
     const leftover = await this.#readAll(this.topic, { group: GROUP, onSkipped })
     if (leftover.length > 0)
       throw new Error(`the group had no lag, and then received message ${leftover[0]!.text}`)

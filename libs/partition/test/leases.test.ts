@@ -202,6 +202,9 @@ describe.each([4, 5])('leased messages at feature level %i', (level) => {
     // The worker that holds the third one may still finish it.
     expect(partition.leases().skipped).toBe(9)
     partition.take(2)
+    partition.settle([[2, 10]], DONE)
+    partition.trim(13)
+    partition.take(3)
     partition.restart()
     expect(partition.leases().skipped).toBe(0)
     partition.move({ kind: 'release', requestId: id(2), from: 0, holder: 1, orEarlier: false })

@@ -132,7 +132,7 @@ export class ConsumerLeases {
 
   /** Whether the request has received anything that is undone when its response turns out to be lost. */
   hasReceived(requestId: string): boolean {
-    return this.#table.lastReport?.requestId === requestId || this.countHeldBy(requestId) > 0
+    return this.#table.reportOf(requestId) !== undefined || this.countHeldBy(requestId) > 0
   }
 
   countHeldBy(requestId: string): number {

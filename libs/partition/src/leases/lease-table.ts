@@ -13,6 +13,8 @@ import {
 
 /** Delivery times that a message keeps. */
 const TIMES_MAX = 16
+/** Reports of skipped messages that can be made again. */
+const REPORTS_MAX = 16
 /** Offsets in one `BlockedMessages`. Delivering a message copies the rest of them. */
 const BLOCKED_TOGETHER_MAX = 128
 
@@ -36,8 +38,8 @@ type LeaseOf = Extract<LeaseOperation, { readonly kind: 'lease' }>
 export class LeaseTable {
   /** Messages that retention deleted before the consumer finished them, and that no request was told of. */
   skipped: number
-  /** The latest report. It is made again when its response is lost. */
-  lastReport: SkipReport | undefined
+  /** The latest reports, oldest first. One is made again when its response is lost. */
+  reports: readonly SkipReport[]
   #index: LeaseIndex
   /** For each first offset that changed since the last flush, whether the database has it. `undefined`: all of them changed. */
   #changed: Map<number, boolean> | undefined
@@ -46,15 +48,11 @@ export class LeaseTable {
   constructor(source?: LeaseTable) {
     this.#index = new LeaseIndex(source?.index)
     this.skipped = source?.skipped ?? 0
-    this.lastReport = source?.lastReport
+    this.reports = source?.reports ?? []
   }
 
   get index(): LeaseIndex {
     return this.#index
-  }
-
-  get isEmpty(): boolean {
-    return this.#index.isEmpty && this.skipped === 0 && this.lastReport === undefined
   }
 
   add(lease: Lease): void {
@@ -81,7 +79,7 @@ export class LeaseTable {
     this.#index = new LeaseIndex()
     this.#changed = undefined
     this.skipped = 0
-    this.lastReport = undefined
+    this.reports = []
   }
 
   /** Leases messages at the cursor. */
@@ -125,12 +123,17 @@ export class LeaseTable {
       this.add({ state: 'blocked', from: all[at]!, key, offsets: all.slice(at, at + BLOCKED_TOGETHER_MAX) })
   }
 
+  reportOf(requestId: string): SkipReport | undefined {
+    return this.reports.find((report) => report.requestId === requestId)
+  }
+
   /** Tells a request of the skipped messages. @returns how many */
   report({ requestId, holder }: Omit<SkipReport, 'count'>): number {
     const count = this.skipped
     if (count === 0) return 0
-    const earlier = this.lastReport?.requestId === requestId ? this.lastReport.count : 0
-    this.lastReport = { requestId, holder, count: earlier + count }
+    const earlier = this.reportOf(requestId)
+    const others = this.reports.filter((report) => report !== earlier).slice(1 - REPORTS_MAX)
+    this.reports = [...others, { requestId, holder, count: count + (earlier?.count ?? 0) }]
     this.skipped = 0
     return count
   }
@@ -163,10 +166,10 @@ export class LeaseTable {
     const held = this.#index.heldBy(requestId).filter(({ to, holder }) => to > from && isHolder(holder))
     for (const range of held)
       this.#put(settled(this.#cutOut(range, from, range.to), { kind: 'unlease' }), logStart)
-    const report = this.lastReport
-    if (report?.requestId !== requestId || from > 0 || !isHolder(report.holder)) return held.length > 0
+    const report = this.reportOf(requestId)
+    if (report === undefined || from > 0 || !isHolder(report.holder)) return held.length > 0
     this.skipped += report.count
-    this.lastReport = undefined
+    this.reports = this.reports.filter((other) => other !== report)
     return true
   }
 

@@ -40,18 +40,18 @@ function isSkipCount({ to, skipped }: CursorGrant): boolean {
   return to === 0 && skipped !== undefined
 }
 
-function skipCounts({ skipped, lastReport }: LeaseTable): readonly CursorGrant[] {
+function skipCounts({ skipped, reports }: LeaseTable): readonly CursorGrant[] {
   const grants: CursorGrant[] = skipped === 0 ? [] : [{ requestId: NO_REQUEST, from: 0, to: 0, skipped }]
-  if (lastReport === undefined) return grants
-  const { requestId, holder, count } = lastReport
-  return [...grants, { requestId, from: 0, to: 0, skipped: count, holder }]
+  for (const { requestId, holder, count } of reports)
+    grants.push({ requestId, from: 0, to: 0, skipped: count, holder })
+  return grants
 }
 
 function addGrant(table: LeaseTable, grant: CursorGrant): void {
   const { requestId, from, to, holder, lease } = grant
   if (isSkipCount(grant)) {
     if (holder === undefined) table.skipped = grant.skipped!
-    else table.lastReport = { requestId, holder, count: grant.skipped! }
+    else table.reports = [...table.reports, { requestId, holder, count: grant.skipped! }]
   }
   if (lease === undefined) return
   if (lease.key !== undefined && requestId === NO_REQUEST) table.setAside(from, to, lease.key)

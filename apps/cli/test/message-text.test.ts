@@ -78,7 +78,9 @@ test('what is read as JSON can be sent as JSON', () => {
     ['{"value_base64":"?"}', 'value_base64 is not base64'],
     ['{"value":1,"headers":{"a":1}}', 'headers must be an object of texts'],
     ['[1]', 'this begins a JSON array'],
-    ['{', 'this is not JSON'],
+    ['{', 'this begins an object that spans several lines'],
+    ['{"value"', 'this is not JSON'],
+    ['1', 'this is no object'],
   ] as const)
     expect(() => messageOfLine(wrong, format)).toThrow(reason)
 })

@@ -56,7 +56,7 @@ export default {
   globalTeardown: '<rootDir>/scripts/jest-global-teardown.js',
   testSequencer: '<rootDir>/scripts/jest-sequencer.js',
   // For tests of whole clusters. `npm test` uses four, because its tests wait more than they compute.
-  maxWorkers: 3,
+  maxWorkers: 2,
   // The limit ends a test that hangs. Tests that crash the log at every step take half a minute beside a cluster.
   testTimeout: 180_000,
   projects: PROJECTS.map(([displayName, files], at) => ({

@@ -4,7 +4,7 @@
  *
  * The folders are those of the repository, because programs find each other, and the migrations, by relative paths.
  */
-import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
@@ -99,6 +99,8 @@ function requireBanner(base) {
 function copyDeclarations(folder, target, names = /./) {
   for (const file of readdirSync(join(root, folder), { recursive: true })) {
     if (!file.endsWith('.d.ts') || !names.test(file)) continue
+    // The compiler leaves the output of a deleted source behind.
+    if (!existsSync(join(root, folder.replace('/dist', '/src'), file.replace(/\.d\.ts$/, '.ts')))) continue
     mkdirSync(join(out, target, file, '..'), { recursive: true })
     const text = readFileSync(join(root, folder, file), 'utf8')
     writeFileSync(join(out, target, file), text.replace(/\/\/# sourceMappingURL=.*\n?$/, ''))

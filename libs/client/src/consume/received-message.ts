@@ -107,7 +107,7 @@ export class ReceivedMessage implements Message {
     return extended
   }
 
-  /** Shows the value, which `console.log` would leave out because it is private. */
+  /** Shows the value, which `console.log` would leave out because it is private. @internal */
   [inspect.custom](_depth: number, options: object): string {
     const value = typeof this.#value === 'string' ? { text: this.#value } : { bytes: this.#value }
     return `Message ${inspect({ ...Object.fromEntries(Object.entries(this)), ...value }, options)}`

@@ -107,7 +107,7 @@ export function checkHeaders(headers: unknown): void {
   }
 }
 
-/** A view of the bytes of an `ArrayBuffer`, a `DataView` or a typed array; `undefined` for any other value. */
+/** A view of the bytes of an `ArrayBuffer`, a `DataView` or a typed array; `undefined` for any other value. @internal */
 export function bytesOf(value: unknown): Buffer | undefined {
   if (ArrayBuffer.isView(value)) return Buffer.from(value.buffer, value.byteOffset, value.byteLength)
   return types.isAnyArrayBuffer(value) ? Buffer.from(value) : undefined

@@ -57,7 +57,10 @@ async function main(): Promise<number> {
       `${totalOf(campaign, 'skippedCount')} skipped, ${totalOf(campaign, 'lostCount')} deliveries lost to faults, ` +
       `${campaign.stallCount} stalls of this machine`,
   )
-  return failedCount === 0 && doneCount === seedCount ? 0 : 1
+  const counts = ['deadLetterCount', 'skippedCount', 'lostCount'] as const
+  const missing = seedCount < 100 ? [] : counts.filter((count) => totalOf(campaign, count) === 0)
+  if (missing.length > 0) console.log(`The scenarios tested too little: ${missing.join(' and ')} is 0.`)
+  return failedCount === 0 && doneCount === seedCount && missing.length === 0 ? 0 : 1
 }
 
 function positive(name: string, text: string): number {

@@ -16,7 +16,7 @@ const below = {
   access: ['foundation', 'domain', 'metadata', 'contracts', 'service'],
   persistence: ['foundation', 'domain', 'partition', 'metadata'],
   client: [],
-  'broker-client': ['foundation', 'domain', 'rpc', 'partition', 'metadata', 'contracts'],
+  'broker-client': ['foundation', 'domain', 'rpc', 'metadata', 'contracts'],
   'load-balancer': [...forServices, 'relay'],
   'write-manager': forManagers,
   'read-manager': forManagers,
@@ -39,7 +39,7 @@ const floors = {
     folders: ['partition', 'copying', 'placement', 'metadata', 'upkeep', 'joining', 'forced-recovery'],
   },
   'libs/write-manager/src': { base: ['config'], folders: ['produce', 'admin'] },
-  'libs/read-manager/src': { base: ['consumer-directory'], folders: ['consume', 'leases'] },
+  'libs/read-manager/src': { base: ['consumer-directory'], folders: ['consume', 'leases', 'modes'] },
   'libs/raft/src': {
     base: [],
     folders: ['core', 'storage', 'host', 'wal', 'transport', 'snapshot', 'objects', 'node'],

@@ -171,8 +171,10 @@ const TABLES = [
   'batch_ranges',
   'record_batches',
   'consumer_cursors',
+  'consumer_leases',
   'producer_sequences',
   'fenced_keys',
+  'dedup_keys',
 ]
 
 test('a broker whose database came back from an old backup, without metadata, starts from the other brokers', async () => {

@@ -9,6 +9,7 @@ import { messageOfLine } from '../src/remote/produce/message-fields.js'
 const NOW = Date.parse('2026-02-28T12:00:00Z')
 
 const message = (more: Partial<Message>): Message => ({
+  topic: 'orders',
   partition: 'orders.2',
   offset: 17,
   timestamp: NOW,
@@ -18,7 +19,11 @@ const message = (more: Partial<Message>): Message => ({
   deliveryCount: 1,
   isLate: false,
   json: () => undefined as never,
+  signal: new AbortController().signal,
   ack: () => undefined,
+  nack: () => undefined,
+  release: () => undefined,
+  extend: () => Promise.resolve(),
   ...more,
 })
 
@@ -72,8 +77,10 @@ test('what is read as JSON can be sent as JSON', () => {
     ['{"key":"k"}', 'either a value or a value_base64'],
     ['{"value_base64":"?"}', 'value_base64 is not base64'],
     ['{"value":1,"headers":{"a":1}}', 'headers must be an object of texts'],
-    ['[1]', 'this is no object'],
-    ['{', 'this is not JSON'],
+    ['[1]', 'this begins a JSON array'],
+    ['{', 'this begins an object that spans several lines'],
+    ['{"value"', 'this is not JSON'],
+    ['1', 'this is no object'],
   ] as const)
     expect(() => messageOfLine(wrong, format)).toThrow(reason)
 })

@@ -4,7 +4,7 @@ const LOSSES = ['lost', 'invented', 'replicas-differ', 'offsets'] as const
 /** A broker that finds its state broken ends, and comes up no more. */
 const STUCK = ['recovery', 'convergence'] as const
 
-const FORGET_RUNS = ['return found < 0 ? undefined : this.#knownAt(found);', 'return undefined;'] as const
+const FORGET_RUNS = ['const position = this.#ring.find(id);', 'const position = undefined;'] as const
 
 /** Bugs that brokers have had, or might have; each is to be caught by the checks. */
 export const MUTANTS: readonly Mutant[] = [
@@ -147,8 +147,8 @@ export const MUTANTS: readonly Mutant[] = [
     changes: [
       {
         file: 'libs/persistence/dist/partition-store.js',
-        find: 'cursors: (cursors.get(state.group_id) ?? []).map((row)',
-        replace: 'cursors: [].map((row)',
+        find: 'cursors: (cursors.get(state.group_id) ?? []).map(',
+        replace: 'cursors: [].map(',
       },
     ],
     faults: ['kill-all', 'rolling-restart'],
@@ -185,11 +185,11 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'An acknowledgement of single messages is answered, and changes nothing.',
     changes: [
       {
-        file: 'libs/partition/dist/leases.js',
-        find: `if (operation.kind === 'acknowledge')
-        return [];`,
-        replace: `if (operation.kind === 'acknowledge')
-        return [grant];`,
+        file: 'libs/partition/dist/leases/lease-table.js',
+        find: `if (settlement.kind === 'acknowledge')
+        return undefined;`,
+        replace: `if (settlement.kind === 'acknowledge')
+        return range;`,
       },
     ],
     faults: ['kill-read-manager'],
@@ -200,10 +200,10 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'An acknowledgement of one message counts for its neighbours, which the worker has as well.',
     changes: [
       {
-        file: 'libs/partition/dist/leases.js',
-        find: 'pieces.push(piece);',
+        file: 'libs/partition/dist/leases/lease-table.js',
+        find: 'this.#cutOut(lease, from, to), settlement)',
         replace:
-          "pieces.push(operation.kind === 'acknowledge' ? { ...piece, from: grant.from, to: grant.to } : piece);",
+          "settlement.kind === 'acknowledge' ? this.#cutOut(lease, 0, Infinity) : this.#cutOut(lease, from, to), settlement)",
       },
     ],
     faults: ['kill-read-manager', 'kill-one'],
@@ -214,7 +214,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'Messages are given to the next worker when most of their time is still left.',
     changes: [
       {
-        file: 'libs/partition/dist/leases.js',
+        file: 'libs/partition/dist/leases/lease.js',
         find: 'return until <= now ||',
         replace: 'return until <= now + 2500 ||',
       },
@@ -227,9 +227,9 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'A message does not wait for the one before it that has its key.',
     changes: [
       {
-        file: 'libs/partition/dist/leases.js',
-        find: 'if (lease?.key === key && to > logStart)',
-        replace: 'if (false)',
+        file: 'libs/partition/dist/leases/consumer-leases.js',
+        find: 'return this.#index.firstOfKey(key) !== undefined;',
+        replace: 'return false;',
       },
     ],
     faults: ['kill-read-manager', 'kill-one'],

@@ -12,8 +12,10 @@ const TABLES = [
     'messages',
     'partition_state',
     'consumer_cursors',
+    'consumer_leases',
     'producer_sequences',
     'fenced_keys',
+    'dedup_keys',
   ],
   ...[
     'topics',

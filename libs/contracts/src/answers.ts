@@ -39,6 +39,7 @@ const topicFields = {
   retention_by_key: Type.Optional(
     Type.Literal(true, { description: 'Absent: all messages of a key are kept' }),
   ),
+  dedup_window_ms: Type.Optional(Type.Integer({ description: 'Absent: 600000' })),
   message_bytes_max: Type.Optional(Type.Integer({ description: 'Absent: what the cluster allows' })),
   acks: Type.Optional(Type.Enum(DURABILITIES, { description: 'Absent: quorum' })),
   created_at: Moment('When it was made'),
@@ -64,6 +65,7 @@ const deliveredFields = {
   clock_offset_ms: Type.Optional(
     Type.Number({ description: 'What is to be added to the timestamp, as the producer said' }),
   ),
+  dedup_key: Type.Optional(Type.String({ description: 'As the producer sent it' })),
   message: Type.Optional(Type.String({ description: 'The text of the message' })),
   message_base64: Type.Optional(
     Type.String({ contentEncoding: 'base64', description: 'Instead of message, where it is not text' }),
@@ -74,7 +76,7 @@ const deliveredFields = {
   ),
   headers: Type.Optional(Type.Record(Type.String(), Type.String())),
   ack_id: Type.Optional(
-    Type.String({ description: 'With ack: each. For POST /consumer/ack, nack and extend' }),
+    Type.String({ description: 'With ack: each. For POST /consumer/ack, nack, release and extend' }),
   ),
   late: Type.Optional(
     Type.Literal(true, { description: 'With order: time. Messages with later times were delivered before' }),
@@ -85,7 +87,15 @@ const deliveredFields = {
       description: 'With ack: each. How often it was delivered, this time included',
     }),
   ),
+  last_attempt: Type.Optional(
+    Type.Literal(true, {
+      description: 'With ack: each. The final attempt at a message that has failed before: process it alone',
+    }),
+  ),
 }
+const lease_ms = Type.Optional(
+  Type.Integer({ minimum: 1, description: 'With ack: each. Duration of the leases, in milliseconds' }),
+)
 const held = Type.Optional(
   Type.Literal(true, { description: 'With order: time. There are messages, which wait for earlier ones' }),
 )
@@ -97,7 +107,7 @@ const skipped = Type.Optional(
 const Paused = told({ consumer_id: Id('The consumer'), topic: Type.String(), paused: Type.Boolean() })
 const Delivered = Type.Union([
   Type.Object(
-    { status: Type.Literal('success'), ...deliveredFields, skipped },
+    { status: Type.Literal('success'), ...deliveredFields, lease_ms, skipped },
     { ...STRICT, title: 'One message' },
   ),
   Type.Object(
@@ -105,8 +115,12 @@ const Delivered = Type.Union([
       status: Type.Literal('success'),
       count: Count('How many messages there are'),
       messages: Type.Array(Type.Object(deliveredFields, STRICT)),
+      lease_ms,
       skipped,
       held,
+      last_attempt_waits: Type.Optional(
+        Type.Literal(true, { description: 'A last attempt waits for a worker that holds no other message' }),
+      ),
       paused: Type.Optional(
         Type.Literal(true, { description: 'The consumer gets nothing new until it is resumed' }),
       ),
@@ -207,12 +221,36 @@ const accessKeyFields = {
   burst: orNull(Type.Integer({ description: 'Calls at once after a pause' })),
 }
 
-/** By operation. */
+const ConsumerSettings = Type.Object(
+  {
+    auto_offset_reset: Type.String(),
+    lease_ms: Type.Optional(Type.Integer()),
+    deliveries_max: Type.Optional(Type.Integer()),
+    dead_letter_topic: Type.Optional(Type.String()),
+    on_dead_letter: Type.Optional(Type.String()),
+    retry_delay_ms: Type.Optional(Type.Integer()),
+    retry_backoff: Type.Optional(Type.String()),
+    retry_delay_max_ms: Type.Optional(Type.Integer()),
+    retry_jitter: Type.Optional(Type.Boolean()),
+    order: Type.Optional(Type.String()),
+    window_ms: Type.Optional(Type.Integer()),
+  },
+  { ...STRICT, description: 'The effective settings. All but auto_offset_reset need ack: each' },
+)
 const groupFields = {
   topic: Type.String(),
   consumer_id: Id('That all readers of the group share'),
   ack: Type.String(),
   paused: Type.Boolean(),
+  settings: ConsumerSettings,
+}
+/** Only for ack: each, and absent while a broker of version 0.3.0 leads a partition. */
+const leaseCountFields = {
+  undelivered: Type.Optional(Count('Messages that no worker has attempted, including blocked ones')),
+  leased: Type.Optional(Count('Messages that workers hold')),
+  backing_off: Type.Optional(Count('Nacked messages that are waiting for a retry')),
+  blocked: Type.Optional(Count('Messages that are waiting for an earlier message of their key')),
+  parked: Type.Optional(Count('Dead letters that block their key or partition')),
 }
 const Positions = Type.Array(
   Type.Object(
@@ -221,6 +259,7 @@ const Positions = Type.Array(
       cursor,
       end: Count('Offset that the next message of the partition gets'),
       lag: Count('Messages left in the partition'),
+      ...leaseCountFields,
     },
     STRICT,
   ),
@@ -281,6 +320,7 @@ export const ANSWERS = {
     consumer_id: Id('For consume calls'),
     topic: Type.String(),
     group: Type.Optional(Type.String()),
+    settings: Type.Optional(ConsumerSettings),
   }),
   listGroups: told({
     groups: Type.Array(Type.Object({ group: Type.String(), ...groupFields }, STRICT), {
@@ -294,6 +334,7 @@ export const ANSWERS = {
         {
           ...groupFields,
           lag: Count('Messages left in all partitions'),
+          ...leaseCountFields,
           partitions: Positions,
           ...readersFields,
         },
@@ -301,6 +342,7 @@ export const ANSWERS = {
       ),
     ),
   }),
+  alterGroup: told({ group: Type.String(), topics: Type.Array(Type.Object(groupFields, STRICT)) }),
   deregisterConsumer: told({ consumer_id: Id('The consumer'), topic: Type.String() }),
   pauseConsumer: Paused,
   resumeConsumer: Paused,
@@ -351,15 +393,21 @@ export const ANSWERS = {
     topic: Type.String(),
     dry_run: Type.Boolean(),
     moved: Count('Messages that were moved, or would be'),
+    republished: Count(
+      'Moved messages that are appended to their topic again, in place of a redelivery to one group',
+    ),
     skipped: Count('Messages that cannot be moved, and stay in the dead-letter topic'),
     left: Count('Messages that are still in the dead-letter topic'),
   }),
-  nack: told({ returned: Count('Messages that will be delivered again') }),
+  discard: told({ topic: Type.String(), left: Count('Messages that are still in the dead-letter topic') }),
+  nack: told({ returned: Count('Messages that were nacked') }),
+  release: told({ released: Count('Messages that were released') }),
   leave: told({ member: Type.String() }),
   extend: told({ extended: Count('Messages for which there is more time') }),
   seek: told({ partitions: Type.Array(Type.Object({ partition: PartitionName, cursor }, STRICT)) }),
   lag: plain({
     lag: Count('Messages left in all partitions'),
+    ...leaseCountFields,
     partitions: Positions,
   }),
   size: told({ size: Count('Messages left in all partitions') }),

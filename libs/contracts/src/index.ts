@@ -111,6 +111,8 @@ export {
   parseAck,
   parseConsumeRequest,
   parseConsumerCall,
+  type AlterGroupRequest,
+  parseAlterGroup,
   parseRegisterConsumer,
   parseSeek,
   parseStreamRequest,
@@ -121,6 +123,7 @@ export {
   UNSETTLED_MESSAGES,
   WAIT_MS_MAX,
 } from './consumer-requests.js'
+export { checkSettings, type NamedSettings, newLeaseTerms } from './consumer-settings.js'
 export { ackIdOf, ackIdSuffix, type DeliveredMessage } from './ack-id.js'
 export type { ConsumerCall } from './consumer-call.js'
 export {
@@ -214,8 +217,24 @@ export {
   encodeLeaseChosenCall,
   type LeaseChosenRequest,
 } from './calls/lease-chosen.js'
+export {
+  type DeadBacklog,
+  decodeResolveDeadCall,
+  encodeResolveDeadCall,
+  RESOLVED_DEAD_MAX,
+  type ResolveDeadCall,
+  type ResolveDeadOutcome,
+  type ResolveDeadRequest,
+} from './calls/dead-letters.js'
+export type { LeaseCounts } from './calls/lease-counts.js'
 export { decodeTrimCall, encodeTrimCall, type TrimCall } from './calls/trim.js'
-export { parseRedrive, type RedriveRequest } from './redrive-request.js'
+export {
+  type DeadLetterPosition,
+  type DiscardRequest,
+  parseDiscard,
+  parseRedrive,
+  type RedriveRequest,
+} from './redrive-request.js'
 export { type BrowsePlace, type BrowseRequest, parseBrowse } from './browse-request.js'
 export { parseSqlCall, type SqlAnswer, type SqlCall } from './calls/sql.js'
 export { parseSqlRequest, type SqlRequest } from './sql-request.js'

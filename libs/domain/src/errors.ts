@@ -59,7 +59,10 @@ export const ERROR_CODES = {
   CONSUMER_NOT_FOUND: { retriable: false, summary: 'no consumer has this id' },
   CONSUMER_TOPIC_MISMATCH: { retriable: false, summary: 'the consumer is registered for another topic' },
   GROUP_NOT_FOUND: { retriable: false, summary: 'no topic has a consumer group of this name' },
-  GROUP_MISMATCH: { retriable: false, summary: 'the consumer group exists, with other settings' },
+  GROUP_MISMATCH: {
+    retriable: false,
+    summary: 'the consumer group has another value for a setting that cannot change',
+  },
   NO_MESSAGES: { retriable: true, summary: 'every partition is empty for this consumer, or it is paused' },
   OFFSET_OUT_OF_RANGE: {
     retriable: false,
@@ -137,6 +140,8 @@ export interface BrokerErrorDetails {
   readonly field?: string | undefined
   /** Those of the request that were refused, for LEASE_EXPIRED; the others took effect. */
   readonly ackIds?: readonly string[] | undefined
+  /** For NO_MESSAGES: messages that were deleted before the consumer received them, by partition. */
+  readonly skipped?: Readonly<Record<string, number>> | undefined
   /** Where to try instead: the leader's broker id, for NOT_LEADER. */
   readonly leaderId?: number | undefined
   /** For a refused or failed change: `no` is certain that nothing changed, `unknown` is not. */
@@ -151,6 +156,7 @@ export class BrokerError extends Error {
   readonly component: Component | undefined
   readonly field: string | undefined
   readonly ackIds: readonly string[] | undefined
+  readonly skipped: Readonly<Record<string, number>> | undefined
   readonly leaderId: number | undefined
   readonly outcome: 'no' | 'unknown'
 
@@ -160,6 +166,7 @@ export class BrokerError extends Error {
     this.component = details.component
     this.field = details.field
     this.ackIds = details.ackIds
+    this.skipped = details.skipped
     this.leaderId = details.leaderId
     this.outcome = details.outcome ?? (code === 'TIMEOUT' || code === 'CONNECTION_LOST' ? 'unknown' : 'no')
   }

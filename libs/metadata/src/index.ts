@@ -31,7 +31,7 @@ export type {
 export { parseMetadataCommand } from './command/parse-command.js'
 export { type BrokerLoad, placeReplicas } from './state/placement.js'
 export { betterSpread, type FailureDomain, leastCrowded } from './entities/failure-domain.js'
-export { hasRetention } from './entities/topic-settings.js'
+export { dedupWindowMsOf, hasRetention } from './entities/topic-settings.js'
 export { isHolder, mayHold, wantedReplicas } from './entities/replica-move.js'
 export { MetadataState } from './state/metadata-state.js'
 export type { MetadataResult } from './state/outcome.js'
@@ -54,11 +54,15 @@ export { isClosing, openPartitions } from './entities/topic-partitions.js'
 export {
   APPEND_TIMES_LEVEL,
   LEADER_ACKS_LEVEL,
+  CONSUMER_CHANGES_LEVEL,
   CONSUMER_GROUPS_LEVEL,
+  DELIVERY_STATES_LEVEL,
   DETAILED_AUDIT_LEVEL,
+  ERASED_MESSAGES_LEVEL,
   type FeatureRange,
   FEATURES,
   FIRST_FEATURES,
+  DEDUP_KEYS_LEVEL,
   SHARED_DEDUP_IDS_LEVEL,
   HEAD_SNAPSHOTS_LEVEL,
   REPEATED_DELETION_LEVEL,
@@ -67,3 +71,5 @@ export {
   toFeatureRange,
 } from './entities/feature-level.js'
 export { changesBrokers } from './entities/entities.js'
+export { changedSettings, settingsOf } from './entities/consumer-settings.js'
+export { ERASED_MESSAGES_MAX, erasedFrom } from './state/erase-message.js'

@@ -1,19 +1,15 @@
 import type { DedupEntry, KeyOutcome } from '@sluice/domain'
 import { invariant, TurnoverMap } from '@sluice/foundation'
+import { Consumer } from './consumer.js'
 import type { CursorOperation } from './cursor-operation.js'
-import { grantOf, moveCursor, type Unread, unreadOf } from './cursor.js'
-import {
-  countLeased,
-  type FreeMessages,
-  freeOf,
-  hasOpenKey,
-  hasOtherLease,
-  type Leasable,
-  leasableOf,
-} from './leases.js'
+import { blankCursor, grantOf, type Unread, unreadOf } from './cursor.js'
+import { ConsumerLeases } from './leases/consumer-leases.js'
 import { type BatchIdentity, advanceSequence, judgeSequence } from './producer-sequence.js'
-import type { CursorGrant, CursorRow, SequenceRow } from './rows.js'
+import type { CursorGrant, SequenceRow } from './rows.js'
 import type { PartitionState } from './state.js'
+
+/** Keeps the hashes of dedup keys apart from idempotency keys, which clients can choose. */
+const KEY_HASH_PREFIX = 'k'
 
 export type AppendPlan =
   | { readonly kind: 'append'; readonly baseOffset: number }
@@ -46,7 +42,7 @@ export class LeaderProjection {
   #logStart: number
   /** A close is on its way, or applied. */
   #isClosed: boolean
-  readonly #cursors = new TurnoverMap<number, Ahead<CursorRow>>()
+  readonly #cursors = new TurnoverMap<number, Ahead<Consumer>>()
   readonly #sequences = new TurnoverMap<bigint, Ahead<SequenceRow>>()
   readonly #keys = new TurnoverMap<string, { readonly index: number; readonly known: KeyOutcome }>()
   // In log order; what is applied is removed from the front.
@@ -105,9 +101,15 @@ export class LeaderProjection {
       const row = advanceSequence(known, batch, { baseOffset, at: batch.maxTimestamp })
       this.#sequences.set(batch.producerId, { index, row })
     }
-    for (const { id, at, first } of entries)
-      this.#keys.set(id, { index, known: { kind: 'stored', baseOffset: baseOffset + first, at } })
-    const ids = entries.map(({ id }) => id)
+    const ids: string[] = []
+    for (const { id, keyHash, at, first } of entries) {
+      const ahead = { index, known: { kind: 'stored', baseOffset: baseOffset + first, at } } as const
+      this.#keys.set(id, ahead)
+      ids.push(id)
+      if (keyHash === undefined) continue
+      this.#keys.set(KEY_HASH_PREFIX + keyHash, ahead)
+      ids.push(KEY_HASH_PREFIX + keyHash)
+    }
     this.#pending.push({ index, consumerIds: [], producerId: batch.producerId, ids })
   }
 
@@ -116,6 +118,14 @@ export class LeaderProjection {
     const ahead = this.#keys.get(id)
     if (ahead !== undefined) return ahead
     const known = this.#state.keyOutcome(id)
+    return known === undefined ? undefined : { known, index: 0 }
+  }
+
+  /** As `keyOutcome`, for the hash of a dedup key. Keys that were appended at or before `expiredAt` do not count. */
+  dedupKeyOutcome(keyHash: string, expiredAt: number): ReturnType<LeaderProjection['keyOutcome']> {
+    const ahead = this.#keys.get(KEY_HASH_PREFIX + keyHash)
+    if (ahead !== undefined) return ahead
+    const known = this.#state.dedupKeys.find(keyHash, expiredAt)
     return known === undefined ? undefined : { known, index: 0 }
   }
 
@@ -128,22 +138,32 @@ export class LeaderProjection {
   /** The start of the log moves to `logStart`, never back. */
   trimmed(index: number, logStart: number): void {
     this.#logStart = Math.max(this.#logStart, logStart)
-    this.#pending.push({ index, consumerIds: [], producerId: -1n })
+    const consumerIds = [
+      ...new Set([
+        ...this.#state.leasingConsumers.keys(),
+        ...this.#pending.flatMap((entry) => entry.consumerIds),
+      ]),
+    ]
+    for (const consumerId of consumerIds) this.#ahead(consumerId, index).trim(this.#logStart)
+    this.#pending.push({ index, consumerIds, producerId: -1n })
   }
 
   /** The consumer's next unread messages, counting what is on its way. */
   unread(consumerId: number): Unread {
-    return unreadOf(this.#cursorRow(consumerId), this.#logStart)
+    return unreadOf(this.#consumer(consumerId)?.row, this.#logStart)
   }
 
-  /** What a consumer that acknowledges each message can be given at this time, counting what is on its way. */
-  leasable(consumerId: number, now: number): Leasable {
-    return leasableOf(this.#cursorRow(consumerId), { logStart: this.#logStart, now })
-  }
-
-  /** The same for a consumer that is given messages in an order of its own. */
-  free(consumerId: number, now: number): FreeMessages {
-    return freeOf(this.#cursorRow(consumerId), { logStart: this.#logStart, now })
+  /** The leases of a consumer, including the operations in flight. @param now in milliseconds since the epoch */
+  leases(consumerId: number, now: number): ConsumerLeases {
+    const consumer = this.#consumer(consumerId)
+    const cursor = consumer?.row.cursor ?? 0
+    return new ConsumerLeases({
+      cursor,
+      table: consumer?.table,
+      logStart: this.#logStart,
+      now,
+      partitionBytes: this.#state.leaseBytes,
+    })
   }
 
   /** Index of the newest entry on its way; 0 when there is none. */
@@ -151,24 +171,9 @@ export class LeaderProjection {
     return this.#pending.at(-1)?.index ?? 0
   }
 
-  /** Whether the consumer has a message of the key that is not done. */
-  hasOpenKey(consumerId: number, key: number): boolean {
-    return hasOpenKey(this.#cursorRow(consumerId), key, this.#logStart)
-  }
-
-  /** Whether messages of the consumer rest, or calls other than this one have some, counting what is on its way. */
-  hasOtherLease(consumerId: number, requestId: string, now: number): boolean {
-    return hasOtherLease(this.#cursorRow(consumerId), requestId, { logStart: this.#logStart, now })
-  }
-
-  /** How many messages the call has under lease, counting what is on its way. */
-  countLeased(consumerId: number, requestId: string): number {
-    return countLeased(this.#cursorRow(consumerId), requestId)
-  }
-
   /** What the request was given before, and the entry that gives it (0: applied). */
   earlierGrant(consumerId: number, requestId: string): EarlierGrant | undefined {
-    const grant = grantOf(this.#cursorRow(consumerId), requestId)
+    const grant = grantOf(this.#consumer(consumerId)?.row, requestId)
     if (grant === undefined) return undefined
     return { ...grant, index: this.cursorIndex(consumerId) }
   }
@@ -179,10 +184,8 @@ export class LeaderProjection {
   }
 
   moved(index: number, operations: readonly CursorOperation[]): void {
-    for (const operation of operations) {
-      const { row } = moveCursor(this.#cursorRow(operation.consumerId), operation, this.#logStart)
-      this.#cursors.set(operation.consumerId, { index, row })
-    }
+    for (const operation of operations)
+      this.#ahead(operation.consumerId, index).apply(operation, this.#logStart)
     this.#pending.push({ index, consumerIds: operations.map((o) => o.consumerId), producerId: -1n })
   }
 
@@ -205,7 +208,17 @@ export class LeaderProjection {
     return this.#isClosed ? { kind: 'closed' } : { kind: 'append', baseOffset: this.#nextOffset }
   }
 
-  #cursorRow(consumerId: number): CursorRow | undefined {
-    return this.#cursors.get(consumerId)?.row ?? this.#state.cursorRow(consumerId)
+  #consumer(consumerId: number): Consumer | undefined {
+    return this.#cursors.get(consumerId)?.row ?? this.#state.consumer(consumerId)
+  }
+
+  /** Returns this projection's own copy of a consumer, which it keeps until the entry at `index` is applied. */
+  #ahead(consumerId: number, index: number): Consumer {
+    const row =
+      this.#cursors.get(consumerId)?.row ??
+      this.#state.consumer(consumerId)?.copy() ??
+      new Consumer(blankCursor(consumerId))
+    this.#cursors.set(consumerId, { index, row })
+    return row
   }
 }

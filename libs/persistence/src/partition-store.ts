@@ -1,6 +1,7 @@
 import type { PartitionDelta, PartitionSnapshot, SequenceRow, StoredDedupEntries } from '@sluice/partition'
 import { type RawBuilder, sql, type SqlBool } from 'kysely'
 import { CopiedBatches } from './copied-batches.js'
+import { readLeases } from './consumer-leases.js'
 import type { Database } from './database.js'
 import { inMemory, type LoadBatches, writeDeltas } from './delta-writer.js'
 import { readFencedKeys } from './fenced-keys.js'
@@ -8,6 +9,7 @@ import { removePartition } from './leftover-batches.js'
 import { offsetAtTime } from './offset-at-time.js'
 import { isRestoring } from './partition-restore.js'
 import { readStoredDedupEntries } from './stored-dedup-entries.js'
+import { readDedupKeys } from './stored-dedup-keys.js'
 import { decodeGrants } from './stored-grants.js'
 
 const copied = new CopiedBatches()
@@ -58,11 +60,14 @@ export class PartitionStore {
         if (states.length === 0) return found
         const ids = states.map((state) => state.group_id)
         const cursors = byGroup(await readCursors(transaction, ids))
+        const leasesOf = await readLeases(transaction, ids)
         const sequences = byGroup(await readSequences(transaction, ids))
         const fenced = await readFencedKeys(transaction, ids)
+        const dedupKeys = await readDedupKeys(transaction, ids)
         for (const state of states)
           found.set(state.group_id, {
             dedupEntries: await readStoredDedupEntries(transaction, state.group_id),
+            ...(dedupKeys.has(state.group_id) ? { dedupKeys: dedupKeys.get(state.group_id)! } : {}),
             ...(fenced.has(state.group_id) ? { fenced: fenced.get(state.group_id)! } : {}),
             appliedIndex: state.applied_index,
             ...(isRestoring(state.applied_index) ? { isRestoring: true } : {}),
@@ -73,11 +78,17 @@ export class PartitionStore {
             ...(state.closed ? { isClosed: true } : {}),
             ...(state.configuration === null ? {} : { configuration: state.configuration }),
             ...(state.log_configuration === null ? {} : { logConfiguration: state.log_configuration }),
-            cursors: (cursors.get(state.group_id) ?? []).map((row) => ({
-              consumerId: row.consumer_id,
-              cursor: row.cursor,
-              grants: decodeGrants(row.grants),
-            })),
+            cursors: (cursors.get(state.group_id) ?? []).map(
+              ({ consumer_id: consumerId, cursor, grants }) => {
+                const leases = leasesOf(state.group_id, consumerId)
+                return {
+                  consumerId,
+                  cursor,
+                  grants: decodeGrants(grants),
+                  ...(leases === undefined ? {} : { leases }),
+                }
+              },
+            ),
             sequences: (sequences.get(state.group_id) ?? []).map((row) => ({
               producerId: BigInt(row.producer_id),
               epoch: row.epoch,

@@ -1,11 +1,14 @@
-import { type Caller, callerOf as keyHolderOf, type GuardedStreams } from '@sluice/access'
+import { askerOf, type Caller, callerOf as keyHolderOf, type GuardedStreams } from '@sluice/access'
 import {
   type MembersAnswer,
+  type NamedSettings,
   parseAck,
   parseAckMessages,
+  parseAlterGroup,
   parseBrowse,
   parseConsumerCall,
   parseConsumeRequest,
+  parseDiscard,
   parseExtend,
   parseLeave,
   parseNack,
@@ -17,16 +20,16 @@ import {
 } from '@sluice/contracts'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { BrokerError, toConsumerGroupName, toTopicName } from '@sluice/domain'
-import type { ConsumerInfo } from '@sluice/metadata'
+import { type ConsumerInfo, settingsOf } from '@sluice/metadata'
 import type { TopicBrowser } from './browse/topic-browser.js'
-import { consumeAnswer } from './consume/consume-answer.js'
-import type { ConsumeService } from './consume/consume-service.js'
+import { consumeAnswer } from './consume-answer.js'
+import type { ConsumeService } from './consume-service.js'
 import type { ConsumerGroups } from './consumer-groups.js'
-import type { ConsumerOffsets } from './consumer-offsets.js'
+import { type ConsumerOffsets, totalsOf } from './consumer-offsets.js'
 import type { ConsumerDirectory } from './consumer-directory.js'
 import type { MemberPartitions } from './leases/member-partitions.js'
 import type { MessageSettlement } from './leases/message-settlement.js'
-import type { Redrive } from './leases/redrive.js'
+import type { Redrive } from './redrive/redrive.js'
 import { callerOf, callFactsOf, inputOf, streamClientOf } from './request-call.js'
 import type { MessageStreams } from './stream/message-streams.js'
 
@@ -47,27 +50,31 @@ export function addRoutes(app: FastifyInstance, parts: RouteParts): void {
   addConsumeRoutes(app, parts)
   addOffsetRoutes(app, parts)
   addLeaseRoutes(app, parts)
+  addDeadLetterRoutes(app, parts)
   addGroupRoutes(app, parts)
   addStreamRoute(app, parts)
   addBrowseRoutes(app, parts)
 }
 
-function addConsumeRoutes(app: FastifyInstance, { consumeService, offsets, groups }: RouteParts): void {
+function addConsumeRoutes(
+  app: FastifyInstance,
+  { consumeService, offsets, groups, directory }: RouteParts,
+): void {
   app.post('/consumer/register', { schema: SCHEMAS.registerConsumer }, async (request) => {
     const registration = parseRegisterConsumer(request.body)
-    const { topic, groupName, leases } = registration
-    // What fails there is written to the dead-letter topic, which may be any.
-    if (leases !== undefined && leases.deadLetterTopic !== `${topic}.dead`)
-      checkPublishing(leases.deadLetterTopic, keyHolderOf(request))
+    const { topic, topicField, groupName, ack, settings } = registration
+    checkDeadLetterTopic(topic, settings, keyHolderOf(request))
     const consumerId =
       groupName === undefined
         ? await offsets.register(registration)
-        : await groups.join({ ...registration, groupName })
+        : await groups.join({ ...registration, groupName }, askerOf(request))
+    const consumer = await directory.consumer({ consumerId, topic, topicField })
     return {
       status: 'success',
       consumer_id: consumerId,
       topic,
       ...(groupName === undefined ? {} : { group: groupName }),
+      ...(ack === 'each' ? { settings: settingsOf(consumer) } : {}),
       message: `Consumer ID ${consumerId} subscribed to topic ${topic}`,
     }
   })
@@ -110,16 +117,21 @@ function addConsumeRoutes(app: FastifyInstance, { consumeService, offsets, group
   app.post('/consumer/consume', { schema: SCHEMAS.consumeByBody }, consume)
 }
 
+/** Failed messages are published to the dead-letter topic, which can be any topic. @throws BrokerError FORBIDDEN */
+function checkDeadLetterTopic(
+  topic: string,
+  { deadLetterTopic }: NamedSettings,
+  caller: Caller | undefined,
+): void {
+  if (deadLetterTopic !== undefined && deadLetterTopic !== `${topic}.dead`)
+    checkScope('publish', deadLetterTopic, caller)
+}
+
 /** @throws BrokerError FORBIDDEN */
-function checkPublishing(topic: string, caller: Caller | undefined): void {
-  if (caller?.grants.mayPublish(topic) === false)
-    throw new BrokerError(
-      'FORBIDDEN',
-      `${caller.name} does not allow this call, which takes publish:${topic}`,
-      {
-        outcome: 'no',
-      },
-    )
+function checkScope(verb: 'publish' | 'consume', topic: string, caller: Caller | undefined): void {
+  if (caller?.grants.allow(`${verb}:{topic}`, [topic]) !== false) return
+  const message = `${caller.name} does not allow this call, which takes ${verb}:${topic}`
+  throw new BrokerError('FORBIDDEN', message, { outcome: 'no' })
 }
 
 function addStreamRoute(app: FastifyInstance, { streams, guarded }: RouteParts): void {
@@ -151,16 +163,30 @@ function addGroupRoutes(app: FastifyInstance, { groups }: RouteParts): void {
     const group = toConsumerGroupName((request.params as Record<string, unknown>)['group'])
     const topics = (await groups.positions(group)).map(({ consumer, partitions, readers }) => ({
       ...consumerView(consumer),
-      lag: sum(partitions),
+      ...totalsOf(partitions),
       partitions,
       ...(readers === undefined ? {} : readersView(consumer, readers)),
     }))
     return { status: 'success', group, topics, message: `Group ${group} reads ${topics.length} topics` }
   })
+
+  app.patch('/groups/:group', { schema: SCHEMAS.alterGroup }, async (request) => {
+    const change = parseAlterGroup((request.params as Record<string, unknown>)['group'], request.body)
+    const caller = keyHolderOf(request)
+    const authorize = (topic: string): void => {
+      checkScope('consume', topic, caller)
+      checkDeadLetterTopic(topic, change.settings, caller)
+    }
+    const topics = (await groups.alter(change, { by: askerOf(request), authorize })).map(consumerView)
+    const group = change.groupName
+    const where = topics.length === 1 ? '1 topic' : `${topics.length} topics`
+    return { status: 'success', group, topics, message: `Changed group ${group} in ${where}` }
+  })
 }
 
-function consumerView({ id, topic, ack, isPaused = false }: ConsumerInfo): object {
-  return { topic, consumer_id: id, ack, paused: isPaused }
+function consumerView(consumer: ConsumerInfo): object {
+  const { id, topic, ack, isPaused = false } = consumer
+  return { topic, consumer_id: id, ack, paused: isPaused, settings: settingsOf(consumer) }
 }
 
 function readersView({ topic }: ConsumerInfo, { members, moves }: MembersAnswer): object {
@@ -192,7 +218,7 @@ function addBrowseRoutes(app: FastifyInstance, { browser }: RouteParts): void {
 }
 
 /** For consumers that acknowledge each message. */
-function addLeaseRoutes(app: FastifyInstance, { settlement, redrive, members, directory }: RouteParts): void {
+function addLeaseRoutes(app: FastifyInstance, { settlement, members, directory }: RouteParts): void {
   app.post('/consumer/leave', { schema: SCHEMAS.leave }, async (request) => {
     const { member, ...call } = parseLeave(request.body)
     await members.leave(await directory.consumer(call), member)
@@ -201,9 +227,16 @@ function addLeaseRoutes(app: FastifyInstance, { settlement, redrive, members, di
 
   app.post('/consumer/nack', { schema: SCHEMAS.nack }, async (request) => {
     const call = parseNack(request.body)
-    await settlement.giveBack(call)
+    await settlement.nack(call)
     const returned = call.messages.length
-    return { status: 'success', returned, message: `${returned} messages will be delivered again` }
+    return { status: 'success', returned, message: `${returned} messages were nacked` }
+  })
+
+  app.post('/consumer/release', { schema: SCHEMAS.release }, async (request) => {
+    const call = parseAckMessages(request.body)
+    await settlement.release(call)
+    const released = call.messages.length
+    return { status: 'success', released, message: `${released} messages were released` }
   })
 
   app.post('/consumer/extend', { schema: SCHEMAS.extend }, async (request) => {
@@ -212,25 +245,50 @@ function addLeaseRoutes(app: FastifyInstance, { settlement, redrive, members, di
     const extended = call.messages.length
     return { status: 'success', extended, message: `There is more time for ${extended} messages` }
   })
+}
 
-  app.post('/topics/:topic/redrive', { schema: SCHEMAS.redrive }, async (request) => {
-    const call = parseRedrive((request.params as Record<string, unknown>)['topic'], request.body)
-    const { moved, skipped, skipReason, left } = await redrive.redrive(call, (topic) =>
-      checkPublishing(topic, keyHolderOf(request)),
-    )
-    const { topic, isDryRun } = call
-    const skips =
-      skipReason === undefined ? '' : `; ${skipped} were skipped, the first because ${skipReason.message}`
-    const message = `${moved} messages ${isDryRun ? 'would go' : 'went'} back to where they came from, ${left} are left${skips}`
-    return { status: 'success', topic, dry_run: isDryRun, moved, skipped, left, message }
-  })
+function addDeadLetterRoutes(app: FastifyInstance, { redrive }: RouteParts): void {
+  const checkOriginFor = (request: FastifyRequest) => (topic: string) =>
+    checkScope('publish', topic, keyHolderOf(request))
+
+  app.post<{ Params: { topic: string } }>(
+    '/topics/:topic/redrive',
+    { schema: SCHEMAS.redrive },
+    async (request) => {
+      const call = parseRedrive(request.params.topic, request.body)
+      const { skipReason, ...counts } = await redrive.redrive(call, checkOriginFor(request))
+      const { moved, republished, skipped, left } = counts
+      const message = [
+        `${call.isDryRun ? 'Would redrive' : 'Redrove'} ${moved} of the dead letters: ${moved - republished} to the group that failed, ${republished} to the whole topic.`,
+        `Left in ${call.topic}: ${left}.`,
+        ...(skipReason === undefined ? [] : [`Skipped: ${skipped}. The first reason: ${skipReason.message}`]),
+      ].join(' ')
+      return { status: 'success', topic: call.topic, dry_run: call.isDryRun, ...counts, message }
+    },
+  )
+
+  app.post<{ Params: { topic: string } }>(
+    '/topics/:topic/discard',
+    { schema: SCHEMAS.discard },
+    async (request) => {
+      const call = parseDiscard(request.params.topic, request.body)
+      const { left } = await redrive.discard(call, checkOriginFor(request))
+      const { topic, offset } = call
+      return {
+        status: 'success',
+        topic,
+        left,
+        message: `Discarded the dead letter at offset ${offset}. Left in ${topic}: ${left}.`,
+      }
+    },
+  )
 }
 
 function addOffsetRoutes(app: FastifyInstance, { offsets, settlement }: RouteParts): void {
   app.post('/consumer/ack', { schema: SCHEMAS.acknowledge }, async (request) => {
     if (hasAckIds(request.body)) {
       const call = parseAckMessages(request.body)
-      await settlement.acknowledge(call)
+      await settlement.ack(call)
       const acknowledged = call.messages.length
       return { status: 'success', acknowledged, message: `${acknowledged} messages are done` }
     }
@@ -248,12 +306,12 @@ function addOffsetRoutes(app: FastifyInstance, { offsets, settlement }: RoutePar
 
   app.get('/consumer/lag', { schema: SCHEMAS.lag }, async (request) => {
     const partitions = await offsets.lag(parseConsumerCall(inputOf(request)))
-    return { status: 'success', lag: sum(partitions), partitions }
+    return { status: 'success', ...totalsOf(partitions), partitions }
   })
 
   app.get('/size', { schema: SCHEMAS.size }, async (request) => {
     const call = parseConsumerCall(inputOf(request))
-    const size = sum(await offsets.lag(call))
+    const size = totalsOf(await offsets.lag(call)).lag
     const message = `${size} messages left in topic ${call.topic} for consumer ID ${call.consumerId}`
     return { status: 'success', size, message }
   })
@@ -262,8 +320,4 @@ function addOffsetRoutes(app: FastifyInstance, { offsets, settlement }: RoutePar
 function hasAckIds(body: unknown): boolean {
   const { ack_ids: ids = null } = (body ?? {}) as Record<string, unknown>
   return ids !== null
-}
-
-function sum(partitions: readonly { readonly lag: number }[]): number {
-  return partitions.reduce((total, { lag }) => total + lag, 0)
 }

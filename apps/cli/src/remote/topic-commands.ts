@@ -1,5 +1,6 @@
 import { type Command, Option } from 'commander'
 import { parseDuration, parseSize, parseWhole } from './quantity.js'
+import { addRedriveCommand } from './redrive-command.js'
 import { printRows, remoteCommand, type RemoteContext } from './remote-command.js'
 
 /** A topic in an answer of the API. */
@@ -26,6 +27,7 @@ interface TopicFlags {
   readonly retentionBytes?: Limit
   readonly retentionByKey?: 'on' | 'off'
   readonly messageBytesMax?: Limit
+  readonly dedupWindow?: number
   readonly acks?: 'quorum' | 'leader'
 }
 
@@ -71,6 +73,8 @@ export function addTopicCommands(program: Command, context: RemoteContext): void
     say(flags.json === true ? JSON.stringify(answer, null, 2) : `Topic ${name} is changed.`)
   })
 
+  addRedriveCommand(topic, context)
+
   const remove = topic
     .command('delete')
     .description('deletes a topic with its messages, producers and consumers')
@@ -109,6 +113,7 @@ function withSettings(command: Command): Command {
       ).choices(['on', 'off']),
     )
     .option('--message-bytes-max <size>', 'largest message, such as 64KiB; none', orNone(parseSize))
+    .option('--dedup-window <time>', 'how long a dedup key counts, such as 1h (10m)', parseDuration)
     .addOption(
       new Option(
         '--acks <level>',
@@ -126,6 +131,7 @@ function settingsOf(flags: TopicFlags): object {
     retention_bytes: field(retentionBytes),
     retention_by_key: retentionByKey === undefined ? undefined : retentionByKey === 'on',
     message_bytes_max: field(messageBytesMax),
+    dedup_window_ms: flags.dedupWindow,
     acks,
   }
 }

@@ -107,7 +107,8 @@ export class PartitionFetches {
     this.#fences.released(this.#groupId, request)
     const projection = this.#replica.projection()
     const earlier = projection.earlierGrant(request.consumerId, request.requestId)
-    if (earlier === undefined && projection.countLeased(request.consumerId, request.requestId) === 0) {
+    const leases = projection.leases(request.consumerId, this.#replica.appendTime)
+    if (earlier === undefined && !leases.hasReceived(request.requestId)) {
       const forgotten = this.#forgottenOf(request, request)
       if (forgotten !== undefined) return this.#giveBack(request, forgotten, request.from)
       // Perhaps released by this very call before its answer was lost: true only once it is committed.
@@ -236,6 +237,19 @@ export class PartitionFetches {
       if (from >= this.#replica.nextOffset) return this.#nothing(request.consumerId)
       const range = await this.#reader.read(this.#replica, from, request)
       if (range === undefined) continue
+      // The partition ends with erased messages, which the consumer cannot acknowledge.
+      const { consumerId } = request
+      if (range.count === 0 && skipped === 0 && this.#replica.projection().unread(consumerId).from === from) {
+        const requestId = randomBytes(16).toString('hex')
+        await this.#replica.moveCursor({
+          kind: 'set',
+          consumerId,
+          requestId,
+          offset: range.to,
+          forwardOnly: true,
+        })
+        continue
+      }
       return this.#answer(request.consumerId, range, { granted: false, skipped })
     }
   }

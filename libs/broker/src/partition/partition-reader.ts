@@ -11,6 +11,7 @@ import {
 import { invariant } from '@sluice/foundation'
 import type { StoredBatch } from '@sluice/partition'
 import { WalRangeError } from '@sluice/raft'
+import { withoutErased } from './erased-messages.js'
 import type { HeldBatch, ReadBounds } from './page-cache.js'
 import type { PartitionReplica } from './partition-replica.js'
 
@@ -35,6 +36,8 @@ export interface MessageRange {
 interface BoundsTo extends ReadBounds {
   /** Messages from here on are not wanted. */
   readonly end?: number
+  /** Returns the stored batches, also when few of their messages are wanted. */
+  readonly isWhole?: boolean
 }
 
 /** [from, to), where all messages were compacted away. */
@@ -93,7 +96,7 @@ export class PartitionReader {
         bytesLeft = 0
         break
       }
-      for (const batch of part) {
+      for (const batch of withoutErased(part, replica.info)) {
         batches.push(batch)
         bytesLeft -= batch.bytes.length
         count += countIn(batch, at, end)
@@ -132,7 +135,7 @@ export class PartitionReader {
     while (from >= replica.logStart) {
       const held =
         replica.recent.read(from, bounds.bytesMax, bounds.messagesMax) ?? replica.pages.read(from, bounds)
-      if (held !== undefined) return held
+      if (held !== undefined) return withoutErased(held, replica.info)
       await this.load(replica, from)
     }
     return undefined
@@ -232,7 +235,7 @@ function onFreed(error: unknown): readonly StoredBatch[] {
 function rangeOf(
   batches: readonly HeldBatch[],
   from: number,
-  { messagesMax, end }: Required<BoundsTo>,
+  { messagesMax, end, isWhole }: BoundsTo & { readonly end: number },
 ): MessageRange {
   const cut: Uint8Array[] = []
   let to = from
@@ -249,7 +252,7 @@ function rangeOf(
         ? (offsetsIn(bytes, to, endHere)[left - 1] ?? endHere - 1) + 1
         : Math.min(endHere, to + left)
     count += countIn(batch, to, next)
-    const isPart = next - to < (lastOffset + 1 - baseOffset) * SLICE_BELOW
+    const isPart = isWhole !== true && next - to < (lastOffset + 1 - baseOffset) * SLICE_BELOW
     cut.push(isPart ? sliceBatch(bytes, to, next - to) : bytes)
     to = next
   }

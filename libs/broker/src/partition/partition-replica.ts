@@ -15,7 +15,9 @@ import type { PartitionInfo } from '@sluice/metadata'
 import {
   type AppliedBatch,
   batchOf,
+  type ConsumerLeases,
   type CursorOperation,
+  type DedupKeys,
   type DuplicateBudget,
   encodeAppend,
   encodeClose,
@@ -23,8 +25,7 @@ import {
   encodeTrim,
   encodeFence,
   LeaderProjection,
-  type HeldMessages,
-  type Leasable,
+  LEASE_TABLE_LEVEL,
   type MoveOutcome,
   type PartitionDelta,
   type PartitionSnapshot,
@@ -49,10 +50,10 @@ import {
 } from '@sluice/raft'
 import { AppendClock } from './append-clock.js'
 import { DelayedReplication } from './delayed-replication.js'
+import type { DedupKeyPolicy } from './dedup-key-policy.js'
 import type { EarlyAnswers } from './early-answers.js'
 import { EndWaiters } from './end-waiters.js'
 import type { LeaderCounts, TopicTraffic } from './leader-counts.js'
-import { countLeased } from './leased-count.js'
 import { withBytes } from './logged-batches.js'
 import { type PageCache, PartitionPages } from './page-cache.js'
 import { PartitionProposals } from './partition-proposals.js'
@@ -64,6 +65,7 @@ export interface ReplicaLimits {
   readonly recent: RecentBudget
   /** For the ids that the partitions of all replicas remember. */
   readonly duplicates: DuplicateBudget
+  readonly dedupKeyPolicy: DedupKeyPolicy
   /** For older batches of all replicas, which were read back for readers. */
   readonly pages: PageCache
   /** For batches of all replicas that are answered before a majority has them. */
@@ -111,6 +113,11 @@ export interface RepeatedKeys {
 const FREES_MESSAGES: ReadonlySet<CursorOperation['kind']> = new Set([
   'acknowledge',
   'extend',
+  'nack',
+  'unlease',
+  'reject',
+  'park',
+  'redrive',
   'release',
   'set',
 ])
@@ -301,6 +308,10 @@ export class PartitionReplica implements StateMachine {
       await this.appliedTo(repeated.index)
       return { repeated: repeated.known }
     }
+    if (entries.some(({ keyHash }) => keyHash !== undefined)) {
+      const uncommittedCount = plan.baseOffset - this.#state.nextOffset
+      this.#limits.dedupKeyPolicy.checkRoom(this, uncommittedCount + entries.length, this.appendTime)
+    }
     const command = encodeAppend(batch)
     stampBatch(batchOf(command), toOffset(plan.baseOffset), this.#term)
     stampAppendTime(batchOf(command), this.appendTime)
@@ -336,9 +347,29 @@ export class PartitionReplica implements StateMachine {
     return known.map((one) => one?.known ?? { kind: 'fenced' })
   }
 
+  /**
+   * Looks up hashes of dedup keys and changes nothing. A key that the partition does not have is reported as `fenced`.
+   * @throws BrokerError NOT_LEADER
+   */
+  async findDedupKeys(keyHashes: readonly string[]): Promise<readonly KeyOutcome[]> {
+    this.projection()
+    // A deposed leader may lack the newest keys.
+    await this.barrier()
+    const projection = this.projection()
+    const expiredAt = this.#limits.dedupKeyPolicy.expiredAt(this.info, this.appendTime)
+    const found = keyHashes.map((hash) => projection.dedupKeyOutcome(hash, expiredAt))
+    await this.appliedTo(found.reduce((max, one) => Math.max(max, one?.index ?? 0), 0))
+    return found.map((one) => one?.known ?? { kind: 'fenced' })
+  }
+
+  get dedupKeys(): DedupKeys {
+    return this.#state.dedupKeys
+  }
+
   /** To be called once a minute. */
   growOlder(): void {
     this.#state.growOlder()
+    this.#limits.dedupKeyPolicy.removeExpired(this, this.#limits.clock.now())
   }
 
   /** True while this replica leads and knows everything its log holds. */
@@ -358,6 +389,11 @@ export class PartitionReplica implements StateMachine {
   /** True when messages can be given back whose delivery the partition has forgotten. */
   get takesReturns(): boolean {
     return this.#limits.featureLevel() >= RETURN_LEVEL
+  }
+
+  /** True when the feature level allows the lease operations of level 5. */
+  get hasLeaseTable(): boolean {
+    return this.#limits.featureLevel() >= LEASE_TABLE_LEVEL
   }
 
   /** Moves a cursor; resolves with what the request was given, once that is committed. */
@@ -404,24 +440,14 @@ export class PartitionReplica implements StateMachine {
     return this.#state.unread(consumerId)
   }
 
-  /** What a consumer that acknowledges each message can be given at this time, as far as it is committed. */
-  committedLeasable(consumerId: number, now: number): Leasable {
-    return this.#state.leasable(consumerId, now)
+  /** The committed leases of a consumer that acknowledges each message. */
+  committedLeases(consumerId: number): ConsumerLeases {
+    return this.#state.leases(consumerId, this.appendTime)
   }
 
-  /** Whether messages of a consumer rest, or calls have some, as far as it is committed. */
-  hasLease(consumerId: number, now: number): boolean {
-    return this.#state.hasLease(consumerId, now)
-  }
-
-  /** What some calls of a consumer have, as far as it is committed. */
-  heldBy(consumerId: number, requestIds: ReadonlySet<string>, now: number): readonly HeldMessages[] {
-    return this.#state.heldBy(consumerId, requestIds, now)
-  }
-
-  /** When the next lease of a consumer ends after `now`, as far as it is committed; `undefined` when none does. */
-  nextLeaseEnd(consumerId: number, now: number): number | undefined {
-    return this.#state.nextLeaseEnd(consumerId, now)
+  /** The consumers that have committed leases. */
+  leasingConsumerIds(): Iterable<number> {
+    return this.#state.leasingConsumers.keys()
   }
 
   /** Every consumer that has a position, as far as it is committed. */
@@ -436,7 +462,7 @@ export class PartitionReplica implements StateMachine {
 
   /** How many messages readers of a consumer have and have not acknowledged, as far as it is committed. */
   countLeased(consumerId: number): number {
-    return countLeased(this.#state.cursorRow(consumerId), this.appendTime)
+    return this.committedLeases(consumerId).countInFlight()
   }
 
   /** Messages were given to a read manager. */
@@ -554,7 +580,7 @@ export class PartitionReplica implements StateMachine {
       const applied = this.#state.apply(entry.index, entry.term, entry.data)
       if (applied.kind === 'appended') this.#appended(applied.batch)
       else if (applied.kind === 'compacted') this.#compactedIndex = entry.index
-      else if (applied.kind === 'trimmed') this.#recent.trim(applied.logStart)
+      else if (applied.kind === 'trimmed') this.#trimmed(applied.logStart)
       else if (applied.kind === 'cursors')
         for (const { kind, consumerId } of applied.operations)
           if (FREES_MESSAGES.has(kind)) this.#waiters.settled(consumerId)
@@ -567,6 +593,12 @@ export class PartitionReplica implements StateMachine {
     // leaders committed.
     if (this.#role === Role.LEADER && entry.term === this.#term)
       this.#projection ??= new LeaderProjection(this.#state)
+  }
+
+  #trimmed(logStart: number): void {
+    this.#recent.trim(logStart)
+    // A deleted message no longer blocks its key or partition.
+    for (const consumerId of this.#state.consumerIds()) this.#waiters.settled(consumerId)
   }
 
   #appended(batch: ResidentBatch): void {
@@ -582,8 +614,13 @@ export class PartitionReplica implements StateMachine {
   ): { readonly known: ReadonlyMap<number, KeyOutcome>; readonly index: number } | undefined {
     let repeated: Map<number, KeyOutcome> | undefined
     let last = 0
-    for (const [i, { id }] of entries.entries()) {
-      const found = projection.keyOutcome(id)
+    let expiredAt: number | undefined
+    for (const [i, { id, keyHash }] of entries.entries()) {
+      let found = projection.keyOutcome(id)
+      if (found === undefined && keyHash !== undefined) {
+        expiredAt ??= this.#limits.dedupKeyPolicy.expiredAt(this.info, this.appendTime)
+        found = projection.dedupKeyOutcome(keyHash, expiredAt)
+      }
       if (found === undefined) continue
       repeated ??= new Map()
       repeated.set(i, found.known)

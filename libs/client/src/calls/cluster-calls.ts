@@ -15,6 +15,10 @@ export interface CallOptions {
   /** How long the cluster may wait for messages before it answers, milliseconds. */
   readonly waitMs?: number
   readonly signal?: AbortSignal | undefined
+  /** Lets the caller retry a POST later. Default: a new key. */
+  readonly idempotencyKey?: string
+  /** Called with the failure of every try, also of those that are retried. */
+  readonly onFailure?: (error: SluiceError) => void
 }
 
 /** The load balancer gives a call up after 15 s unless it is told otherwise, and says so itself. Milliseconds. */
@@ -65,7 +69,8 @@ export class ClusterCalls {
    */
   post(path: string, body: object | string, options: CallOptions): Promise<Answer> {
     const text = typeof body === 'string' ? body : JSON.stringify(body)
-    return this.#repeat({ method: 'POST', path, body: text, idempotencyKey: newKey() }, options)
+    const { idempotencyKey = newKey() } = options
+    return this.#repeat({ method: 'POST', path, body: text, idempotencyKey }, options)
   }
 
   /**
@@ -85,7 +90,7 @@ export class ClusterCalls {
 
   async #repeat(
     call: Omit<Attempt, 'timeoutMs' | 'signal'>,
-    { deadline, waitMs = 0, signal }: CallOptions,
+    { deadline, waitMs = 0, signal, onFailure }: CallOptions,
     mayRepeat = true,
   ): Promise<Answer> {
     const firstContactDeadline = performance.now() + FIRST_CONTACT_MS
@@ -100,6 +105,7 @@ export class ClusterCalls {
         return answer
       } catch (error) {
         if (!(error instanceof SluiceError)) throw error
+        onFailure?.(error)
         isInDoubt ||= error.outcome === 'unknown'
         this.#wasReached ||= error.code !== 'UNREACHABLE'
         const pauseMs = error.retryAfterMs + backOffMs(failures)
@@ -123,6 +129,6 @@ function inDoubt(error: SluiceError): SluiceError {
   return new SluiceError(code, message, details)
 }
 
-function newKey(): string {
+export function newKey(): string {
   return randomBytes(16).toString('hex')
 }

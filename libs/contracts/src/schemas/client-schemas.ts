@@ -1,7 +1,14 @@
 import Type from 'typebox'
 import { CONSUMED_MESSAGES_MAX, UNSETTLED_MESSAGES, WAIT_MS_MAX } from '../consumer-requests.js'
 import { DURABILITIES, LEASE_ORDERS } from '@sluice/domain'
-import { DELIVERIES_MAX, LEASE_MS, RETRY_BACKOFFS, RETRY_DELAY_MS_MAX, WINDOW_MS } from '../lease-terms.js'
+import {
+  DEAD_LETTER_POLICIES,
+  DELIVERIES_MAX,
+  LEASE_MS,
+  RETRY_BACKOFFS,
+  RETRY_DELAY_MS_MAX,
+  WINDOW_MS,
+} from '../lease-terms.js'
 import { CLOCK_OFFSET_MS_MAX, MESSAGE_ID_CHARACTERS_MAX, MESSAGES_PER_CALL_MAX } from '../produce-request.js'
 import {
   Optional,
@@ -32,6 +39,14 @@ const messageFields = {
       description: "The producer's name for this message: sent again, it is not stored again",
     }),
   ),
+  dedup_key: Optional(
+    Type.String({
+      minLength: 1,
+      maxLength: MESSAGE_ID_CHARACTERS_MAX,
+      description:
+        'The topic stores one message with this key within its dedup_window_ms, whichever producer sends it',
+    }),
+  ),
 }
 const consumerFields = { consumer_id: Id('From POST /consumer/register'), ...topicFields }
 const AckIds = Type.Array(Type.String(), {
@@ -45,7 +60,13 @@ const Member = Type.String({
   description:
     'Name of the reader, with order: partition. Partitions are shared out among those that have a name',
 })
-const leaseTermsFields = {
+const settingsFields = {
+  auto_offset_reset: Optional(
+    Type.Union([Type.Literal('earliest'), Type.Literal('none')], {
+      description:
+        'When messages were deleted before they were read: go on behind them, or fail. Default earliest',
+    }),
+  ),
   lease_ms: Optional(
     Whole(
       { minimum: LEASE_MS.min, maximum: LEASE_MS.max },
@@ -60,6 +81,12 @@ const leaseTermsFields = {
   ),
   dead_letter_topic: Optional(
     Type.String({ description: `${EACH} Default: the name of the topic, and .dead behind it` }),
+  ),
+  on_dead_letter: Optional(
+    Type.Enum(DEAD_LETTER_POLICIES, {
+      description:
+        'With order: key or partition. block: a dead letter blocks its key or partition until it is redriven or discarded. Default skip',
+    }),
   ),
   retry_delay_ms: Optional(
     Whole(
@@ -93,6 +120,16 @@ const ConsumeFields = Type.Object(
       Whole({ minimum: 1, maximum: CONSUMED_MESSAGES_MAX }, 'Asks for the form with a list'),
     ),
     wait_ms: Optional(Whole({ minimum: 0, maximum: WAIT_MS_MAX }, 'How long to wait for a message')),
+    has_others: Optional(
+      Type.Boolean({
+        description: 'With ack: each. The worker holds other messages, so it receives no last attempt',
+      }),
+    ),
+    defer_last_attempts: Optional(
+      Type.Boolean({
+        description: 'As `has_others`, and later messages overtake a last attempt where the order allows it.',
+      }),
+    ),
     member: Optional(Member),
   },
   STRICT,
@@ -166,17 +203,11 @@ export const CLIENT_SCHEMAS = {
               'moved. each: every message has one reader at a time, until it is acknowledged',
           }),
         ),
-        auto_offset_reset: Optional(
-          Type.Union([Type.Literal('earliest'), Type.Literal('none')], {
-            description:
-              'When messages were deleted before they were read: go on behind them, or fail. Default earliest',
-          }),
-        ),
         group: Optional(
           GroupName,
-          'Gives every reader that names the group in this topic the same consumer. The first one registers it',
+          'Gives every reader that names the group in this topic the same consumer. The first one registers it. Later ones change the settings that they name, and get the others from the group',
         ),
-        ...leaseTermsFields,
+        ...settingsFields,
       },
       STRICT,
     ),
@@ -185,6 +216,12 @@ export const CLIENT_SCHEMAS = {
   getGroup: {
     summary: 'How far a group is in each of its topics',
     params: Type.Object({ group: GroupName }),
+  },
+  alterGroup: {
+    summary:
+      'Changes settings of a group, in one topic or in all that it reads. The group keeps its position',
+    params: Type.Object({ group: GroupName }),
+    body: Type.Object({ ...topicFields, ...settingsFields }, STRICT),
   },
   consumeByBody: {
     summary: 'The next unread message, or messages; partitions take turns',
@@ -228,7 +265,8 @@ export const CLIENT_SCHEMAS = {
     ]),
   },
   nack: {
-    summary: 'Gives messages back, to be delivered again',
+    summary:
+      'Reports a failed attempt: the messages are redelivered, or become dead letters after the final one',
     body: Type.Object(
       {
         ...consumerFields,
@@ -239,9 +277,25 @@ export const CLIENT_SCHEMAS = {
         error: Optional(
           Type.String({ description: 'What went wrong; its first 200 characters stay with the message' }),
         ),
+        stack: Optional(
+          Type.String({
+            description:
+              'A stack trace. After the final attempt, the dead letter carries its first 4,000 characters',
+          }),
+        ),
+        dead_letter: Optional(
+          Type.Boolean({
+            description: 'Moves the messages to the dead-letter topic without a further attempt',
+          }),
+        ),
       },
       STRICT,
     ),
+  },
+  release: {
+    summary:
+      'Returns messages that were not attempted: they are available at once, and the delivery is not counted',
+    body: Type.Object({ ...consumerFields, ack_ids: AckIds }, STRICT),
   },
   extend: {
     summary: 'Takes more time for messages',

@@ -1,5 +1,6 @@
 import type { LeaseTerms } from '@sluice/domain'
 import type { AccessKey } from '../entities/access-key.js'
+import type { ConsumerChange } from '../entities/consumer-settings.js'
 import type {
   AckMode,
   ActorType,
@@ -100,6 +101,15 @@ type CommandFields =
       readonly topic: string
       readonly expectedCount?: number
     }
+  /** Hides one message of a partition from all readers. The same command again changes nothing. */
+  | {
+      readonly kind: 'erase-message'
+      readonly at: number
+      readonly groupId: number
+      readonly offset: number
+      /** The first offset that the partition keeps. Erased offsets before it are forgotten. */
+      readonly logStart: number
+    }
   | { readonly kind: 'register-producer'; readonly at: number; readonly topic: string }
   | {
       readonly kind: 'register-consumer'
@@ -130,6 +140,14 @@ type CommandFields =
       readonly id: number
       readonly topic: string
       readonly groupName: string
+    }
+  /** Changes settings of a consumer, which keeps its position. The same command again changes nothing. */
+  | {
+      readonly kind: 'alter-consumer'
+      readonly at: number
+      readonly id: number
+      readonly topic: string
+      readonly change: ConsumerChange
     }
   /** Pauses a consumer, or resumes it. The same command again changes nothing. */
   | {

@@ -64,6 +64,8 @@ export interface PartitionInfo {
   readonly departing: readonly BrokerId[]
   /** Dropped what they had, while others may still count on it: no candidates for the time being. */
   readonly departed: readonly BrokerId[]
+  /** Offsets of dead letters that were removed one by one. Readers see a gap there, as after compaction. */
+  readonly erased?: readonly number[]
   readonly createdAt: number
 }
 
@@ -103,6 +105,8 @@ export interface TopicSettings {
   readonly retentionByKey?: true
   /** Size of a message with its key and headers. Write managers hold messages against it. */
   readonly messageBytesMax?: number
+  /** How long a dedup key counts, in milliseconds. Absent: ten minutes. */
+  readonly dedupWindowMs?: number
   /** What produce calls wait for that do not say it themselves. Absent: `quorum`. */
   readonly acks?: Durability
 }

@@ -20,6 +20,7 @@ import { CLOCKS_SET_LEVEL, DEREGISTRATION_LEVEL } from '../entities/feature-leve
 import type { BalancePlan } from '../plan/plan.js'
 import { createAccessKey, revokeAccessKey } from './access-commands.js'
 import {
+  alterConsumer,
   deregister,
   mark,
   nameConsumer,
@@ -29,6 +30,7 @@ import {
   registerConsumer,
   registerProducer,
 } from './actor-commands.js'
+import { eraseMessage } from './erase-message.js'
 import { addBroker, bootstrap, changeBroker, updateBroker } from './broker-commands.js'
 import type { HealthTable } from './health-table.js'
 import { type MetadataResult, type Outcome, refused } from './outcome.js'
@@ -302,6 +304,8 @@ export class MetadataState {
         return deleteTopic(this.#tables, command)
       case 'add-partition':
         return addPartition(this.#tables, command)
+      case 'erase-message':
+        return eraseMessage(this.#tables, command)
       case 'register-producer':
         return registerProducer(this.#tables, command)
       case 'register-consumer':
@@ -310,6 +314,8 @@ export class MetadataState {
         return deregister(this.#tables, command)
       case 'name-consumer':
         return nameConsumer(this.#tables, command)
+      case 'alter-consumer':
+        return alterConsumer(this.#tables, command)
       case 'pause-consumer':
         return pauseConsumer(this.#tables, command)
       case 'activity':

@@ -8,7 +8,16 @@ export class DeliveryCounts {
   /** As JSON. */
   deliveredBytes = 0
   /** By what their readers said. */
-  readonly settled: Record<Settlement['kind'], number> = { acknowledge: 0, return: 0, extend: 0 }
+  readonly settled: Record<Settlement['kind'], number> = {
+    acknowledge: 0,
+    return: 0,
+    extend: 0,
+    release: 0,
+    reject: 0,
+    park: 0,
+  }
+  /** Messages that were delivered after later ones, in timestamp order. */
+  lateMessages = 0
   /** Messages that were moved to a dead-letter topic. */
   deadLetters = 0
   /** Tries to move one that failed, and are repeated. */
@@ -32,8 +41,13 @@ export class DeliveryCounts {
     )
     metrics.counter(
       'sluice_settled_messages_total',
-      'Messages under lease, by what their readers said: acknowledge, return or extend',
+      'Leased messages by settlement: acknowledge, return (nack), reject (final nack), release or extend',
       () => Object.entries(this.settled).map(([settlement, count]) => [{ settlement }, count]),
+    )
+    metrics.counter(
+      'sluice_late_messages_total',
+      'Messages delivered behind later ones, to consumers that want the order of time',
+      () => this.lateMessages,
     )
     metrics.counter(
       'sluice_dead_letters_total',

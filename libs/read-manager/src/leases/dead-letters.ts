@@ -1,19 +1,13 @@
 import type { MetadataFollower, PartitionClient } from '@sluice/broker-client'
-import type { LeasedPart, Settlement } from '@sluice/contracts'
-import { BrokerError, type RecordData, type StoredRecord, type TopicName } from '@sluice/domain'
+import type { Settlement } from '@sluice/contracts'
+import { BrokerError, type TopicName } from '@sluice/domain'
 import { type Clock, endedWithin, messageOf } from '@sluice/foundation'
-import { type ConsumerInfo, openPartitions, type PartitionInfo, type TopicInfo } from '@sluice/metadata'
+import type { ConsumerInfo, TopicInfo } from '@sluice/metadata'
 import type { Logger } from 'pino'
 import type { DeliveryCounts } from '../consume/delivery-counts.js'
-import { DEAD_LETTER_HEADERS, messageHeaders, originHeader } from './dead-letter-headers.js'
+import { deadLetterMove } from './dead-letter-move.js'
+import type { LeasedMessage } from './leased-message.js'
 import { storeMoved } from './message-mover.js'
-
-/** A message that has failed too often, under lease. */
-export interface DeadLetter {
-  readonly partition: PartitionInfo
-  readonly part: LeasedPart
-  readonly record: StoredRecord
-}
 
 interface DeadLettersParts {
   readonly metadata: Pick<MetadataFollower, 'state' | 'propose'>
@@ -41,61 +35,60 @@ export class DeadLetters {
     this.#parts = parts
   }
 
-  /** Returns at once. @param requestId of the call that has the messages under lease */
-  move(consumer: ConsumerInfo, requestId: string, letters: readonly DeadLetter[]): void {
+  /**
+   * Moves messages of one partition, in order. Moves of different partitions run concurrently. Never rejects.
+   * @param requestId of the request that holds the leases
+   */
+  async move(consumer: ConsumerInfo, requestId: string, letters: readonly LeasedMessage[]): Promise<void> {
     if (letters.length === 0) return
-    const moving = this.#moveAll(consumer, requestId, letters).finally(() => this.#moving.delete(moving))
+    const moving = this.#moveInOrder(consumer, requestId, letters).finally(() => this.#moving.delete(moving))
     this.#moving.add(moving)
+    await moving
   }
 
   async close(): Promise<void> {
     await endedWithin(this.#moving, CLOSE_MS)
   }
 
-  async #moveAll(consumer: ConsumerInfo, requestId: string, letters: readonly DeadLetter[]): Promise<void> {
-    const { counts, logger } = this.#parts
+  /** Each message is settled while the next one is stored. */
+  async #moveInOrder(
+    consumer: ConsumerInfo,
+    requestId: string,
+    letters: readonly LeasedMessage[],
+  ): Promise<void> {
+    const { partitions, counts, logger, timeoutMs } = this.#parts
+    const consumerId = consumer.id
+    const settling: Promise<void>[] = []
     for (const letter of letters) {
-      const { name } = letter.partition
+      const { groupId, name } = letter.partition
       const { offset } = letter.record
+      const facts = { consumerId, partition: name, offset, requestId }
+      const messages = [{ requestId, from: offset, to: offset + 1 }]
       const settle = (settlement: Settlement): Promise<unknown> =>
-        this.#parts.partitions.settle(
-          letter.partition.groupId,
-          { consumerId: consumer.id, settlement, messages: [{ requestId, from: offset, to: offset + 1 }] },
-          { timeoutMs: this.#parts.timeoutMs },
-        )
-      try {
-        const topic = await this.#store(consumer, letter)
-        await settle({ kind: 'acknowledge' })
-        counts.deadLetters++
-        logger.info(
-          { consumerId: consumer.id, partition: name, offset, topic, requestId },
-          'moved a message that kept failing',
-        )
-      } catch (error) {
-        counts.deadLetterFailures++
-        const reason = messageOf(error)
-        logger.warn(
-          { consumerId: consumer.id, partition: name, offset, reason, requestId },
-          'a dead letter was not moved yet',
-        )
-        // Else it comes back when its lease ends.
-        const { error: text } = letter.part
-        await settle({ kind: 'return', afterMs: RETRY_MS, error: text }).catch(() => undefined)
+        partitions.settle(groupId, { consumerId, settlement, messages }, { timeoutMs })
+      const finish = async (stored: Promise<TopicName>): Promise<void> => {
+        try {
+          const topic = await stored
+          await settle({ kind: consumer.leases!.parksDead === true ? 'park' : 'acknowledge' })
+          counts.deadLetters++
+          logger.info({ ...facts, topic }, 'moved a message that kept failing')
+        } catch (error) {
+          counts.deadLetterFailures++
+          logger.warn({ ...facts, reason: messageOf(error) }, 'a dead letter was not moved yet')
+          // If this fails too, the move is retried when the lease expires.
+          await settle({ kind: 'return', afterMs: RETRY_MS, error: letter.part.error }).catch(() => undefined)
+        }
       }
+      const stored = this.#store(consumer, letter)
+      settling.push(finish(stored))
+      await stored.catch(() => undefined)
     }
+    await Promise.all(settling)
   }
 
-  async #store(consumer: ConsumerInfo, letter: DeadLetter): Promise<TopicName> {
+  async #store(consumer: ConsumerInfo, letter: LeasedMessage): Promise<TopicName> {
     const topic = await this.#topicFor(consumer)
-    const { groupId, number } = letter.partition
-    const open = openPartitions(topic)
-    const target = open[(number - 1) % open.length]!
-    await storeMoved(this.#parts, {
-      source: { groupId, offset: letter.record.offset },
-      mover: String(consumer.id),
-      target: target.groupId,
-      record: deadRecord(consumer, letter),
-    })
+    await storeMoved(this.#parts, deadLetterMove(consumer, letter, topic))
     return topic.name
   }
 
@@ -116,33 +109,5 @@ export class DeadLetters {
     const made = metadata.state.topic(name)
     if (made === undefined) throw new BrokerError('TOPIC_NOT_FOUND', `topic ${name} is not here yet`)
     return made
-  }
-}
-
-/** The message as it was, and in headers where it comes from and what became of it. */
-function deadRecord(consumer: ConsumerInfo, { partition, part, record }: DeadLetter): RecordData {
-  // The deliveries since then were to find it dead.
-  const since = part.deliveries - consumer.leases!.deliveriesMax
-  const about = {
-    [DEAD_LETTER_HEADERS.topic]: partition.topic,
-    [DEAD_LETTER_HEADERS.partition]: partition.name,
-    [DEAD_LETTER_HEADERS.offset]: String(record.offset),
-    [DEAD_LETTER_HEADERS.consumer]: String(consumer.id),
-    [DEAD_LETTER_HEADERS.deliveries]: String(part.deliveries - since),
-    [DEAD_LETTER_HEADERS.deliveredAt]: part.deliveredAt
-      .slice(0, -since)
-      .map((ms) => new Date(ms).toISOString())
-      .join(),
-    [DEAD_LETTER_HEADERS.error]: part.error,
-  }
-  return {
-    timestamp: record.timestamp,
-    key: record.key,
-    value: record.value,
-    headers: [
-      ...messageHeaders(record),
-      ...Object.entries(about).map(([key, value]) => ({ key, value: Buffer.from(value) })),
-      originHeader(partition.name),
-    ],
   }
 }

@@ -1,11 +1,10 @@
 import { randomBytes } from 'node:crypto'
-import type { ActivityReporter, PartitionClient } from '@sluice/broker-client'
-import type { Clock } from '@sluice/foundation'
-import { delay } from '@sluice/foundation'
-import type { ConsumerInfo } from '@sluice/metadata'
+import type { ActivityReporter, MetadataFollower, PartitionClient } from '@sluice/broker-client'
+import { type Clock, delay } from '@sluice/foundation'
+import { type ConsumerInfo, DELIVERY_STATES_LEVEL } from '@sluice/metadata'
 import { CallerWatch } from '../consume/caller.js'
-import type { Consumed, ConsumeService } from '../consume/consume-service.js'
-import type { NewMessages } from '../consume/new-messages.js'
+import type { Consumed, ConsumeService } from '../consume-service.js'
+import type { LongPoll } from '../consume/long-poll.js'
 import type { ConsumerDirectory, ConsumerIdentity } from '../consumer-directory.js'
 import type { MemberPartitions } from '../leases/member-partitions.js'
 import { namedEvent, openEvents, SILENCE } from './server-events.js'
@@ -15,9 +14,10 @@ import { UnsettledMessages } from './unsettled-messages.js'
 
 export interface LeasedStreamParts {
   readonly directory: ConsumerDirectory
+  readonly metadata: Pick<MetadataFollower, 'state'>
   readonly partitions: Pick<PartitionClient, 'held' | 'settle'>
   readonly consumeService: Pick<ConsumeService, 'consume' | 'undelivered'>
-  readonly newMessages: NewMessages
+  readonly longPoll: LongPoll
   readonly members: Pick<MemberPartitions, 'readBy'>
   readonly activity: Pick<ActivityReporter, 'seen'>
   readonly clock: Clock
@@ -67,16 +67,17 @@ export class LeasedStream {
 
   /** @throws BrokerError when the consumer can be given no more messages */
   async run(): Promise<void> {
-    const { newMessages } = this.#parts
+    const { longPoll, metadata } = this.#parts
     try {
-      while (!this.#client.gone && !newMessages.isStopped && !this.#unsettled.hasExpired) {
+      while (!this.#client.gone && !longPoll.isStopped && !this.#unsettled.hasExpired) {
         if (this.#room > 0) await this.#sendNext(this.#room)
         else await this.#awaitRoom()
         this.#caller.forget()
       }
       if (this.#unsettled.hasExpired) await this.#client.write(namedEvent('expired', EXPIRED))
     } finally {
-      if (this.#client.gone && (await this.#client.saidGoodbye?.()) === true) await this.#unsettled.giveBack()
+      if (this.#client.gone && (await this.#client.saidGoodbye?.()) === true)
+        await this.#unsettled.release(metadata.state.settings.featureLevel >= DELIVERY_STATES_LEVEL)
       await this.#unsettled.close()
     }
   }
@@ -97,8 +98,8 @@ export class LeasedStream {
       await delay(RETRY_MS)
       return
     }
-    const { messages, skipped, receipt, given } = consumed
-    const hasLast = given?.hasLast === true
+    const { consumer, messages, skipped, receipt, leased } = consumed
+    const hasLast = leased!.hasLast
     const isTooMany = hasLast && this.#unsettled.count + messages.count > 1
     if (this.#client.gone || this.#unsettled.hasExpired || isTooMany) {
       consumeService.undelivered(receipt)
@@ -111,12 +112,14 @@ export class LeasedStream {
       return
     }
     this.#isAlone = hasLast
-    this.#unsettled.add(requestId, given!.counts)
-    await this.#write(Buffer.concat([openEvents(messages.each), END]))
+    this.#unsettled.add(requestId, leased!.counts)
+    const end = Buffer.from(`,"lease_ms":${consumer.leases!.leaseMs}}`)
+    const events = messages.each.map((message) => Buffer.concat([message.subarray(0, -1), end]))
+    await this.#write(Buffer.concat([openEvents(events), END]))
   }
 
   async #awaitRoom(): Promise<void> {
-    const { directory, activity, members, newMessages, clock } = this.#parts
+    const { directory, activity, members, longPoll, clock } = this.#parts
     const { identity, member } = this.#request
     const consumer: ConsumerInfo = await directory.reader(identity)
     activity.seen('consumer', consumer.id)
@@ -124,7 +127,7 @@ export class LeasedStream {
     if (member !== undefined) await members.readBy(consumer, member).catch(checkPasses)
     const caller = new CallerWatch(this.#caller, clock)
     const timeoutMs = member === undefined ? SILENCE_MS : SHOW_MS
-    await newMessages.wait(consumer, (wake) => this.#watchRoom(wake), { timeoutMs, caller })
+    await longPoll.wait(consumer, (wake) => [this.#watchRoom(wake)], { timeoutMs, caller })
     await this.#breakSilence()
   }
 

@@ -1,5 +1,4 @@
 import { createHash, randomBytes } from 'node:crypto'
-import { callerOf } from '@sluice/access'
 import { type MessageInput, readCallFacts } from '@sluice/contracts'
 import type { ProducerId, RecordData } from '@sluice/domain'
 import type { FastifyRequest } from 'fastify'
@@ -24,16 +23,6 @@ export function callIdentityOf({ headers }: Pick<FastifyRequest, 'headers'>): Ca
   return { requestId, isClients: isClientsId, isRetry: isRetry && !isClientsId }
 }
 
-/**
- * How the audit trail names who asked for a change: by the id of the call, which logs and the answer have too, and by the key,
- * where there is access control.
- */
-export function askerOf(request: Pick<FastifyRequest, 'headers' | 'raw'>): string {
-  const call = `request ${callIdentityOf(request).requestId}`
-  const caller = callerOf(request)
-  return caller === undefined ? call : `${caller.name}, ${call}`
-}
-
 /** The id of a message that has one of its own: the producer's, whatever call it comes with. */
 export function ownRunId(producerId: ProducerId, messageId: string): string {
   return digest(`m/${producerId}/`, messageId)
@@ -44,8 +33,13 @@ export function ownRunId(producerId: ProducerId, messageId: string): string {
  * that uses one request id for different calls has each of them stored.
  */
 export function messageRunId(requestId: string, place: number, message: MessageInput): string {
-  const { value, key, headers } = message
-  return digest(`c/${requestId}/${place}/`, key ?? '', '/', value, JSON.stringify(headers ?? {}))
+  const { value, key, headers, dedupKey = '' } = message
+  return digest(`c/${requestId}/${place}/`, key ?? '', '/', value, JSON.stringify(headers ?? {}), dedupKey)
+}
+
+/** What partitions store of a dedup key. */
+export function dedupKeyHash(dedupKey: string): string {
+  return digest('d/', dedupKey)
 }
 
 /**

@@ -1,0 +1,97 @@
+import type { ServerResponse } from 'node:http'
+import type { Delivery, History } from './history.js'
+
+interface Fetched {
+  readonly messages?: readonly { message: string; ack_id: string; delivery_count: number }[]
+  readonly skipped?: Readonly<Record<string, number>>
+}
+
+/** The network of one worker. It records the deliveries that a cut puts at risk. */
+export class Link {
+  readonly id: number
+  readonly #history: () => History
+  readonly #responses = new Set<ServerResponse>()
+  /** By ack id. */
+  readonly #unsettled = new Map<string, Delivery>()
+  /** By partition: deleted messages in responses that were sent to the worker, and that it has not reported yet. */
+  readonly #skippedInTransit = new Map<string, number>()
+  #openCuts = 0
+  #cutCount = 0
+
+  /** @param history returns that of the current round */
+  constructor(id: number, history: () => History) {
+    this.id = id
+    this.#history = history
+  }
+
+  get isCut(): boolean {
+    return this.#openCuts > 0
+  }
+
+  /** Drops the requests in flight, and all new ones until `restore`. */
+  cut(): void {
+    this.#openCuts++
+    this.#cutCount++
+    for (const delivery of this.#unsettled.values()) delivery.wasCut = true
+    for (const response of this.#responses) response.destroy()
+    this.#excuseSkipped()
+  }
+
+  restore(): void {
+    this.#openCuts--
+  }
+
+  noteStall(): void {
+    for (const delivery of this.#unsettled.values()) delivery.wasStalled = true
+  }
+
+  /** Tracks a request in flight. @returns a function that tells whether a cut has dropped it */
+  carry(response: ServerResponse): () => boolean {
+    const cutCount = this.#cutCount
+    this.#responses.add(response)
+    response.once('close', () => this.#responses.delete(response))
+    return () => this.#cutCount > cutCount
+  }
+
+  noteFetched({ messages = [], skipped = {} }: Fetched, isDropped: boolean): void {
+    const history = this.#history()
+    for (const { message, ack_id: ackId, delivery_count: deliveryCount } of messages) {
+      const delivery = {
+        id: Number(message),
+        worker: this.id,
+        deliveryCount,
+        isSettled: false,
+        wasCut: isDropped,
+        wasStalled: false,
+      }
+      history.deliveries.push(delivery)
+      this.#unsettled.set(ackId, delivery)
+    }
+    for (const [partition, count] of Object.entries(skipped))
+      this.#skippedInTransit.set(partition, (this.#skippedInTransit.get(partition) ?? 0) + count)
+    if (isDropped) this.#excuseSkipped()
+  }
+
+  /** The worker's `onSkipped`. */
+  noteSkipped(partition: string, count: number): void {
+    this.#skippedInTransit.delete(partition)
+    this.#history().addSkipped(partition, count)
+  }
+
+  noteSettled(ackIds: readonly string[], response: Readonly<Record<string, unknown>>): void {
+    if (response['status'] !== 'success' && response['code'] !== 'LEASE_EXPIRED') return
+    const expired = new Set(response['code'] === 'LEASE_EXPIRED' ? (response['ack_ids'] as string[]) : [])
+    for (const ackId of ackIds) {
+      const delivery = this.#unsettled.get(ackId)
+      if (delivery === undefined || expired.has(ackId)) continue
+      delivery.isSettled = true
+      this.#unsettled.delete(ackId)
+    }
+  }
+
+  /** A fault destroys the responses that the worker has not read yet. */
+  #excuseSkipped(): void {
+    for (const [partition, count] of this.#skippedInTransit) this.#history().addSkipped(partition, count)
+    this.#skippedInTransit.clear()
+  }
+}

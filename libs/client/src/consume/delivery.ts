@@ -1,0 +1,80 @@
+import type { NackOptions } from './message.js'
+import { type MessageDelivery, type MessageFields, ReceivedMessage } from './received-message.js'
+
+/**
+ * ```
+ * prefetched ──▶ running ──▶ acked | nacked | lost
+ *      └────────────┴──────▶ released
+ * ```
+ * Only `running` is an attempt. The lease is extended while a delivery is `prefetched` or `running`, and never afterwards.
+ */
+type DeliveryState = 'prefetched' | 'running' | 'acked' | 'nacked' | 'released' | 'lost'
+
+/** Carries out the methods of a message. */
+export interface DeliveryOwner {
+  readonly topic: string
+  ack(delivery: Delivery): void
+  nack(delivery: Delivery, options: NackOptions): void
+  release(delivery: Delivery): void
+  extend(delivery: Delivery, leaseMs: number | undefined): Promise<void>
+}
+
+/** One delivery of one message to this process. */
+export class Delivery implements MessageDelivery {
+  state: DeliveryState = 'prefetched'
+  readonly message: ReceivedMessage
+  readonly ackId: string | undefined
+  /** It must run alone, because a crash of the process would dead-letter it. */
+  readonly isLastAttempt: boolean
+  /** When the lease may expire, in monotonic milliseconds. */
+  expiresAt = Number.POSITIVE_INFINITY
+  /** The extension request in flight. It never rejects. */
+  extension: Promise<void> | undefined
+  wasStarted = false
+  /** An earlier message of its batch and partition failed, so it must be handled again after that one. */
+  followsFailure = false
+  readonly #owner: DeliveryOwner
+  /** Created on first use, because most handlers never read the signal. */
+  #controller: AbortController | undefined
+
+  constructor(owner: DeliveryOwner, fields: MessageFields, isLastAttempt: boolean) {
+    this.#owner = owner
+    this.ackId = fields.ack_id
+    this.isLastAttempt = isLastAttempt
+    this.message = new ReceivedMessage(fields, this)
+  }
+
+  get topic(): string {
+    return this.#owner.topic
+  }
+
+  get signal(): AbortSignal {
+    return (this.#controller ??= new AbortController()).signal
+  }
+
+  /** Whether user code has read the signal. */
+  get isWatched(): boolean {
+    return this.#controller !== undefined
+  }
+
+  ack(): void {
+    this.#owner.ack(this)
+  }
+
+  nack(options: NackOptions): void {
+    this.#owner.nack(this, options)
+  }
+
+  release(): void {
+    this.#owner.release(this)
+  }
+
+  extend(leaseMs: number | undefined): Promise<void> {
+    return this.#owner.extend(this, leaseMs)
+  }
+
+  abort(reason: Error): void {
+    this.#controller ??= new AbortController()
+    this.#controller.abort(reason)
+  }
+}

@@ -1,0 +1,111 @@
+import { type CallOptions, newKey } from '../calls/cluster-calls.js'
+import { SluiceError } from '../sluice-error.js'
+import { lagOf } from './consumer-identity.js'
+import { postWithNewerFields } from './newer-fields.js'
+import type { MessageFields } from './received-message.js'
+import { cleanupOptions, type Registration } from './registration.js'
+
+/** Messages that retention deleted before they were handled, by partition. */
+export type Skipped = Readonly<Record<string, number>>
+
+/** A response of POST /consumer/consume. */
+export interface Fetched {
+  readonly messages: readonly MessageFields[]
+  readonly skipped?: Skipped
+  /** The next message is a last attempt, and the request or the response had other messages. */
+  readonly last_attempt_waits?: boolean
+  readonly lease_ms?: number
+  /** Messages are waiting in the window of `order: 'time'`. */
+  readonly held?: boolean
+  readonly paused?: boolean
+}
+
+/**
+ * How long a consumer without leases retries a fetch, in milliseconds. After ten minutes the cluster would have forgotten the
+ * request, and would skip the messages of a lost response.
+ */
+const RETRY_MS = 300_000
+const NOTHING: Fetched = { messages: [] }
+
+/** Sends the requests by which a consumer gets messages, one at a time. */
+export class Fetcher {
+  readonly #registration: Registration
+  readonly #stopping = new AbortController()
+  readonly #onFailure: (error: SluiceError) => void
+  #previousLag: number | undefined
+
+  /** @param onSkipped called when a failed request reports deleted messages, which its retry does not report again */
+  constructor(registration: Registration, onSkipped: (skipped: Skipped | undefined) => void) {
+    this.#registration = registration
+    this.#onFailure = ({ answer }) => onSkipped(answer['skipped'] as Skipped | undefined)
+  }
+
+  /** Ends the request in flight. It may still return messages, which the caller has to release. */
+  stop(): void {
+    this.#stopping.abort()
+  }
+
+  /** @param holding the fields that keep a last attempt from a consumer that holds messages. @throws SluiceError */
+  async fetch(countMax: number, waitMs: number, holding: object): Promise<Fetched> {
+    const { member, leases } = this.#registration
+    const { signal } = this.#stopping
+    const fields = { member, max_messages: countMax, wait_ms: waitMs }
+    const deadline = leases === undefined ? performance.now() + RETRY_MS : Number.POSITIVE_INFINITY
+    const idempotencyKey = newKey()
+    try {
+      return await this.#consume(fields, holding, { deadline, waitMs, signal, idempotencyKey })
+    } catch (error) {
+      if (signal.aborted) return this.#recall(idempotencyKey)
+      throw error
+    }
+  }
+
+  /**
+   * Whether every message has been delivered, or the consumer is paused. Ask after a fetch that returned nothing.
+   * @throws SluiceError
+   */
+  async isDrained({ held, paused }: Fetched): Promise<boolean> {
+    if (paused === true) return true
+    if (held === true) return false
+    const { calls, identity, timeoutMs } = this.#registration
+    const options = { deadline: performance.now() + timeoutMs, signal: this.#stopping.signal }
+    const { undelivered, parked = 0, leased, backing_off, partitions } = await lagOf(calls, identity, options)
+    // A second look tells a blocked group from one that received a message after the fetch.
+    const isBlocked = parked > 0 && undelivered !== 0 && leased === 0 && backing_off === 0
+    if (isBlocked && undelivered === this.#previousLag)
+      throw new SluiceError(
+        'GROUP_BLOCKED',
+        `${undelivered} messages of ${identity.topic_name} wait for ${parked} dead letters. Redrive or discard those.`,
+        { retriable: false, outcome: 'no' },
+      )
+    if (undelivered !== undefined) this.#previousLag = isBlocked ? undelivered : undefined
+    if (undelivered !== undefined) return undelivered === 0
+    // An older cluster's lag includes what other members hold, so it counts as drained once it stops changing.
+    const lag = partitions.reduce((sum, partition) => sum + partition.lag, 0)
+    const isSteady = lag === this.#previousLag
+    this.#previousLag = lag
+    return lag === 0 || isSteady
+  }
+
+  /**
+   * The response to an aborted fetch may already have been on its way, and its leases would expire as attempts. A retry with the
+   * same key makes the cluster take them back.
+   */
+  async #recall(idempotencyKey: string): Promise<Fetched> {
+    const { member, isGroup, leases } = this.#registration
+    if (!isGroup || leases?.isLegacy !== false) return NOTHING
+    const fields = { member, max_messages: 1, wait_ms: 0 }
+    return this.#consume(fields, { has_others: true }, { ...cleanupOptions(), idempotencyKey }).catch(
+      () => NOTHING,
+    )
+  }
+
+  async #consume(fields: object, newer: object, options: CallOptions): Promise<Fetched> {
+    const body = { fields, newer }
+    const answer = await postWithNewerFields(this.#registration, 'consumer/consume', body, {
+      ...options,
+      onFailure: this.#onFailure,
+    })
+    return answer as unknown as Fetched
+  }
+}

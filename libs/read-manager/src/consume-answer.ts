@@ -1,0 +1,35 @@
+import type { ConsumeRequest } from '@sluice/contracts'
+import { BrokerError } from '@sluice/domain'
+import type { Consumed } from './consume-service.js'
+
+/**
+ * The body of an answer with messages: a list when the call named how many it wants at most, else one message.
+ * @throws BrokerError NO_MESSAGES when one message was asked for and there is none
+ */
+export function consumeAnswer(
+  request: ConsumeRequest,
+  { consumer, messages, skipped, heldMs, leased }: Consumed,
+): Buffer {
+  const { count } = messages
+  const { isPaused = false, leases } = consumer
+  const lost = skipped.size === 0 ? '' : `,"skipped":${JSON.stringify(Object.fromEntries(skipped))}`
+  const lease = leases === undefined ? '' : `,"lease_ms":${leases.leaseMs}`
+  const waits = leased?.lastWaits === true ? ',"last_attempt_waits":true' : ''
+  if (request.messagesMax !== undefined)
+    return messages.finishList(
+      `{"status":"success","count":${count},"messages":[`,
+      `]${lease}${lost}${waits}${heldMs === undefined ? '' : ',"held":true'}${isPaused ? ',"paused":true' : ''}}`,
+    )
+  if (count === 0)
+    throw new BrokerError(
+      'NO_MESSAGES',
+      isPaused
+        ? `consumer ${request.consumerId} is paused`
+        : heldMs === undefined
+          ? `nothing left in topic ${request.topic} for consumer ${request.consumerId}`
+          : `the next message for consumer ${request.consumerId} waits ${heldMs} ms for earlier ones: ask with wait_ms`,
+      skipped.size === 0 ? {} : { skipped: Object.fromEntries(skipped) },
+    )
+  // The fields of the message stand beside the status.
+  return messages.finishFields('{"status":"success",', `${lease}${lost}}`)
+}

@@ -1,0 +1,54 @@
+import { type AccessControl, admitRelayedCall } from '@sluice/access'
+import { decodeReceipt, encodeReceipt, parseConsumeRequest } from '@sluice/contracts'
+import { type RelayHandler, RelayServer, type RelayServerOptions } from '@sluice/relay'
+import { type HttpServiceOptions, relayedCalls, strangerLog } from '@sluice/service'
+import { consumeAnswer } from './consume-answer.js'
+import type { ConsumeService } from './consume-service.js'
+
+/** Consume calls that load balancers relay, with the same answers as over HTTP. */
+export function relayedConsume(
+  parts: Pick<RelayServerOptions, 'nodeId' | 'credentials'> & {
+    readonly consumeService: ConsumeService
+    readonly service: HttpServiceOptions
+    readonly access: AccessControl
+  },
+): RelayServer {
+  const { nodeId, credentials, consumeService, service, access } = parts
+  const handle: RelayHandler = relayedCalls(
+    new Map([
+      [
+        '/consumer/consume',
+        async (input, { requestId, isRetry, tryNumber }, caller) => {
+          const call = parseConsumeRequest(input)
+          const delivery = await consumeService.consume({
+            consumerId: call.consumerId,
+            topic: call.topic,
+            topicField: call.topicField,
+            member: call.member,
+            hasOthers: call.hasOthers,
+            defersLast: call.defersLast,
+            waitMs: call.waitMs,
+            messagesMax: call.messagesMax ?? 1,
+            requestId,
+            isRetry,
+            tryNumber,
+            caller,
+          })
+          const body = consumeAnswer(call, delivery)
+          const { receipt } = delivery
+          return receipt === undefined ? { body } : { body, receipt: encodeReceipt(receipt) }
+        },
+      ],
+    ]),
+    service,
+    (call, answerHeaders) => admitRelayedCall(access, call, answerHeaders),
+  )
+  return new RelayServer({
+    nodeId,
+    credentials,
+    handle,
+    undelivered: (receipt) => consumeService.undelivered(decodeReceipt(receipt)),
+    onManagerCount: (count) => access.limits.shareAmong(count),
+    onUntrusted: strangerLog(service.logger),
+  })
+}

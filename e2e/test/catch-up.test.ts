@@ -11,7 +11,7 @@ const MIB = 1024 * 1024
 const MESSAGE = 'x'.repeat(4000)
 const MESSAGES_A_CALL = 20
 const CALLS_AT_ONCE = 10
-/** Slow enough that a broker can be killed twice in the middle of 32 MB. */
+/** Slow enough that a broker can be killed twice during a 32 MB copy. */
 const COPY_BYTES_PER_SECOND = 8 * MIB
 
 let cluster: LocalCluster

@@ -119,7 +119,7 @@ test('each partition is read in order by one member, while members come, leave, 
         throw new Error('no paper')
       }
       const list = handled.get(partition) ?? []
-      // A message may come again when a machine stops for longer than its lease, but none before those ahead of it.
+      // A message may be redelivered when a machine stalls for longer than its lease, but never before an earlier one.
       const next = Math.max(-1, ...list.map((one) => one.offset)) + 1
       if (offset > next) skippedAhead.push(`${place} came before ${next}`)
       if (offset === next) doneCount++

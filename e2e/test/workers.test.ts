@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals'
 import { runWorkers } from '../src/workers.js'
 
-test('workers that share a topic do every message, in any order or in that of their keys, whoever dies; what fails is a dead letter', async () => {
+test('workers that share a topic handle every message, in any order or key order, while processes die; failures become dead letters', async () => {
   const results = await runWorkers({
     messages: 1500,
     workers: 12,

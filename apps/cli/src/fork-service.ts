@@ -5,7 +5,7 @@ import { LineSplitter } from './line-splitter.js'
 import { ALLOCATOR, nodeArguments } from './process-settings.js'
 
 /**
- * Runs a service as a child process. It is forked with a channel, on whose end ('disconnect') it stops by itself, so that it
+ * Runs a service as a child process. It is forked with a channel, on whose end ('disconnect') it stops automatically, so that it
  * does not outlive this process; and into a process group of its own, so that Ctrl-C reaches this process alone, which then
  * stops the children in order.
  */

@@ -53,7 +53,7 @@ export type Action =
     }
   | { readonly kind: 'seek' | 'redrive' | 'retention' }
 
-/** A round ends when the group has no message left, and is checked by itself. */
+/** A round ends when the group has no lag, and is checked separately. */
 export interface Round {
   /** Replaces the workers that have ended. */
   readonly worker: WorkerPlan

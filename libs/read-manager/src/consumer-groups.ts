@@ -142,7 +142,7 @@ export class ConsumerGroups {
     )
   }
 
-  /** The consumer gets its name last: whoever finds it finds it where it is to start. */
+  /** Names the consumer last, so that a member finds it only once it is at its start position. */
   async #found(registration: GroupRegistration): Promise<ConsumerInfo> {
     const { topic, groupName } = registration
     const { featureLevel } = this.#metadata.state.settings

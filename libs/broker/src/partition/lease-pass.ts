@@ -227,7 +227,7 @@ export class LeasePass {
     this.#fences.pass(this.#replica.info.groupId, this.#request)
     const leases = this.#replica.projection().leases(consumerId, this.#replica.appendTime)
     if (leases.countHeldBy(requestId) !== this.#leased.count)
-      throw new BrokerError('MANAGER_UNAVAILABLE', 'this consume call is answered elsewhere', {
+      throw new BrokerError('MANAGER_UNAVAILABLE', 'A retry of this consume request has taken over.', {
         component: 'read-manager',
         outcome: 'no',
       })

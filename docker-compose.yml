@@ -9,7 +9,7 @@
 name: sluice
 
 # Certificates and other files that settings name: the folder is the same beside this file and in the containers, so that
-# SLUICE_TLS_CERT_FILE=certificates/cert.pem means one file for both. docs/network-security.md says which there are.
+# SLUICE_TLS_CERT_FILE=certificates/cert.pem means one file for both. docs/operating/network-security.md says which there are.
 x-certificates: &certificates ./certificates:/sluice/certificates:ro
 
 # Each service builds the image under its own name; all but the first build come from the cache.

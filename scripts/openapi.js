@@ -1,5 +1,5 @@
 /**
- * Writes what the documents say of the API from the code: docs/openapi.json, and the table of error codes in docs/api.md.
+ * Writes what the documents say of the API from the code: docs/openapi.json, and the table of error codes in docs/guides/http.md.
  * With `--check` it writes nothing, and fails when one of them is out of date.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -12,7 +12,7 @@ const TABLE = /(?<=<!-- error codes: written by `npm run openapi` -->\n).*?(?=<!
 const isCheck = process.argv.includes('--check')
 const { version } = JSON.parse(read('package.json'))
 update('docs/openapi.json', `${JSON.stringify(openApiDocument(version), undefined, 2)}\n`)
-update('docs/api.md', await withErrorCodes('docs/api.md'))
+update('docs/guides/http.md', await withErrorCodes('docs/guides/http.md'))
 
 async function withErrorCodes(path) {
   const text = read(path)

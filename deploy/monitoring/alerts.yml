@@ -1,4 +1,4 @@
-# What an operator acts on. docs/monitoring.md says what to do about each.
+# What an operator acts on. docs/operating/monitoring.md says what to do about each.
 groups:
   - name: sluice
     rules:

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Sets three hosts up by the words and settings of docs/operations.md, loses one while messages are published, and checks
+# Sets three hosts up by the words and settings of docs/operating/operations.md, loses one while messages are published, and checks
 # that none is lost. The hosts are network namespaces with file systems of their own for settings and data.
 #
 # Needs Linux, root, iproute2 and Debian's PostgreSQL. Changes nothing outside its own namespaces and folder, apart from a
@@ -44,7 +44,7 @@ npm install --silent --global --prefix "$work/global" "$work"/sluice-*.tgz
 node - "$root" "$work" <<'NODE'
 const { mkdirSync, readFileSync, writeFileSync } = require('node:fs')
 const [root, work] = process.argv.slice(2)
-const page = readFileSync(`${root}/docs/operations.md`, 'utf8')
+const page = readFileSync(`${root}/docs/operating/operations.md`, 'utf8')
 const [cluster, host] = [...page.matchAll(/```ini\n(.*?)```/gs)].map(([, text]) => text)
 for (const i of [1, 2, 3]) {
   for (const folder of ['etc', 'lib', 'socket', 'databases']) mkdirSync(`${work}/${i}/${folder}`, { recursive: true })

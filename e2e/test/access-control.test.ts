@@ -261,7 +261,7 @@ test('the commands use the key file of the data directory, or the key that they 
 })
 
 test('the commands of the page about security do what it says', async () => {
-  const commands = examplesOf('docs/security.md')
+  const commands = examplesOf('docs/operating/security.md')
     .filter(({ language }) => language === 'sh')
     .flatMap(commandsOf)
     .filter((command) => !command.includes('sluice start'))

@@ -213,7 +213,9 @@ test('every command is in a block that names its language', () => {
 })
 
 test('the commands in the tables of the command line take what they are given there', async () => {
-  const commands = ['docs/command-line.md', 'docs/command-line-operators.md'].flatMap(inlineCommandsOf)
+  const commands = ['docs/guides/command-line.md', 'docs/operating/command-line-operators.md'].flatMap(
+    inlineCommandsOf,
+  )
   expect(commands.length).toBeGreaterThan(10)
   const problems = await twoAtATime(commands, async (command) => {
     const { url, requestCount, close } = await rejectingCluster()

@@ -170,7 +170,7 @@ function documented(
   command: string,
   changes: readonly (readonly [from: RegExp | string, to: string])[],
 ): readonly string[] {
-  const commands = examplesOf('docs/recovery.md').flatMap(commandsOf)
+  const commands = examplesOf('docs/operating/recovery.md').flatMap(commandsOf)
   const found = commands.find((one) => one.startsWith(`npx sluice ${command}`))
   if (found === undefined) throw new Error(`${command} is not in the manual`)
   const changed = changes.reduce((text, [from, to]) => text.replace(from, to), found)

@@ -39,7 +39,7 @@ describe('the steps from a new cluster to one that has lost two brokers', () => 
       expect(named.length).toBeGreaterThan(10)
       expect({ file, unknown: named.filter((name) => !known.has(name)) }).toEqual({ file, unknown: [] })
     }
-    expect(namedIn('docs/monitoring.md')).toEqual([...known].sort())
+    expect(namedIn('docs/operating/monitoring.md')).toEqual([...known].sort())
 
     const [group] = (await (await fetch(`http://127.0.0.1:${cluster.port}/metrics/targets`)).json()) as {
       targets: string[]

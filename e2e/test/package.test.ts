@@ -169,7 +169,7 @@ test('every link of the installed README leads to an installed file', () => {
   const links = [
     ...readFileSync(path.join(installed, 'README.md'), 'utf8').matchAll(/\]\((?!https?:)([^)#]+)/g),
   ].map(([, link]) => link!)
-  expect(links).toContain('docs/client.md')
+  expect(links).toContain('docs/guides/client.md')
   expect(links.filter((link) => !existsSync(path.join(installed, link)))).toEqual([])
 })
 

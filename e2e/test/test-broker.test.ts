@@ -24,14 +24,14 @@ beforeAll(async () => {
   symlinkSync(path.join(ROOT, 'node_modules/vitest'), path.join(project, 'node_modules/vitest'))
 }, 600_000)
 
-describe('the example of docs/testing.md passes under', () => {
+describe('the example of docs/guides/testing.md passes under', () => {
   const jest = path.join(ROOT, 'node_modules/jest/bin/jest.js')
   test.each([
     ['node:test', 'mjs', ['--test', '--test-reporter=tap'], '# pass 1\n'],
     ['Jest', 'cjs', [jest, '--json'], '"numPassedTests":1,'],
     ['Vitest', 'ts', ['node_modules/vitest/vitest.mjs', 'run', '--reporter=json'], '"numPassedTests":1,'],
   ])('%s', async (_runner, language, args, passed) => {
-    const { text } = examplesOf('docs/testing.md').find((example) => example.language === language)!
+    const { text } = examplesOf('docs/guides/testing.md').find((example) => example.language === language)!
     const file = /^\/\/ ([\w.]+),/.exec(text)![1]!
     writeFileSync(path.join(project, file), text)
     expect(await run(project, process.execPath, ...args, file)).toContain(passed)

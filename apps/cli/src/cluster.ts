@@ -226,7 +226,7 @@ export class Cluster implements ProcessListener {
       if (same.every((other) => this.#failed.has(other))) throw error
       const others =
         kind === 'broker'
-          ? 'The others go on if they are a majority; if too many are lost for good, see docs/recovery.md'
+          ? 'The others go on if they are a majority; if too many are lost for good, see docs/operating/recovery.md'
           : 'The others of its kind serve meanwhile'
       this.#parts.terminal.notice(`${name} cannot start, as its lines above say. ${others}`)
       one.keepTrying()

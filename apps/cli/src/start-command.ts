@@ -309,7 +309,9 @@ function describe({ settings, terminal, baseEnv }: StartParts, paths: DataPaths,
     `Sluice is ready: ${address}`,
     ...others.map((port) => `           and at: ${httpAddress(settings.host, port)}`),
     '',
-    ...(adminKeyOf(paths, baseEnv) === undefined ? calls : ['Calls take a key: see docs/security.md', '']),
+    ...(adminKeyOf(paths, baseEnv) === undefined
+      ? calls
+      : ['Calls take a key: see docs/operating/security.md', '']),
     `data  ${paths.directory}`,
     `pages ${address}/console`,
     ...(existsSync(paths.adminKey) ? [`key   ${paths.adminKey}, which may do everything`] : []),

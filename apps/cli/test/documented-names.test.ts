@@ -77,7 +77,9 @@ const OF_OPENTELEMETRY = /^OTEL_/
 
 test('every setting and error code that a page names exists', () => {
   const settings = readFileSync(join(root, '.env.example'), 'utf8').matchAll(/^#?([A-Z][A-Z\d_]*)=/gm)
-  const codes = readFileSync(join(root, 'docs/api.md'), 'utf8').matchAll(/^\| `([A-Z_]+)` +\| \d{3} /gm)
+  const codes = readFileSync(join(root, 'docs/guides/http.md'), 'utf8').matchAll(
+    /^\| `([A-Z_]+)` +\| \d{3} /gm,
+  )
   const ofLibrary = [
     'libs/client/src/sluice-error.ts',
     'apps/cli/src/test-broker/test-broker-error.ts',

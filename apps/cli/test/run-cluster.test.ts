@@ -179,7 +179,7 @@ describe('a cluster', () => {
     running = runCluster(given, stop.signal, () => undefined)
     await until(() => world.printed.split('Sluice is ready').length === 3, 20_000)
     expect(world.printed).toContain('broker-2 cannot start')
-    expect(world.printed).toContain('docs/recovery.md')
+    expect(world.printed).toContain('docs/operating/recovery.md')
     world.order('broker-2', '')
     await until(() => world.printed.includes('broker-2 serves again'), 20_000)
     stop.abort()

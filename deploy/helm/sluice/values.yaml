@@ -7,11 +7,11 @@ image:
 # 32 hex digits, such as those of `openssl rand -hex 16`: one cluster has one id, for good.
 clusterId: ''
 
-# A secret with the keys `cluster-secret` and `admin-key`. docs/security.md says what they are.
+# A secret with the keys `cluster-secret` and `admin-key`. docs/operating/security.md says what they are.
 secretName: sluice
 
 # A secret with `tls.crt`, `tls.key` and `ca.crt`, such as cert-manager makes: TLS for clients and between processes.
-# docs/operations.md lists the names that the certificate needs.
+# docs/operating/operations.md lists the names that the certificate needs.
 tls:
   secretName: ''
 

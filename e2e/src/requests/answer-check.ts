@@ -66,7 +66,7 @@ function responseOf({ responses }: Operation, status: number): Operation['respon
   return responses[status] ?? (status >= 400 ? responses['default'] : undefined)
 }
 
-/** As the table of error codes in docs/api.md has it. */
+/** As the table of error codes in docs/guides/http.md has it. */
 function statusOf(code: unknown): number | undefined {
   return isErrorCode(code) ? PROBLEMS[code].status : undefined
 }

@@ -1,4 +1,4 @@
-/** Codes of the HTTP API; `docs/api.md` says what each one means. */
+/** Codes of the HTTP API; `docs/guides/http.md` says what each one means. */
 export const API_ERROR_CODES = [
   'INVALID_REQUEST',
   'MALFORMED_JSON',

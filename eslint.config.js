@@ -15,6 +15,17 @@ export default tseslint.config(
   { ignores: ['**/dist/**', '**/node_modules/**', '.sluice/**', '**/*.cjs'] },
   eslint.configs.recommended,
   {
+    rules: {
+      'no-restricted-syntax': [
+        'error',
+        {
+          selector: 'ObjectExpression > SpreadElement > ObjectExpression, SpreadElement > ArrayExpression',
+          message: 'Write the members in place, and let the formatter break the line.',
+        },
+      ],
+    },
+  },
+  {
     files: ['**/*.{ts,tsx}'],
     extends: [tseslint.configs.strictTypeChecked],
     languageOptions: {

@@ -4,9 +4,28 @@ import { TestEnvironment } from 'jest-environment-node'
 
 /** Those of the language that hot loops use, and that neither tests nor fake timers replace. */
 const GLOBALS = [
-  ...['Array', 'ArrayBuffer', 'BigInt', 'Boolean', 'Buffer', 'DataView', 'Error', 'JSON', 'Map', 'Math'],
-  ...['Number', 'Object', 'Promise', 'Reflect', 'Set', 'String', 'Symbol'],
-  ...['Float64Array', 'Int32Array', 'Uint8Array', 'Uint16Array', 'Uint32Array'],
+  'Array',
+  'ArrayBuffer',
+  'BigInt',
+  'Boolean',
+  'Buffer',
+  'DataView',
+  'Error',
+  'JSON',
+  'Map',
+  'Math',
+  'Number',
+  'Object',
+  'Promise',
+  'Reflect',
+  'Set',
+  'String',
+  'Symbol',
+  'Float64Array',
+  'Int32Array',
+  'Uint8Array',
+  'Uint16Array',
+  'Uint32Array',
 ]
 
 /**

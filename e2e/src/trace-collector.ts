@@ -76,7 +76,10 @@ export class TraceCollector {
         ({ spans }) => spans,
       ))
         this.spans.push({
-          ...{ name, traceId, spanId, parentSpanId },
+          name,
+          traceId,
+          spanId,
+          parentSpanId,
           component: attribute('sluice.component'),
           service: attribute('service.name'),
           links: links.map((link) => link.traceId),

@@ -62,8 +62,14 @@ export function acknowledged(offset: number): ConsumerEvent {
 /** Asked for at a time, and answered a millisecond later. Later ones count as later deliveries. */
 export function leased(offset: number, askedMs: number, ...settlements: Settlement[]): LeasedDelivery {
   return {
-    ...{ partition: 't.1', offset, value: `a#${offset}`, ackId: `1.${offset}` },
-    ...{ deliveryCount: askedMs + 1, askedMs, atMs: askedMs + 1, settlements },
+    partition: 't.1',
+    offset,
+    value: `a#${offset}`,
+    ackId: `1.${offset}`,
+    deliveryCount: askedMs + 1,
+    askedMs,
+    atMs: askedMs + 1,
+    settlements,
   }
 }
 

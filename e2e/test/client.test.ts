@@ -48,8 +48,12 @@ test('a topic is made as its options say, and one that exists stays as it is', a
   expect(await sluice.createTopic('made', options)).toBe(true)
   expect(await sluice.createTopic('made', { partitions: 5 })).toBe(false)
   expect(await sluice.request('GET', 'topics/made')).toMatchObject({
-    ...{ partitions: ['made.1', 'made.2'], partitions_max: 2, replication_factor: 1 },
-    ...{ retention_ms: 60_000, retention_bytes: 1000, acks: 'leader' },
+    partitions: ['made.1', 'made.2'],
+    partitions_max: 2,
+    replication_factor: 1,
+    retention_ms: 60_000,
+    retention_bytes: 1000,
+    acks: 'leader',
   })
 })
 

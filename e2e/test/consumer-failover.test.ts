@@ -139,7 +139,11 @@ test('each partition is read in order by one member, while members come, leave, 
 
   // A member that takes messages and is never heard of again.
   const { consumer_id } = await sluice.request('POST', '/consumer/register', {
-    ...{ topic_name: 'entries', group: 'ledger', ack: 'each', order: 'partition', lease_ms: 5000 },
+    topic_name: 'entries',
+    group: 'ledger',
+    ack: 'each',
+    order: 'partition',
+    lease_ms: 5000,
   })
   const doomed = { consumer_id, topic_name: 'entries', member: 'doomed', max_messages: 20, wait_ms: 20_000 }
   const taken = await sluice.request('POST', '/consumer/consume', doomed)

@@ -26,7 +26,8 @@ test('beside brokers of version 0.2.0 `acks: leader` waits for the majority, and
     for (let partition = 1; partition <= PARTITIONS; partition++) {
       const call = { producer_id, topic_name, partition, message: 'm', acks: 'leader' }
       expect(await api.must('POST', '/producer/produce', call)).toMatchObject({
-        ...{ partition: `orders.${partition}`, durability: 'quorum' },
+        partition: `orders.${partition}`,
+        durability: 'quorum',
       })
     }
     // A cluster from before access control may keep its public address, and the new processes know that.

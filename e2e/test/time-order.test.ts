@@ -32,7 +32,9 @@ async function reader(topic: string): Promise<(count: number) => Promise<readonl
     const all: Delivered[] = []
     while (all.length < count) {
       const answer = await api.must('POST', '/consumer/consume', {
-        ...{ ...consumer, max_messages: 50, wait_ms: 10_000 },
+        ...consumer,
+        max_messages: 50,
+        wait_ms: 10_000,
       })
       const messages = answer['messages'] as readonly Delivered[]
       if (messages.length === 0) break
@@ -54,7 +56,8 @@ async function publish(topic: string, tellsOffset: boolean): Promise<void> {
     for (let i = 0; i < EACH; i++) {
       const now = Date.now()
       const message = {
-        ...{ message: String(now), timestamp: now + offMs },
+        message: String(now),
+        timestamp: now + offMs,
         ...(tellsOffset ? { clock_offset_ms: -offMs } : {}),
       }
       const leaves = delay(random.below(JITTER_MS))
@@ -101,7 +104,8 @@ test('messages that were held when every process was killed are delivered afterw
   const producer = { producer_id: await api.registerProducer('killed'), topic_name: 'killed' }
   const now = Date.now()
   const messages = [5, 3, 8, 1, 7, 2, 6, 4].map((place, i) => ({
-    ...{ message: String(now + place), timestamp: now + place },
+    message: String(now + place),
+    timestamp: now + place,
     partition: 1 + (i % 4),
   }))
   const reading = read(8).catch(() => [])

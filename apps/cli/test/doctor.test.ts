@@ -28,12 +28,24 @@ const status: BrokerStatus = {
   partitions: [],
 }
 const view: BrokerView = {
-  ...{ broker_id: 2, host: '127.0.0.1', port: 7002, rack: '', status: 'alive', state: 'active' },
-  ...{ last_seen: '2026-02-28T09:30:00.000Z', replicas: 3, preferred: 1, leads: 1, lag: 0, version: '0.3.0' },
+  broker_id: 2,
+  host: '127.0.0.1',
+  port: 7002,
+  rack: '',
+  status: 'alive',
+  state: 'active',
+  last_seen: '2026-02-28T09:30:00.000Z',
+  replicas: 3,
+  preferred: 1,
+  leads: 1,
+  lag: 0,
+  version: '0.3.0',
   disk: { free_bytes: 100 * GIB, total_bytes: 200 * GIB },
 }
 const report = (more: Partial<BrokerReport> = {}): BrokerReport => ({
-  ...{ name: 'broker 2', address: '127.0.0.1:7002', view },
+  name: 'broker 2',
+  address: '127.0.0.1:7002',
+  view,
   answer: { status, clock: { min: -500, max: 500 } },
   ...more,
 })

@@ -108,7 +108,10 @@ test('each partition ends before its first message of the time, and the reading 
   const limit = new TimeLimit(10, ['t.1', 't.2'])
   const includes = (partition: string, timestamp: number): boolean => limit.includes({ partition, timestamp })
   expect([includes('t.1', 9), includes('t.1', 10), includes('t.1', 9), limit.isReached]).toEqual([
-    ...[true, false, false, false],
+    true,
+    false,
+    false,
+    false,
   ])
   expect([includes('t.2', 9), includes('t.2', 11), limit.isReached]).toEqual([true, false, true])
 })

@@ -29,36 +29,43 @@ test('a partition is as its newest replica says, and those without a leader come
 })
 
 const broker = (id: number, version: string | null): BrokerView => ({
-  ...{ broker_id: id, host: '::1', port: 7000 + id, rack: '', status: 'alive', state: 'active' },
-  ...{
-    last_seen: '2026-02-28T09:30:00.000Z',
-    replicas: 3,
-    preferred: 1,
-    leads: 1,
-    lag: 0,
-    version,
-    disk: null,
-  },
+  broker_id: id,
+  host: '::1',
+  port: 7000 + id,
+  rack: '',
+  status: 'alive',
+  state: 'active',
+  last_seen: '2026-02-28T09:30:00.000Z',
+  replicas: 3,
+  preferred: 1,
+  leads: 1,
+  lag: 0,
+  version,
+  disk: null,
 })
 const viewOf = (at: number, end: number): ClusterView => ({
   at,
   brokers: [broker(1, '0.3.0'), broker(2, null)],
   partitions: Array.from({ length: 30 }, (_, i) => ({
-    ...{ name: `orders.${i + 1}`, leader: 1, messages: end, end },
+    name: `orders.${i + 1}`,
+    leader: 1,
+    messages: end,
+    end,
   })),
   groups: [
     { group: 'small', topic: 'orders', lag: 1 },
     { group: 'large', topic: 'orders', lag: 900 },
   ],
   plan: {
-    ...{
-      rebalance_id: 3,
-      reason: 'broker-added',
-      state: 'running',
-      moves_total: 5,
-      moves_by_state: { done: 2 },
-    },
-    ...{ bytes: 2048, bytes_done: 1024, expected_ms: 90_000, moves: [] },
+    rebalance_id: 3,
+    reason: 'broker-added',
+    state: 'running',
+    moves_total: 5,
+    moves_by_state: { done: 2 },
+    bytes: 2048,
+    bytes_done: 1024,
+    expected_ms: 90_000,
+    moves: [],
   },
 })
 

@@ -31,7 +31,12 @@ test.each(['', 'orders', 'broker/0', 'broker/x', 'orders.1/-1', 'orders.0', 'a/b
 
 describe('a message', () => {
   const consumer: ConsumerRecord = {
-    ...{ consumer: 3, group: 'billing', ack: 'each', paused: false, cursor: 10, open: [] },
+    consumer: 3,
+    group: 'billing',
+    ack: 'each',
+    paused: false,
+    cursor: 10,
+    open: [],
     terms: { leaseMs: 30_000, deliveriesMax: 5, deadLetterTopic: 'orders.dead' },
   }
   const answerTo = (more: Partial<ConsumerRecord>, offset = 4): string => {
@@ -97,12 +102,20 @@ const event = (
   reason: string,
   by: string | null = null,
 ): AuditEvent => ({
-  ...{ id, kind, subject, reason, by },
+  id,
+  kind,
+  subject,
+  reason,
+  by,
   time: new Date(T0 + id * MINUTE_MS).toISOString(),
 })
 const check: HealthCheck = {
-  ...{ type: 'consumer', id: 7, status: 'dead', reason: 'silent for 60012 ms' },
-  ...{ since: '2026-02-28T09:31:00.000Z', last_seen_at: '2026-02-28T09:30:00.000Z' },
+  type: 'consumer',
+  id: 7,
+  status: 'dead',
+  reason: 'silent for 60012 ms',
+  since: '2026-02-28T09:31:00.000Z',
+  last_seen_at: '2026-02-28T09:30:00.000Z',
 }
 
 test('a partition moved for the plan that ran then', () => {

@@ -101,8 +101,14 @@ export class LeasedWorkers {
     const atMs = performance.now()
     const deliveries = (final.body['messages'] as readonly Delivered[]).map(
       ({ partition, offset, message, ack_id, delivery_count }): LeasedDelivery => ({
-        ...{ partition, offset, value: message, ackId: ack_id, deliveryCount: delivery_count },
-        ...{ askedMs, atMs, settlements: [] },
+        partition,
+        offset,
+        value: message,
+        ackId: ack_id,
+        deliveryCount: delivery_count,
+        askedMs,
+        atMs,
+        settlements: [],
       }),
     )
     this.history.deliveries.push(...deliveries)

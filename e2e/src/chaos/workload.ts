@@ -206,8 +206,13 @@ export class Workload {
     const sent = Array.from({ length: lanes }, (_, i) => {
       const name = `${topic}-p${producerId}-l${i + 1}`
       return this.#lane({
-        ...{ topic, producerId, name, messagesPerCall: 1, paceMs },
-        ...{ key: name, keyCount: keys },
+        topic,
+        producerId,
+        name,
+        messagesPerCall: 1,
+        paceMs,
+        key: name,
+        keyCount: keys,
       })
     })
     for (const order of ['any', 'key'] as const) {
@@ -215,8 +220,11 @@ export class Workload {
       const deadLetterTopic = `${name}-dead`
       await this.#api.must('POST', '/topics', { topic_name: deadLetterTopic, partitions: 1 })
       const { consumer_id: consumerId } = await this.#api.must('POST', '/consumer/register', {
-        ...{ topic_name: topic, ack: 'each', order },
-        ...{ lease_ms: leaseMs, dead_letter_topic: deadLetterTopic },
+        topic_name: topic,
+        ack: 'each',
+        order,
+        lease_ms: leaseMs,
+        dead_letter_topic: deadLetterTopic,
       })
       const common = {
         api: this.#api,
@@ -225,14 +233,21 @@ export class Workload {
       }
       const reader = new ConsumerReader({
         ...common,
-        ...{ name: deadLetterTopic, topic: deadLetterTopic, ack: 'auto' },
+        name: deadLetterTopic,
+        topic: deadLetterTopic,
+        ack: 'auto',
         consumerId: await this.#api.registerConsumer(deadLetterTopic),
       })
       this.#deadLetterReaders.push(reader)
       this.#workers.push(
         new LeasedWorkers({
           ...common,
-          ...{ name, topic, deadLetterTopic, order, leaseMs, consumerId: consumerId as number },
+          name,
+          topic,
+          deadLetterTopic,
+          order,
+          leaseMs,
+          consumerId: consumerId as number,
           sent: () => sent.flatMap((lane) => lane.sent),
           deadLetters: () =>
             new Set(

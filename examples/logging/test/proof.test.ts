@@ -30,6 +30,10 @@ test('a record that was stored within the window counts as out of order, a slowe
   }))
   const stored = ['newest', 'quick', 'slow', 'slow']
   expect(countRecords({ written, acknowledged, stored, delivered, windowMs: 1000 })).toEqual({
-    ...{ lost: 1, doubled: 1, late: 1, outOfOrder: 1, clockErrorMsMax: 0 },
+    lost: 1,
+    doubled: 1,
+    late: 1,
+    outOfOrder: 1,
+    clockErrorMsMax: 0,
   })
 })

@@ -52,8 +52,10 @@ export class CallLimits {
     /** Until there is another one. */
     const seconds = Math.max(1, Math.ceil((available + 1 - bucket.calls) / perSecond))
     const headers = [
-      ...['ratelimit-policy', `"key";q=${limit.burst};w=${Math.ceil(limit.burst / limit.perSecond)}`],
-      ...['ratelimit', `"key";a=${available};w=${seconds}`],
+      'ratelimit-policy',
+      `"key";q=${limit.burst};w=${Math.ceil(limit.burst / limit.perSecond)}`,
+      'ratelimit',
+      `"key";a=${available};w=${seconds}`,
     ]
     if (isAllowed) return { headers }
     const refusal = new BrokerError(

@@ -153,7 +153,9 @@ test.each(['HS256', 'RS256', 'ES256', 'RS256 of a set'])(
     const token = await tokenOf(pair?.privateKey ?? Buffer.from(SECRET), alg)
     const caller = (await access.identify(bearer(token)))!
     expect([caller.name, caller.grants.mayPublish('orders.eu'), caller.grants.mayPublish('a')]).toEqual([
-      ...['token of "shop"', true, false],
+      'token of "shop"',
+      true,
+      false,
     ])
     expect(access.identify(bearer(token))).toBe(caller)
     world.now = 2000

@@ -7,26 +7,22 @@ import { ReaderRoleError, SqlReader } from '@sluice/postgres'
 
 /** What users may look at. `metadata_state` is not among it: it holds the hashes of access keys. */
 const TABLES = [
-  ...[
-    'record_batches',
-    'messages',
-    'partition_state',
-    'consumer_cursors',
-    'consumer_leases',
-    'producer_sequences',
-    'fenced_keys',
-    'dedup_keys',
-  ],
-  ...[
-    'topics',
-    'partitions',
-    'replicas',
-    'brokers',
-    'producers',
-    'consumers',
-    'health_checks',
-    'audit_events',
-  ],
+  'record_batches',
+  'messages',
+  'partition_state',
+  'consumer_cursors',
+  'consumer_leases',
+  'producer_sequences',
+  'fenced_keys',
+  'dedup_keys',
+  'topics',
+  'partitions',
+  'replicas',
+  'brokers',
+  'producers',
+  'consumers',
+  'health_checks',
+  'audit_events',
 ]
 const TIMEOUT_MS = 10_000
 /** Of an answer, which is one frame. */

@@ -12,8 +12,13 @@ beforeEach(async () => {
 afterEach(() => one.destroy())
 
 const call = (consumerId: number, n: number) => ({
-  ...{ consumerId, requestId: requestId(n), holder: 1, messagesMax: 1, bytesMax: 100_000 },
-  ...{ lookupOnly: false, skipDeleted: true },
+  consumerId,
+  requestId: requestId(n),
+  holder: 1,
+  messagesMax: 1,
+  bytesMax: 100_000,
+  lookupOnly: false,
+  skipDeleted: true,
 })
 const fetch = (consumerId: number, n: number, autoAck = true): Promise<FetchAnswer> =>
   one.fetches.fetch({ ...call(consumerId, n), autoAck })

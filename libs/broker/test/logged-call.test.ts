@@ -6,8 +6,15 @@ import { requestId } from './single-replica.js'
 
 test('the log names a call that failed by the ids of the clients’ calls behind it', () => {
   const fetch = encodeFetchCall({
-    ...{ groupId: 2, consumerId: 1, requestId: requestId(5), holder: 1, messagesMax: 1, bytesMax: 1 },
-    ...{ autoAck: true, lookupOnly: false, skipDeleted: true },
+    groupId: 2,
+    consumerId: 1,
+    requestId: requestId(5),
+    holder: 1,
+    messagesMax: 1,
+    bytesMax: 1,
+    autoAck: true,
+    lookupOnly: false,
+    skipDeleted: true,
   })
   expect(loggedCall(RpcMethod.FETCH, fetch)).toEqual({ method: RpcMethod.FETCH, requestId: requestId(5) })
 

@@ -30,8 +30,16 @@ describe('messages under lease', () => {
 
   const lease = (call: number, fields: Partial<LeaseRequest> = {}): Promise<LeaseAnswer> =>
     partition.leases.lease({
-      ...{ consumerId: CONSUMER, requestId: id(call), holder: 1, messagesMax: 1, bytesMax: 100_000 },
-      ...{ leaseMs: LEASE_MS, deliveriesMax: 10, lookupOnly: false, skipDeleted: true, order: 'any' },
+      consumerId: CONSUMER,
+      requestId: id(call),
+      holder: 1,
+      messagesMax: 1,
+      bytesMax: 100_000,
+      leaseMs: LEASE_MS,
+      deliveriesMax: 10,
+      lookupOnly: false,
+      skipDeleted: true,
+      order: 'any',
       hasOthers: false,
       ...fields,
     })

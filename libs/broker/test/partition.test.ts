@@ -46,7 +46,9 @@ test('a producer that does not wait for a majority gets the same offsets, and is
   const first = batchOf(['a', 'b'], { sequence: 0 })
   expect(await one.replica.produce(first, 'leader')).toMatchObject({ baseOffset: 0, durability: 'leader' })
   expect(await one.replica.produce(first, 'leader')).toMatchObject({
-    ...{ baseOffset: 0, duplicate: true, durability: 'quorum' },
+    baseOffset: 0,
+    duplicate: true,
+    durability: 'quorum',
   })
   const last = await one.replica.produce(batchOf(['c'], { sequence: 2 }))
   expect(last).toMatchObject({ baseOffset: 2, duplicate: false, durability: 'quorum' })
@@ -427,8 +429,11 @@ describe('consume', () => {
     const given = one.fetches.fetch(slow)
     const { consumerId, requestId: id, holder } = slow
     const back = one.fetches.release({
-      ...{ consumerId, requestId: id, holder },
-      ...{ from: 0, orEarlier: false },
+      consumerId,
+      requestId: id,
+      holder,
+      from: 0,
+      orEarlier: false,
     })
     await expect(given).rejects.toMatchObject({ code: 'MANAGER_UNAVAILABLE' })
     await back

@@ -40,7 +40,10 @@ class Databases {
     if (digest === undefined) return Promise.reject(new Error(`broker ${broker} does not answer`))
     const nextOffset = this.ends.get(broker) ?? END
     return Promise.resolve({
-      ...{ digest, batchCount: 1, logStart: 0, nextOffset },
+      digest,
+      batchCount: 1,
+      logStart: 0,
+      nextOffset,
       ...this.compacted.get(broker),
     })
   }

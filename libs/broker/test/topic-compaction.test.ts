@@ -76,8 +76,14 @@ function valuesOf({ from, to, batches }: Answer): string[] {
 }
 
 const request = (fields: Partial<FetchRequest> = {}): FetchRequest => ({
-  ...{ consumerId: 1, requestId: requestId(call++), messagesMax: 1, bytesMax: 1_000_000 },
-  ...{ autoAck: true, lookupOnly: false, holder: 1, skipDeleted: true },
+  consumerId: 1,
+  requestId: requestId(call++),
+  messagesMax: 1,
+  bytesMax: 1_000_000,
+  autoAck: true,
+  lookupOnly: false,
+  holder: 1,
+  skipDeleted: true,
   ...fields,
 })
 const fetch = async (fields?: Partial<FetchRequest>): Promise<string[]> =>
@@ -95,7 +101,10 @@ describe('a partition that keeps the newest message of each key', () => {
     expect((await one.messagesInDatabase()).toSorted()).toEqual(left)
     await restart()
     expect(await one.fetches.read({ offset: 0, messagesMax: 2, bytesMax: 1_000_000 })).toMatchObject({
-      ...{ from: 0, to: 38, end: 41, skipped: 0 },
+      from: 0,
+      to: 38,
+      end: 41,
+      skipped: 0,
     })
     expect(await fetch({ messagesMax: 100 })).toEqual(left)
     expect(await fetch()).toEqual([])
@@ -173,8 +182,16 @@ describe('a partition that keeps the newest message of each key', () => {
 describe('a consumer that acknowledges each message', () => {
   const lease = async (fields: Partial<LeaseRequest> = {}) => {
     const answer = await one.leases.lease({
-      ...{ consumerId: 1, requestId: requestId(call++), holder: 1, messagesMax: 1, bytesMax: 100_000 },
-      ...{ leaseMs: 1000, deliveriesMax: 3, lookupOnly: false, skipDeleted: true, order: 'any' },
+      consumerId: 1,
+      requestId: requestId(call++),
+      holder: 1,
+      messagesMax: 1,
+      bytesMax: 100_000,
+      leaseMs: 1000,
+      deliveriesMax: 3,
+      lookupOnly: false,
+      skipDeleted: true,
+      order: 'any',
       hasOthers: false,
       ...fields,
     })
@@ -218,15 +235,26 @@ describe('a consumer that acknowledges each message', () => {
     await produce(...manyUpdates)
     const arrivals = async () => {
       const { arrivals } = await one.inOrder.arrivals({
-        ...{ consumerId: 1, requestId: requestId(call++), holder: 1, messagesMax: 10 },
-        ...{ windowMs: 1000, skipDeleted: true, isRetry: false },
+        consumerId: 1,
+        requestId: requestId(call++),
+        holder: 1,
+        messagesMax: 10,
+        windowMs: 1000,
+        skipDeleted: true,
+        isRetry: false,
       })
       return arrivals.map(({ offset }) => offset)
     }
     const choose = (from: number, to: number) =>
       one.inOrder.lease({
-        ...{ consumerId: 1, requestId: requestId(call++), holder: 1, leaseMs: 1000, deliveriesMax: 3 },
-        ...{ ranges: [{ from, to }], newest: 0, isAlone: false },
+        consumerId: 1,
+        requestId: requestId(call++),
+        holder: 1,
+        leaseMs: 1000,
+        deliveriesMax: 3,
+        ranges: [{ from, to }],
+        newest: 0,
+        isAlone: false,
       })
     // Everything before it waits.
     await choose(20, 22)

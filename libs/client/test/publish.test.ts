@@ -17,7 +17,9 @@ test('a call whose answer was lost is made again as the same call', async () => 
   const retries: string[] = []
   const sluice = new Sluice(stub.url, { onRetry: ({ code }) => retries.push(code) })
   expect(await sluice.publish('t', { a: 1 })).toEqual({
-    ...{ partition: 't.1', offset: 0, timestamp: 0 },
+    partition: 't.1',
+    offset: 0,
+    timestamp: 0,
     durability: 'quorum',
   })
   const calls = stub.of(PRODUCE)

@@ -94,8 +94,11 @@ describe('calls survive the wire', () => {
     const consumer = { groupId: u32, consumerId: u32, requestId, holder: natural }
     roundTrip(
       fc.record({
-        ...{ ...consumer, messagesMax: u32, windowMs: u32 },
-        ...{ skipDeleted: fc.boolean(), isRetry: fc.boolean() },
+        ...consumer,
+        messagesMax: u32,
+        windowMs: u32,
+        skipDeleted: fc.boolean(),
+        isRetry: fc.boolean(),
       }),
       contracts.encodeArrivalsCall,
       contracts.decodeArrivalsCall,
@@ -104,7 +107,9 @@ describe('calls survive the wire', () => {
     roundTrip(
       fc.record({
         arrivals: fc.array(fc.record(arrival), { maxLength: 4 }),
-        ...{ completeTo: natural, newest: natural, now: natural },
+        completeTo: natural,
+        newest: natural,
+        now: natural,
       }),
       contracts.encodeArrivalsAnswer,
       contracts.decodeArrivalsAnswer,
@@ -112,7 +117,11 @@ describe('calls survive the wire', () => {
     const ranges = fc.array(fc.record({ from: natural, to: natural }), { maxLength: 4 })
     roundTrip(
       fc.record({
-        ...{ ...consumer, leaseMs: u32, deliveriesMax: u32, isAlone: fc.boolean(), newest: natural },
+        ...consumer,
+        leaseMs: u32,
+        deliveriesMax: u32,
+        isAlone: fc.boolean(),
+        newest: natural,
         ranges,
       }),
       contracts.encodeLeaseChosenCall,
@@ -122,14 +131,24 @@ describe('calls survive the wire', () => {
 
   test('lease, settle, await a lease, show a member and trim', () => {
     const call = fc.record({
-      ...{ groupId: u32, consumerId: u32, requestId, holder: natural, messagesMax: u32, bytesMax: u32 },
-      ...{ leaseMs: u32, deliveriesMax: u32, lookupOnly: fc.boolean(), skipDeleted: fc.boolean() },
+      groupId: u32,
+      consumerId: u32,
+      requestId,
+      holder: natural,
+      messagesMax: u32,
+      bytesMax: u32,
+      leaseMs: u32,
+      deliveriesMax: u32,
+      lookupOnly: fc.boolean(),
+      skipDeleted: fc.boolean(),
       hasOthers: fc.boolean(),
       order: fc.constantFrom('any', 'key', 'partition'),
     })
     roundTrip(call, contracts.encodeLeaseCall, contracts.decodeLeaseCall)
     const part = fc.record({
-      ...{ from: natural, to: natural, deliveries: u32 },
+      from: natural,
+      to: natural,
+      deliveries: u32,
       deliveredAt: fc.array(natural, { maxLength: 4 }),
       error: fc.string({ unit: 'grapheme' }),
     })
@@ -172,7 +191,10 @@ describe('calls survive the wire', () => {
       contracts.decodeIsEmptyAnswer,
     )
     const member = fc.record({
-      ...{ groupId: u32, consumerId: u32, silenceMs: u32, had: fc.array(u32, { maxLength: 4 }) },
+      groupId: u32,
+      consumerId: u32,
+      silenceMs: u32,
+      had: fc.array(u32, { maxLength: 4 }),
       member: fc.string({ unit: 'grapheme' }),
     })
     roundTrip(member, contracts.encodeMemberCall, contracts.decodeMemberCall)

@@ -16,7 +16,9 @@ import {
 } from '@sluice/domain'
 
 const record = (value: string, headers: RecordData['headers'] = []): RecordData => ({
-  ...{ timestamp: 1_700_000_000_000, key: null, value: Buffer.from(value) },
+  timestamp: 1_700_000_000_000,
+  key: null,
+  value: Buffer.from(value),
   headers,
 })
 const ENTRY = { id: 'ab'.repeat(16), at: 1_700_000_000_005, first: 0, count: 2 }

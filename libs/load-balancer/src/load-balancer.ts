@@ -87,7 +87,10 @@ export async function startLoadBalancer(
     const encode = config.gzip ? gzipWhereTaken : identity
     const streams = new StreamForwarder()
     const forwarder = new Forwarder(config.calls, {
-      ...{ clock, identities, undelivered, encode },
+      clock,
+      identities,
+      undelivered,
+      encode,
       calls: metrics.calls,
       tracing,
     })

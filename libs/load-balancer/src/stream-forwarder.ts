@@ -75,7 +75,10 @@ export class StreamForwarder {
     response.removeHeader('transfer-encoding')
     response.writeHead(answer.statusCode, [
       ...passedOnHeaders(answer.headers),
-      ...['connection', 'close', 'x-request-id', id],
+      'connection',
+      'close',
+      'x-request-id',
+      id,
     ])
     // The client learns that the stream is open before there is a message.
     response.flushHeaders()
@@ -95,7 +98,10 @@ export class StreamForwarder {
     if (found.kind === 'refused') {
       response.writeHead(answer.statusCode!, [
         ...passedOnHeaders(answer.headers),
-        ...['connection', 'close', 'x-request-id', id],
+        'connection',
+        'close',
+        'x-request-id',
+        id,
       ])
       await pipeline(answer, response).catch(() => undefined)
       return

@@ -21,7 +21,11 @@ interface Clocks {
 const clock = (aheadMs: number): object => ({
   now: Date.now() + aheadMs,
   isCompared: true,
-  ...{ offsetMs: -1.5, roundTripMs: 3, server: '192.0.2.1:123', lastSuccess: Date.now(), failure: null },
+  offsetMs: -1.5,
+  roundTripMs: 3,
+  server: '192.0.2.1:123',
+  lastSuccess: Date.now(),
+  failure: null,
 })
 
 test('GET /time says how far the clocks of all processes are apart', async () => {

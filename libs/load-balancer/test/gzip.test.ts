@@ -86,7 +86,9 @@ describe('a client that leaves while its answer is compressed', () => {
       body: Buffer.from('{}'),
     }
     const manager = {
-      ...{ address: { label: '' }, awaited: () => undefined, settled: () => undefined },
+      address: { label: '' },
+      awaited: () => undefined,
+      settled: () => undefined,
       relay: () => ({ call: () => Promise.resolve(answer) }),
     }
     const forwarder = new Forwarder(

@@ -16,11 +16,18 @@ function next(state: MetadataState, command: MetadataCommand): unknown {
 const create = (id: string): MetadataCommand => ({
   kind: 'create-access-key',
   at: AT,
-  ...{ id, hash: `hash of ${id}`, scopes: ['view'], name: `for ${id}`, by: 'admin key' },
+  id,
+  hash: `hash of ${id}`,
+  scopes: ['view'],
+  name: `for ${id}`,
+  by: 'admin key',
 })
 const revoke = (id: string, mayBeLast: boolean): MetadataCommand => ({
   kind: 'revoke-access-key',
-  ...{ at: AT, id, mayBeLast, by: 'admin key' },
+  at: AT,
+  id,
+  mayBeLast,
+  by: 'admin key',
 })
 
 test('keys are in the state, its snapshot and the audit trail, and a command that comes again changes nothing', () => {
@@ -30,7 +37,11 @@ test('keys are in the state, its snapshot and the audit trail, and a command tha
   const restored = MetadataState.fromJSON(JSON.parse(JSON.stringify(state)))
   expect(restored.accessKeys()).toEqual(state.accessKeys())
   expect(restored.accessKey('b')).toEqual({
-    ...{ id: 'b', hash: 'hash of b', scopes: ['view'], name: 'for b', createdAt: AT },
+    id: 'b',
+    hash: 'hash of b',
+    scopes: ['view'],
+    name: 'for b',
+    createdAt: AT,
   })
   next(state, revoke('a', false))
   next(state, revoke('a', false))

@@ -82,7 +82,9 @@ describe('topics', () => {
     next(
       state,
       parseMetadataCommand({
-        ...{ kind: 'alter-topic', at: AT, topic: 'tables' },
+        kind: 'alter-topic',
+        at: AT,
+        topic: 'tables',
         settings: { retentionByKey: null },
       }),
     )

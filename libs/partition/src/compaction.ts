@@ -99,8 +99,16 @@ export class BatchCompactor {
       if (isFull || apartMs > TIMES_APART_MAX) made = this.finish()
     }
     this.#group ??= {
-      ...{ from: baseOffset, to, batchCount: 0, kept: [], roomBytes: 0, keptBytes: 0 },
-      ...{ arrivedAt: 0, earliest, latest, leaderEpoch: header.leaderEpoch },
+      from: baseOffset,
+      to,
+      batchCount: 0,
+      kept: [],
+      roomBytes: 0,
+      keptBytes: 0,
+      arrivedAt: 0,
+      earliest,
+      latest,
+      leaderEpoch: header.leaderEpoch,
     }
     const group = this.#group
     group.to = to
@@ -152,7 +160,9 @@ function copyOf({ timestamp, key, value, headers }: RecordData): RecordData {
   const copy = (bytes: Uint8Array | null): Uint8Array | null =>
     bytes === null ? null : Uint8Array.from(bytes)
   return {
-    ...{ timestamp, key: copy(key), value: copy(value) },
+    timestamp,
+    key: copy(key),
+    value: copy(value),
     headers: headers.map((header) => ({ key: header.key, value: copy(header.value) })),
   }
 }

@@ -51,7 +51,8 @@ class Log {
     const text = (bytes: Uint8Array | null): string => Buffer.from(bytes ?? []).toString()
     return this.batches.flatMap((bytes) =>
       decodeRecords(bytes).map(({ offset, key, value }) => ({
-        ...{ offset, value: text(value) },
+        offset,
+        value: text(value),
         key: key === null ? null : text(key),
       })),
     )

@@ -25,8 +25,11 @@ describe('the partitions of a group that reads them in order', () => {
     group.leave('c')
     expect(show(group, 'a')).toEqual([1, 2, 3])
     expect(group.view(0).moves.at(-1)).toEqual({
-      ...{ partition: 3, from: 'c', to: 'a' },
-      ...{ at: 1_700_000_000_000, why: 'c left' },
+      partition: 3,
+      from: 'c',
+      to: 'a',
+      at: 1_700_000_000_000,
+      why: 'c left',
     })
   })
 

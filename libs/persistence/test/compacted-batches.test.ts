@@ -67,8 +67,13 @@ async function compacted(from: number, to: number): Promise<AppliedBatch> {
   const bytes = compactor.finish()!
   const { maxTimestamp } = readBatchHeader(bytes)
   return {
-    ...{ baseOffset: from, lastOffset: to - 1, term: 1, index: index + 1, maxTimestamp },
-    ...{ sizeBytes: bytes.length, bytes },
+    baseOffset: from,
+    lastOffset: to - 1,
+    term: 1,
+    index: index + 1,
+    maxTimestamp,
+    sizeBytes: bytes.length,
+    bytes,
   }
 }
 
@@ -76,7 +81,9 @@ async function stored(): Promise<readonly Uint8Array[]> {
   const found: Uint8Array[] = []
   for (let at = 0; at < end;) {
     const part = await new PartitionSnapshots().read(database.db, {
-      ...{ groupId: GROUP, fromOffset: at, nextOffset: end },
+      groupId: GROUP,
+      fromOffset: at,
+      nextOffset: end,
     })
     found.push(...part.map(({ bytes }) => bytes))
     at = part.at(-1)!.lastOffset + 1

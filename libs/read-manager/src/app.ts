@@ -141,8 +141,19 @@ export async function startReadManager(
     })
     const reads = new SharedReads({ partitions, timeoutMs, clock })
     const streams = new MessageStreams({
-      ...{ directory, metadata, partitions, reads, longPoll, activity, clock, logger, timeoutMs },
-      ...{ consumeService, watch, members, counts },
+      directory,
+      metadata,
+      partitions,
+      reads,
+      longPoll,
+      activity,
+      clock,
+      logger,
+      timeoutMs,
+      consumeService,
+      watch,
+      members,
+      counts,
     })
     metrics.gauge('sluice_open_streams', 'Streams of messages that are open', () => streams.openCount)
     const groups = new ConsumerGroups({ offsets, members, metadata, activity, clock, timeoutMs })
@@ -184,7 +195,15 @@ export async function startReadManager(
     closers.add('waiting consumers', () => longPoll.stop())
     addRoutes(app, {
       browser: new TopicBrowser({ directory, partitions, clock, timeoutMs }),
-      ...{ consumeService, offsets, groups, streams, guarded, settlement, redrive, members, directory },
+      consumeService,
+      offsets,
+      groups,
+      streams,
+      guarded,
+      settlement,
+      redrive,
+      members,
+      directory,
     })
     app.get('/clock', () => ({ ...time.report, lateMessages: counts.lateMessages }))
     // Load balancers ask for it.

@@ -200,7 +200,11 @@ describe('waiting', () => {
       running.cluster.script = ({ method }, next) => {
         if (method !== RpcMethod.FETCH && method !== RpcMethod.LEASE) return next()
         running.cluster.metadata.propose({
-          ...{ kind: 'deregister', at: 1, actor: 'consumer', id: consumer, topic: 'A' },
+          kind: 'deregister',
+          at: 1,
+          actor: 'consumer',
+          id: consumer,
+          topic: 'A',
         })
         throw new BrokerError('CONSUMER_NOT_FOUND', 'deregistered', { outcome: 'no' })
       }
@@ -331,7 +335,11 @@ describe('a consumer that is paused', () => {
       return answer
     }
     running.cluster.metadata.propose({
-      ...{ kind: 'pause-consumer', at: 1, id: consumer, topic: 'A', isPaused: false },
+      kind: 'pause-consumer',
+      at: 1,
+      id: consumer,
+      topic: 'A',
+      isPaused: false,
     })
     const consumed = running.consume(consumer, 'A')
     await eventually(() => expect(running.cluster.callsOf(RpcMethod.META_VERSION)).not.toHaveLength(0))

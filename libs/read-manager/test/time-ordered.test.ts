@@ -22,8 +22,16 @@ import { timeOrdered } from '../src/modes/time-ordered.js'
 type Held = readonly { readonly time: number; readonly deliveries?: number }[]
 
 const partition = (number: number): PartitionInfo => ({
-  ...{ groupId: number as GroupId, topic: 'a' as TopicName, number, name: `a.${number}` },
-  ...{ replicas: [], founders: [], moveId: 0, departing: [], departed: [], createdAt: 0 },
+  groupId: number as GroupId,
+  topic: 'a' as TopicName,
+  number,
+  name: `a.${number}`,
+  replicas: [],
+  founders: [],
+  moveId: 0,
+  departing: [],
+  departed: [],
+  createdAt: 0,
 })
 
 function batchAt(offset: number, time: number): Uint8Array {
@@ -52,7 +60,10 @@ async function round(
       if (messages === undefined)
         return Promise.reject(new BrokerError('NO_QUORUM', 'gone', { outcome: 'no' }))
       const all = messages.map(({ time, deliveries = 0 }, offset) => ({
-        ...{ offset, appendedAt: 100, time, deliveries },
+        offset,
+        appendedAt: 100,
+        time,
+        deliveries,
         size: 1,
       }))
       // Others take them while this round chooses.
@@ -60,7 +71,9 @@ async function round(
       const now = Date.now() + (skews[groupId - 1] ?? 0)
       return Promise.resolve({
         arrivals: arrivals.map((one) => ({ ...one, appendedAt: now - ageMs })),
-        ...{ completeTo: now, newest, now },
+        completeTo: now,
+        newest,
+        now,
       })
     },
     leaseChosen: (groupId, { ranges }) => {

@@ -90,7 +90,10 @@ test('an answer names the messages that are no longer those of the client, and w
   await running.call('POST', '/consumer/nack', { consumer_id: consumer, topic: 'A', ack_ids: [a['ack_id']] })
   const again = await client.next()
   expect(await client.ask({ ack: [a['ack_id'], b['ack_id']] })).toMatchObject({
-    ...{ status: 'failure', code: 'LEASE_EXPIRED', field: 'ack', ack: [a['ack_id']] },
+    status: 'failure',
+    code: 'LEASE_EXPIRED',
+    field: 'ack',
+    ack: [a['ack_id']],
   })
   for (const [command, answer] of [
     ['{"ack":', { code: 'MALFORMED_JSON' }],

@@ -54,8 +54,16 @@ test.each([
     () => () => undefined,
   )
   const call = {
-    ...{ path: '/fails', tryNumber: 1, contentType: 'application/json', body: new Uint8Array(0), ...sent },
-    ...{ isRetry: false, isClientsId: false, wantsProblem: false, isQuery: false, authorization: '' },
+    path: '/fails',
+    tryNumber: 1,
+    contentType: 'application/json',
+    body: new Uint8Array(0),
+    ...sent,
+    isRetry: false,
+    isClientsId: false,
+    wantsProblem: false,
+    isQuery: false,
+    authorization: '',
   }
   await handle(call, { gone: false, onGone: () => undefined })
   expect(lines).toEqual([expect.objectContaining({ msg: 'a call failed', ...ids })])

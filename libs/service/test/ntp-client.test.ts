@@ -51,7 +51,9 @@ test('the answer to another request is not taken', async () => {
 
 test('the shortest way counts, unless its server disagrees with the others', () => {
   const sample = (server: string, offsetMs: number, roundTripMs: number) => ({
-    ...{ server, offsetMs, roundTripMs },
+    server,
+    offsetMs,
+    roundTripMs,
     errorMsMax: roundTripMs / 2,
   })
   const [near, far, wrong] = [sample('near', 10, 8), sample('far', 14, 30), sample('wrong', 5000, 2)]

@@ -58,7 +58,9 @@ test('a repeated call is told that the quorum has its message, because it waited
   const produce = await produceTo('A')
   expect((await produce({ acks: 'leader' }, 1)).body).toMatchObject({ offset: 0, durability: 'leader' })
   expect((await produce({ acks: 'leader' }, 1)).body).toMatchObject({
-    ...{ offset: 0, duplicate: true, durability: 'quorum' },
+    offset: 0,
+    duplicate: true,
+    durability: 'quorum',
   })
   expect(running.cluster.partition('A').end).toBe(1)
 })

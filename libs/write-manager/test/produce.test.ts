@@ -56,7 +56,8 @@ describe('POST /producer/produce, one message', () => {
     expect((await running.call('POST', '/producer/produce', { ...call, messages })).status).toBe(200)
     expect(running.cluster.partition('A').records().map(clockOffsetOf)).toEqual([-500, undefined])
     const wrong = await running.call('POST', '/producer/produce', {
-      ...{ ...call, message: 'c' },
+      ...call,
+      message: 'c',
       clock_offset_ms: 'fast',
     })
     expect(wrong).toMatchObject({ status: 400, body: { code: 'INVALID_REQUEST', field: 'clock_offset_ms' } })

@@ -58,7 +58,9 @@ describe('topics and producers', () => {
     expect(await produce(['x', { message: 'ä'.repeat(4), key: 'kkk' }])).toMatchObject({
       status: 413,
       body: {
-        ...{ code: 'MESSAGE_TOO_LARGE', field: 'messages[1].message', outcome: 'no' },
+        code: 'MESSAGE_TOO_LARGE',
+        field: 'messages[1].message',
+        outcome: 'no',
         message: 'messages[1].message has 11 bytes with key and headers; the limit is 10',
       },
     })
@@ -71,7 +73,8 @@ describe('topics and producers', () => {
       expect(refused).toMatchObject({
         status: 400,
         body: {
-          ...{ code: 'INVALID_REQUEST', field: 'message_bytes_max' },
+          code: 'INVALID_REQUEST',
+          field: 'message_bytes_max',
           message: expect.stringContaining('SLUICE_MESSAGE_BYTES_MAX'),
         },
       })
@@ -101,7 +104,10 @@ describe('topics and producers', () => {
       return answer
     }
     running.cluster.metadata.propose({
-      ...{ kind: 'alter-topic', at: 1, topic: 'A', settings: { messageBytesMax: 2 } },
+      kind: 'alter-topic',
+      at: 1,
+      topic: 'A',
+      settings: { messageBytesMax: 2 },
     })
     const produce = { producer_id: producer, topic_name: 'A', message: 'xx' }
     expect((await running.call('POST', '/producer/produce', produce)).status).toBe(200)

@@ -35,8 +35,12 @@ export async function fillTopic(
   const messages = Math.ceil(fill.messages / fill.batchMessages) * fill.batchMessages
   const name = await withTopic(cluster, fill.partitions, async ({ client, topic, groupIds }) => {
     const feed = new Feed(client, {
-      ...{ ...fill, groupIds, messages },
-      ...{ messageBytes: MESSAGE_BYTES, rate: RATE, waitsForRoom: true },
+      ...fill,
+      groupIds,
+      messages,
+      messageBytes: MESSAGE_BYTES,
+      rate: RATE,
+      waitsForRoom: true,
     })
     await feed.run()
     if (feed.failed > 0)

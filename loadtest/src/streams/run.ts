@@ -43,7 +43,8 @@ export async function runStreams({ streams, rate, seconds, clock }: StreamsOptio
     }
     const open = async (): Promise<StreamReader> => {
       const { consumer_id } = await cluster.api.must('POST', '/consumer/register', {
-        ...{ topic_name: TOPIC, ack: 'manual' },
+        topic_name: TOPIC,
+        ack: 'manual',
       })
       return openStream(
         `${url}/consumer/stream?consumer_id=${String(consumer_id)}&topic_name=${TOPIC}`,
@@ -58,7 +59,8 @@ export async function runStreams({ streams, rate, seconds, clock }: StreamsOptio
       )
     const publish = (): Promise<unknown> =>
       cluster.api.must('POST', '/producer/produce', {
-        ...{ producer_id: producerId, topic_name: TOPIC },
+        producer_id: producerId,
+        topic_name: TOPIC,
         message: String(clock.now()).padEnd(MESSAGE_BYTES, 'x'),
       })
     const publishing: Promise<unknown>[] = []

@@ -28,7 +28,15 @@ afterAll(() => rm(directory, { recursive: true }))
 test('the bench measures every work on a real cluster, without a failed call', async () => {
   const json = path.join(directory, 'results', 'bench.json')
   const { stdout } = await promisify(execFile)(process.execPath, [
-    ...[PROGRAM, '--works', WORK_NAMES.join(), '--rounds', '1', '--seconds', '0.1', '--json', json],
+    PROGRAM,
+    '--works',
+    WORK_NAMES.join(),
+    '--rounds',
+    '1',
+    '--seconds',
+    '0.1',
+    '--json',
+    json,
   ]).catch((cause: unknown) => {
     // The report names the faults.
     throw new Error(`${String(cause)}\n${(cause as { stdout: string }).stdout}`, { cause })

@@ -29,7 +29,9 @@ export function addBenchCommand(program: Command, context: RemoteContext & { rea
     try {
       const answer = await measure({ sluice, topic, flags, clock: context.clock })
       const rate = (name: string, perSecond: number): string[] => [
-        ...[name, perSecond.toLocaleString('en'), ((perSecond * flags.size) / 1e6).toFixed(1)],
+        name,
+        perSecond.toLocaleString('en'),
+        ((perSecond * flags.size) / 1e6).toFixed(1),
       ]
       printRows(context, flags, {
         rows: [
@@ -83,8 +85,12 @@ async function measure(parts: {
   times.sort((a, b) => a - b)
   const within = (share: number): number => Number(times[Math.floor(share * SINGLE_COUNT)]!.toFixed(1))
   return {
-    ...{ messages, size, published_per_second: published, read_per_second: read },
-    ...{ publish_ms_p50: within(0.5), publish_ms_p99: within(0.99) },
+    messages,
+    size,
+    published_per_second: published,
+    read_per_second: read,
+    publish_ms_p50: within(0.5),
+    publish_ms_p99: within(0.99),
   }
 }
 

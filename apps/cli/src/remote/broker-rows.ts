@@ -7,9 +7,15 @@ export function brokerRows(brokers: readonly BrokerView[]): readonly (readonly s
   return [
     ['broker', 'address', 'status', 'state', 'leads', 'replicas', 'behind', 'free disk', 'version'],
     ...brokers.map((one) => [
-      ...[String(one.broker_id), addressOf(one), lifeOf(one), one.state, known(one.leads)],
-      ...[String(one.replicas), behindText(one.lag)],
-      ...[one.disk === null ? '?' : bytesText(one.disk.free_bytes), known(one.version)],
+      String(one.broker_id),
+      addressOf(one),
+      lifeOf(one),
+      one.state,
+      known(one.leads),
+      String(one.replicas),
+      behindText(one.lag),
+      one.disk === null ? '?' : bytesText(one.disk.free_bytes),
+      known(one.version),
     ]),
   ]
 }

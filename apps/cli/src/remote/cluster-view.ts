@@ -62,7 +62,10 @@ export function partitionViews(replicas: readonly PartitionStatus[]): readonly P
     if (isNewer) newest.set(replica.name, replica)
   }
   return Array.from(newest.values(), ({ name, leader, start, end }) => ({
-    ...{ name, leader: leader === 0 ? null : leader, messages: end - start, end },
+    name,
+    leader: leader === 0 ? null : leader,
+    messages: end - start,
+    end,
   })).sort(
     (a, b) =>
       Number(a.leader !== null) - Number(b.leader !== null) ||
@@ -86,7 +89,9 @@ async function groupViews(sluice: Sluice): Promise<readonly GroupView[]> {
     )
     return answers.flatMap(({ group, topics }) =>
       (topics as readonly { readonly topic: string; readonly lag: number }[]).map(({ topic, lag }) => ({
-        ...{ group: String(group), topic, lag },
+        group: String(group),
+        topic,
+        lag,
       })),
     )
   } catch (error) {

@@ -45,7 +45,10 @@ export function addGroupCommands(program: Command, context: MessageContext): voi
   remoteCommand(list, context, async (sluice, flags) => {
     const answer = await sluice.request('GET', '/groups')
     const rows = (answer['groups'] as readonly GroupConsumer[]).map(({ group: name, topic, ack, paused }) => [
-      ...[name, topic, ack, paused ? 'paused' : 'active'],
+      name,
+      topic,
+      ack,
+      paused ? 'paused' : 'active',
     ])
     printRows(context, flags, { rows: [['group', 'topic', 'ack', 'state'], ...rows], answer })
   })
@@ -61,7 +64,10 @@ export function addGroupCommands(program: Command, context: MessageContext): voi
     const isShared = topics.some(({ members }) => members !== undefined)
     const rows = topics.flatMap(({ partitions, paused, members = [] }, i) =>
       partitions.map(({ partition, cursor, end, lag, parked = 0 }) => [
-        ...[partition, String(cursor), String(end), String(lag)],
+        partition,
+        String(cursor),
+        String(end),
+        String(lag),
         paused ? 'paused' : parked > 0 ? `blocked by ${parked} dead` : 'active',
         seen[i]!,
         ...(isShared ? [members.find((one) => one.partitions.includes(partition))?.member ?? '-'] : []),

@@ -50,7 +50,11 @@ export function addKeyCommands(
   remoteCommand(list, context, async (sluice, flags) => {
     const answer = await sluice.request('GET', '/access-keys')
     const rows = (answer['access_keys'] as readonly AccessKey[]).map((one) => [
-      ...[one.key_id, one.name ?? '', one.scopes.join(' '), one.created_at, one.expires_at ?? 'never'],
+      one.key_id,
+      one.name ?? '',
+      one.scopes.join(' '),
+      one.created_at,
+      one.expires_at ?? 'never',
       one.calls_per_second === null ? '' : `${one.calls_per_second}/s`,
     ])
     printRows(context, flags, {

@@ -49,7 +49,11 @@ export function addTopicCommands(program: Command, context: RemoteContext): void
     const topics = answer['details'] as readonly Topic[]
     const rows = topics.map(
       ({ name, partitions, replication_factor: replicas, created_at: made, ...rest }) => [
-        ...[name, String(partitions.length), String(replicas), retentionOf(rest), made],
+        name,
+        String(partitions.length),
+        String(replicas),
+        retentionOf(rest),
+        made,
       ],
     )
     printRows(context, flags, {

@@ -112,7 +112,10 @@ function partitionRows(
   return [
     ['partition', 'leader', 'messages', 'new a second'],
     ...partitions.map(({ name, leader, messages, end }) => [
-      ...[name, leader === null ? 'none' : `broker ${leader}`, String(messages), rateOf(name, end)],
+      name,
+      leader === null ? 'none' : `broker ${leader}`,
+      String(messages),
+      rateOf(name, end),
     ]),
   ]
 }

@@ -226,8 +226,15 @@ function encodeHead(version: number, state: PartitionSnapshot): Uint8Array {
   const sequences = state.sequences.map((row) => ({ ...row, producerId: String(row.producerId) }))
   const json = Buffer.from(
     JSON.stringify({
-      ...{ appliedIndex, appliedTerm, nextOffset, logStart, appendedAt, isClosed },
-      ...{ cursors, sequences, fenced },
+      appliedIndex,
+      appliedTerm,
+      nextOffset,
+      logStart,
+      appendedAt,
+      isClosed,
+      cursors,
+      sequences,
+      fenced,
       dedupKeys: state.dedupKeys === undefined ? undefined : asBuffer(state.dedupKeys).toString('base64'),
     }),
   )

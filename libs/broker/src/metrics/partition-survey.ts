@@ -59,8 +59,12 @@ export class PartitionSurveys {
   async #survey(): Promise<Survey> {
     const { replicas, clock } = this.#parts
     const survey: Survey = {
-      ...{ leading: 0, following: 0, leaderless: 0, underReplicated: 0 },
-      ...{ behind: new Map(), consumers: new Map() },
+      leading: 0,
+      following: 0,
+      leaderless: 0,
+      underReplicated: 0,
+      behind: new Map(),
+      consumers: new Map(),
     }
     const startedMs = clock.monotonic()
     let restedMs = 0

@@ -26,8 +26,14 @@ export async function passGaps(
   const requestId = randomBytes(16).toString('hex')
   const leased = gaps.map(({ from, to }) =>
     replica.moveCursor({
-      ...{ kind: 'lease', consumerId, requestId, from, to },
-      ...{ holder: 0, at: now, until: now },
+      kind: 'lease',
+      consumerId,
+      requestId,
+      from,
+      to,
+      holder: 0,
+      at: now,
+      until: now,
     }),
   )
   settleGaps(replica, { consumerId, requestId }, gaps)

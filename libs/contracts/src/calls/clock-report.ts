@@ -31,7 +31,8 @@ export function parseClockReport(value: unknown): ClockReport {
   if (typeof now !== 'number' || typeof isCompared !== 'boolean')
     throw new BrokerError('BAD_UPSTREAM_ANSWER', 'the answer says nothing of a clock')
   return {
-    ...{ now, isCompared },
+    now,
+    isCompared,
     offsetMs: numberOrNull(offsetMs),
     roundTripMs: numberOrNull(roundTripMs),
     server: textOrNull(server),

@@ -6,7 +6,9 @@ export function createAccessKey(tables: ClusterTables, command: CommandOf<'creat
   const { id, hash, scopes, name, expiresAt, limit, at } = command
   if (tables.accessKeys.has(id)) return { result: { id }, changes: {} }
   const key: AccessKey = {
-    ...{ id, hash, scopes },
+    id,
+    hash,
+    scopes,
     ...(name === undefined ? {} : { name }),
     ...(expiresAt === undefined ? {} : { expiresAt }),
     ...(limit === undefined ? {} : { limit }),

@@ -90,8 +90,13 @@ export class LeasedStream {
     try {
       consumed = await consumeService.consume({
         ...identity,
-        ...{ requestId, messagesMax, member, caller: this.#caller },
-        ...{ waitMs: SILENCE_MS, isRetry: false, tryNumber: undefined },
+        requestId,
+        messagesMax,
+        member,
+        caller: this.#caller,
+        waitMs: SILENCE_MS,
+        isRetry: false,
+        tryNumber: undefined,
       })
     } catch (error) {
       checkPasses(error)

@@ -130,7 +130,10 @@ function refuse(
   })
   responseOn(request, socket)
     .writeHead(status, [
-      ...['content-type', contentType, 'content-length', String(Buffer.byteLength(body))],
+      'content-type',
+      contentType,
+      'content-length',
+      String(Buffer.byteLength(body)),
       ...(status === 401 ? ['www-authenticate', CHALLENGE] : []),
       ...headers,
     ])

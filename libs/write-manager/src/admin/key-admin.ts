@@ -43,7 +43,9 @@ export class KeyAdministration {
       throw new BrokerError('INVALID_REQUEST', 'expires_at is over already', { field: 'expires_at' })
     const { id, key } = newKey()
     const stored = {
-      ...{ id, hash: hashOfKey(key), scopes },
+      id,
+      hash: hashOfKey(key),
+      scopes,
       ...(name === undefined ? {} : { name }),
       ...(expiresAt === undefined ? {} : { expiresAt }),
       ...(limit === undefined ? {} : { limit }),

@@ -26,7 +26,9 @@ export function addSqlRoute(
     const { columns, rows, isCut } = decodeJson(answer) as SqlAnswer
     return {
       status: 'success',
-      ...{ columns, rows, more: isCut },
+      columns,
+      rows,
+      more: isCut,
       message: isCut ? `The first ${rows.length} rows` : rows.length === 1 ? '1 row' : `${rows.length} rows`,
     }
   })

@@ -121,7 +121,10 @@ async function readRecord(
         logStart: partition.log_start,
         end: partition.next_offset,
         consumers: consumers.rows.map(({ id, group_name: group, leases: terms, grants, ...rest }) => ({
-          ...{ consumer: id, group, terms, ...rest },
+          consumer: id,
+          group,
+          terms,
+          ...rest,
           open: [...grants.filter(({ released }) => released === true), ...(leased.get(id) ?? [])],
         })),
       },

@@ -1,0 +1,52 @@
+/** Finds the parts of a file that people read: documents, comments, messages and the text of pages. */
+import ts from 'typescript'
+
+/** @typedef {{ readonly start: number, readonly text: string }} Passage */
+
+const SCRIPT = /\.([cm]?js|tsx?)$/
+const DOCUMENT =
+  /\.(md|html|ya?ml|sh|sql|service|tpl|example)$|^(Dockerfile|\.ci\/run|(docs|deploy)\/.*\.json)$/
+/** Strings in tests are input and expected output, which include the wording of other programs. */
+const TEST = /(^|\/)test\//
+
+/** @type {(path: string) => boolean} */
+export const hasProse = (path) => (SCRIPT.test(path) || DOCUMENT.test(path)) && !path.includes('fixtures/')
+
+/** @type {(path: string, source: string) => Passage[]} */
+export function passagesOf(path, source) {
+  const passages = SCRIPT.test(path) ? scriptPassages(path, source) : [{ start: 0, text: source }]
+  return passages.map(({ start, text }) => ({ start, text: withoutCode(text) }))
+}
+
+/** @type {(path: string, source: string) => Passage[]} */
+function scriptPassages(path, source) {
+  const file = ts.createSourceFile(path, source, ts.ScriptTarget.Latest, true)
+  /** @type {Map<number, string>} */
+  const texts = new Map()
+  /** @type {(node: ts.Node) => void} */
+  const visit = (node) => {
+    if (ts.isJSDoc(node)) return
+    if (ts.isJsxText(node)) return void texts.set(node.pos, node.text)
+    const comments = [
+      ts.getLeadingCommentRanges(source, node.pos),
+      ts.getTrailingCommentRanges(source, node.end),
+    ]
+    for (const { pos, end } of comments.flatMap((ranges) => ranges ?? []))
+      texts.set(pos, source.slice(pos, end))
+    const isString = ts.isStringLiteral(node) || ts.isTemplateLiteralToken(node)
+    // A string without a space is a name or a path.
+    if (isString && node.text.includes(' ') && !TEST.test(path))
+      texts.set(node.getStart() + 1, node.getText().slice(1, -1))
+    node.getChildren().forEach(visit)
+  }
+  visit(file)
+  return Array.from(texts, ([start, text]) => ({ start, text }))
+}
+
+/**
+ * Blanks out inline code and link targets, and keeps every position.
+ * @type {(text: string) => string}
+ */
+function withoutCode(text) {
+  return text.replace(/`[^`\n]+`|\]\([^)\s]+\)/g, (code) => '_'.repeat(code.length))
+}

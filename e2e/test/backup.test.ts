@@ -44,7 +44,7 @@ async function must(method: string, url: string, body?: object): Promise<Record<
 
 /** The command of the manual that begins so, with the backup and the cluster of this test. */
 function documented(start: string, backup: string, env: Record<string, string> = {}): Promise<Ended> {
-  const command = examplesOf('docs/operating/operations.md')
+  const command = examplesOf('docs/operating/backup.md')
     .flatMap(commandsOf)
     .find((one) => one.startsWith(start))
   if (command === undefined) throw new Error(`${start} is not in the manual`)

@@ -34,7 +34,7 @@ async function eventually(isSo: (samples: readonly Sample[]) => boolean): Promis
 describe('the steps from a new cluster to one that has lost two brokers', () => {
   test('processes have every metric that board, alerts and documents name, and no other; Prometheus finds them all', async () => {
     const known = await metricNames(cluster)
-    for (const file of ['deploy/monitoring/alerts.yml', 'deploy/monitoring/grafana-board.json']) {
+    for (const file of ['deploy/monitoring/alerts.yml', 'deploy/monitoring/grafana-dashboard.json']) {
       const named = namedIn(file)
       expect(named.length).toBeGreaterThan(10)
       expect({ file, unknown: named.filter((name) => !known.has(name)) }).toEqual({ file, unknown: [] })

@@ -1,4 +1,4 @@
-/** Answers of the API, as far as the pages show them. */
+/** The API response fields that the console displays. */
 
 export interface Broker {
   readonly broker_id: number
@@ -10,7 +10,7 @@ export interface Broker {
   readonly replicas: number
   readonly leads: number | null
   readonly lag: number
-  /** Messages that its partitions ever took, as their leader. */
+  /** Total messages ever appended to the partitions that this broker leads. */
   readonly appended: number | null
   readonly version: string | null
   readonly disk: { readonly free_bytes: number; readonly total_bytes: number } | null
@@ -38,6 +38,7 @@ export interface Topic {
   readonly retention_ms?: number
   readonly retention_bytes?: number
   readonly retention_messages?: number
+  readonly retention_by_key?: boolean
   readonly message_bytes_max?: number
   readonly acks?: string
   readonly created_at: string

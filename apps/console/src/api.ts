@@ -1,4 +1,4 @@
-/** An answer that is no success. The message is for people. */
+/** An error response from the API, or a failure to reach it. The message is shown to the user. */
 export class ApiFailure extends Error {
   override readonly name = 'ApiFailure'
   readonly code: string
@@ -14,12 +14,12 @@ type Method = 'GET' | 'POST' | 'PATCH' | 'DELETE'
 const KEY_ITEM = 'sluice-key'
 const TIMEOUT_MS = 30_000
 
-/** The key of this tab's user; it is forgotten with the tab. */
+/** Stores the user's access key until the tab is closed. */
 export function signIn(key: string): void {
   sessionStorage.setItem(KEY_ITEM, key)
 }
 
-/** Calls the API of the load balancer that served this page. @throws ApiFailure */
+/** Sends a request to the load balancer that served this page. @throws ApiFailure */
 export async function call<T>(method: Method, path: string, body?: object): Promise<T> {
   const key = sessionStorage.getItem(KEY_ITEM)
   let response: Response
@@ -36,13 +36,13 @@ export async function call<T>(method: Method, path: string, body?: object): Prom
     })
     answer = (await response.json()) as Record<string, unknown>
   } catch {
-    throw new ApiFailure('UNREACHABLE', 'The load balancer does not answer.')
+    throw new ApiFailure('UNREACHABLE', 'Cannot reach the load balancer. Check that the cluster is running.')
   }
   if (response.ok) return answer as T
   throw new ApiFailure(String(answer['code']), String(answer['message']))
 }
 
-/** A path with its parts escaped: `at('topics', name)`. */
+/** Builds a URL path from escaped segments: `at('topics', name)`. */
 export function at(...parts: readonly string[]): string {
   return parts.map(encodeURIComponent).join('/')
 }

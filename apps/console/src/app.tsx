@@ -16,7 +16,7 @@ const PLACES = [
   ['sql', 'SQL'],
 ] as const
 
-/** The path behind the `#`, in parts. */
+/** Splits the URL fragment into decoded path segments. */
 function partsOf(hash: string): readonly string[] {
   return hash
     .replace(/^#\/?/, '')
@@ -78,6 +78,6 @@ function Page({ place, name }: { readonly place: string; readonly name: string |
     case 'sql':
       return <Sql />
     default:
-      return <p class="nothing">There is no such page.</p>
+      return <p class="nothing">Page not found.</p>
   }
 }

@@ -8,7 +8,7 @@ const TIME_UNITS = [
   ['second', 1000],
 ] as const
 
-/** `null` is what nobody could tell. */
+/** Formats a count. `null` means unknown, and is shown as a dash. */
 export function count(value: number | null): string {
   return value === null ? '–' : WHOLE.format(value)
 }
@@ -24,7 +24,7 @@ export function duration(ms: number): string {
   return name === 'ms' ? `${value} ms` : `${value} ${name}${value === '1' ? '' : 's'}`
 }
 
-/** As people read it here, with milliseconds, which tell messages apart. */
+/** Formats a timestamp in local time, with milliseconds to tell messages apart. */
 export function moment(value: number | string): string {
   const date = new Date(value)
   const day = date.toLocaleDateString('en-CA')

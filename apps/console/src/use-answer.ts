@@ -2,9 +2,9 @@ import { useCallback, useEffect, useState } from 'preact/hooks'
 import { ApiFailure, call } from './api.js'
 
 export interface Answer<T> {
-  /** The newest one, also when a later call failed. */
+  /** The latest successful response. It is kept when a later request fails. */
   readonly data: T | undefined
-  /** Milliseconds since 1970. */
+  /** When the request for `data` was sent, in milliseconds since the epoch. */
   readonly at: number
   readonly failure: ApiFailure | undefined
   readonly reload: () => void
@@ -18,8 +18,8 @@ interface State<T> {
 }
 
 /**
- * What the API answers to a GET.
- * @param everyMs asks again after so long, while the page is looked at
+ * Sends a GET request to the API and returns the response as component state.
+ * @param everyMs polling interval; polling pauses while the tab is hidden
  */
 export function useAnswer<T>(path: string, everyMs?: number): Answer<T> {
   const [state, setState] = useState<State<T>>({ path, at: 0 })
@@ -35,7 +35,7 @@ export function useAnswer<T>(path: string, everyMs?: number): Answer<T> {
       )
       if (everyMs !== undefined) timer = window.setTimeout(again, everyMs)
     }
-    // Nobody looks at a tab that is hidden: it asks again when it is shown.
+    // A hidden tab stops polling until it becomes visible again.
     const again = (): void => {
       if (document.hidden) document.addEventListener('visibilitychange', again, { once: true })
       else void load()
@@ -48,7 +48,7 @@ export function useAnswer<T>(path: string, everyMs?: number): Answer<T> {
     }
   }, [path, everyMs, turn])
   const reload = useCallback(() => setTurn((before) => before + 1), [])
-  // What belongs to another path is not shown for this one.
+  // Do not show data that was loaded for the previous path.
   const { data, at, failure } = state.path === path ? state : { data: undefined, at: 0, failure: undefined }
   return { data, at, failure, reload }
 }

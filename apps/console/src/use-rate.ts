@@ -7,7 +7,7 @@ interface Sample {
   readonly total: number
 }
 
-/** How much a counter grew a second, between each two looks at it; the newest comes last. */
+/** Returns a counter's rate per second between consecutive samples, oldest first. */
 export function useRate(total: number | undefined, at: number): readonly number[] {
   const [{ rates, last }, setState] = useState<{
     readonly rates: readonly number[]
@@ -16,7 +16,7 @@ export function useRate(total: number | undefined, at: number): readonly number[
   useEffect(() => {
     if (total === undefined || at === last?.at) return
     const seconds = last === undefined ? 0 : (at - last.at) / 1000
-    // It is smaller when somebody whose part it has does not answer.
+    // The total drops when a broker that contributes to it does not respond.
     const rate = last === undefined || total < last.total ? undefined : (total - last.total) / seconds
     setState({
       rates: rate === undefined ? rates : [...rates, rate].slice(-KEPT_MAX),

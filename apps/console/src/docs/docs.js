@@ -6,6 +6,6 @@ SwaggerUIBundle({
   docExpansion: 'list',
   defaultModelsExpandDepth: -1,
   tryItOutEnabled: true,
-  // It would ask a server of others whether the document is valid.
+  // Otherwise Swagger UI sends the document's URL to a third-party validator.
   validatorUrl: null,
 })

@@ -8,10 +8,10 @@ import { useAnswer } from '../use-answer.js'
 
 const COLUMNS: readonly Column<AuditEvent>[] = [
   { name: 'Time', cell: ({ time }) => moment(time) },
-  { name: 'What', cell: ({ kind }) => kind },
-  { name: 'Of', cell: ({ subject }) => subject },
-  { name: 'Why', cell: ({ reason }) => reason },
-  { name: 'Asked by', cell: ({ by }) => by ?? 'nobody' },
+  { name: 'Event', cell: ({ kind }) => kind },
+  { name: 'Subject', cell: ({ subject }) => subject },
+  { name: 'Reason', cell: ({ reason }) => reason },
+  { name: 'Requested by', cell: ({ by }) => by ?? '–' },
 ]
 
 interface Page {
@@ -36,20 +36,20 @@ export function AuditTrail() {
         }}
       >
         <label>
-          Of
+          Subject
           <input name="subject" placeholder="topic/orders" />
         </label>
-        <button class="main">Show</button>
+        <button class="main">Filter</button>
       </form>
       <Failure failure={failure} />
       {data === undefined ? null : (
         <>
           <Table
-            caption="Events, the newest first"
+            caption="Events, newest first"
             columns={COLUMNS}
             rows={data.audit_events}
             keyOf={({ id }) => id}
-            nothing="There are no such events."
+            nothing="No events found."
           />
           <div class="buttons">
             <button

@@ -7,10 +7,10 @@ import { moment } from '../text.js'
 import { useAnswer } from '../use-answer.js'
 
 const COLUMNS: readonly Column<HealthCheck>[] = [
-  { name: 'Id', cell: ({ id }) => id },
-  { name: 'State', cell: ({ status }) => status },
+  { name: 'ID', cell: ({ id }) => id },
+  { name: 'Status', cell: ({ status }) => status },
   { name: 'Last seen', cell: ({ last_seen_at }) => moment(last_seen_at) },
-  { name: 'Why', cell: ({ reason }) => reason },
+  { name: 'Reason', cell: ({ reason }) => reason },
 ]
 
 interface Page {
@@ -18,7 +18,7 @@ interface Page {
   readonly next_after: string | null
 }
 
-/** Every registered consumer and producer, as the health table has it. */
+/** Lists all registered consumers and producers with their health status. */
 export function Clients() {
   return (
     <>
@@ -43,7 +43,7 @@ function ClientList({ type, title }: { readonly type: 'consumer' | 'producer'; r
             columns={COLUMNS}
             rows={data.health_checks}
             keyOf={({ id }) => id}
-            nothing={`No ${type} is registered.`}
+            nothing={`No ${type}s are registered.`}
           />
           <div class="buttons">
             <button type="button" disabled={start.after === undefined} onClick={() => setStart({})}>

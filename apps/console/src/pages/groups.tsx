@@ -9,8 +9,8 @@ import { useAnswer } from '../use-answer.js'
 const COLUMNS: readonly Column<Group>[] = [
   { name: 'Group', cell: ({ group }) => <a href={`#/${at('groups', group)}`}>{group}</a> },
   { name: 'Topic', cell: ({ topic }) => <a href={`#/${at('topics', topic)}`}>{topic}</a> },
-  { name: 'Acknowledges', cell: ({ ack }) => ack },
-  { name: 'State', cell: ({ paused }) => (paused ? 'paused' : 'reads') },
+  { name: 'Ack mode', cell: ({ ack }) => ack },
+  { name: 'State', cell: ({ paused }) => (paused ? 'paused' : 'active') },
 ]
 
 export function Groups() {
@@ -25,7 +25,7 @@ export function Groups() {
           columns={COLUMNS}
           rows={data.groups}
           keyOf={({ group, topic }) => `${group}/${topic}`}
-          nothing="There are no groups. A consumer that is registered with a group name makes one."
+          nothing="No consumer groups yet. Register a consumer with a group name to create one."
         />
       )}
     </>
@@ -36,9 +36,9 @@ type Position = GroupTopic['partitions'][number]
 
 const POSITIONS: readonly Column<Position>[] = [
   { name: 'Partition', cell: ({ partition }) => partition },
-  { name: 'Next', isNumber: true, cell: ({ cursor }) => count(cursor) },
-  { name: 'End', isNumber: true, cell: ({ end }) => count(end) },
-  { name: 'Left', isNumber: true, cell: ({ lag }) => count(lag) },
+  { name: 'Current offset', isNumber: true, cell: ({ cursor }) => count(cursor) },
+  { name: 'End offset', isNumber: true, cell: ({ end }) => count(end) },
+  { name: 'Lag', isNumber: true, cell: ({ lag }) => count(lag) },
 ]
 
 export function GroupPage({ name }: { readonly name: string }) {
@@ -48,7 +48,7 @@ export function GroupPage({ name }: { readonly name: string }) {
   )
   return (
     <>
-      <nav aria-label="Where this is">
+      <nav aria-label="Breadcrumb">
         <a href="#/groups">Consumer groups</a> ›
       </nav>
       <h1>{name}</h1>
@@ -56,14 +56,14 @@ export function GroupPage({ name }: { readonly name: string }) {
       {data?.topics.map((topic) => (
         <section key={topic.topic}>
           <h2>
-            <a href={`#/${at('topics', topic.topic)}`}>{topic.topic}</a>: {count(topic.lag)} messages left
+            <a href={`#/${at('topics', topic.topic)}`}>{topic.topic}</a>: lag {count(topic.lag)}
           </h2>
           <Table
-            caption={`Where the group is in ${topic.topic}`}
+            caption={`Offsets in ${topic.topic}`}
             columns={[...POSITIONS, ...readerColumn(topic)]}
             rows={topic.partitions}
             keyOf={({ partition }) => partition}
-            nothing="There are no partitions."
+            nothing="No partitions."
           />
           <Pause topic={topic} onDone={reload} />
         </section>
@@ -77,7 +77,7 @@ function readerColumn({ members }: GroupTopic): readonly Column<Position>[] {
   const readerOf = new Map(
     members.flatMap(({ member, partitions }) => partitions.map((one) => [one, member])),
   )
-  return [{ name: 'Read by', cell: ({ partition }) => readerOf.get(partition) ?? 'nobody' }]
+  return [{ name: 'Assigned to', cell: ({ partition }) => readerOf.get(partition) ?? 'unassigned' }]
 }
 
 function Pause({ topic, onDone }: { readonly topic: GroupTopic; readonly onDone: () => void }) {
@@ -86,7 +86,11 @@ function Pause({ topic, onDone }: { readonly topic: GroupTopic; readonly onDone:
     <Action
       label={paused ? 'Resume' : 'Pause'}
       question={
-        <p>{paused ? 'The group gets messages again.' : 'The group gets no messages until it is resumed.'}</p>
+        <p>
+          {paused
+            ? `Resume delivery from ${name} to this group?`
+            : `Pause this group? It receives no messages from ${name} until you resume it.`}
+        </p>
       }
       run={async () => {
         const path = `consumer/${paused ? 'resume' : 'pause'}`

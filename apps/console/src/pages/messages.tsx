@@ -15,7 +15,7 @@ interface Place {
 
 const SHOWN_MAX = 50
 
-/** Messages by offset, time or key; the newest ones first where no place is named. */
+/** Browses a topic's messages by offset, time or key. Without a starting point, the newest messages come first. */
 export function Messages({
   topic,
   partitions,
@@ -54,7 +54,13 @@ export function Messages({
         </label>
         <label>
           From offset
-          <input name="offset" inputMode="numeric" pattern="[0-9]*" size={8} title="needs a partition" />
+          <input
+            name="offset"
+            inputMode="numeric"
+            pattern="[0-9]*"
+            size={8}
+            title="Select a partition to search by offset"
+          />
         </label>
         <label>
           From time
@@ -64,10 +70,10 @@ export function Messages({
           Key
           <input name="key" />
         </label>
-        <button class="main">Show</button>
+        <button class="main">Search</button>
       </form>
       <Failure failure={failure} />
-      {messages?.length === 0 ? <p class="nothing">There are no such messages.</p> : null}
+      {messages?.length === 0 ? <p class="nothing">No messages found.</p> : null}
       <ol class="messages">
         {messages?.map((message) => (
           <OneMessage key={`${message.partition}/${message.offset}`} message={message} />
@@ -109,7 +115,7 @@ interface PagesParts {
   readonly show: (place: Place) => void
 }
 
-/** Goes on in one partition, in either direction. */
+/** Buttons that page backwards and forwards through one partition. */
 function Pages({ looked, place, show }: PagesParts) {
   const { partition, start, from, to, end } = looked.partitions[0]!
   const key = place.key === undefined ? {} : { key: place.key }
@@ -135,7 +141,7 @@ function placeOf(fields: FormData): Place {
   return {
     ...(partition === '' ? {} : { partition }),
     ...(offset === '' ? {} : { offset: Number(offset) }),
-    // The field has the time of this machine, without a zone.
+    // The input holds the browser's local time, without a time zone.
     ...(time === '' ? {} : { time: new Date(time).toISOString() }),
     ...(key === '' ? {} : { key }),
   }

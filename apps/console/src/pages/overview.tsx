@@ -18,7 +18,7 @@ export function Overview() {
   const brokers = data?.brokers ?? []
   const answering = brokers.filter(({ appended }) => appended !== null)
   const total = answering.reduce((sum, { appended }) => sum + (appended ?? 0), 0)
-  // Without the answer of one, its part is missing.
+  // The total is incomplete unless every broker has responded.
   const isWhole = data !== undefined && answering.length === brokers.length
   const rates = useRate(isWhole ? total : undefined, at)
   const awayCount = brokers.filter(({ status }) => status === 'dead').length
@@ -41,13 +41,13 @@ export function Overview() {
               <strong>{count(led)}</strong> partitions with a leader
             </li>
             <li>
-              <strong>{count(total)}</strong> messages published so far
+              <strong>{count(total)}</strong> messages published
             </li>
             <li class="rate">
               <span>
-                <strong>{count(rates.at(-1) ?? null)}</strong> published a second
+                <strong>{count(rates.at(-1) ?? null)}</strong> msg/s published
               </span>
-              <RateLine values={rates} label="Messages published a second, over the last minutes" />
+              <RateLine values={rates} label="Publish throughput over the last few minutes" />
             </li>
           </ul>
           <Table
@@ -56,7 +56,7 @@ export function Overview() {
             rows={brokers}
             keyOf={({ broker_id }) => broker_id}
             isAlarm={({ status, flush_stall }) => status === 'dead' || flush_stall !== undefined}
-            nothing="There are no brokers."
+            nothing="No brokers."
           />
           <PlanOfMoves />
         </>
@@ -82,9 +82,9 @@ function brokerColumns(reload: () => void): readonly Column<Broker>[] {
     { name: 'Address', cell: ({ host, port }) => `${host}:${port}` },
     { name: 'Rack', cell: ({ rack }) => rack },
     { name: 'State', cell: ({ status, state }) => (status === 'dead' ? `dead, ${state}` : state) },
-    { name: 'Leads', isNumber: true, cell: ({ leads }) => count(leads) },
+    { name: 'Partitions led', isNumber: true, cell: ({ leads }) => count(leads) },
     { name: 'Replicas', isNumber: true, cell: ({ replicas }) => count(replicas) },
-    { name: 'Behind', isNumber: true, cell: ({ lag }) => count(lag) },
+    { name: 'Replica lag', isNumber: true, cell: ({ lag }) => count(lag) },
     { name: 'Disk free', isNumber: true, cell: ({ disk }) => (disk === null ? '–' : bytes(disk.free_bytes)) },
     { name: 'Version', cell: ({ version }) => version ?? '–' },
     {
@@ -93,12 +93,12 @@ function brokerColumns(reload: () => void): readonly Column<Broker>[] {
         const isOn = state === 'maintenance'
         return (
           <Action
-            label={isOn ? 'End' : 'Begin'}
+            label={isOn ? 'Disable' : 'Enable'}
             question={
               <p>
                 {isOn
-                  ? `Broker ${id} leads partitions again.`
-                  : `Broker ${id} hands its leaderships over, and gets no new replicas. Then it can be stopped.`}
+                  ? `Take broker ${id} out of maintenance mode? It can then lead partitions again.`
+                  : `Put broker ${id} in maintenance mode? It transfers leadership of its partitions to other brokers and receives no new replicas. You can then stop it.`}
               </p>
             }
             run={async () => {
@@ -119,7 +119,7 @@ function brokerColumns(reload: () => void): readonly Column<Broker>[] {
   ]
 }
 
-/** How far the newest plan is by which replicas move. */
+/** Shows the progress of the latest rebalance, with a button to start or cancel one. */
 function PlanOfMoves() {
   const { data: plan, failure, reload } = useAnswer<Plan>('rebalance', 5000)
   const done = plan?.moves.filter(({ state }) => state !== 'waiting' && state !== 'moving').length ?? 0
@@ -134,25 +134,29 @@ function PlanOfMoves() {
   }
   return (
     <section>
-      <h2>Replicas that move</h2>
+      <h2>Rebalancing</h2>
       {failure?.code === 'PLAN_NOT_FOUND' ? (
-        <p class="nothing">No plan was ever made.</p>
+        <p class="nothing">No rebalance has run yet.</p>
       ) : (
         <Failure failure={failure} />
       )}
       {plan === undefined ? null : (
         <p>
-          Plan {plan.rebalance_id} ({plan.reason}) is {plan.state}: {done} of {plan.moves.length} moves are
-          over.{' '}
-          <progress value={done} max={Math.max(plan.moves.length, 1)} aria-label="Moves that are over" />
+          Rebalance {plan.rebalance_id} ({plan.reason}) is {plan.state}: {done} of {plan.moves.length} replica
+          moves have ended.{' '}
+          <progress value={done} max={Math.max(plan.moves.length, 1)} aria-label="Rebalance progress" />
         </p>
       )}
       {plan?.state === 'running' ? (
-        <Action label="Call off" question={<p>Moves that have begun are undone.</p>} run={change('DELETE')} />
+        <Action
+          label="Cancel rebalance"
+          question={<p>Cancel the rebalance? Replica moves in progress are rolled back.</p>}
+          run={change('DELETE')}
+        />
       ) : (
         <Action
-          label="Make even"
-          question={<p>Replicas and leaders are spread evenly over the brokers.</p>}
+          label="Rebalance"
+          question={<p>Spread replicas and partition leaders evenly across the brokers?</p>}
           run={change('POST')}
         />
       )}

@@ -7,7 +7,7 @@ interface Stored {
   readonly offset: number
 }
 
-/** Stores one message, under a producer of its own. */
+/** A form that publishes one message through a temporary producer. */
 export function Publish({
   topic,
   partitions,
@@ -27,7 +27,7 @@ export function Publish({
         key: fields.get('key') === '' ? null : fields.get('key'),
         partition: fields.get('partition') === '' ? null : fields.get('partition'),
       })
-      setTold(`Stored at offset ${offset} of ${partition}.`)
+      setTold(`Published to ${partition} at offset ${offset}.`)
     } catch (error) {
       if (!(error instanceof ApiFailure)) throw error
       setFailure(error)
@@ -54,7 +54,7 @@ export function Publish({
         <label>
           Partition
           <select name="partition">
-            <option value="">chosen by the cluster</option>
+            <option value="">automatic</option>
             {partitions.map((partition) => (
               <option key={partition}>{partition}</option>
             ))}
@@ -74,7 +74,7 @@ async function publishOne(topic: string, message: object): Promise<Stored> {
   try {
     return await call<Stored>('POST', 'producer/produce', { ...of, producer_id, ...message })
   } finally {
-    // One that stays is only a row more in the table of dead producers.
+    // If deregistration fails, the only cost is one more dead producer in the health table.
     await call('POST', 'producer/deregister', { ...of, producer_id }).catch(() => undefined)
   }
 }

@@ -16,7 +16,7 @@ FROM messages
 ORDER BY produced_at DESC
 LIMIT 20`
 
-/** Reads the database of one broker, which has the partitions that this broker has a replica of. */
+/** Queries one broker's database, which holds the partitions that the broker replicates. */
 export function Sql() {
   const { data, failure: listFailure } = useAnswer<{ readonly brokers: readonly Broker[] }>('brokers')
   const [failure, setFailure] = useState<ApiFailure>()
@@ -42,8 +42,8 @@ export function Sql() {
     <section>
       <h1>SQL</h1>
       <p>
-        Each broker keeps its replicas in a database of its own. A query may read it for ten seconds, and
-        changes nothing.
+        Each broker stores its replicas in its own PostgreSQL database. Queries are read-only and time out
+        after 10 seconds.
       </p>
       <Failure failure={listFailure} />
       <form
@@ -66,7 +66,7 @@ export function Sql() {
           </select>
         </label>
         <label>
-          Rows at most
+          Row limit
           <input name="rows" type="number" min={1} max={1000} value={100} required />
         </label>
         <button class="main" disabled={isBusy}>
@@ -74,7 +74,7 @@ export function Sql() {
         </button>
       </form>
       <Failure failure={failure} />
-      <p role="status">{isBusy ? 'The query runs.' : found?.message}</p>
+      <p role="status">{isBusy ? 'Running…' : found?.message}</p>
       {found === undefined ? null : <Found {...found} />}
     </section>
   )
@@ -83,7 +83,7 @@ export function Sql() {
 function Found({ columns, rows }: Rows) {
   return (
     <Table
-      caption="Answer"
+      caption="Result"
       columns={columns.map((name, i) => ({
         name,
         cell: ({ values }: { readonly values: Rows['rows'][number] }) => {
@@ -93,7 +93,7 @@ function Found({ columns, rows }: Rows) {
       }))}
       rows={rows.map((values, row) => ({ row, values }))}
       keyOf={({ row }) => row}
-      nothing="There are no such rows."
+      nothing="The query returned no rows."
     />
   )
 }

@@ -9,19 +9,19 @@ import { useRate } from '../use-rate.js'
 import { Messages } from './messages.js'
 import { Publish } from './publish.js'
 
-/** Where the message came from. */
+/** The header in which a dead letter records its source partition. */
 const DEAD_LETTER_HEADER = 'dead-letter-partition'
 
 const COLUMNS: readonly Column<PartitionPlace>[] = [
   { name: 'Partition', cell: ({ partition }) => partition },
   { name: 'Leader', cell: ({ leader }) => (leader === null ? 'none' : `broker ${leader}`) },
-  { name: 'Replicas on', cell: ({ replicas }) => replicas.join(', ') },
+  { name: 'Replica brokers', cell: ({ replicas }) => replicas.join(', ') },
   {
     name: 'Messages',
     isNumber: true,
     cell: ({ start, end }) => count(start === null || end === null ? null : end - start),
   },
-  { name: 'Next offset', isNumber: true, cell: ({ end }) => count(end) },
+  { name: 'End offset', isNumber: true, cell: ({ end }) => count(end) },
 ]
 
 export function TopicPage({ name }: { readonly name: string }) {
@@ -37,7 +37,7 @@ export function TopicPage({ name }: { readonly name: string }) {
   const rate = useRate(total, places.at).at(-1)
   return (
     <>
-      <nav aria-label="Where this is">
+      <nav aria-label="Breadcrumb">
         <a href="#/topics">Topics</a> ›
       </nav>
       <h1>{name}</h1>
@@ -46,12 +46,12 @@ export function TopicPage({ name }: { readonly name: string }) {
         <>
           <p>{settingsOf(topic).join(' · ')}</p>
           <Table
-            caption={`Partitions${rate === undefined ? '' : `, with ${count(rate)} new messages a second`}`}
+            caption={`Partitions${rate === undefined ? '' : ` (${count(rate)} msg/s published)`}`}
             columns={COLUMNS}
             rows={partitions}
             keyOf={({ partition }) => partition}
             isAlarm={({ leader }) => leader === null}
-            nothing="There are no partitions."
+            nothing="No partitions."
           />
           <Messages topic={name} partitions={[...topic.partitions, ...topic.closing]} />
           <Publish topic={name} partitions={topic.partitions} />
@@ -64,22 +64,24 @@ export function TopicPage({ name }: { readonly name: string }) {
 }
 
 function settingsOf(topic: Topic): readonly string[] {
-  const { retention_ms, retention_bytes, retention_messages, message_bytes_max, acks, created_at } = topic
-  const keeps = [
+  const { retention_ms, retention_bytes, retention_messages, retention_by_key } = topic
+  const { message_bytes_max, acks, created_at } = topic
+  const retention = [
+    ...(retention_by_key === true ? ['compacted by key'] : []),
     ...(retention_ms === undefined ? [] : [duration(retention_ms)]),
-    ...(retention_bytes === undefined ? [] : [`${bytes(retention_bytes)} a partition`]),
-    ...(retention_messages === undefined ? [] : [`${count(retention_messages)} messages a partition`]),
+    ...(retention_bytes === undefined ? [] : [`${bytes(retention_bytes)} per partition`]),
+    ...(retention_messages === undefined ? [] : [`${count(retention_messages)} messages per partition`]),
   ]
   return [
-    `${topic.replication_factor} replicas`,
-    keeps.length === 0 ? 'keeps messages for ever' : `keeps ${keeps.join(', ')}`,
-    ...(message_bytes_max === undefined ? [] : [`messages up to ${bytes(message_bytes_max)}`]),
-    ...(acks === undefined ? [] : [`producers wait for ${acks}`]),
-    `made ${moment(created_at)}`,
+    `Replication factor: ${topic.replication_factor}`,
+    `Retention: ${retention.length === 0 ? 'unlimited' : retention.join(', ')}`,
+    ...(message_bytes_max === undefined ? [] : [`Maximum message size: ${bytes(message_bytes_max)}`]),
+    ...(acks === undefined ? [] : [`Acks: ${acks}`]),
+    `Created: ${moment(created_at)}`,
   ]
 }
 
-/** For topics whose messages were given up by consumers: they know where they came from. */
+/** Offers a redrive if the topic holds dead letters, which it recognises by their headers. */
 function Redrive({ topic }: { readonly topic: string }) {
   const { data } = useAnswer<Looked>(`${at('topics', topic)}/messages?max_messages=1`)
   const headers = data?.messages[0]?.headers ?? {}
@@ -88,11 +90,11 @@ function Redrive({ topic }: { readonly topic: string }) {
     <section>
       <h2>Dead letters</h2>
       <Action
-        label="Deliver again"
+        label="Redrive"
         question={
           <p>
-            Up to 1000 dead letters are redelivered, each to the group that failed. Below feature level 5,
-            every group receives them.
+            Redeliver up to 1000 dead letters, each to the consumer group that failed to process it? In a
+            cluster below feature level 5, every group receives them.
           </p>
         }
         run={async () =>
@@ -108,12 +110,12 @@ function DeleteTopic({ topic }: { readonly topic: string }) {
     <section>
       <h2>Delete</h2>
       <Action
-        label="Delete the topic"
+        label="Delete topic"
         isDangerous
         question={
           <p>
-            <strong>{topic}</strong> goes with all its messages, producers and consumers. Nobody can bring it
-            back.
+            Delete <strong>{topic}</strong> with all its messages, producers and consumers? This cannot be
+            undone.
           </p>
         }
         run={async () => {

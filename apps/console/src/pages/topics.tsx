@@ -11,8 +11,8 @@ const SHOWN_MAX = 100
 const COLUMNS: readonly Column<Topic>[] = [
   { name: 'Topic', cell: ({ name }) => <a href={`#/${at('topics', name)}`}>{name}</a> },
   { name: 'Partitions', isNumber: true, cell: ({ partitions }) => count(partitions.length) },
-  { name: 'Replicas', isNumber: true, cell: ({ replication_factor }) => count(replication_factor) },
-  { name: 'Made', cell: ({ created_at }) => moment(created_at) },
+  { name: 'Replication factor', isNumber: true, cell: ({ replication_factor }) => count(replication_factor) },
+  { name: 'Created', cell: ({ created_at }) => moment(created_at) },
 ]
 
 export function Topics() {
@@ -28,27 +28,25 @@ export function Topics() {
         <>
           <form class="fields" onSubmit={(event) => event.preventDefault()}>
             <label>
-              Find
+              Search
               <input
                 type="search"
                 value={search}
-                placeholder="part of a name"
+                placeholder="Topic name"
                 onInput={({ currentTarget }) => setSearch(currentTarget.value)}
               />
             </label>
           </form>
           <Table
             caption={
-              found.length > SHOWN_MAX ? `The first ${SHOWN_MAX} of ${count(found.length)} topics` : 'Topics'
+              found.length > SHOWN_MAX
+                ? `Showing the first ${SHOWN_MAX} of ${count(found.length)} topics`
+                : 'Topics'
             }
             columns={COLUMNS}
             rows={found.slice(0, SHOWN_MAX)}
             keyOf={({ name }) => name}
-            nothing={
-              all.length === 0
-                ? 'There are no topics yet. Make the first one here.'
-                : 'No topic has such a name.'
-            }
+            nothing={all.length === 0 ? 'No topics yet. Create one below.' : 'No topics match your search.'}
           />
           <NewTopic onMade={reload} />
         </>
@@ -94,14 +92,14 @@ function NewTopic({ onMade }: { readonly onMade: () => void }) {
             required
             maxLength={200}
             pattern="[A-Za-z0-9._\-]+"
-            title="letters, digits, dots, - and _"
+            title="Use letters, digits, dots, hyphens and underscores"
           />
         </label>
         <label>
           Partitions
           <input name="partitions" type="number" min={1} max={64} defaultValue="1" required />
         </label>
-        <button class="main">Make</button>
+        <button class="main">Create</button>
       </form>
       <Failure failure={failure} />
       <p role="status">{told}</p>

@@ -5,14 +5,14 @@ import { Failure } from './failure.js'
 
 interface ActionParts {
   readonly label: string
-  /** What happens then; the user has to confirm it. */
+  /** The confirmation prompt, which explains what the action does. */
   readonly question: ComponentChildren
   readonly isDangerous?: boolean
-  /** @returns what to tell the user */
+  /** Performs the action, and returns the message to show to the user. */
   readonly run: () => Promise<string>
 }
 
-/** A button that changes something once the user has confirmed it. */
+/** A button that asks for confirmation before it runs an action. */
 export function Action({ label, question, isDangerous = false, run }: ActionParts) {
   const dialog = useRef<HTMLDialogElement>(null)
   const [failure, setFailure] = useState<ApiFailure>()

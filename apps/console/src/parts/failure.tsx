@@ -23,7 +23,7 @@ function SignIn() {
       }}
     >
       <label>
-        Key
+        Access key
         <input name="key" type="password" autocomplete="current-password" required />
       </label>
       <button class="main">Sign in</button>

@@ -1,7 +1,7 @@
 const WIDTH = 240
 const HEIGHT = 48
 
-/** How a rate went, as a line. The last value stands beside it as text. */
+/** A sparkline of a rate over time. */
 export function RateLine({ values, label }: { readonly values: readonly number[]; readonly label: string }) {
   const top = Math.max(...values, 1)
   const points = values.map((value, i) => {

@@ -7,13 +7,13 @@ export interface Column<Row> {
 }
 
 interface TableParts<Row> {
-  /** What the rows are, for those who cannot see the page. */
+  /** The table's caption, which is also its label for screen readers. */
   readonly caption: string
   readonly columns: readonly Column<Row>[]
   readonly rows: readonly Row[]
   readonly keyOf: (row: Row) => string | number
   readonly isAlarm?: (row: Row) => boolean
-  /** In place of no rows. */
+  /** The text to show when there are no rows. */
   readonly nothing: string
 }
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env node
 import { requireSupportedNode } from '@sluice/foundation'
 
-// Before anything else is loaded: an older Node cannot load the rest.
+// Runs before the dynamic import, because an unsupported Node version cannot load the other modules.
 requireSupportedNode()
-await import('./command-line.js')
+const { runCommandLine } = await import('./command-line.js')
+await runCommandLine()

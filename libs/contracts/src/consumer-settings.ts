@@ -40,7 +40,7 @@ const LEASE_FIELDS = {
   windowMs: 'window_ms',
 } as const satisfies Record<Exclude<keyof NamedSettings, 'autoOffsetReset'>, string>
 
-export const SETTINGS_FIELDS = ['auto_offset_reset', ...Object.values(LEASE_FIELDS)]
+export const SETTINGS_FIELDS = ['auto_offset_reset', 'max_deliveries', ...Object.values(LEASE_FIELDS)]
 
 export function parseSettings(fields: RequestFields): NamedSettings {
   const deadLetterTopic = fields.value('dead_letter_topic')
@@ -48,7 +48,9 @@ export function parseSettings(fields: RequestFields): NamedSettings {
   return {
     autoOffsetReset: fields.optionalChoice('auto_offset_reset', ['earliest', 'none']),
     leaseMs: fields.integer('lease_ms', LEASE_MS),
-    deliveriesMax: fields.integer('deliveries_max', { min: 1, max: DELIVERIES_MAX.max }),
+    deliveriesMax: fields.renamed('max_deliveries', 'deliveries_max', (field) =>
+      fields.integer(field, { min: 1, max: DELIVERIES_MAX.max }),
+    ),
     deadLetterTopic:
       deadLetterTopic === undefined ? undefined : toTopicName(deadLetterTopic, 'dead_letter_topic'),
     parksDead: policy === undefined ? undefined : policy === 'block',

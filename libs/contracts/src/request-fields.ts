@@ -43,6 +43,18 @@ export class RequestFields {
     return this.#fields.get(field) === null
   }
 
+  /** Reads a field that is also accepted under its former name. Both may be present if their values are equal. */
+  renamed<T>(field: string, formerName: string, read: (field: string) => T): T {
+    if (this.value(formerName) === undefined) return read(this.#fields.has(field) ? field : formerName)
+    const former = read(formerName)
+    if (this.value(field) === undefined || read(field) === former) return former
+    throw new BrokerError(
+      'INVALID_REQUEST',
+      `${field} is ${shown(this.value(field))}, but its former name ${formerName} is ${shown(this.value(formerName))}; send only ${field}`,
+      { field },
+    )
+  }
+
   topic(spellings: readonly string[] = TOPIC_SPELLINGS): TopicName {
     const { field, value } = this.pick(spellings)
     return toTopicName(value, field)

@@ -9,6 +9,7 @@ export const TOPIC_CHANGE_FIELDS = [
   'retention_ms',
   'retention_bytes',
   'retention_messages',
+  'compacted',
   'retention_by_key',
   'message_bytes_max',
   'dedup_window_ms',
@@ -103,8 +104,10 @@ function settingsOf(fields: RequestFields): { readonly settings?: SettingsChange
     const limit = isNone ? null : fields.integer(field, { min: LIMIT_MIN, max: Number.MAX_SAFE_INTEGER })
     if (limit !== undefined) settings[name] = limit
   }
-  const isByKey = fields.isNull('retention_by_key') || fields.value('retention_by_key') !== undefined
-  if (isByKey) settings.retentionByKey = fields.boolean('retention_by_key') ? true : null
+  const isCompacted = fields.renamed('compacted', 'retention_by_key', (field) =>
+    fields.isNull(field) || fields.value(field) !== undefined ? fields.boolean(field) : undefined,
+  )
+  if (isCompacted !== undefined) settings.retentionByKey = isCompacted ? true : null
   const acks = fields.isNull('acks') ? null : fields.optionalChoice('acks', DURABILITIES)
   if (acks !== undefined) settings.acks = acks
   return Object.keys(settings).length === 0 ? {} : { settings }

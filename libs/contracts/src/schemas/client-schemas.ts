@@ -74,6 +74,9 @@ const settingsFields = {
     ),
   ),
   deliveries_max: Optional(
+    Whole({ minimum: 1, maximum: DELIVERIES_MAX.max }, 'Former name of max_deliveries'),
+  ),
+  max_deliveries: Optional(
     Whole(
       { minimum: 1, maximum: DELIVERIES_MAX.max },
       `${EACH} A message that fails so often goes to the dead-letter topic. Default ${DELIVERIES_MAX.default}`,

@@ -38,7 +38,8 @@ const topicChangeFields = {
   retention_ms: TopicLimit('Milliseconds that a partition keeps a message; default for ever'),
   retention_bytes: TopicLimit('Bytes that a partition keeps; default all'),
   retention_messages: TopicLimit('Messages that a partition keeps; default all'),
-  retention_by_key: Optional(
+  retention_by_key: Optional(Type.Boolean({ description: 'Former name of compacted' })),
+  compacted: Optional(
     Type.Boolean({
       description:
         'A partition keeps the newest message of each key, and removes earlier ones. Default false',

@@ -16,6 +16,8 @@ interface Life {
   readonly deaths: readonly number[]
   /** When the operator saw its dead letter. */
   readonly deadSeenAt: number | undefined
+  /** Retention had deleted it by the end of the round. */
+  readonly isDeleted: boolean
 }
 
 /** Checks a round against the promises of the manual. */
@@ -31,7 +33,7 @@ export function checkRound(history: History, terms: Terms): readonly Violation[]
   ]
 }
 
-function lifeOf(message: StoredMessage, { attempts, deliveries, deadLetters }: History): Life {
+function lifeOf(message: StoredMessage, { attempts, deliveries, deadLetters, starts }: History): Life {
   const isOwn = ({ id }: { readonly id: number }): boolean => id === message.id
   const lost = deliveries.filter((delivery) => isOwn(delivery) && isLost(delivery))
   return {
@@ -40,6 +42,7 @@ function lifeOf(message: StoredMessage, { attempts, deliveries, deadLetters }: H
     lostCounts: new Set(lost.map(({ deliveryCount }) => deliveryCount)),
     deaths: deadLetters.filter(isOwn).map(({ deliveries: count }) => count),
     deadSeenAt: deadLetters.find(isOwn)?.seenAt,
+    isDeleted: message.offset < (starts.get(message.partition) ?? 0),
   }
 }
 
@@ -57,11 +60,10 @@ function* checkFinished(
   const isHandled = ({ outcome, startedAt }: Attempt): boolean =>
     outcome === 'succeeded' && startedAt >= rewoundAt
   const unfinished = lives.filter(({ attempts, deaths }) => deaths.length === 0 && !attempts.some(isHandled))
-  const isDeleted = ({ message }: Life): boolean => message.offset < (starts.get(message.partition) ?? 0)
   for (const life of unfinished)
-    if (!isDeleted(life)) yield violation('unfinished', life, 'was neither handled nor dead-lettered')
+    if (!life.isDeleted) yield violation('unfinished', life, 'was neither handled nor dead-lettered')
   for (const [partition, start] of starts) {
-    const deleted = unfinished.filter((life) => life.message.partition === partition && isDeleted(life))
+    const deleted = unfinished.filter((life) => life.message.partition === partition && life.isDeleted)
     const reported = skipped.get(partition) ?? 0
     if (reported < deleted.length || (start === 0 && reported > 0)) {
       const detail = `${partition} starts at ${start}, and ${reported} were reported as skipped; deleted unfinished: `
@@ -97,7 +99,9 @@ function* checkDeath(life: Life, { deliveriesMax }: Terms): Iterable<Violation> 
   const [deliveries, ...others] = life.deaths
   if (deliveries === undefined) return
   if (others.length > 0) yield violation('dead-twice', life, 'has several dead letters')
-  if (life.attempts.some(({ deliveryCount }) => deliveryCount > deliveries))
+  if (
+    life.attempts.some(({ deliveryCount, outcome }) => outcome !== 'released' && deliveryCount > deliveries)
+  )
     yield violation('dead-count', life, 'had more attempts than its dead letter states')
   const wasRejected = life.attempts.some(({ outcome }) => outcome === 'unrecoverable')
   if (!wasRejected && deliveries < Math.min(...deliveriesMax))
@@ -118,7 +122,9 @@ function* checkOrder(lives: readonly Life[], { order, blocks }: Terms): Iterable
     if (earlier !== undefined && attempts[0]!.startedAt < earlier.endedAt)
       yield violation('order', life, `overtook ${describe(earlier.life)}`)
     const finishedAt = last.outcome === 'succeeded' ? last.endedAt : last.startedAt
-    latestOfLane.set(lane, { life, endedAt: (blocks ? life.deadSeenAt : undefined) ?? finishedAt })
+    // A dead letter blocks its lane until the operator discards it, or until retention deletes the message.
+    const blockedUntil = blocks && !life.isDeleted ? life.deadSeenAt : undefined
+    latestOfLane.set(lane, { life, endedAt: blockedUntil ?? finishedAt })
   }
 }
 

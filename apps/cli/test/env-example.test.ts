@@ -28,7 +28,7 @@ test('.env.example lists every setting, and none that nobody reads', () => {
   const listed = new Set([...text.matchAll(/^#?([A-Z][A-Z0-9_]+)=/gm)].map(([, name]) => name!))
   const read = new Set(readdirSync(join(root, 'apps')).flatMap(settingsReadBy))
   // Those that all processes have.
-  for (const name of settingsIn(join(root, 'libs/service/src'), /(credentials|certificates)\.ts$/))
+  for (const name of settingsIn(join(root, 'libs/service/src'), /(credentials|certificates|aliases)\.ts$/))
     read.add(name)
   for (const [, name] of compose.matchAll(/\$\{([A-Z_]+):-/g)) read.add(name!)
   expect([...read].filter((name) => !listed.has(name))).toEqual([])
@@ -44,9 +44,9 @@ test('under Docker Compose every setting reaches the processes that read it', ()
   const compose = parse(readFileSync(join(root, 'docker-compose.yml'), 'utf8'), { merge: true }) as {
     readonly services: Readonly<Record<string, Service>>
   }
-  // What follows this heading is set for each process by docker-compose.yml itself.
+  // What follows this heading is set for each process by docker-compose.yml.
   const [forUsers] = readFileSync(join(root, '.env.example'), 'utf8').split(
-    '# --- Processes that are run one by one',
+    '# --- Separately started processes',
   )
   const isForUsers = (name: string): boolean => forUsers!.includes(`\n#${name}=`)
   const processes = Object.entries(compose.services).flatMap(([service, { command, environment }]) => {

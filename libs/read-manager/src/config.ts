@@ -49,7 +49,7 @@ export function readReadManagerConfig(env: NodeJS.ProcessEnv): ReadManagerConfig
       max: 120_000,
       fallback: 10_000,
     }),
-    partitionTimeoutMs: reader.integer('SLUICE_PARTITION_PATIENCE_MS', {
+    partitionTimeoutMs: reader.integer('SLUICE_PARTITION_TIMEOUT_MS', {
       min: 10,
       max: 60_000,
       fallback: 1000,

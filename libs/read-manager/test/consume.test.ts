@@ -8,7 +8,7 @@ import { publish, type Running, runReadManager } from './running-read-manager.js
 let running: Running
 
 beforeEach(async () => {
-  running = await runReadManager({ SLUICE_CONSUME_TIMEOUT_MS: '1500', SLUICE_PARTITION_PATIENCE_MS: '100' })
+  running = await runReadManager({ SLUICE_CONSUME_TIMEOUT_MS: '1500', SLUICE_PARTITION_TIMEOUT_MS: '100' })
 })
 
 afterEach(() => running.stop())
@@ -439,7 +439,7 @@ describe('when something fails', () => {
 
     beforeEach(async () => {
       other = await runReadManager(
-        { SLUICE_PARTITION_PATIENCE_MS: '100', SLUICE_CONSUME_TIMEOUT_MS: '1000' },
+        { SLUICE_PARTITION_TIMEOUT_MS: '100', SLUICE_CONSUME_TIMEOUT_MS: '1000' },
         running.cluster,
       )
       await running.createTopic('A')

@@ -5,7 +5,7 @@ import { publish, type Running, runReadManager } from './running-read-manager.js
 let running: Running
 
 beforeEach(async () => {
-  running = await runReadManager({ SLUICE_CONSUME_TIMEOUT_MS: '1000', SLUICE_PARTITION_PATIENCE_MS: '100' })
+  running = await runReadManager({ SLUICE_CONSUME_TIMEOUT_MS: '1000', SLUICE_PARTITION_TIMEOUT_MS: '100' })
   await running.createTopic('A', 2)
   await publish(running.cluster, { topic: 'A', partition: 1 }, [
     { timestamp: 1000, value: Buffer.from('a') },

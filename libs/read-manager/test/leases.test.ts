@@ -17,7 +17,7 @@ let running: Running
 let consumer: number
 
 beforeEach(async () => {
-  running = await runReadManager({ SLUICE_PARTITION_PATIENCE_MS: '200', SLUICE_CONSUME_TIMEOUT_MS: '1000' })
+  running = await runReadManager({ SLUICE_PARTITION_TIMEOUT_MS: '200', SLUICE_CONSUME_TIMEOUT_MS: '1000' })
   await running.createTopic('A', 2)
   consumer = await running.register('A', { ack: 'each', deliveries_max: 2 })
 })

@@ -120,7 +120,7 @@ export function readCertificates(
   const cert = fileOf(names.cert)
   const key = fileOf(names.key)
   const ca = fileOf(names.ca)
-  const takesPlain = reader.choice('SLUICE_TLS_PLAIN', ['refused', 'taken'], 'refused') === 'taken'
+  const takesPlain = reader.choice('SLUICE_TLS_OPTIONAL', ['false', 'true'], 'false') === 'true'
   if (cert === undefined && key === undefined && ca === undefined) return undefined
   if (cert === undefined || key === undefined) {
     const use = ca === undefined ? 'go together' : `are needed beside ${names.ca ?? ''}`

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { messageOf } from '@sluice/foundation'
+import { SETTING_ALIASES } from './setting-aliases.js'
 
 /** Every mistake in the configuration, at once. */
 export class ConfigError extends Error {
@@ -115,7 +116,22 @@ export class EnvReader {
     if (this.#mistakes.length > 0) throw new ConfigError(this.#mistakes)
   }
 
+  /** Returns the value of a setting, or else of its alias. The two must not disagree. */
   #text(name: string): string | undefined {
+    const text = this.#variable(name)
+    const alias = SETTING_ALIASES[name]
+    const aliasText = alias === undefined ? undefined : this.#variable(alias.name)
+    if (alias === undefined || aliasText === undefined) return text
+    const value =
+      alias.values === undefined
+        ? aliasText
+        : alias.values[this.choice(alias.name, Object.keys(alias.values), '')]
+    if (text !== undefined && value !== undefined && findChoice(text, [value]) === undefined)
+      this.reject(`${name}=${text} conflicts with its alias ${alias.name}=${aliasText}; set only one of them`)
+    return text ?? value
+  }
+
+  #variable(name: string): string | undefined {
     const text = this.#env[name]?.trim()
     return text === '' ? undefined : text
   }

@@ -3,7 +3,7 @@ import { parseDuration, parseWhole } from './quantity.js'
 
 export interface GroupSettingsFlags {
   readonly lease?: number
-  readonly deliveriesMax?: number
+  readonly maxDeliveries?: number
   readonly deadLetterTopic?: string
   readonly onDeadLetter?: string
   readonly retryDelay?: number
@@ -23,7 +23,11 @@ export function withGroupSettings(command: Command): Command {
       'time until an unacknowledged message is redelivered, such as 90s',
       parseDuration,
     )
-    .option('--deliveries-max <number>', 'attempts before a message becomes a dead letter', parseWhole)
+    .option(
+      '--deliveries-max, --max-deliveries <number>',
+      'delivery attempts before a message is dead-lettered',
+      parseWhole,
+    )
     .option('--dead-letter-topic <name>', 'topic for dead letters')
     .addOption(
       choice('--on-dead-letter <policy>', 'whether a dead letter blocks its key or partition', [
@@ -55,7 +59,7 @@ export function withGroupSettings(command: Command): Command {
 export function settingsFields(flags: GroupSettingsFlags): object {
   const fields = {
     lease_ms: flags.lease,
-    deliveries_max: flags.deliveriesMax,
+    deliveries_max: flags.maxDeliveries,
     dead_letter_topic: flags.deadLetterTopic,
     on_dead_letter: flags.onDeadLetter,
     retry_delay_ms: flags.retryDelay,
@@ -66,5 +70,5 @@ export function settingsFields(flags: GroupSettingsFlags): object {
     auto_offset_reset: flags.autoOffsetReset,
   }
   if (Object.values(fields).some((value) => value !== undefined)) return fields
-  throw new Error('Name a setting to change, such as --deliveries-max 10. --help lists them.')
+  throw new Error('Name a setting to change, such as --max-deliveries 10. --help lists them.')
 }

@@ -25,7 +25,7 @@ interface TopicFlags {
   readonly replicas?: number
   readonly retention?: Limit
   readonly retentionBytes?: Limit
-  readonly retentionByKey?: 'on' | 'off'
+  readonly compacted?: 'on' | 'off'
   readonly messageBytesMax?: Limit
   readonly dedupWindow?: number
   readonly acks?: 'quorum' | 'leader'
@@ -112,9 +112,11 @@ function withSettings(command: Command): Command {
     )
     .addOption(
       new Option(
-        '--retention-by-key <state>',
-        'keeps the newest message of each key, and removes earlier ones',
-      ).choices(['on', 'off']),
+        '--retention-by-key, --compacted [state]',
+        'compact the topic: keep only the newest message of each key',
+      )
+        .choices(['on', 'off'])
+        .preset('on'),
     )
     .option('--message-bytes-max <size>', 'largest message, such as 64KiB; none', orNone(parseSize))
     .option('--dedup-window <time>', 'how long a dedup key counts, such as 1h (10m)', parseDuration)
@@ -127,13 +129,13 @@ function withSettings(command: Command): Command {
 }
 
 function settingsOf(flags: TopicFlags): object {
-  const { partitions, retention, retentionBytes, retentionByKey, messageBytesMax, acks } = flags
+  const { partitions, retention, retentionBytes, compacted, messageBytesMax, acks } = flags
   const field = (limit: Limit | undefined): number | null | undefined => (limit === 'none' ? null : limit)
   return {
     partitions,
     retention_ms: field(retention),
     retention_bytes: field(retentionBytes),
-    retention_by_key: retentionByKey === undefined ? undefined : retentionByKey === 'on',
+    retention_by_key: compacted === undefined ? undefined : compacted === 'on',
     message_bytes_max: field(messageBytesMax),
     dedup_window_ms: flags.dedupWindow,
     acks,

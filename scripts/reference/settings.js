@@ -1,0 +1,57 @@
+/**
+ * Generates the settings reference from `.env.example`, whose blocks are separated by blank lines. A block is a section
+ * heading, a note, or one setting: its description, an optional "Default:" line, and `#NAME=value`.
+ */
+import { readFileSync } from 'node:fs'
+import { SETTING_ALIASES } from '../../libs/service/dist/setting-aliases.js'
+
+const HEADING = ['| Setting | Default | Description |', '| --- | --- | --- |']
+
+export default async () => {
+  const example = readFileSync(new URL('../../.env.example', import.meta.url), 'utf8')
+  const [, ...sections] = example.split(/^# --- /m)
+  const page = [
+    '# Settings',
+    'Settings are environment variables. `sluice`, `npm start` and `docker compose` also read them from a `.env` file in the ' +
+      'working directory, for which [`.env.example`](../../.env.example) is a template. A [CLI flag](cli.md) overrides the ' +
+      'environment, and the environment overrides the file. An empty variable counts as unset. Sizes are in bytes and times ' +
+      'in milliseconds.',
+    ...sections.flatMap(section),
+  ]
+  return { 'docs/reference/settings.md': page.join('\n\n') }
+}
+
+function section(text) {
+  const [heading, ...blocks] = text.trim().split('\n\n')
+  const isSetting = (block) => /^#[A-Z]/m.test(block)
+  return [
+    `## ${heading.replace(/ -+$/, '')}`,
+    ...blocks.filter((block) => !isSetting(block)).map(prose),
+    [...HEADING, ...blocks.filter(isSetting).map(row)].join('\n'),
+  ]
+}
+
+function row(block) {
+  const match = /^((?:# .*\n)+?)(?:# Default: (.*)\n)?#([A-Z_]+)=(.*)$/.exec(block)
+  if (match === null)
+    throw new Error(`.env.example: expected a description followed by exactly one setting:\n${block}`)
+  const [, description, defaultText, name, value] = match
+  const alias = SETTING_ALIASES[name]
+  const notes = [
+    prose(description),
+    ...(defaultText === 'none' ? [`Example: \`${value}\`.`] : []),
+    ...(alias === undefined ? [] : [`Alias: [\`${alias.name}\`](#aliases).`]),
+  ]
+  const fallback = value === '' ? 'none' : `\`${value}\``
+  return `| \`${name}\` | ${prose(defaultText ?? fallback)} | ${notes.join(' ')} |`
+}
+
+/** Turns a comment into Markdown, with setting names as code and manual pages as links. */
+function prose(comment) {
+  return comment
+    .replace(/^# /gm, '')
+    .trim()
+    .replaceAll('\n', ' ')
+    .replace(/`[^`]*`|\b[A-Z]+(?:_[A-Z]+)+\b/g, (word) => (word.startsWith('`') ? word : `\`${word}\``))
+    .replace(/\bdocs\/([\w/-]+\.md)/g, '[$1](../$1)')
+}

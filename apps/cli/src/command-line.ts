@@ -1,9 +1,9 @@
 import addCompletion from '@bomb.sh/tab/commander'
 import { BUILD_VERSION } from '@sluice/foundation'
 import { Command } from 'commander'
-import { addBackupCommands } from './backup/backup-commands.js'
-import { createCommandContext } from './command-context.js'
-import { loadEnvFile } from './env-file.js'
+import { addBackupCommands } from './commands/backup-commands.js'
+import { createCommandContext } from './commands/command-context.js'
+import { loadEnvFile } from './settings/env-file.js'
 import { isInstalledPackage } from './installation.js'
 import {
   addBrokerCommand,
@@ -11,16 +11,16 @@ import {
   addStatusCommand,
   addStopCommand,
   startParts,
-} from './lifecycle-commands.js'
-import { addRecoverCommands } from './recover-commands.js'
-import { addKeyCommands } from './remote/key-commands.js'
-import { addMessageCommands } from './remote/message-commands.js'
-import { addOperatorCommands } from './remote/operator-commands.js'
-import { Screen } from './remote/screen.js'
-import { addTopicCommands } from './remote/topic-commands.js'
-import { addRunCommand } from './run-command.js'
-import { readSettings } from './settings.js'
-import { addStorageCommands } from './storage-commands.js'
+} from './commands/lifecycle-commands.js'
+import { addRecoverCommands } from './commands/recover-commands.js'
+import { addKeyCommands } from './commands/remote/key-commands.js'
+import { addMessageCommands } from './commands/remote/message-commands.js'
+import { addOperatorCommands } from './commands/remote/operator-commands.js'
+import { Screen } from './terminal/screen.js'
+import { addTopicCommands } from './commands/remote/topic-commands.js'
+import { addRunCommand } from './commands/run-command.js'
+import { readSettings } from './settings/settings.js'
+import { addStorageCommands } from './commands/storage-commands.js'
 
 /** Loads `.env` from the working directory, then runs the command that `process.argv` names. */
 export async function runCommandLine(): Promise<void> {

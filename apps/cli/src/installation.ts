@@ -7,3 +7,11 @@ export const isInstalledPackage = fileURLToPath(import.meta.url).includes(`${sep
 /** What a person types to start a cluster. */
 export const START_COMMAND = isInstalledPackage ? 'npx sluice start' : 'npm start'
 export const SINGLE_COMMAND = `${START_COMMAND}${isInstalledPackage ? '' : ' --'} --single`
+
+/**
+ * Resolves a path relative to the root of the repository, or of the package's `dist` folder. This file must stay directly in
+ * `src`: only then is it three folders below that root both when compiled and when bundled.
+ */
+export function installedPath(path: string): string {
+  return fileURLToPath(new URL(`../../../${path}`, import.meta.url))
+}

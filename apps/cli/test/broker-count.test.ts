@@ -2,8 +2,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
-import { chooseBrokers } from '../src/broker-count.js'
-import { knownBrokers } from '../src/known-brokers.js'
+import { chooseBrokers } from '../src/supervisor/broker-count.js'
+import { knownBrokers } from '../src/commands/known-brokers.js'
 
 const CLUSTER = 'c'.repeat(32)
 const NONE: ReadonlySet<number> = new Set()

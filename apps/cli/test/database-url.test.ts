@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import { redactedUrl, withCredentialsOf } from '../src/database-url.js'
+import { redactedUrl, withCredentialsOf } from '../src/supervisor/database-url.js'
 
 test.each([
   ['postgres://me:hunter2@127.0.0.1:1/db', 'postgres://me:***@127.0.0.1:1/db'],

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import fc from 'fast-check'
 import { decodeText } from '@sluice/foundation'
-import { loadEnvFile } from '../src/env-file.js'
+import { loadEnvFile } from '../src/settings/env-file.js'
 import { savedAs } from './saved-text.js'
 
 let directory: string

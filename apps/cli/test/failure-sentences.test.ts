@@ -2,9 +2,9 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, test } from '@jest/globals'
-import { httpAddress } from '../src/address.js'
-import { portProblem } from '../src/public-port.js'
-import { failureSentence } from '../src/system-failure.js'
+import { httpAddress } from '../src/supervisor/address.js'
+import { portProblem } from '../src/supervisor/public-port.js'
+import { failureSentence } from '../src/terminal/system-failure.js'
 
 describe('a port on which nothing can listen', () => {
   test.each([

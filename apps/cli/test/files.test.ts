@@ -2,9 +2,14 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, w
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
-import { type ClusterState, newClusterId, readClusterFile, writeClusterFile } from '../src/cluster-file.js'
-import { DataLock, LockHeldError } from '../src/data-lock.js'
-import { LogFile } from '../src/log-file.js'
+import {
+  type ClusterState,
+  newClusterId,
+  readClusterFile,
+  writeClusterFile,
+} from '../src/data-directory/cluster-file.js'
+import { DataLock, LockHeldError } from '../src/data-directory/data-lock.js'
+import { LogFile } from '../src/data-directory/log-file.js'
 
 let directory: string
 

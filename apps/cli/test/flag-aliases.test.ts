@@ -4,8 +4,12 @@ import type { AddressInfo } from 'node:net'
 import { json } from 'node:stream/consumers'
 import { expect, test } from '@jest/globals'
 import { Command } from 'commander'
-import { type GroupSettingsFlags, settingsFields, withGroupSettings } from '../src/remote/group-settings.js'
-import { addTopicCommands } from '../src/remote/topic-commands.js'
+import {
+  type GroupSettingsFlags,
+  settingsFields,
+  withGroupSettings,
+} from '../src/commands/remote/group-settings.js'
+import { addTopicCommands } from '../src/commands/remote/topic-commands.js'
 
 test.each([
   ['--max-deliveries', '7'],

@@ -1,5 +1,5 @@
-import { PortClaims } from '../src/port-claims.js'
-import { choosePorts } from '../src/ports.js'
+import { PortClaims } from '../src/supervisor/port-claims.js'
+import { choosePorts } from '../src/supervisor/ports.js'
 
 /** A port that is free now and not claimed. */
 export async function freePort(): Promise<number> {

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
-import { prepareGitIgnore } from '../src/git-ignore.js'
+import { prepareGitIgnore } from '../src/data-directory/git-ignore.js'
 
 let project: string
 

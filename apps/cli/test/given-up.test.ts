@@ -2,9 +2,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
-import { type ClusterState, writeClusterFile } from '../src/cluster-file.js'
-import { planBrokers } from '../src/cluster-plan.js'
-import { givenUpBrokers, noteGivenUp } from '../src/given-up.js'
+import { type ClusterState, writeClusterFile } from '../src/data-directory/cluster-file.js'
+import { planBrokers } from '../src/supervisor/cluster-plan.js'
+import { givenUpBrokers, noteGivenUp } from '../src/supervisor/given-up.js'
 
 const ID = 'a'.repeat(32)
 let directory = ''

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import { messageOfLine } from '../src/remote/produce/message-fields.js'
+import { messageOfLine } from '../src/commands/remote/produce/message-fields.js'
 
 const JSON_LINES = { headers: {}, isJson: true }
 

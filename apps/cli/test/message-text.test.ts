@@ -1,10 +1,10 @@
 import { expect, test } from '@jest/globals'
 import type { Message } from '@sluice/client'
-import { jsonFormat, parseFormat } from '../src/remote/consume/message-format.js'
-import { TimeLimit } from '../src/remote/consume/time-limit.js'
-import { unescapeText } from '../src/remote/escapes.js'
-import { parsePosition, parseTime } from '../src/remote/position.js'
-import { messageOfLine } from '../src/remote/produce/message-fields.js'
+import { jsonFormat, parseFormat } from '../src/commands/remote/consume/message-format.js'
+import { TimeLimit } from '../src/commands/remote/consume/time-limit.js'
+import { unescapeText } from '../src/commands/remote/escapes.js'
+import { parsePosition, parseTime } from '../src/commands/remote/position.js'
+import { messageOfLine } from '../src/commands/remote/produce/message-fields.js'
 
 const NOW = Date.parse('2026-02-28T12:00:00Z')
 

@@ -4,8 +4,8 @@ import { join } from 'node:path'
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server } from 'node:net'
 import { afterEach, describe, expect, test } from '@jest/globals'
-import { PortClaims } from '../src/port-claims.js'
-import { choosePorts, isPortFree } from '../src/ports.js'
+import { PortClaims } from '../src/supervisor/port-claims.js'
+import { choosePorts, isPortFree } from '../src/supervisor/ports.js'
 
 let claims = new PortClaims()
 

@@ -4,12 +4,12 @@ import { join } from 'node:path'
 import { afterAll, expect, test } from '@jest/globals'
 import { SluiceError } from '@sluice/client'
 import { SeededRandom, systemClock } from '@sluice/foundation'
-import type { LineFormat } from '../src/remote/produce/message-fields.js'
-import type { NumberedMessage, Place, Target } from '../src/remote/produce/message-sender.js'
-import { Pace } from '../src/remote/produce/pace.js'
-import { checkLines, ProduceRun, type StartPoint } from '../src/remote/produce/produce-run.js'
-import { ProduceStateFile } from '../src/remote/produce/produce-state.js'
-import type { Line } from '../src/remote/produce/text-lines.js'
+import type { LineFormat } from '../src/commands/remote/produce/message-fields.js'
+import type { NumberedMessage, Place, Target } from '../src/commands/remote/produce/message-sender.js'
+import { Pace } from '../src/commands/remote/produce/pace.js'
+import { checkLines, ProduceRun, type StartPoint } from '../src/commands/remote/produce/produce-run.js'
+import { ProduceStateFile } from '../src/commands/remote/produce/produce-state.js'
+import type { Line } from '../src/commands/remote/produce/text-lines.js'
 
 const directory = mkdtempSync(join(tmpdir(), 'sluice-produce-'))
 afterAll(() => rmSync(directory, { recursive: true, force: true }))

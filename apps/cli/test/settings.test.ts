@@ -1,6 +1,6 @@
 import { resolve } from 'node:path'
 import { describe, expect, test } from '@jest/globals'
-import { readSettings } from '../src/settings.js'
+import { readSettings } from '../src/settings/settings.js'
 
 describe('the settings', () => {
   test('have defaults', () => {

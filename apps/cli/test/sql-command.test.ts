@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
-import { newClusterId, writeClusterFile } from '../src/cluster-file.js'
-import { runSql, type SqlOptions } from '../src/sql-command.js'
+import { newClusterId, writeClusterFile } from '../src/data-directory/cluster-file.js'
+import { runSql, type SqlOptions } from '../src/commands/sql-command.js'
 import { World } from './world.js'
 
 let world: World

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import { StartProgress } from '../src/start-progress.js'
+import { StartProgress } from '../src/supervisor/start-progress.js'
 
 test('a start gets further with every step, and with what a process says for the first time', () => {
   let now = 1

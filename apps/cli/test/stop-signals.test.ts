@@ -1,7 +1,7 @@
 import { EventEmitter } from 'node:events'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import { ManualClock } from '@sluice/foundation/testing'
-import { stopSignals } from '../src/stop-signals.js'
+import { stopSignals } from '../src/supervisor/stop-signals.js'
 import { World } from './world.js'
 
 let world: World

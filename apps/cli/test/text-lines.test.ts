@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals'
 import { SeededRandom } from '@sluice/foundation'
-import { TextLines } from '../src/remote/produce/text-lines.js'
+import { TextLines } from '../src/commands/remote/produce/text-lines.js'
 
 const linesOf = (pieces: readonly Buffer[], lines = new TextLines()): string[] =>
   [...pieces.flatMap((piece) => lines.write(piece)), ...lines.end()].map(

@@ -1,9 +1,9 @@
 import { describe, expect, test } from '@jest/globals'
-import { explainFailure } from '../src/failure-text.js'
-import { LineSplitter } from '../src/line-splitter.js'
-import { formatLogLine, parseLogLine } from '../src/log-line.js'
-import { ProcessStartError } from '../src/managed-process.js'
-import { RestartDelay } from '../src/restart-delay.js'
+import { explainFailure } from '../src/terminal/failure-text.js'
+import { LineSplitter } from '../src/supervisor/line-splitter.js'
+import { formatLogLine, parseLogLine } from '../src/terminal/log-line.js'
+import { ProcessStartError } from '../src/supervisor/managed-process.js'
+import { RestartDelay } from '../src/supervisor/restart-delay.js'
 
 const at = new Date(2026, 0, 2, 3, 4, 5, 67).getTime()
 const fallback = { time: at, levelOfText: 40 }

@@ -1,9 +1,9 @@
 import { expect, test } from '@jest/globals'
-import type { BrokerView } from '../src/remote/broker-view.js'
-import { type ClusterView, partitionViews } from '../src/remote/cluster-view.js'
-import { jsonText, printable } from '../src/remote/printable.js'
-import { Screen, type ScreenLine } from '../src/remote/screen.js'
-import { viewLines } from '../src/remote/watch-command.js'
+import type { BrokerView } from '../src/commands/remote/broker-view.js'
+import { type ClusterView, partitionViews } from '../src/commands/remote/cluster-view.js'
+import { jsonText, printable } from '../src/terminal/printable.js'
+import { Screen, type ScreenLine } from '../src/terminal/screen.js'
+import { viewLines } from '../src/commands/remote/watch-command.js'
 
 const replica = (name: string, leader: number, term: number, end: number) => ({
   name,

@@ -1,13 +1,13 @@
 import { describe, expect, test } from '@jest/globals'
-import type { AuditEvent } from '../src/remote/audit-trail.js'
-import type { BrokerView } from '../src/remote/broker-view.js'
-import type { HealthCheck } from '../src/remote/health-checks.js'
-import type { ConsumerRecord, PartitionRecord } from '../src/remote/why/delivery-records.js'
-import { explainBroker } from '../src/remote/why/explain-broker.js'
-import { explainClient } from '../src/remote/why/explain-client.js'
-import { explainMessage } from '../src/remote/why/explain-message.js'
-import { explainPartition } from '../src/remote/why/explain-partition.js'
-import { parseSubject } from '../src/remote/why/subject.js'
+import type { AuditEvent } from '../src/commands/remote/audit-trail.js'
+import type { BrokerView } from '../src/commands/remote/broker-view.js'
+import type { HealthCheck } from '../src/commands/remote/health-checks.js'
+import type { ConsumerRecord, PartitionRecord } from '../src/commands/remote/why/delivery-records.js'
+import { explainBroker } from '../src/commands/remote/why/explain-broker.js'
+import { explainClient } from '../src/commands/remote/why/explain-client.js'
+import { explainMessage } from '../src/commands/remote/why/explain-message.js'
+import { explainPartition } from '../src/commands/remote/why/explain-partition.js'
+import { parseSubject } from '../src/commands/remote/why/subject.js'
 
 const T0 = Date.parse('2026-02-28T09:30:00Z')
 const MINUTE_MS = 60_000

@@ -5,10 +5,10 @@ import { Writable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { type Clock, systemClock } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import type { ProcessScripts } from '../src/cluster-plan.js'
-import type { DatabaseServer } from '../src/database-server.js'
-import type { ProcessTimes } from '../src/managed-process.js'
-import { Terminal } from '../src/terminal.js'
+import type { ProcessScripts } from '../src/supervisor/cluster-plan.js'
+import type { DatabaseServer } from '../src/supervisor/database-server.js'
+import type { ProcessTimes } from '../src/supervisor/managed-process.js'
+import { Terminal } from '../src/terminal/terminal.js'
 
 const script = fileURLToPath(new URL('./fixtures/service.js', import.meta.url))
 

@@ -6,13 +6,13 @@ import {
   type ProcessEntry,
   readClusterFile,
   redactedClusterFile,
-} from '../cluster-file.js'
-import { DataLock } from '../data-lock.js'
-import { type DataPaths, dataPaths } from '../data-paths.js'
-import type { DatabaseServer } from '../database-server.js'
-import { databaseName, databaseUrl } from '../database-url.js'
-import { leftovers } from '../leftovers.js'
-import { extraBrokers } from '../status-command.js'
+} from '../data-directory/cluster-file.js'
+import { DataLock } from '../data-directory/data-lock.js'
+import { type DataPaths, dataPaths } from '../data-directory/data-paths.js'
+import type { DatabaseServer } from '../supervisor/database-server.js'
+import { databaseName, databaseUrl } from '../supervisor/database-url.js'
+import { leftovers } from '../supervisor/leftovers.js'
+import { extraBrokers } from '../commands/status-command.js'
 import { backUp, type BackupResult, type BackupSource } from './backup.js'
 import { BackupError } from './manifest.js'
 

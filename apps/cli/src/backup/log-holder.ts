@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { processStat } from '@sluice/foundation'
-import { isAlive } from '../signal-process.js'
+import { isAlive } from '../supervisor/signal-process.js'
 
 /** The process that has the log of a broker's directory open; undefined when none has. */
 export function logHolder(directory: string): number | undefined {

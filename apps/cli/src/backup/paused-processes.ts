@@ -2,7 +2,7 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { readdirSync, readFileSync } from 'node:fs'
 import { delay } from '@sluice/foundation'
-import { isAlive, signalProcess } from '../signal-process.js'
+import { isAlive, signalProcess } from '../supervisor/signal-process.js'
 
 /** Waits until its input ends, which it does when our process is gone, and then lets the processes go on. */
 const GUARD = 'cat >/dev/null; kill -CONT "$@"'

@@ -8,7 +8,7 @@ import {
 } from '@sluice/contracts'
 import { delay, networkReason } from '@sluice/foundation'
 import { BrokerClient, BrokerRefusal } from './broker-client.js'
-import type { BrokerFetch } from '../broker-fetch.js'
+import type { BrokerFetch } from '../commands/broker-fetch.js'
 import {
   type GroupPlan,
   groupsOf,

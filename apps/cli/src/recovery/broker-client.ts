@@ -1,5 +1,5 @@
 import type { RecoveryView } from '@sluice/contracts'
-import type { BrokerFetch } from '../broker-fetch.js'
+import type { BrokerFetch } from '../commands/broker-fetch.js'
 
 const TIMEOUT_MS = 10_000
 /** For a broker that should not be there. */

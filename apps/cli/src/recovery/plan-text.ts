@@ -1,4 +1,4 @@
-import { table } from '../text-table.js'
+import { table } from '../terminal/text-table.js'
 import type { GroupPlan, RecoveryPlan } from './plan.js'
 
 /** What an operator must know before confirming. */

@@ -3,7 +3,7 @@ import { rm } from 'node:fs/promises'
 import type { Socket } from 'node:net'
 import { fileURLToPath } from 'node:url'
 import { type Deferred, deferred } from '@sluice/foundation'
-import { LineSplitter } from '../line-splitter.js'
+import { LineSplitter } from '../supervisor/line-splitter.js'
 import { type BrokerMessage, type DrainedRequest, START_ID } from './messages.js'
 import { TestBrokerError } from './test-broker-error.js'
 

@@ -1,0 +1,44 @@
+import { type Clock, messageOf, systemClock } from '@sluice/foundation'
+import { type BrokerFetch, brokerFetch } from './broker-fetch.js'
+import { explainFailure } from '../terminal/failure-text.js'
+import { Terminal } from '../terminal/terminal.js'
+
+/** The dependencies that all commands share. */
+export interface CommandContext {
+  readonly clock: Clock
+  /** Whether standard output shows colours. */
+  readonly colour: boolean
+  /** Writes to standard output. */
+  readonly terminal: Terminal
+  /** Writes to standard error, for commands whose standard output is data. */
+  readonly notes: Terminal
+  readonly fetchBroker: BrokerFetch
+  /**
+   * Runs an action. If it throws, prints the error to `out` (default: standard output) and sets the exit code to 1. The stack
+   * trace is printed only when SLUICE_LOG_LEVEL is debug.
+   */
+  readonly guarded: (action: () => void | Promise<void>, out?: Terminal) => Promise<void>
+}
+
+export function createCommandContext(): CommandContext {
+  const clock = systemClock
+  const colour = process.stdout.isTTY && process.env['NO_COLOR'] === undefined
+  const terminal = new Terminal(process.stdout, clock, { colour })
+  return {
+    clock,
+    colour,
+    terminal,
+    notes: new Terminal(process.stderr, clock, { colour: colour && process.stderr.isTTY }),
+    fetchBroker: brokerFetch(process.env),
+    guarded: async (action, out = terminal) => {
+      try {
+        await action()
+      } catch (error) {
+        for (const line of explainFailure(error)) out.failure(line)
+        if (process.env['SLUICE_LOG_LEVEL'] === 'debug' && error instanceof Error)
+          out.plain(error.stack ?? messageOf(error))
+        process.exitCode = 1
+      }
+    },
+  }
+}

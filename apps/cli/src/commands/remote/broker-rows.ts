@@ -1,0 +1,26 @@
+import { bytesText } from '../../terminal/amount-text.js'
+import { addressOf, type BrokerView, lifeOf } from './broker-view.js'
+
+/** Brokers as a table, with its heading. */
+export function brokerRows(brokers: readonly BrokerView[]): readonly (readonly string[])[] {
+  const known = (value: number | string | null): string => String(value ?? '?')
+  return [
+    ['broker', 'address', 'status', 'state', 'leads', 'replicas', 'behind', 'free disk', 'version'],
+    ...brokers.map((one) => [
+      String(one.broker_id),
+      addressOf(one),
+      lifeOf(one),
+      one.state,
+      known(one.leads),
+      String(one.replicas),
+      behindText(one.lag),
+      one.disk === null ? '?' : bytesText(one.disk.free_bytes),
+      known(one.version),
+    ]),
+  ]
+}
+
+function behindText(entries: number): string {
+  if (entries === 0) return '-'
+  return entries === 1 ? '1 entry' : `${entries} entries`
+}

@@ -1,0 +1,59 @@
+import type { Command } from 'commander'
+import { readSettings } from '../../settings/settings.js'
+import { counted } from '../../terminal/amount-text.js'
+import { examine } from './doctor/examine.js'
+import { type CheckName, type CheckResult, CHECKS } from './doctor/finding.js'
+import type { OperatorContext } from './operator-context.js'
+import { jsonText, printable } from '../../terminal/printable.js'
+import { localDirectory, remoteCommand } from './remote-command.js'
+
+const DOCTOR_EXIT = { well: 0, faults: 1, unchecked: 2 } as const
+
+export function addDoctorCommand(program: Command, context: OperatorContext): void {
+  const { say, env, setExitCode } = context
+  const doctor = program
+    .command('doctor')
+    .description(
+      'looks for what is wrong with a cluster and its machine, and says what to do; changes nothing; ' +
+        'exit code 1 when something is wrong, 2 when nothing is but not everything could be checked',
+    )
+  remoteCommand(doctor, context, async (sluice, flags) => {
+    const dataDir = localDirectory(flags, env)
+    const settings = dataDir === undefined ? undefined : readSettings(env, { dataDir })
+    const results = await examine(sluice, settings, context)
+    const faultCount = CHECKS.reduce((sum, name) => sum + results[name].findings.length, 0)
+    const uncheckedCount = CHECKS.reduce((sum, name) => sum + (results[name].unchecked?.length ?? 0), 0)
+    if (flags.json === true) say(jsonText(answerOf(results)))
+    else {
+      for (const name of CHECKS) tell(name, results[name], context)
+      say(faultCount === 0 ? 'Nothing wrong was found.' : `${counted(faultCount, 'fault')} found.`)
+    }
+    if (faultCount > 0) setExitCode(DOCTOR_EXIT.faults)
+    else if (uncheckedCount > 0) setExitCode(DOCTOR_EXIT.unchecked)
+  })
+}
+
+function answerOf(results: Readonly<Record<CheckName, CheckResult>>): object {
+  return {
+    findings: CHECKS.flatMap((check) => results[check].findings.map((finding) => ({ check, ...finding }))),
+    unchecked: CHECKS.flatMap((check) => results[check].unchecked ?? []),
+    checks: CHECKS.map((check) => ({ check, result: resultOf(results[check]) })),
+  }
+}
+
+function resultOf({ findings, isSkipped }: CheckResult): 'ok' | 'fault' | 'skipped' {
+  if (findings.length > 0) return 'fault'
+  return isSkipped === true ? 'skipped' : 'ok'
+}
+
+function tell(name: CheckName, result: CheckResult, { say, alarm }: OperatorContext): void {
+  const { findings, summary, isSkipped, unchecked = [] } = result
+  const title = name.replace('-', ' ').padEnd(11)
+  if (findings.length === 0)
+    say(`${title} ${isSkipped === true ? '-' : 'ok'}`.padEnd(19) + printable(summary))
+  for (const { code, problem, remedy } of findings) {
+    alarm(`${title} FAULT  ${printable(problem)} [${code}]`)
+    say(`${' '.repeat(19)}${printable(remedy)}`)
+  }
+  for (const line of unchecked) say(`${title} ?      ${printable(line)}`)
+}

@@ -1,0 +1,128 @@
+import { networkReason } from '@sluice/foundation'
+import { checkRootCertificate } from '@sluice/postgres'
+import pg from 'pg'
+import { redactedUrl } from '../../../supervisor/database-url.js'
+import { counted } from '../../../terminal/amount-text.js'
+import type { BrokerReport } from './broker-report.js'
+import type { CheckResult, Finding } from './finding.js'
+
+const TIMEOUT_MS = 5000
+const VERSION_MIN = 15
+
+/** Connects to each server once, as the brokers do. */
+export async function checkDatabases(
+  urls: readonly string[],
+  brokers: readonly BrokerReport[],
+): Promise<CheckResult> {
+  const servers = [...new Map(urls.map((url) => [serverOf(url), url])).values()]
+  const found = await Promise.all(servers.map(checkServer))
+  const reported = brokers.flatMap(({ name, address, answer }): readonly Finding[] =>
+    typeof answer === 'string' || answer.status.database_failure === null
+      ? []
+      : [
+          {
+            code: 'database-failing',
+            subject: address,
+            problem: `The database of ${name} fails: ${answer.status.database_failure}.`,
+            remedy:
+              'Check that its PostgreSQL server runs, and that no lock or constraint blocks its writes. Until then the broker keeps new messages in its log, as far as there is room.',
+          },
+        ],
+  )
+  return {
+    findings: [...found.flat(), ...reported],
+    isSkipped: servers.length === 0 && brokers.length === 0,
+    summary:
+      servers.length > 0
+        ? `${counted(servers.length, 'server')} asked`
+        : brokers.length > 0
+          ? 'no broker reports a failure'
+          : 'PostgreSQL starts with the cluster',
+  }
+}
+
+/** The same server, user and password, whichever database is named. */
+function serverOf(url: string): string {
+  const server = new URL(url)
+  server.pathname = ''
+  return server.href
+}
+
+async function checkServer(url: string): Promise<readonly Finding[]> {
+  const subject = redactedUrl(url)
+  try {
+    checkRootCertificate(url)
+  } catch (error) {
+    return [refusal(subject, error)]
+  }
+  const client = new pg.Client({
+    connectionString: url,
+    application_name: 'sluice doctor',
+    connectionTimeoutMillis: TIMEOUT_MS,
+    query_timeout: TIMEOUT_MS,
+  })
+  client.on('error', () => undefined)
+  try {
+    await client.connect()
+    const { rows } = await client.query<ServerSettings>(
+      "SELECT current_setting('server_version_num') AS version, current_setting('fsync') AS fsync, current_setting('full_page_writes') AS full_page_writes",
+    )
+    return rows.flatMap((settings) => judge(subject, settings))
+  } catch (error) {
+    return [refusal(subject, error)]
+  } finally {
+    await client.end().catch(() => undefined)
+  }
+}
+
+interface ServerSettings {
+  /** Such as `150004`. */
+  readonly version: string
+  readonly fsync: string
+  readonly full_page_writes: string
+}
+
+function judge(
+  subject: string,
+  { version, fsync, full_page_writes: pages }: ServerSettings,
+): readonly Finding[] {
+  const major = Math.floor(Number(version) / 10_000)
+  const off = [...(fsync === 'on' ? [] : ['fsync']), ...(pages === 'on' ? [] : ['full_page_writes'])]
+  return [
+    ...(major >= VERSION_MIN
+      ? []
+      : [
+          {
+            code: 'database-old' as const,
+            subject,
+            problem: `PostgreSQL ${major} serves at ${subject}, and brokers need ${VERSION_MIN} or newer.`,
+            remedy: 'Upgrade the server.',
+          },
+        ]),
+    ...off.map((name) => ({
+      code: 'database-unsafe' as const,
+      subject,
+      problem: `PostgreSQL at ${subject} runs with ${name}=off: a crash can lose messages that it has confirmed.`,
+      remedy: `Run "ALTER SYSTEM SET ${name} = on; SELECT pg_reload_conf();" there.`,
+    })),
+  ]
+}
+
+function refusal(subject: string, error: unknown): Finding {
+  const reason = networkReason(error)
+  // Class 28 of PostgreSQL: invalid authorization.
+  const isLogin = error instanceof pg.DatabaseError && error.code?.startsWith('28') === true
+  return isLogin
+    ? {
+        code: 'database-login',
+        subject,
+        problem: `PostgreSQL at ${subject} refuses the user or the password: ${reason}.`,
+        remedy: 'Correct both in SLUICE_DATABASE_URLS, then start the cluster again.',
+      }
+    : {
+        code: 'database-unreachable',
+        subject,
+        problem: `PostgreSQL at ${subject} cannot be used: ${reason}.`,
+        remedy: 'Start the server, or correct its address in SLUICE_DATABASE_URLS.',
+      }
+}

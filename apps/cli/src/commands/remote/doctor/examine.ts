@@ -1,0 +1,72 @@
+import type { Sluice } from '@sluice/client'
+import { BUILD_VERSION } from '@sluice/foundation'
+import { brokerDatabases } from '../../../supervisor/broker-databases.js'
+import type { ClusterSettings } from '../../../settings/settings.js'
+import type { AskParts } from '../broker-status.js'
+import { checkClock } from './check-clock.js'
+import { checkClusters } from './check-clusters.js'
+import { checkDatabases } from './check-database.js'
+import { checkDisks, checkReportedDisks } from './check-disk.js'
+import { checkOpenFiles, openFilesMaxOf } from './check-open-files.js'
+import { checkPeers } from './check-peers.js'
+import { checkPublicPort } from './check-ports.js'
+import { checkVersions } from './check-versions.js'
+import { diskProbe, directoriesByDisk } from './disk-probe.js'
+import type { CheckName, CheckResult } from './finding.js'
+import { askCluster, type LocalSite, readLocalSite } from './site.js'
+
+const ELSEWHERE: CheckResult = { findings: [], isSkipped: true, summary: 'not on this machine' }
+
+/**
+ * Runs all checks.
+ * @param local the settings of the cluster on this machine; undefined when the cluster was named by its address
+ */
+export async function examine(
+  sluice: Sluice,
+  local: ClusterSettings | undefined,
+  parts: AskParts,
+): Promise<Readonly<Record<CheckName, CheckResult>>> {
+  const site = local === undefined ? undefined : readLocalSite(local.dataDirectory)
+  const { brokers, silence, notReady } = await askCluster(sluice, site, parts)
+  const [disk, database, ports] = await Promise.all([
+    site === undefined
+      ? checkReportedDisks(brokers)
+      : checkDisks(await directoriesByDisk(site.directory), diskProbe(parts.clock)),
+    checkDatabases(databaseUrls(site, local), brokers),
+    site === undefined || local === undefined ? ELSEWHERE : checkPorts(site, local),
+  ])
+  const processes = site?.processes ?? []
+  return {
+    clock: checkClock(brokers),
+    disk,
+    database,
+    versions: checkVersions(BUILD_VERSION, brokers),
+    ports,
+    'open-files': site === undefined ? ELSEWHERE : checkOpenFiles(limitedProcesses(site)),
+    peers: checkPeers({ processes, brokers, silence, notReady }),
+    clusters: checkClusters(site?.state?.clusterId, site?.brokerDirectories ?? [], brokers),
+  }
+}
+
+/** Those that the settings name, and those that the brokers use now. */
+function databaseUrls(site: LocalSite | undefined, settings: ClusterSettings | undefined): readonly string[] {
+  const isRunning = site?.processes.some(({ isAlive }) => isAlive) === true
+  const used = isRunning ? brokerDatabases(site.directory).map(({ database }) => database) : []
+  return [...(settings?.databaseUrls ?? []), ...used]
+}
+
+/** The port of the cluster that runs, else the one that the next start takes. */
+function checkPorts({ processes, state }: LocalSite, settings: ClusterSettings): Promise<CheckResult> {
+  const isServed = processes.some(({ kind, isAlive }) => kind === 'load-balancer' && isAlive)
+  const { host, port } = processes.length > 0 && state !== undefined ? state : settings
+  return checkPublicPort({ host, port, isServed })
+}
+
+/** Those that run, else this one: a cluster that is started from here gets the same limits. PostgreSQL keeps to its own. */
+function limitedProcesses({ processes }: LocalSite): Parameters<typeof checkOpenFiles>[0] {
+  const running = processes.flatMap(({ name, kind, pid, isAlive }) =>
+    isAlive && pid !== null && kind !== 'postgres' ? [{ name, pid }] : [],
+  )
+  const asked = running.length > 0 ? running : [{ name: 'a process that is started here', pid: process.pid }]
+  return asked.map(({ name, pid }) => ({ name, openFilesMax: openFilesMaxOf(pid) }))
+}

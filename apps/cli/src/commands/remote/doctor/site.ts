@@ -1,0 +1,127 @@
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { type Sluice, SluiceError } from '@sluice/client'
+import { decodeText, networkReason } from '@sluice/foundation'
+import { type ClusterState, readClusterFile } from '../../../data-directory/cluster-file.js'
+import { INTERNAL_HOST } from '../../../supervisor/cluster-plan.js'
+import { DataLock } from '../../../data-directory/data-lock.js'
+import { dataPaths } from '../../../data-directory/data-paths.js'
+import { stillRuns } from '../../../supervisor/leftovers.js'
+import { type AskParts, askBroker } from '../broker-status.js'
+import { addressOf, type BrokerView, listBrokers } from '../broker-view.js'
+import type { BrokerReport } from './broker-report.js'
+import type { BrokerDirectory } from './check-clusters.js'
+import type { LocalProcess } from './check-peers.js'
+
+/** A process of the state file, and whether it runs. */
+interface SiteProcess extends LocalProcess {
+  readonly pid: number | null
+  readonly port: number | null
+}
+
+/** What a data directory says of its cluster. */
+export interface LocalSite {
+  readonly directory: string
+  /** Undefined before the first start. */
+  readonly state: ClusterState | undefined
+  /** Everything that should run; empty when the cluster was stopped. */
+  readonly processes: readonly SiteProcess[]
+  readonly brokerDirectories: readonly BrokerDirectory[]
+}
+
+/** What the cluster and its brokers say of themselves. */
+export interface ClusterSite {
+  readonly brokers: readonly BrokerReport[]
+  /** Why the cluster does not answer. */
+  readonly silence: string | undefined
+  /** Why the cluster cannot store messages. */
+  readonly notReady: string | undefined
+}
+
+const SILENT_SITE: ClusterSite = { brokers: [], silence: undefined, notReady: undefined }
+
+export function readLocalSite(directory: string): LocalSite {
+  const paths = dataPaths(directory)
+  const state = readClusterFile(paths.clusterFile)
+  const entries = (state?.processes ?? []).filter(({ kind }) => kind !== 'supervisor')
+  const isStopped = DataLock.holder(paths.lock) === undefined && entries.every(({ pid }) => pid === null)
+  return {
+    directory,
+    state,
+    processes: isStopped
+      ? []
+      : entries.map((entry) => ({
+          ...entry,
+          isAlive: stillRuns(state!.clusterId, entry),
+          logFile: join(paths.logs, `${entry.name}.log`),
+        })),
+    brokerDirectories: brokerDirectories(directory),
+  }
+}
+
+/** Asks the cluster for its brokers, then every broker for itself. */
+export async function askCluster(
+  sluice: Sluice,
+  local: LocalSite | undefined,
+  parts: AskParts,
+): Promise<ClusterSite> {
+  if (local !== undefined && !local.processes.some(({ isAlive }) => isAlive)) return SILENT_SITE
+  const [views, notReady] = await Promise.all([
+    listBrokers(sluice).catch((error: unknown) => networkReason(error)),
+    readiness(sluice),
+  ])
+  const known = typeof views === 'string' ? [] : views
+  const isKnown = (address: string): boolean => known.some((view) => addressOf(view) === address)
+  const others = (local?.processes ?? []).flatMap(({ kind, name, port }) => {
+    const address = `${INTERNAL_HOST}:${port}`
+    return kind !== 'broker' || port === null || isKnown(address)
+      ? []
+      : [{ name: name.replace('-', ' '), address, view: undefined }]
+  })
+  const brokers: readonly Pick<BrokerReport, 'name' | 'address' | 'view'>[] = [...known.map(named), ...others]
+  return {
+    brokers: await Promise.all(
+      brokers.map(async (one) => ({ ...one, answer: await askBroker(one.address, parts) })),
+    ),
+    silence: typeof views === 'string' ? views : undefined,
+    notReady: typeof views === 'string' ? undefined : notReady,
+  }
+}
+
+function named(view: BrokerView): Pick<BrokerReport, 'name' | 'address' | 'view'> {
+  return { name: `broker ${view.broker_id}`, address: addressOf(view), view }
+}
+
+async function readiness(sluice: Sluice): Promise<string | undefined> {
+  try {
+    await sluice.request('GET', '/health/ready')
+    return undefined
+  } catch (error) {
+    return error instanceof SluiceError ? error.message : networkReason(error)
+  }
+}
+
+/** The directories of brokers that have taken their place in a cluster. */
+function brokerDirectories(directory: string): readonly BrokerDirectory[] {
+  let names: readonly string[]
+  try {
+    names = readdirSync(directory).filter((name) => name.startsWith('broker-'))
+  } catch {
+    return []
+  }
+  return names.flatMap((name) => {
+    const path = join(directory, name)
+    const clusterId = clusterOf(join(path, 'node.json'))
+    return clusterId === '' ? [] : [{ path, clusterId }]
+  })
+}
+
+/** Empty for a broker that has no cluster yet, and for a file that only the broker itself can judge. */
+function clusterOf(file: string): string {
+  try {
+    const { clusterId } = JSON.parse(decodeText(readFileSync(file))) as { readonly clusterId?: unknown }
+    return typeof clusterId === 'string' ? clusterId : ''
+  } catch {
+    return ''
+  }
+}

@@ -1,0 +1,67 @@
+import type { Clock } from '@sluice/foundation'
+import { type Command, InvalidArgumentError } from 'commander'
+import { type AuditEvent, eventLine, EVENTS_MAX, eventsAfter, newestEvents } from './audit-trail.js'
+import { interruptible, type OperatorContext } from './operator-context.js'
+import { poll } from './plan-progress.js'
+import { jsonText } from '../../terminal/printable.js'
+import { parseDuration } from './quantity.js'
+import { remoteCommand } from './remote-command.js'
+
+interface EventFlags {
+  readonly subject?: string
+  readonly kind?: string
+  readonly since?: string
+  readonly limit: number
+  readonly follow?: true
+}
+
+export function addEventsCommand(program: Command, context: OperatorContext): void {
+  const { clock, say } = context
+  const events = program
+    .command('events')
+    .description('shows what changed in the cluster, when, why, and who asked for it: the audit trail')
+    .option(
+      '--subject <name>',
+      'only events about this, such as broker/2, partition/orders.1 or topic/orders',
+    )
+    .option('--kind <name>', 'only events of this kind, such as broker-dead')
+    .option('--since <time>', 'only events from then on: 2h ago, or 2026-02-28T09:30:00Z', sinceOf(clock))
+    .option('--limit <number>', 'the newest events, so many at most', parseLimit, 50)
+    .option('--follow', 'goes on with new events as they come, until Ctrl-C')
+  remoteCommand<EventFlags>(events, context, async (sluice, { limit, follow, json, ...flags }) => {
+    const { subject, kind, since } = flags
+    const query = { ...(subject && { subject }), ...(kind && { kind }), ...(since && { since }) }
+    const found = await newestEvents(sluice, query, limit)
+    if (json === true && follow !== true) {
+      say(jsonText({ audit_events: found }))
+      return
+    }
+    const tell = (event: AuditEvent): void => say(json === true ? jsonText(event, 0) : eventLine(event))
+    if (found.length === 0 && json !== true) say('The audit trail has no such event.')
+    found.forEach(tell)
+    if (follow !== true) return
+    let last = found.at(-1)?.id ?? 0
+    await interruptible(context, (signal) =>
+      poll(async () => {
+        const more = await eventsAfter(sluice, query, last)
+        more.forEach(tell)
+        last = more.at(-1)?.id ?? last
+        return undefined
+      }, signal),
+    )
+  })
+}
+
+/** Reads a time span before now; the cluster reads everything else. */
+function sinceOf(clock: Clock): (text: string) => string {
+  return (text) =>
+    /^\s*[0-9.]+\s*[a-z]+(\s+ago)?\s*$/i.test(text)
+      ? new Date(clock.now() - parseDuration(text.replace(/\s+ago\s*$/i, ''))).toISOString()
+      : text
+}
+
+function parseLimit(text: string): number {
+  const limit = Number(text)
+  if (Number.isSafeInteger(limit) && limit >= 1 && limit <= EVENTS_MAX) return limit
+  throw new InvalidArgumentError(`It must be a number from 1 to ${EVENTS_MAX}.`)
+}

@@ -1,0 +1,105 @@
+import { type Sluice, SluiceError } from '@sluice/client'
+import { delay } from '@sluice/foundation'
+import { table } from '../../terminal/text-table.js'
+import { bytesText, counted, durationText } from '../../terminal/amount-text.js'
+
+/** A move of replicas in an answer of the API. */
+export interface PlannedMove {
+  readonly partition: string
+  readonly from: readonly number[]
+  readonly to: readonly number[]
+  readonly bytes: number
+  readonly state: string
+  readonly reason?: string
+}
+
+/** A plan of moves, as `GET /rebalance` answers. */
+export interface Plan {
+  readonly rebalance_id: number
+  readonly reason: string
+  readonly broker_id?: number
+  readonly state: 'running' | 'cancelling' | 'cancelled' | 'done' | 'incomplete'
+  readonly moves_total: number
+  readonly moves_by_state: Readonly<Record<string, number>>
+  readonly bytes: number
+  readonly bytes_done: number
+  readonly expected_ms: number
+  readonly moves: readonly PlannedMove[]
+}
+
+const MOVES_SHOWN_MAX = 20
+const POLL_MS = 500
+
+/** The newest plan; undefined when there was never one. */
+export async function newestPlan(sluice: Sluice): Promise<Plan | undefined> {
+  try {
+    return (await sluice.request('GET', '/rebalance')) as unknown as Plan
+  } catch (error) {
+    if (error instanceof SluiceError && error.code === 'PLAN_NOT_FOUND') return undefined
+    throw error
+  }
+}
+
+export function isOver({ state }: Plan): boolean {
+  return state === 'cancelled' || state === 'done' || state === 'incomplete'
+}
+
+/** The moves of a plan as a table, a few of them when there are many. */
+export function moveLines(
+  moves: readonly Pick<PlannedMove, 'partition' | 'from' | 'to' | 'bytes'>[],
+): string[] {
+  if (moves.length === 0) return []
+  const rows = moves
+    .slice(0, MOVES_SHOWN_MAX)
+    .map(({ partition, from, to, bytes }) => [partition, from.join(', '), to.join(', '), bytesText(bytes)])
+  const left = moves.length - rows.length
+  return [
+    ...table([['partition', 'from brokers', 'to brokers', 'to copy'], ...rows]),
+    ...(left > 0 ? [`and ${left} more`] : []),
+  ]
+}
+
+/** How far a plan is, in one line. */
+export function progressText(plan: Plan): string {
+  const { moves_total: total, moves_by_state: states, bytes, bytes_done: copied, expected_ms: leftMs } = plan
+  const done = `Plan ${plan.rebalance_id}: ${states['done'] ?? 0} of ${counted(total, 'move')} done`
+  const copying = bytes === 0 ? '' : `, ${bytesText(copied)} of ${bytesText(bytes)} copied`
+  return `${done}${copying}${isOver(plan) || leftMs === 0 ? '' : `, about ${durationText(leftMs)} left`}`
+}
+
+/** Why a plan that ended did not do all that it was to do. */
+export function shortfallText({ rebalance_id: id, state, moves }: Plan): string {
+  if (state === 'cancelled') return `Plan ${id} was called off.`
+  const open = moves.filter((move) => move.state !== 'done')
+  const reasons = open.map(
+    ({ partition, state: its, reason }) => `${partition} ${its} (${reason ?? 'no reason'})`,
+  )
+  return `Plan ${id} ended, and ${counted(open.length, 'move')} did not succeed: ${reasons.slice(0, MOVES_SHOWN_MAX).join(', ')}.`
+}
+
+/**
+ * Asks again and again until there is an answer.
+ * @param pauseMs between two calls
+ * @returns undefined when `signal` aborted first
+ */
+export async function poll<T>(
+  look: () => Promise<T | undefined>,
+  signal: AbortSignal,
+  pauseMs = POLL_MS,
+): Promise<T | undefined> {
+  while (!signal.aborted) {
+    const found = await look()
+    if (found !== undefined) return found
+    await delay(pauseMs, signal).catch(() => undefined)
+  }
+  return undefined
+}
+
+/** Passes a line on when it is another one than the last. */
+export function onChange(say: (line: string) => void): (line: string) => void {
+  let last = ''
+  return (line) => {
+    if (line !== last) say(line)
+    last = line
+  }
+}

@@ -1,0 +1,61 @@
+import type { Clock } from '@sluice/foundation'
+import { failureSentence } from '../../../terminal/system-failure.js'
+import type { ProduceRun } from './produce-run.js'
+
+type Counts = Pick<ProduceRun, 'doneCount' | 'storedCount' | 'duplicateCount' | 'isInDoubt' | 'lastPlace'>
+
+/** What a person is told of a run. */
+export class ProduceReport {
+  readonly #topic: string
+  readonly #total: number | undefined
+  readonly #hint: string
+  readonly #clock: Clock
+  readonly #startedAt: number
+
+  /** @param parts.total messages in the whole input, when they were counted */
+  constructor(parts: {
+    readonly topic: string
+    readonly total: number | undefined
+    readonly isResumable: boolean
+    readonly clock: Clock
+  }) {
+    this.#topic = parts.topic
+    this.#total = parts.total
+    this.#hint = parts.isResumable ? '; the same command with --resume goes on there' : ''
+    this.#clock = parts.clock
+    this.#startedAt = parts.clock.monotonic()
+  }
+
+  progress({ doneCount, storedCount }: Counts): string {
+    const perSecond = Math.round((storedCount * 1000) / (this.#clock.monotonic() - this.#startedAt))
+    const total = this.#total
+    const share = total === undefined ? '' : ` of ${total} (${Math.floor((doneCount * 100) / total)} %)`
+    return `${doneCount}${share} messages, ${perSecond} a second`
+  }
+
+  /** The failure, and how far the run came. */
+  failure({ storedCount, doneCount, isInDoubt }: Counts, error: unknown): unknown {
+    if (storedCount === 0 && !isInDoubt) return error
+    const doubt = isInDoubt ? ', and some behind them may be' : ''
+    const reached = `${messages(doneCount)} stored${doubt}${this.#hint}`
+    return new Error(`${failureSentence(error)}\n${reached}`, { cause: error })
+  }
+
+  stopped({ doneCount, isInDoubt }: Counts): string {
+    return `Stopped: ${messages(doneCount)} stored${doneCount === 0 && !isInDoubt ? '' : this.#hint}.`
+  }
+
+  done({ storedCount, duplicateCount, doneCount, lastPlace }: Counts): string {
+    if (doneCount === 0) return 'There were no messages.'
+    if (doneCount === 1 && lastPlace !== undefined)
+      return `1 message ${duplicateCount === 0 ? 'is' : 'was already'} stored, in ${lastPlace.partition} at offset ${lastPlace.offset}.`
+    const earlier = doneCount - storedCount
+    const more = earlier === 0 ? '' : `, after ${earlier} of an earlier run`
+    const skipped = duplicateCount === 0 ? '' : ` Duplicates skipped: ${duplicateCount}.`
+    return `${messages(storedCount - duplicateCount)} stored in ${this.#topic}${more}.${skipped}`
+  }
+}
+
+function messages(count: number): string {
+  return count === 1 ? '1 message is' : `${count} messages are`
+}

@@ -1,0 +1,63 @@
+import { type Command, InvalidArgumentError, Option } from 'commander'
+import { jsonText, printable } from '../../terminal/printable.js'
+import { parseWhole } from './quantity.js'
+import { remoteCommand, type RemoteContext } from './remote-command.js'
+
+interface RedriveFlags {
+  readonly to?: 'group' | 'topic'
+  readonly partition?: string
+  readonly offset?: number
+  readonly discard?: true
+  readonly dryRun?: true
+  readonly maxMessages?: number
+  readonly rate?: number
+}
+
+export function addRedriveCommand(topic: Command, context: RemoteContext): void {
+  const command = topic
+    .command('redrive')
+    .description('redelivers dead letters to the groups that failed, or discards one')
+    .argument('<name>', 'the dead-letter topic, such as orders.dead')
+    .addOption(
+      new Option('--to <target>', 'topic: republishes them, so every group receives them').choices([
+        'group',
+        'topic',
+      ]),
+    )
+    .option('--offset <number>', 'only the dead letter at this offset of the dead-letter topic', parseOffset)
+    .option('--partition <name>', 'the partition of that dead letter, such as orders.dead.2 or 2')
+    .addOption(
+      new Option('--discard', 'removes that dead letter without redelivering it').conflicts([
+        'to',
+        'dryRun',
+        'maxMessages',
+        'rate',
+      ]),
+    )
+    .option('--max-messages <number>', 'redrives at most this many, up to 10000 (1000)', parseWhole)
+    .option('--rate <number>', 'messages per second (no limit)', parseWhole)
+    .option('--dry-run', 'only reports what would happen')
+  remoteCommand<RedriveFlags, [string]>(command, context, async (sluice, flags, name) => {
+    const { to, partition, offset, discard, dryRun, maxMessages, rate } = flags
+    if (discard === true && offset === undefined)
+      throw new Error('--discard removes one dead letter. Add --offset.')
+    const path = `/topics/${encodeURIComponent(name)}`
+    const response =
+      discard === true
+        ? await sluice.request('POST', `${path}/discard`, { partition, offset })
+        : await sluice.request('POST', `${path}/redrive`, {
+            to,
+            partition,
+            offset,
+            dry_run: dryRun,
+            max_messages: maxMessages,
+            rate,
+          })
+    context.say(flags.json === true ? jsonText(response) : printable(String(response['message'])))
+  })
+}
+
+function parseOffset(text: string): number {
+  if (/^[0-9]{1,15}$/.test(text)) return Number(text)
+  throw new InvalidArgumentError('It must be a whole number from 0 on.')
+}

@@ -1,0 +1,113 @@
+import { join } from 'node:path'
+import type { Sluice } from '@sluice/client'
+import type { Command } from 'commander'
+import { brokerDatabases } from '../../supervisor/broker-databases.js'
+import { dataPaths } from '../../data-directory/data-paths.js'
+import { eventLine, newestEvents } from './audit-trail.js'
+import { listBrokers } from './broker-view.js'
+import { checkOf } from './health-checks.js'
+import type { OperatorContext } from './operator-context.js'
+import { jsonText, printable } from '../../terminal/printable.js'
+import { localDirectory, remoteCommand } from './remote-command.js'
+import { deliveryRecords } from './why/delivery-records.js'
+import { explainBroker } from './why/explain-broker.js'
+import { explainClient } from './why/explain-client.js'
+import { explainMessage } from './why/explain-message.js'
+import { explainPartition } from './why/explain-partition.js'
+import { type Explanation, NothingKnownError } from './why/explanation.js'
+import { lastErrors } from './why/last-errors.js'
+import { parseSubject, type Subject } from './why/subject.js'
+
+const EVENTS_SHOWN_MAX = 20
+
+export function addWhyCommand(program: Command, context: OperatorContext): void {
+  const { say, env, clock } = context
+  const why = program
+    .command('why')
+    .description(
+      'explains why a message came again, a partition moved, or a broker, consumer or producer counts as dead',
+    )
+    .argument(
+      '<subject>',
+      'broker/2, consumer/7, producer/3, partition orders.1 or message orders.1/17',
+      parseSubject,
+    )
+  remoteCommand<object, [Subject]>(why, context, async (sluice, flags, subject) => {
+    const { answer, events, unknown } = await explain(sluice, subject, {
+      directory: localDirectory(flags, env),
+      now: clock.now(),
+    })
+    if (flags.json === true) {
+      say(jsonText({ subject, answer, unknown, audit_events: events }))
+      return
+    }
+    for (const line of answer) say(printable(line))
+    if (events.length > 0) say('')
+    for (const event of events) say(eventLine(event))
+    if (unknown.length > 0) say('')
+    for (const line of unknown) say(line)
+  })
+}
+
+/** @param options.directory the data directory of the cluster, when it is on this machine */
+async function explain(
+  sluice: Sluice,
+  subject: Subject,
+  { directory, now }: { readonly directory: string | undefined; readonly now: number },
+): Promise<Explanation> {
+  switch (subject.kind) {
+    case 'message': {
+      const { topic, number, offset } = subject
+      const databases = directory === undefined ? [] : brokerDatabases(directory)
+      const record = await deliveryRecords(databases, { topic, number, offset })
+      if (record === undefined && directory !== undefined)
+        throw new NothingKnownError(
+          `no database of a broker has the partition ${topic}.${number}: there is none, or PostgreSQL does not answer`,
+        )
+      return explainMessage({ partition: `${topic}.${number}`, offset }, record, now)
+    }
+    case 'partition': {
+      const name = `${subject.topic}.${subject.number}`
+      const [events, plans] = await Promise.all([
+        newestEvents(sluice, { subject: `partition/${name}` }, EVENTS_SHOWN_MAX),
+        newestEvents(sluice, { kind: 'plan-started' }, 1000),
+      ])
+      if (events.length === 0) await checkPartition(sluice, subject.topic, name)
+      return explainPartition(name, events, plans)
+    }
+    case 'broker': {
+      const { id } = subject
+      const [brokers, check, events, deadAfterMs, errors] = await Promise.all([
+        listBrokers(sluice),
+        checkOf(sluice, 'broker', id),
+        newestEvents(sluice, { subject: `broker/${id}` }, EVENTS_SHOWN_MAX),
+        deadAfter(sluice, 'broker'),
+        directory === undefined ? [] : lastErrors(join(dataPaths(directory).logs, `broker-${id}.log`)),
+      ])
+      const view = brokers.find(({ broker_id: its }) => its === id)
+      return explainBroker({ id, view, check, events, deadAfterMs, lastErrors: errors })
+    }
+    case 'consumer':
+    case 'producer': {
+      const { kind, id } = subject
+      const [check, events, deadAfterMs] = await Promise.all([
+        checkOf(sluice, kind, id),
+        newestEvents(sluice, { subject: `${kind}/${id}` }, EVENTS_SHOWN_MAX),
+        deadAfter(sluice, kind),
+      ])
+      return explainClient({ kind, id, check, events, deadAfterMs })
+    }
+  }
+}
+
+/** @throws SluiceError, NothingKnownError when there is no such partition */
+async function checkPartition(sluice: Sluice, topic: string, name: string): Promise<void> {
+  const { partitions } = await sluice.request('GET', `/topics/${encodeURIComponent(topic)}`)
+  if (!(partitions as readonly string[]).includes(name))
+    throw new NothingKnownError(`topic ${topic} has no partition ${name}, and the audit trail knows of none`)
+}
+
+async function deadAfter(sluice: Sluice, type: 'broker' | 'consumer' | 'producer'): Promise<number> {
+  const settings = await sluice.request('GET', '/settings')
+  return (settings['dead_after_ms'] as Readonly<Record<typeof type, number>>)[type]
+}

@@ -1,0 +1,178 @@
+import { checkRootCertificate } from '@sluice/postgres'
+import pg from 'pg'
+import type { BrokerDatabase } from '../../../supervisor/broker-databases.js'
+
+/** What one consumer was given of a partition, as the brokers note it in the partition's state. */
+export interface ConsumerRecord {
+  readonly consumer: number
+  readonly group: string | null
+  readonly ack: 'auto' | 'manual' | 'each'
+  readonly paused: boolean
+  /** Only of a consumer that acknowledges each message. */
+  readonly terms: {
+    readonly leaseMs: number
+    readonly deliveriesMax: number
+    readonly deadLetterTopic: string
+  } | null
+  /** Offset of the next message that was never delivered. */
+  readonly cursor: number
+  /** Messages before the cursor that are not done. They include the one that was asked for, if it is not. */
+  readonly open: readonly OpenMessages[]
+}
+
+/** Messages that were delivered and not acknowledged, or that wait for others. */
+interface OpenMessages {
+  readonly from: number
+  /** One past the last. */
+  readonly to: number
+  readonly lease?: {
+    /** Until then nobody else is given them. Milliseconds since 1970. */
+    readonly until: number
+    readonly deliveries: number
+    /** The newest ones. */
+    readonly deliveredAt: readonly number[]
+    /** Present once a reader has given them back. */
+    readonly error?: string
+    /** It is in the dead-letter topic, and blocks its key or partition. */
+    readonly isParked?: boolean
+  }
+}
+
+export interface PartitionRecord {
+  readonly logStart: number
+  /** Offset of the next message that is published. */
+  readonly end: number
+  readonly consumers: readonly ConsumerRecord[]
+}
+
+const TIMEOUT_MS = 5000
+/** A topic with more of them shows those with the smallest numbers. */
+const CONSUMERS_MAX = 1000
+
+const PARTITION = `SELECT group_id, applied_index::text, log_start::float8, next_offset::float8 FROM partition_state
+  WHERE topic = $1 AND number = $2`
+const CONSUMERS = `SELECT c.id::float8, c.group_name, c.ack, c.paused, c.leases,
+    coalesce(p.cursor, 0)::float8 AS cursor, coalesce(p.grants, '[]') AS grants
+  FROM consumers c LEFT JOIN consumer_cursors p ON p.consumer_id = c.id AND p.group_id = $1
+  WHERE c.topic = $2 ORDER BY c.id LIMIT ${CONSUMERS_MAX}`
+
+/** The leases that may hold an offset: the range that starts nearest before it, and the backlogs of keys that list it. */
+const LEASES = `SELECT c.consumer_id::float8 AS consumer, l.lease
+  FROM consumer_cursors c, LATERAL (
+    (SELECT lease FROM consumer_leases WHERE (group_id, consumer_id) = (c.group_id, c.consumer_id) AND first_offset <= $2
+      ORDER BY first_offset DESC LIMIT 1)
+    UNION
+    SELECT lease FROM consumer_leases WHERE (group_id, consumer_id) = (c.group_id, c.consumer_id) AND first_offset <= $2
+      AND CASE WHEN state = 'blocked' THEN lease::jsonb -> 'offsets' @> to_jsonb($2::bigint) END
+  ) l WHERE c.group_id = $1`
+
+interface MessagePlace {
+  readonly topic: string
+  readonly number: number
+  readonly offset: number
+}
+
+interface Found {
+  readonly appliedIndex: bigint
+  readonly record: PartitionRecord
+}
+
+/**
+ * What the brokers' databases say of the deliveries of a partition; the newest of them counts. They are up to five seconds old.
+ * @returns undefined when no database that answers has the partition
+ */
+export async function deliveryRecords(
+  databases: readonly BrokerDatabase[],
+  message: MessagePlace,
+): Promise<PartitionRecord | undefined> {
+  let newest: Found | undefined
+  for (const { database } of databases) {
+    // The replicas on other brokers say the same.
+    const found = await readRecord(database, message).catch(() => undefined)
+    if (found !== undefined && (newest === undefined || found.appliedIndex > newest.appliedIndex))
+      newest = found
+  }
+  return newest?.record
+}
+
+async function readRecord(
+  database: string,
+  { topic, number, offset }: MessagePlace,
+): Promise<Found | undefined> {
+  checkRootCertificate(database)
+  const client = new pg.Client({
+    connectionString: database,
+    application_name: 'sluice why',
+    connectionTimeoutMillis: TIMEOUT_MS,
+    query_timeout: TIMEOUT_MS,
+  })
+  client.on('error', () => undefined)
+  try {
+    await client.connect()
+    await client.query('BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY')
+    const { rows } = await client.query<PartitionRow>(PARTITION, [topic, number])
+    const [partition] = rows
+    if (partition === undefined) return undefined
+    const consumers = await client.query<ConsumerRow>(CONSUMERS, [partition.group_id, topic])
+    const leased = await readLeases(client, partition.group_id, offset)
+    return {
+      appliedIndex: BigInt(partition.applied_index),
+      record: {
+        logStart: partition.log_start,
+        end: partition.next_offset,
+        consumers: consumers.rows.map(({ id, group_name: group, leases: terms, grants, ...rest }) => ({
+          consumer: id,
+          group,
+          terms,
+          ...rest,
+          open: [...grants.filter(({ released }) => released === true), ...(leased.get(id) ?? [])],
+        })),
+      },
+    }
+  } finally {
+    await client.end().catch(() => undefined)
+  }
+}
+
+/** Returns the state of one message by consumer, from the rows that brokers write from feature level 5 on. */
+async function readLeases(
+  client: pg.Client,
+  groupId: number,
+  offset: number,
+): Promise<ReadonlyMap<number, readonly OpenMessages[]>> {
+  const found = new Map<number, readonly OpenMessages[]>()
+  if ((await client.query("SELECT WHERE to_regclass('consumer_leases') IS NOT NULL")).rowCount === 0)
+    return found
+  const { rows } = await client.query<{ consumer: number; lease: string }>(LEASES, [groupId, offset])
+  for (const { consumer, lease: json } of rows) {
+    const stored = JSON.parse(json) as StoredLease
+    if (stored.state === 'blocked' ? !stored.offsets.includes(offset) : stored.to <= offset) continue
+    const lease =
+      stored.state === 'blocked'
+        ? { until: 0, deliveries: 0, deliveredAt: [] }
+        : { ...stored, isParked: stored.state === 'parked' }
+    found.set(consumer, [{ from: offset, to: offset + 1, lease }])
+  }
+  return found
+}
+
+type StoredLease =
+  | { readonly state: 'blocked'; readonly offsets: readonly number[] }
+  | (NonNullable<OpenMessages['lease']> & {
+      readonly state: 'ready' | 'leased' | 'backing-off' | 'parked'
+      readonly to: number
+    })
+
+interface PartitionRow {
+  readonly group_id: number
+  readonly applied_index: string
+  readonly log_start: number
+  readonly next_offset: number
+}
+
+interface ConsumerRow extends Pick<ConsumerRecord, 'ack' | 'paused' | 'cursor'> {
+  readonly id: number
+  readonly group_name: string | null
+  readonly leases: ConsumerRecord['terms']
+  readonly grants: readonly (OpenMessages & { readonly released?: true })[]
+}

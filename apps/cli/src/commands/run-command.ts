@@ -1,0 +1,63 @@
+import { fork } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync } from 'node:fs'
+import { constants } from 'node:os'
+import { type Command, Option } from 'commander'
+import { loadEnvFile } from '../settings/env-file.js'
+import { ALLOCATOR, nodeArguments } from '../supervisor/process-settings.js'
+import { installedScripts } from '../supervisor/scripts.js'
+
+interface RunContext {
+  readonly env: NodeJS.ProcessEnv
+  readonly notice: (text: string) => void
+  readonly guarded: (action: () => Promise<void>) => Promise<void>
+}
+
+const PROGRAMS = {
+  broker: 'broker',
+  'write-manager': 'writeManager',
+  'read-manager': 'readManager',
+  'load-balancer': 'loadBalancer',
+} as const
+
+/** One process of a cluster that is spread over several machines. */
+export function addRunCommand(program: Command, { env, notice, guarded }: RunContext): void {
+  program
+    .command('run')
+    .description(`runs one process of a cluster, until SIGTERM: ${Object.keys(PROGRAMS).join(', ')}`)
+    .argument('<process>')
+    .addOption(new Option('--settings <path...>', 'files such as .env; the environment comes first'))
+    .action(async (name: string, { settings = [] }: { readonly settings?: readonly string[] }) => {
+      const key = Object.entries(PROGRAMS).find(([known]) => known === name)?.[1]
+      if (key === undefined)
+        program.error(`error: there is no process '${name}'; there are ${Object.keys(PROGRAMS).join(', ')}`)
+      await guarded(async () => {
+        for (const path of settings) {
+          if (!existsSync(path)) throw new Error(`There is no file ${path}`)
+          const { notices, failure } = loadEnvFile(path, env)
+          for (const text of notices) notice(text)
+          if (failure !== undefined) throw new Error(failure)
+        }
+        process.exitCode = await runProgram(installedScripts()[key], nodeArguments(name), env)
+      })
+    })
+}
+
+/**
+ * The program has its own log. It needs a process of its own, because Node takes its arguments at its start.
+ * @returns its exit code
+ */
+async function runProgram(
+  script: string,
+  execArgv: readonly string[],
+  env: NodeJS.ProcessEnv,
+): Promise<number> {
+  const child = fork(script, { env: { ...ALLOCATOR, ...env }, execArgv: [...execArgv], stdio: 'inherit' })
+  // The end of the channel stops it. A signal would reach it twice where a terminal or systemd sends it to both.
+  const stop = (): void => {
+    if (child.connected) child.disconnect()
+  }
+  for (const name of ['SIGTERM', 'SIGINT'] as const) process.on(name, stop)
+  const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals | null]
+  return code ?? 128 + constants.signals[signal!]
+}

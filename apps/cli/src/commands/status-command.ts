@@ -1,0 +1,66 @@
+import { readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { httpAddress } from '../supervisor/address.js'
+import { type ProcessEntry, readClusterFile } from '../data-directory/cluster-file.js'
+import { INTERNAL_HOST } from '../supervisor/cluster-plan.js'
+import { dataPaths } from '../data-directory/data-paths.js'
+import { redactedUrl, withCredentialsOf } from '../supervisor/database-url.js'
+import { stillRuns } from '../supervisor/leftovers.js'
+import { table } from '../terminal/text-table.js'
+
+/**
+ * The processes of the cluster in a data directory, and whether they are alive, as lines to print.
+ *
+ * @returns `running` when every process of the cluster is alive
+ */
+export function describeStatus(dataDirectory: string): {
+  readonly lines: string[]
+  readonly running: boolean
+} {
+  const state = readClusterFile(dataPaths(dataDirectory).clusterFile)
+  if (state === undefined)
+    return { lines: [`No cluster has been started in ${dataDirectory}.`], running: false }
+  const withLife = (entry: ProcessEntry): { entry: ProcessEntry; alive: boolean } => ({
+    entry,
+    alive: stillRuns(state.clusterId, entry),
+  })
+  const own = state.processes.map(withLife)
+  const rows = [...own, ...extraBrokers(dataDirectory).map(withLife)].map(({ entry, alive }) => [
+    entry.name,
+    entry.pid === null ? '-' : String(entry.pid),
+    entry.port === null ? '-' : String(entry.port),
+    alive ? 'alive' : 'not running',
+    entry.database === undefined ? '' : redactedUrl(entry.database),
+  ])
+  return {
+    lines: [
+      `Cluster ${state.clusterId} in ${dataDirectory}, public address ${httpAddress(state.host, state.port)}`,
+      ...table([['process', 'pid', 'port', 'state', 'database'], ...rows]),
+    ],
+    running: own.length > 0 && own.every(({ alive }) => alive),
+  }
+}
+
+/** Brokers that `sluice broker` runs keep a state file of their own. */
+export function extraBrokers(dataDirectory: string): ProcessEntry[] {
+  const serverUrl = readClusterFile(dataPaths(dataDirectory).clusterFile)?.postgresUrl ?? null
+  return readdirSync(dataDirectory)
+    .filter((name) => name.startsWith('broker-extra-'))
+    .flatMap((name) => readClusterFile(join(dataDirectory, name, 'cluster.json'))?.processes ?? [])
+    .filter(({ kind }) => kind === 'broker')
+    .map((entry) =>
+      // The server's password may have been set or changed since this broker last ran.
+      entry.database === undefined || serverUrl === null
+        ? entry
+        : { ...entry, database: withCredentialsOf(serverUrl, entry.database) },
+    )
+}
+
+/** Where the brokers of a data directory answer, those that run. */
+export function runningBrokers(dataDirectory: string): string[] {
+  const state = readClusterFile(dataPaths(dataDirectory).clusterFile)
+  if (state === undefined) return []
+  return [...state.processes, ...extraBrokers(dataDirectory)]
+    .filter((entry) => entry.kind === 'broker' && entry.port !== null && stillRuns(state.clusterId, entry))
+    .map(({ port }) => `${INTERNAL_HOST}:${port}`)
+}

@@ -1,0 +1,56 @@
+import { readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { readClusterFile } from '../data-directory/cluster-file.js'
+import { DataLock } from '../data-directory/data-lock.js'
+import { dataPaths } from '../data-directory/data-paths.js'
+import { SINGLE_COMMAND, START_COMMAND } from '../installation.js'
+import { signalProcess, waitUntilGone } from '../supervisor/signal-process.js'
+
+/**
+ * Stops what runs in a data directory, as Ctrl-C does where it was started: brokers beside the cluster first.
+ *
+ * @param timeoutMs how long each of the two steps may take
+ * @returns a line to print, and whether everything has stopped that ran
+ */
+export async function stopCluster(
+  dataDirectory: string,
+  timeoutMs: number,
+): Promise<{ readonly line: string; readonly stopped: boolean }> {
+  const cluster = DataLock.holder(dataPaths(dataDirectory).lock)
+  const extras = extraDirectories(dataDirectory).flatMap(
+    (directory) => DataLock.holder(dataPaths(directory).lock) ?? [],
+  )
+  if (cluster === undefined && extras.length === 0)
+    return { line: `No cluster runs in ${dataDirectory}.`, stopped: false }
+  const command = runsSingle(dataDirectory) ? SINGLE_COMMAND : START_COMMAND
+  for (const pids of [extras, cluster === undefined ? [] : [cluster]]) {
+    for (const pid of pids) signalProcess(pid, 'SIGTERM')
+    const left = await waitUntilGone(pids, timeoutMs)
+    if (left.length > 0)
+      return { line: `Process ${left.join(', ')} still stops after ${timeoutMs} ms.`, stopped: false }
+  }
+  return {
+    line: `The cluster in ${dataDirectory} has stopped; ${command} goes on with its data.`,
+    stopped: true,
+  }
+}
+
+function runsSingle(dataDirectory: string): boolean {
+  try {
+    const state = readClusterFile(dataPaths(dataDirectory).clusterFile)
+    return state?.processes.some(({ hostStartedAt }) => hostStartedAt !== undefined) === true
+  } catch {
+    // A damaged state file is no reason to keep the cluster running.
+    return false
+  }
+}
+
+function extraDirectories(dataDirectory: string): string[] {
+  try {
+    return readdirSync(dataDirectory)
+      .filter((name) => name.startsWith('broker-extra-'))
+      .map((name) => join(dataDirectory, name))
+  } catch {
+    return []
+  }
+}

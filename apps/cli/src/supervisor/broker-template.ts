@@ -1,0 +1,22 @@
+import { migrateDatabase, migrationsDigest } from '@sluice/persistence'
+import type { PostgresTemplate } from '@sluice/postgres'
+import type { ClusterSettings } from '../settings/settings.js'
+
+/** A data directory in which the database of each broker is created and migrated. */
+export async function brokerTemplate(
+  cacheDirectory: string,
+  { brokerCount, databasePrefix }: ClusterSettings,
+): Promise<PostgresTemplate> {
+  return {
+    cacheDirectory,
+    key: `${databasePrefix} ${brokerCount} ${await migrationsDigest()}`,
+    fill: async (server) => {
+      for (let number = 1; number <= brokerCount; number++)
+        await migrateDatabase({
+          url: await server.createDatabase(`${databasePrefix}${number}`),
+          mayBeOff: ['fsync', 'full_page_writes'],
+          applicationName: 'sluice',
+        })
+    },
+  }
+}

@@ -1,0 +1,253 @@
+import { join } from 'node:path'
+import type { KnownBroker } from '../commands/known-brokers.js'
+import type { PortRange, PortWish } from './ports.js'
+import { type ProcessPlan, processMarks } from './process-plan.js'
+
+/** Absolute paths of what the processes run. */
+export interface ProcessScripts {
+  readonly broker: string
+  readonly writeManager: string
+  readonly readManager: string
+  readonly loadBalancer: string
+}
+
+export interface ClusterShape {
+  readonly clusterId: string
+  readonly dataDirectory: string
+  /** The public address. */
+  readonly host: string
+  readonly port: number
+  /** Brokers that founded the cluster: 1 to this number. */
+  readonly brokerCount: number
+  /** Those of them that the cluster refuses for good. */
+  readonly givenUp?: ReadonlySet<number>
+  /** Brokers that were added to it. */
+  readonly added?: readonly KnownBroker[]
+  /** Numbers of brokers that are new, and wait to be added. */
+  readonly joining?: readonly number[]
+  readonly readManagerCount: number
+  readonly writeManagerCount: number
+  readonly loadBalancerCount: number
+}
+
+/** What the processes talk to each other on. Only the public address leaves the machine. */
+export const INTERNAL_HOST = '127.0.0.1'
+
+/** The first of several has the name that the only one has: it finds its port and its log again. */
+const writeManagerName = (id: number): string => (id === 1 ? 'write-manager' : `write-manager-${id}`)
+const loadBalancerName = (id: number): string => (id === 1 ? 'load-balancer' : `load-balancer-${id}`)
+export const brokerName = (number: number): string => `broker-${number}`
+const readManagerName = (id: number): string => `read-manager-${id}`
+
+const ids = (count: number): number[] => Array.from({ length: count }, (_, index) => index + 1)
+
+/** The numbers of all brokers that run, or are known to those that do. */
+export function brokerNumbers({ brokerCount, added = [], joining = [] }: ClusterShape): number[] {
+  return [...ids(brokerCount), ...added.map(({ number }) => number), ...joining]
+}
+
+/**
+ * The ports a cluster wants: those it had before, else the documented ones.
+ * @param inner the range for every process but the load balancers, if there is one, and whether PostgreSQL is one of them
+ */
+export function portWishes(
+  shape: ClusterShape,
+  before: ReadonlyMap<string, number>,
+  inner: { readonly range: PortRange | undefined; readonly hasPostgres: boolean },
+): PortWish[] {
+  const { range } = inner
+  const wish = (name: string, ...usual: number[]): PortWish => {
+    const had = before.get(name)
+    return { name, preferred: had === undefined ? usual : [had, ...usual] }
+  }
+  const internal = [
+    ...brokerNumbers(shape).map((number) => wish(brokerName(number), 7000 + number)),
+    ...ids(shape.writeManagerCount).map((id) => wish(writeManagerName(id), 7100 + id)),
+    ...ids(shape.readManagerCount).map((id) => wish(readManagerName(id), 7200 + id)),
+    // Without a range, PostgreSQL finds its port itself.
+    ...(range !== undefined && inner.hasPostgres ? [wish('postgres')] : []),
+  ].map((one) => ({ ...one, range }))
+  const loadBalancers = ids(shape.loadBalancerCount)
+    .slice(1)
+    .map((id) => wish(loadBalancerName(id), Math.min(shape.port + id - 1, 65_535)))
+  // A new process must not take the port of one that had it before.
+  return [...loadBalancers, ...internal].sort(
+    (a, b) => Number(before.has(b.name)) - Number(before.has(a.name)),
+  )
+}
+
+/** Where each load balancer listens; the first where the settings say. */
+function loadBalancerPorts(shape: ClusterShape, ports: ReadonlyMap<string, number>): number[] {
+  return ids(shape.loadBalancerCount).map((id) =>
+    id === 1 ? shape.port : portOf(ports, loadBalancerName(id)),
+  )
+}
+
+/** Managers and load balancers: they follow the brokers, and wait for them when started first. */
+export function planFront(
+  shape: ClusterShape,
+  ports: ReadonlyMap<string, number>,
+  scripts: ProcessScripts,
+): ProcessPlan[] {
+  const brokers = [...ids(shape.brokerCount), ...(shape.added ?? []).map(({ number }) => number)]
+    .map((id) => `${INTERNAL_HOST}:${portOf(ports, brokerName(id))}`)
+    .join(',')
+  const shared = { SLUICE_CLUSTER_ID: shape.clusterId, SLUICE_BROKERS: brokers }
+  const writeManagers = ids(shape.writeManagerCount).map((id) => ({
+    id,
+    port: portOf(ports, writeManagerName(id)),
+  }))
+  const readManagers = ids(shape.readManagerCount).map((id) => ({
+    id,
+    port: portOf(ports, readManagerName(id)),
+  }))
+  return [
+    ...writeManagers.map(({ id, port }) =>
+      internal(shape, {
+        name: writeManagerName(id),
+        kind: 'write-manager',
+        id,
+        port,
+        script: scripts.writeManager,
+        env: {
+          ...shared,
+          WRITE_MANAGER_HOST: INTERNAL_HOST,
+          WRITE_MANAGER_PORT: String(port),
+          WRITE_MANAGER_ID: String(id),
+        },
+      }),
+    ),
+    ...readManagers.map(({ id, port }) =>
+      internal(shape, {
+        name: readManagerName(id),
+        kind: 'read-manager',
+        id,
+        port,
+        script: scripts.readManager,
+        env: {
+          ...shared,
+          READ_MANAGER_HOST: INTERNAL_HOST,
+          READ_MANAGER_PORT: String(port),
+          READ_MANAGER_ID: String(id),
+        },
+      }),
+    ),
+    ...loadBalancerPorts(shape, ports).map((port, i) => ({
+      name: loadBalancerName(i + 1),
+      kind: 'load-balancer' as const,
+      id: i + 1,
+      host: shape.host,
+      port,
+      script: scripts.loadBalancer,
+      args: processMarks(shape.clusterId, loadBalancerName(i + 1)),
+      env: {
+        SLUICE_CLUSTER_ID: shape.clusterId,
+        LOAD_BALANCER_HOST: shape.host,
+        LOAD_BALANCER_PORT: String(port),
+        LOAD_BALANCER_WRITE_MANAGERS: addressesOf(writeManagers),
+        LOAD_BALANCER_READ_MANAGERS: addressesOf(readManagers),
+      },
+      // A cluster that lost its majority starts too: how else is it recovered?
+      readyPath: '/health/ready?publish=false',
+    })),
+  ]
+}
+
+/** The founders, who are told of each other; those that were added; and those that wait to be. */
+export function planBrokers(
+  shape: ClusterShape,
+  ports: ReadonlyMap<string, number>,
+  databaseUrls: ReadonlyMap<number, string>,
+  scripts: ProcessScripts,
+): ProcessPlan[] {
+  const { clusterId, givenUp, added = [], joining = [] } = shape
+  const addressOf = ({ number, id }: KnownBroker): string =>
+    `${id}=${INTERNAL_HOST}:${portOf(ports, brokerName(number))}`
+  const founders = ids(shape.brokerCount).map((number) => ({ number, id: number }))
+  const plan = (number: number, id: number, env: Readonly<Record<string, string>>): ProcessPlan => {
+    const port = portOf(ports, brokerName(number))
+    const directory = join(shape.dataDirectory, brokerName(number))
+    return internal(shape, {
+      name: brokerName(number),
+      kind: 'broker',
+      id,
+      port,
+      script: scripts.broker,
+      env: { ...env, ...brokerEnv(port, directory, databaseUrls.get(number) ?? '') },
+    })
+  }
+  return [
+    ...founders
+      .filter(({ id }) => givenUp?.has(id) !== true)
+      .map(({ number, id }) =>
+        plan(number, id, {
+          SLUICE_CLUSTER_ID: clusterId,
+          SLUICE_BOOTSTRAP_BROKERS: founders.map(addressOf).join(','),
+          BROKER_PEERS: added.map(addressOf).join(','),
+          BROKER_ID: String(id),
+        }),
+      ),
+    ...added.map(({ number, id }) =>
+      plan(number, id, { ...NO_FOUNDER, BROKER_PEERS: [...founders, ...added].map(addressOf).join(',') }),
+    ),
+    ...joining.map((number) => ({ ...plan(number, number, NO_FOUNDER), readyPath: WAITING_PATH })),
+  ]
+}
+
+/** Empty is absent: the broker has its place from its data directory, or none before it is added. */
+const NO_FOUNDER = { SLUICE_CLUSTER_ID: '', SLUICE_BOOTSTRAP_BROKERS: '', BROKER_ID: '', BROKER_PEERS: '' }
+/** A broker is not ready to serve before it is added; alive is all that can be waited for. */
+const WAITING_PATH = '/health/live'
+
+/** A broker that waits until POST /broker names its address. */
+export function planExtraBroker(
+  cluster: { readonly clusterId: string; readonly dataDirectory: string },
+  broker: { readonly port: number; readonly databaseUrl: string },
+  script: string,
+): ProcessPlan {
+  const name = `broker-extra-${broker.port}`
+  const { clusterId, dataDirectory } = cluster
+  return {
+    name,
+    kind: 'broker',
+    id: broker.port,
+    host: INTERNAL_HOST,
+    port: broker.port,
+    script,
+    args: processMarks(clusterId, name),
+    env: {
+      ...brokerEnv(broker.port, join(dataDirectory, name), broker.databaseUrl),
+      ...NO_FOUNDER,
+    },
+    readyPath: WAITING_PATH,
+  }
+}
+
+function addressesOf(managers: readonly { readonly port: number }[]): string {
+  return managers.map(({ port }) => `http://${INTERNAL_HOST}:${port}`).join(',')
+}
+
+function brokerEnv(port: number, dataDirectory: string, databaseUrl: string): Record<string, string> {
+  return {
+    BROKER_HOST: INTERNAL_HOST,
+    BROKER_ADVERTISED_HOST: INTERNAL_HOST,
+    BROKER_PORT: String(port),
+    BROKER_DATA_DIR: dataDirectory,
+    BROKER_DATABASE_URL: databaseUrl,
+  }
+}
+
+function internal(shape: ClusterShape, plan: Omit<ProcessPlan, 'host' | 'args' | 'readyPath'>): ProcessPlan {
+  return {
+    ...plan,
+    host: INTERNAL_HOST,
+    args: processMarks(shape.clusterId, plan.name),
+    readyPath: '/health/ready',
+  }
+}
+
+function portOf(ports: ReadonlyMap<string, number>, name: string): number {
+  const port = ports.get(name)
+  if (port === undefined) throw new Error(`no port was chosen for ${name}`)
+  return port
+}

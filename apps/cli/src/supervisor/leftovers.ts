@@ -1,0 +1,33 @@
+import { processState } from '@sluice/foundation'
+import type { ClusterState, ProcessEntry } from '../data-directory/cluster-file.js'
+import { processMarks } from './process-plan.js'
+import { signalProcess, waitUntilGone } from './signal-process.js'
+
+/**
+ * True when the process still runs. One that we forked counts only when its command line carries the
+ * marks of this cluster: the id may belong to a stranger by now.
+ */
+export function stillRuns(clusterId: string, { kind, name, pid, hostStartedAt }: ProcessEntry): boolean {
+  const state = pid === null ? undefined : processState(pid)
+  if (state?.kind !== 'running') return false
+  if (kind === 'supervisor' || kind === 'postgres') return true
+  if (hostStartedAt !== undefined) return state.startedAt === hostStartedAt
+  const words = state.commandLine.split(' ')
+  return processMarks(clusterId, name).every((mark) => words.includes(mark))
+}
+
+/** Processes of an earlier run that outlived their supervisor. PostgreSQL sees to its own. */
+export function leftovers(state: ClusterState): ProcessEntry[] {
+  return state.processes.filter(
+    (entry) => entry.kind !== 'supervisor' && entry.kind !== 'postgres' && stillRuns(state.clusterId, entry),
+  )
+}
+
+/** Stops them, and kills those that do not stop in time. */
+export async function stopLeftovers(entries: readonly ProcessEntry[], timeoutMs: number): Promise<void> {
+  const pids = entries.flatMap(({ pid }) => (pid === null ? [] : [pid]))
+  for (const pid of pids) signalProcess(pid, 'SIGTERM')
+  const left = await waitUntilGone(pids, timeoutMs)
+  for (const pid of left) signalProcess(pid, 'SIGKILL')
+  await waitUntilGone(left, timeoutMs)
+}

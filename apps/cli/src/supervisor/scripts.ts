@@ -1,0 +1,19 @@
+import { existsSync } from 'node:fs'
+import { installedPath } from '../installation.js'
+import type { ProcessScripts } from './cluster-plan.js'
+
+/** The programs beside this one, in `apps/<name>/dist/main.js`. */
+export function installedScripts(): ProcessScripts {
+  return {
+    broker: scriptOf('broker'),
+    writeManager: scriptOf('write-manager'),
+    readManager: scriptOf('read-manager'),
+    loadBalancer: scriptOf('load-balancer'),
+  }
+}
+
+function scriptOf(app: string): string {
+  const path = installedPath(`apps/${app}/dist/main.js`)
+  if (!existsSync(path)) throw new Error(`${path} is missing: build first, with npm run build`)
+  return path
+}

@@ -162,6 +162,22 @@ test('a last attempt is fetched when the other messages are done, and runs with 
   expect(actions.slice(1, 9).join(' ')).toBe('consume consume / ack consume / ack consume')
 })
 
+test('a last attempt runs alone even when its response has later messages', async () => {
+  await start([[last(0), leased(1), leased(2)]])
+  const first = gate()
+  const batches: number[][] = []
+  void sluice.workBatch('t', { concurrency: 4, batchSize: 2 }, (messages) => {
+    batches.push(messages.map(({ offset }) => offset))
+    return first.opened
+  })
+  await until(() => batches.length > 0)
+  await sluice.request('GET', '/')
+  expect(batches).toEqual([[0]])
+  first.open()
+  await until(() => batches.length > 1)
+  expect(batches).toEqual([[0], [1, 2]])
+})
+
 test('a read manager of 0.3.0 behind a new load balancer is asked again without the newer fields', async () => {
   await start([[leased(0)]], {
     answer: ({ body }) => {

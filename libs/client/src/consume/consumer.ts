@@ -46,6 +46,8 @@ export class Consumer implements DeliveryOwner {
   readonly #cancelling = new AbortController()
   #prefetched: Delivery[] = []
   readonly #running = new Set<Batch>()
+  /** The batch of a last attempt. No other batch starts while it runs. */
+  #lastAttempt: Batch | undefined
   readonly #lastAttemptWait = new LastAttemptWait(this.#running, () => {
     this.#policy.reset()
     this.#wake()
@@ -211,6 +213,8 @@ export class Consumer implements DeliveryOwner {
   #start(now: number): Batch | undefined {
     const { batchSize } = this.#parts.capacity
     const batch: Delivery[] = []
+    if (this.#lastAttempt !== undefined && this.#running.has(this.#lastAttempt)) return undefined
+    this.#lastAttempt = undefined
     for (let at = 0; at < this.#prefetched.length && batch.length < batchSize;) {
       const delivery = this.#prefetched[at]!
       if (delivery.expiresAt <= now) {
@@ -228,6 +232,9 @@ export class Consumer implements DeliveryOwner {
         delivery.state = 'running'
         delivery.wasStarted = true
         batch.push(delivery)
+        if (!delivery.isLastAttempt) continue
+        this.#lastAttempt = batch
+        break
       }
     }
     if (batch.length === 0) return undefined

@@ -18,6 +18,7 @@ export interface CampaignResult {
   /** By seed. */
   readonly results: ReadonlyMap<number, ScenarioResult>
   readonly stallCount: number
+  readonly longestStallMs: number
 }
 
 const CONCURRENCY = 24
@@ -43,7 +44,7 @@ export async function runCampaign(options: CampaignOptions): Promise<CampaignRes
   }
   try {
     await Promise.all(Array.from({ length: concurrency }, runSeeds))
-    return { results, stallCount: relay.stallCount }
+    return { results, stallCount: relay.stallCount, longestStallMs: relay.longestStallMs }
   } finally {
     await admin.close()
     relay.close()

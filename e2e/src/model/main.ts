@@ -55,7 +55,7 @@ async function main(): Promise<number> {
     `${failedCount} of ${doneCount} seeds failed in ${Math.round((performance.now() - startedAt) / 1000)} s: ` +
       `${totalOf(campaign, 'attemptCount')} attempts, ${totalOf(campaign, 'deadLetterCount')} dead letters, ` +
       `${totalOf(campaign, 'skippedCount')} skipped, ${totalOf(campaign, 'lostCount')} deliveries lost to faults, ` +
-      `${campaign.stallCount} stalls of this machine`,
+      `${campaign.stallCount} stalls of this machine (longest ${Math.round(campaign.longestStallMs)} ms)`,
   )
   const counts = ['deadLetterCount', 'skippedCount', 'lostCount'] as const
   const missing = seedCount < 100 ? [] : counts.filter((count) => totalOf(campaign, count) === 0)

@@ -11,12 +11,14 @@ const WAIT_MS_MAX = 1000
 /** After a pause this long, a lease may expire although the client is correct. */
 const STALL_MS = LEASE_MS / 3
 const STALL_CHECK_MS = 50
+const DELIVERY = /^\/consumer\/(consume|extend|ack|nack|release)$/
 const SETTLEMENT = /^\/consumer\/(ack|nack|release)$/
 
 /** An HTTP proxy on loopback between all workers and the cluster. Each worker has a link, which can be cut. */
 export class Relay {
   /** How often the test machine was too slow for the leases. */
   stallCount = 0
+  longestStallMs = 0
   readonly #clusterPort: number
   readonly #server = http.createServer((request, response) => {
     this.#forward(request, response).catch(() => response.destroy())
@@ -78,7 +80,7 @@ export class Relay {
 
     const fields = JSON.parse(received) as Record<string, unknown>
     if (path === '/consumer/consume') link.noteFetched(fields, wasCut())
-    if (SETTLEMENT.test(path) || path === '/consumer/extend') this.#checkDelay(performance.now() - sentAt)
+    if (DELIVERY.test(path)) this.#checkDelay(performance.now() - sentAt - (body?.wait_ms ?? 0))
     if (performance.now() < this.#stalledUntil) link.noteStall()
     if (SETTLEMENT.test(path)) link.noteSettled(body!.ack_ids!, fields)
     response.writeHead(reply.statusCode!, { 'content-type': 'application/json' }).end(received)
@@ -93,6 +95,7 @@ export class Relay {
   #checkDelay(delayMs: number): void {
     if (delayMs < STALL_MS) return
     const now = performance.now()
+    this.longestStallMs = Math.max(this.longestStallMs, delayMs)
     if (now >= this.#stalledUntil) this.stallCount++
     this.#stalledUntil = now + STALL_MS
     for (const link of this.#links.values()) link.noteStall()

@@ -2,7 +2,7 @@ import type { Sluice } from '@sluice/client'
 import { delay, messageOf } from '@sluice/foundation'
 import { History, isLost, type Violation } from './history.js'
 import { checkRound } from './oracle.js'
-import type { Action, Behaviour, Plan, Round } from './plan.js'
+import { type Action, type Behaviour, LEASE_MS, type Plan, type Round } from './plan.js'
 import type { Relay } from './relay.js'
 import { ScenarioTopics } from './scenario-topics.js'
 import { type Application, Worker } from './worker.js'
@@ -132,11 +132,14 @@ export class Scenario {
   }
 
   async #awaitDrained(): Promise<void> {
-    const startedAt = performance.now()
+    let startedAt = performance.now()
     for (;;) {
+      const sentAt = performance.now()
       const backlog = await this.#topics.backlog()
       if (backlog === undefined) return
       if (this.#plan.blocks) await this.#topics.collectDeadLetters(this.#history)
+      // No worker can make progress while the whole cluster is stalled.
+      if (performance.now() - sentAt > LEASE_MS) startedAt = performance.now()
       const progressAt = Math.max(startedAt, this.#history.attempts.at(-1)?.startedAt ?? 0)
       if (performance.now() > Math.min(progressAt + STUCK_MS, startedAt + ROUND_MS_MAX)) {
         this.#app.report('stuck', `the group does not finish its messages: ${backlog}`)

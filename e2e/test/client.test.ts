@@ -32,7 +32,7 @@ test('values of every kind come back as they were published, in order', async ()
   expect(read[1]).toMatchObject({ text: 'plain text', timestamp: when.getTime() })
   expect(read[2]!.key).toEqual(Buffer.from(bytes))
   expect(read[2]!.bytes).toEqual(Buffer.from(bytes))
-  expect(() => read[2]!.text).toThrow('is no text')
+  expect(() => read[2]!.text).toThrow('is not UTF-8 text')
   expect(read[3]!.json()).toBeNull()
 })
 

@@ -1,4 +1,4 @@
-/** Codes of the HTTP API; `docs/guides/http.md` says what each one means. */
+/** The error codes of the HTTP API, which `docs/reference/error-codes.md` describes. */
 export const API_ERROR_CODES = [
   'INVALID_REQUEST',
   'MALFORMED_JSON',
@@ -61,27 +61,30 @@ export const API_ERROR_CODES = [
   'INTERNAL',
 ] as const
 
-/** Codes of the library itself. */
+/** The error codes that the library adds to those of the API. */
 type ClientErrorCode =
-  /** No address answers. */
+  /** No address of the cluster responds. */
   | 'UNREACHABLE'
-  /** What answers at the address is not Sluice, or a proxy answered in its place. */
+  /** The response did not come from Sluice: the address is wrong, or a proxy responded. */
   | 'NOT_SLUICE'
-  /** More is waiting to be published than `queueBytesMax` allows. */
+  /** The publish queue has reached `queueBytesMax`. */
   | 'QUEUE_FULL'
   /** A handler ran for longer than `handlerTimeoutMs`. */
   | 'HANDLER_TIMEOUT'
   /** A loop with `follow: false` cannot reach the end, because dead letters block messages. */
   | 'GROUP_BLOCKED'
-  /** `close()` was called before. */
+  /** `close()` has already been called. */
   | 'CLOSED'
-  /** A value that cannot be sent, or a message that does not fit the schema of its topic. */
+  /** A value cannot be published or decoded, or does not match the schema of its topic. */
   | 'INVALID_MESSAGE'
 
-/** Later versions may add codes, so a `switch` needs a `default`. */
+/**
+ * The `code` of a `SluiceError`: a code of the HTTP API or of the library. Later versions may add codes, so a `switch`
+ * needs a `default`.
+ */
 export type ErrorCode = (typeof API_ERROR_CODES)[number] | ClientErrorCode | (string & {})
 
-/** What a {@link SluiceError} knows beside its sentence. */
+/** The properties of a {@link SluiceError} other than its code and message. */
 export interface ErrorDetails {
   readonly retriable: boolean
   readonly outcome: 'no' | 'unknown'
@@ -90,17 +93,20 @@ export interface ErrorDetails {
   readonly cause?: unknown
 }
 
-/** Every failure of the library. Branch on `code`; the message is for people and may change. */
+/** The error of a failed operation. Branch on `code`; the message is for people and may change. */
 export class SluiceError extends Error {
   override readonly name = 'SluiceError'
+  /** Identifies the kind of failure. */
   readonly code: ErrorCode
-  /** The same call may succeed later. The library has repeated it already, until its time was over. */
+  /**
+   * Whether the same request may succeed later. The library has already retried it until `timeoutMs`, if that was safe.
+   */
   readonly retriable: boolean
-  /** `no`: nothing was changed. `unknown`: the call may have taken effect. */
+  /** Whether the request took effect. `no`: nothing was changed. `unknown`: it may have taken effect. */
   readonly outcome: 'no' | 'unknown'
-  /** The same call is of no use before that, as the answer says. Milliseconds, else 0. */
+  /** How long to wait before a retry, from the Retry-After header, in milliseconds. 0 without that header. */
   readonly retryAfterMs: number
-  /** The whole answer of the cluster, if it gave one. */
+  /** The body of the cluster's error response, or an empty object if there was no response. */
   readonly answer: Readonly<Record<string, unknown>>
 
   constructor(code: ErrorCode, message: string, details: ErrorDetails) {
@@ -113,7 +119,7 @@ export class SluiceError extends Error {
   }
 }
 
-/** A mistake in what the program asked for: nothing was sent. */
+/** Creates the error for a value or option that the library rejects without contacting the cluster. */
 export function invalidMessage(message: string, cause?: unknown): SluiceError {
   return new SluiceError('INVALID_MESSAGE', message, { retriable: false, outcome: 'no', cause })
 }

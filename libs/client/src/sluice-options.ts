@@ -1,82 +1,81 @@
+import { MESSAGES_MAX } from './consume/options.js'
 import { tagOf } from './publish/value-json.js'
 import { shown } from './shown.js'
 import type { SluiceError } from './sluice-error.js'
-import { type OptionNames, warnOfUnknownOptions } from './unknown-options.js'
+import { type Check, checker, hintsFor, mustBe, number, ofType } from './value-checks.js'
 
+/** The options of `new Sluice()`. */
 export interface SluiceOptions {
-  /** Access key, for a cluster with access control. Default: what SLUICE_KEY says. */
+  /** The access key (API key), for a cluster with access control. Default: the environment variable `SLUICE_KEY`. */
   readonly key?: string | undefined
   /**
-   * How long a call is repeated while the cluster cannot serve it, milliseconds. Default 60,000, at most 300,000. Ten seconds
-   * at most while nothing has ever answered: the address may be wrong.
+   * How long a request is retried while the cluster is unavailable, in milliseconds. Default 60,000, at most 300,000.
+   * Until the cluster has responded once, the limit is ten seconds, because the address may be wrong.
    */
   readonly timeoutMs?: number | undefined
-  /** Messages in one produce call at most, 1 to 10,000. Default 1000. */
+  /** The maximum number of messages in one produce request, 1 to 10,000. Default 1000. */
   readonly batchMessagesMax?: number | undefined
-  /** Bytes in one produce call at most; a larger message travels alone. Default 512 KiB. */
+  /** The maximum size of one produce request, in bytes. A larger message is sent alone. Default 512 KiB. */
   readonly batchBytesMax?: number | undefined
-  /** How long a message may wait for others to travel with, milliseconds. Default 0: only for those of the same moment. */
+  /**
+   * How long a message waits for more messages to batch with (Kafka's `linger.ms`), in milliseconds. Default 0, which
+   * batches the messages of one turn of the event loop.
+   */
   readonly batchWaitMs?: number | undefined
-  /** Bytes that may wait to be published, of all topics together. Beyond it `publish` fails with QUEUE_FULL. Default 64 MiB. */
+  /**
+   * The maximum size of the publish queue for all topics together, in bytes. When it is full, `publish` fails with
+   * `QUEUE_FULL`. Default 64 MiB.
+   */
   readonly queueBytesMax?: number | undefined
-  /** Producers of `createProducer` by topic, so that the `id` of a message counts over restarts. */
+  /**
+   * Producer ids from `createProducer`, by topic. With a fixed producer, a message's `id` also deduplicates across
+   * restarts.
+   */
   readonly producers?: Readonly<Record<string, number>> | undefined
-  /** Headers for every message, asked for when it is published: for tracing, for example. */
+  /** Called for every published message, and returns headers to add to it, for example for tracing. */
   readonly headers?: (() => Readonly<Record<string, string>>) | undefined
   /**
-   * What is to be added to this machine's clock, as an NTP client says, −86,400,000 to 86,400,000 milliseconds. It travels with
-   * messages that have a `timestamp`, for readers that want them in the order of time. Default 0.
+   * The correction to add to this machine's clock, as an NTP client reports it: −86,400,000 to 86,400,000 milliseconds.
+   * The cluster applies it to messages that have a `timestamp`, for consumers that read in timestamp order. Default 0.
    */
   readonly clockOffsetMs?: number | undefined
   /**
-   * Path of a file with certificates (PEM) of those who may certify the cluster, for an address that begins with `https:`.
-   * Default: those that Node trusts.
+   * The path of a PEM file with the CA certificates to trust for an `https:` address. Default: the certificates that
+   * Node trusts.
    */
   readonly caFile?: string | undefined
-  /** Told of every failure after which a call is made again. */
+  /** Called with the error before each retry of a request. */
   readonly onRetry?: ((error: SluiceError) => void) | undefined
 }
 
 /** The cluster recognizes a retried request for ten minutes. */
 const TIMEOUT_MS_MAX = 300_000
-const MESSAGES_PER_REQUEST_MAX = 10_000
 const CLOCK_OFFSET_MS_MAX = 86_400_000
-
-/** @throws TypeError, RangeError */
-type Check = (name: string, value: unknown) => void
 
 const CHECKS: Readonly<Record<keyof SluiceOptions, Check>> = {
   key: checkAccessKey,
-  timeoutMs: between(1, TIMEOUT_MS_MAX),
-  batchMessagesMax: between(1, MESSAGES_PER_REQUEST_MAX),
-  batchBytesMax: between(1, Infinity),
-  batchWaitMs: between(0, TIMEOUT_MS_MAX),
-  queueBytesMax: between(1, Infinity),
-  producers: checkProducers,
+  timeoutMs: number(1, TIMEOUT_MS_MAX),
+  batchMessagesMax: number(1, MESSAGES_MAX),
+  batchBytesMax: number(1, Infinity),
+  batchWaitMs: number(0, TIMEOUT_MS_MAX),
+  queueBytesMax: number(1, Infinity),
+  producers: mustBe('an object that maps topics to ids from createProducer()', isProducerMap),
   headers: ofType('function'),
-  clockOffsetMs: between(-CLOCK_OFFSET_MS_MAX, CLOCK_OFFSET_MS_MAX),
+  clockOffsetMs: number(-CLOCK_OFFSET_MS_MAX, CLOCK_OFFSET_MS_MAX),
   caFile: ofType('string'),
   onRetry: ofType('function'),
 }
 
-const USE_ADDRESS = 'Pass the address as the first argument.'
-const USE_KEY = 'Use "key".'
-const NAMES: OptionNames = {
-  method: 'new Sluice()',
-  known: new Set(Object.keys(CHECKS)),
-  hints: {
-    url: USE_ADDRESS,
-    brokers: USE_ADDRESS,
-    connection: USE_ADDRESS,
-    apiKey: USE_KEY,
-    accessKey: USE_KEY,
-    token: USE_KEY,
-    retries: 'Requests are retried until "timeoutMs" has passed.',
-    lingerMs: 'Use "batchWaitMs".',
-    batchSize: 'Use "batchMessagesMax" or "batchBytesMax".',
-    groupId: 'Set "group" in the options of work() or subscribe().',
-  },
-}
+const checkOptions = checker('new Sluice()', CHECKS, {
+  ...hintsFor({
+    'the first argument for the address': ['url', 'brokers', 'connection'],
+    '"key"': ['apiKey', 'accessKey', 'token'],
+    '"batchWaitMs"': ['lingerMs'],
+    '"batchMessagesMax" or "batchBytesMax"': ['batchSize'],
+  }),
+  retries: 'Requests are retried until "timeoutMs" has passed.',
+  groupId: 'Set "group" in the options of work() or subscribe().',
+})
 
 /**
  * Warns of unknown options, and rejects invalid values.
@@ -84,41 +83,22 @@ const NAMES: OptionNames = {
  * @throws TypeError, RangeError
  */
 export function checkSluiceOptions(options: SluiceOptions): SluiceOptions {
+  // The message names only the type, because a string in this place is probably an access key.
   if (tagOf(options) !== 'Object')
-    throw new TypeError(`the options of new Sluice() must be an object, not ${tagOf(options).toLowerCase()}`)
-  warnOfUnknownOptions(options, NAMES)
-  const given: Record<string, unknown> = {}
-  for (const [name, check] of Object.entries(CHECKS)) {
-    const value = (options as Record<string, unknown>)[name] ?? undefined
-    if (value !== undefined) check(name, value)
-    given[name] = value
-  }
-  return given
-}
-
-function between(min: number, max: number): Check {
-  const range = max === Infinity ? `of at least ${min}` : `from ${min} up to ${max}`
-  return (name, value) => {
-    if (typeof value !== 'number' || !(value >= min && value <= max))
-      throw new RangeError(`${name} must be a number ${range}, not ${shown(value)}`)
-  }
-}
-
-function ofType(type: 'string' | 'function'): Check {
-  return (name, value) => {
-    if (typeof value !== type) throw new TypeError(`${name} must be a ${type}, not ${shown(value)}`)
-  }
+    throw new TypeError(`The options of new Sluice() must be an object, not ${tagOf(options).toLowerCase()}.`)
+  checkOptions(options)
+  const given = options as Record<string, unknown>
+  return Object.fromEntries(Object.keys(CHECKS).map((name) => [name, given[name] ?? undefined]))
 }
 
 /** The message leaves out the value, which is a secret. */
-function checkAccessKey(name: string, value: unknown): void {
+function checkAccessKey(value: unknown, name: string): void {
   if (typeof value !== 'string' || !/^[ -~]*$/.test(value.trim()))
-    throw new TypeError(`${name} must be an access key: a string of printable ASCII characters on one line`)
+    throw new TypeError(`${name} must be an access key: a string of printable ASCII characters on one line.`)
 }
 
-function checkProducers(name: string, value: unknown): void {
+function isProducerMap(value: unknown): boolean {
   const isId = (id: unknown): boolean =>
     id === undefined || /^\d+$/.test(typeof id === 'string' ? id : shown(id))
-  if (tagOf(value) !== 'Object' || !Object.values(value as object).every(isId))
-    throw new TypeError(`${name} must map topics to ids from createProducer(), not ${shown(value)}`)
+  return tagOf(value) === 'Object' && Object.values(value as object).every(isId)
 }

@@ -36,12 +36,12 @@ import { type Topic, typedTopic } from './topic.js'
 
 const TIMEOUT_MS = 60_000
 const BATCH_MESSAGES_MAX = 1000
-/** `publishAll` has this many batches of messages waiting at most. */
+/** The maximum number of batches that `publishAll` keeps queued. */
 const BATCHES_AHEAD = 4
 const KIB = 1024
 
 /**
- * Publishes and reads messages.
+ * The Sluice client. It publishes and consumes messages.
  *
  * ```ts
  * const sluice = new Sluice('http://127.0.0.1:8080')
@@ -58,8 +58,8 @@ export class Sluice {
   readonly #consumers: OpenConsumers
 
   /**
-   * Connects when it is first used.
-   * @param addresses of a load balancer, or of several: the next one serves when one does not
+   * Creates a client, which connects on first use.
+   * @param addresses the URL of a load balancer, or several URLs for failover
    * @throws TypeError, RangeError for an invalid address or option value
    */
   constructor(addresses: string | URL | readonly (string | URL)[], options: SluiceOptions = {}) {
@@ -72,23 +72,25 @@ export class Sluice {
   }
 
   /**
-   * Stores a message, and makes the topic when there is none. Messages that are published without waiting travel together,
-   * and each partition keeps their order.
+   * Publishes a message, and creates the topic if it does not exist. Concurrent publishes are batched, and keep their
+   * order within each partition.
    *
-   * @param value a string or bytes are sent as they are, everything else as JSON. A value that JSON cannot represent is rejected.
-   * @returns once the message is on the disks of a majority
-   * @throws SluiceError whose `outcome` says whether the message may be stored nevertheless
+   * @param value a string or bytes, which are sent unchanged, or any other value, which is sent as JSON. A value that
+   * JSON cannot represent is rejected.
+   * @returns the partition and offset, once the message is durable as `acks` requires
+   * @throws SluiceError whose `outcome` says whether the message may have been stored anyway
    */
   async publish(topic: string, value: unknown, options: PublishOptions = {}): Promise<Published> {
-    // Queued before anything is awaited: the order of the calls is the order of the messages.
+    // The message is queued before any await, so that messages keep the order of the calls.
     return this.#producerOf(topic).publish(this.#encode(value, options, PUBLISH_OPTIONS))
   }
 
   /**
-   * Publishes as fast as the cluster takes the messages, from a source of any length.
+   * Publishes an iterable of any length, with backpressure.
    *
-   * @returns how many were stored
-   * @throws SluiceError of the first message that failed; the source is not read further, and others may be stored
+   * @returns the number of messages that were published
+   * @throws SluiceError for the first message that failed. The source is not read further, but later messages may have
+   * been stored.
    */
   publishAll(topic: string, messages: Messages): Promise<number> {
     return publishAll(messages, {
@@ -100,22 +102,24 @@ export class Sluice {
   }
 
   /**
-   * The messages of a topic, those of each partition in order. With a `group` each message goes to one member, and is
-   * redelivered if that member fails. Without one the loop reads everything, starting at `from`.
+   * Returns an async iterator over the messages of a topic, in order within each partition. With a `group`, each
+   * message goes to one member, and is redelivered if that member fails. Without a group, the loop receives every
+   * message, starting at `from`.
    *
-   * @throws TypeError, RangeError at once for an invalid option; in the loop a SluiceError, such as TOPIC_NOT_FOUND
+   * @throws TypeError, RangeError immediately for an invalid option. The loop throws a `SluiceError`, such as
+   * `TOPIC_NOT_FOUND`.
    */
   subscribe(topic: string, options: SubscribeOptions = {}): AsyncGenerator<Message, void, undefined> {
     return subscribe(this.#openConsumers(), topic, options)
   }
 
   /**
-   * Calls a handler for every message. A message whose handler throws is redelivered to any worker of the group, and goes to the
-   * dead-letter topic after its last attempt.
+   * Starts a worker that calls a handler for every message. If the handler throws, the message is redelivered to any
+   * worker of the group, and is moved to the dead-letter topic after its last attempt.
    *
-   * @returns when `signal` or `close` has stopped the worker and its handlers have finished. It rejects with a SluiceError when
-   * no more messages can be fetched.
-   * @throws TypeError, RangeError at once for an invalid option
+   * @returns a promise that resolves when `signal` or `close` has stopped the worker and its handlers have finished. It
+   * rejects with a `SluiceError` when fetching fails permanently.
+   * @throws TypeError, RangeError immediately for an invalid option
    */
   work(topic: string, ...given: WorkArguments<WorkOptions, Handler>): Promise<void> {
     return work(this.#openConsumers(), topic, ...optionsAndHandler(given))
@@ -126,32 +130,39 @@ export class Sluice {
     return workBatch(this.#openConsumers(), topic, ...optionsAndHandler(given))
   }
 
-  /** A topic whose values are checked when they are published and read, and have the types of the schema. */
+  /** Returns a typed view of a topic, which validates values against a schema when they are published and consumed. */
   topic<Input, Output = Input>(name: string, schema: StandardSchema<Input, Output>): Topic<Input, Output> {
     return typedTopic(this, name, schema)
   }
 
-  /** Makes a topic. @returns false when there was one of that name, which stays as it is */
+  /**
+   * Creates a topic.
+   * @returns `false` if the topic already exists, in which case it is not changed
+   */
   async createTopic(name: string, options: TopicOptions = {}): Promise<boolean> {
     const body = { topic_name: name, ...topicFieldsOf(options) }
     return createTopic(this.#calls, body, { deadline: this.#deadline() })
   }
 
-  /** Registers a producer, and makes the topic when there is none. @returns its id, for {@link SluiceOptions.producers} */
+  /**
+   * Registers a producer, and creates the topic if it does not exist.
+   * @returns the producer's id, for the `producers` option of the constructor
+   */
   createProducer(topic: string): Promise<number> {
     return registerProducer(this.#calls, topic, this.#deadline())
   }
 
   /**
-   * Any call of the HTTP API, such as `request('GET', '/brokers')`.
-   * @returns the fields of the answer
+   * Sends any request of the HTTP API, such as `request('GET', '/brokers')`. Except for GET, a request that may have
+   * taken effect is not retried.
+   * @returns the JSON body of the response
    * @throws SluiceError
    */
   request(method: 'GET' | 'POST' | 'PATCH' | 'DELETE', path: string, body?: object): Promise<Answer> {
     return this.#calls.request(method, path, body, { deadline: this.#deadline() })
   }
 
-  /** Resolves once every message that was published before is stored, or its `publish` has failed. */
+  /** Resolves when every earlier `publish` has succeeded or failed. */
   async flush(): Promise<void> {
     await Promise.all(Array.from(this.#producers.values(), (producer) => producer.flush()))
   }

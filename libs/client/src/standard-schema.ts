@@ -16,13 +16,13 @@ interface ValidationIssue {
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined
 }
 
-/** What is wrong with a value, in words; or the value as the schema gives it back. */
+/** Validates a value, and returns either the schema's output or a description of the issues. */
 export function validate<Output>(
   schema: StandardSchema<unknown, Output>,
   value: unknown,
 ): { readonly value: Output } | { readonly problem: string } {
   const result = schema['~standard'].validate(value)
-  // Waiting for one message would let the next one overtake it.
+  // With asynchronous validation, a later message could overtake this one.
   if (result instanceof Promise)
     throw new TypeError('the schema of a topic must validate synchronously, and this one returns a promise')
   if (result.issues === undefined) return { value: result.value }

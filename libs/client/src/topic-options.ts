@@ -2,25 +2,47 @@ import { shown } from './shown.js'
 import { SluiceError } from './sluice-error.js'
 import { type OptionNames, warnOfUnknownOptions } from './unknown-options.js'
 
-/** What a new topic is like. */
+/** The settings of a new topic. */
 export interface TopicOptions {
-  /** 1 to 64. The messages of a key stay in one of them for good, so a topic with keys is made with as many as it will need. */
+  /**
+   * The number of partitions, 1 to 64. Keys are hashed only to these initial partitions, so create a topic with keyed
+   * messages with as many as it will need.
+   */
   readonly partitions?: number | undefined
-  /** It gets more partitions by itself as messages accumulate, up to so many. The same number as `partitions` keeps it as it is. */
+  /** The maximum number of partitions that automatic growth may reach. Set it to `partitions` to prevent growth. */
   readonly partitionsMax?: number | undefined
-  /** Copies of each partition, on different brokers. Default 3. */
+  /**
+   * When the topic automatically gets another partition. `messages` or `bytes`: when its partitions hold more than
+   * `growthLimit` on average. `rate`: when each receives more than `growthLimit` messages per second. `off`: never.
+   * `default`: the cluster's rule, which counts messages.
+   */
+  readonly growth?: 'default' | 'off' | 'messages' | 'bytes' | 'rate' | undefined
+  /** The threshold per partition for `growth`. Required with `messages`, `bytes` and `rate`, and invalid otherwise. */
+  readonly growthLimit?: number | undefined
+  /** The number of replicas of each partition, on different brokers. Default 3. */
   readonly replicationFactor?: number | undefined
-  /** Messages are deleted this long after they arrived, milliseconds; never, if it is left out. */
+  /** Messages are deleted this long after they arrived, in milliseconds. Default: no limit. */
   readonly retentionMs?: number | undefined
-  /** Each partition keeps at least its newest bytes up to this size. */
+  /**
+   * Each partition keeps at least this many bytes of its newest messages, and deletes older ones. Default: no limit.
+   */
   readonly retentionBytes?: number | undefined
-  /** `true`: of each key only the newest message is kept, some time after it came. Messages without a key are kept as well. */
+  /** Each partition keeps at least this many of its newest messages, and deletes older ones. Default: no limit. */
+  readonly retentionMessages?: number | undefined
+  /**
+   * Enables compaction: older messages with the same key are eventually deleted. The newest message of each key is kept, and
+   * so are messages without a key. Default `false`.
+   */
+  readonly compacted?: boolean | undefined
+  /** The older name of `compacted`. */
   readonly retentionByKey?: boolean | undefined
-  /** How long the `dedupKey` of a message counts, in milliseconds. Default 600,000. */
+  /** The maximum size of a message with its key and headers, in bytes. Default and maximum: the cluster's limit. */
+  readonly messageBytesMax?: number | undefined
+  /** How long the topic remembers the `dedupKey` of a message, in milliseconds. Default 600,000. */
   readonly dedupWindowMs?: number | undefined
   /**
-   * `leader`: a message counts as published once the partition's leader has it on its disk. It is lost when that broker dies before
-   * another one has it. Default `quorum`.
+   * The default `acks` for publishes to this topic. With `leader`, a message is acknowledged once the partition's
+   * leader has it on disk, and is lost if the leader fails before replicating it. Default `quorum`.
    */
   readonly acks?: 'quorum' | 'leader' | undefined
 }
@@ -28,10 +50,15 @@ export interface TopicOptions {
 const FIELDS: Readonly<Record<keyof TopicOptions, string>> = {
   partitions: 'partitions',
   partitionsMax: 'partitions_max',
+  growth: 'growth',
+  growthLimit: 'growth_limit',
   replicationFactor: 'replication_factor',
   retentionMs: 'retention_ms',
   retentionBytes: 'retention_bytes',
+  retentionMessages: 'retention_messages',
+  compacted: 'retention_by_key',
   retentionByKey: 'retention_by_key',
+  messageBytesMax: 'message_bytes_max',
   dedupWindowMs: 'dedup_window_ms',
   acks: 'acks',
 }
@@ -44,14 +71,14 @@ const NAMES: OptionNames = {
     replicas: 'Use "replicationFactor".',
     ttl: 'Use "retentionMs".',
     maxAge: 'Use "retentionMs".',
-    compact: 'Use "retentionByKey".',
-    cleanupPolicy: 'Use "retentionByKey".',
+    compact: 'Use "compacted".',
+    cleanupPolicy: 'Use "compacted".',
   },
 }
 
 /**
- * The options as fields of `POST /topics`, where the cluster checks them.
- * @throws SluiceError INVALID_REQUEST for what would reach the cluster as no value at all
+ * Converts the options to the fields of `POST /topics`. The cluster checks their ranges.
+ * @throws SluiceError INVALID_REQUEST for a value that JSON would drop, or for an option and its alias that disagree
  */
 export function topicFieldsOf(options: TopicOptions): Readonly<Record<string, unknown>> {
   const given: unknown = options
@@ -63,8 +90,13 @@ export function topicFieldsOf(options: TopicOptions): Readonly<Record<string, un
     const value = (options as Record<string, unknown>)[name]
     if (Number.isNaN(value) || ['bigint', 'function', 'symbol'].includes(typeof value))
       throw invalid(`${name} cannot be ${shown(value)}`)
-    fields[field] = value
+    fields[field] ??= value
   }
+  const { compacted, retentionByKey } = options
+  if (typeof compacted === 'boolean' && retentionByKey === !compacted)
+    throw invalid(
+      'retentionByKey is the older name of compacted, and their values differ; pass only one of them',
+    )
   return fields
 }
 

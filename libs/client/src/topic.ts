@@ -9,35 +9,38 @@ import { jsonOf } from './publish/value-json.js'
 import { invalidMessage } from './sluice-error.js'
 import { type StandardSchema, validate } from './standard-schema.js'
 
-/** A message whose value fits the schema of its topic. */
+/** A message whose value has been validated against the schema of its topic. */
 export interface TypedMessage<Value> extends Message {
+  /** The output of the schema for the message's JSON. */
   readonly value: Value
 }
 
+/** The options of `subscribe()` on a typed topic. */
 export interface TypedSubscribeOptions extends SubscribeOptions {
   /**
-   * Told of a message that does not fit the schema, which is then left out. Without it such a message ends the loop with an
-   * error.
+   * Called with a message that does not match the schema, which is then skipped. Without this callback, such a message
+   * ends the loop with an error.
    */
   readonly onInvalid?: ((message: Message, problem: string) => void) | undefined
 }
 
-/** A topic whose messages are JSON that fits a schema. */
+/** A topic whose values are JSON that matches a schema. `sluice.topic()` returns it. */
 export interface Topic<Input, Output = Input> {
+  /** The name of the topic. */
   readonly name: string
-  /** As `sluice.publish`, of a value that fits the schema. */
+  /** Like `sluice.publish`, but validates the value first. */
   publish(value: Input, options?: PublishOptions): Promise<Published>
-  /** As `sluice.publishAll`, of values that fit the schema. */
+  /** Like `sluice.publishAll`, but validates each value first. */
   publishAll(messages: Messages<Input>): Promise<number>
-  /** As `sluice.subscribe`; each message has a `value` that the schema gave back. */
+  /** Like `sluice.subscribe`, but each message has a `value`, which is the output of the schema. */
   subscribe(options?: TypedSubscribeOptions): AsyncGenerator<TypedMessage<Output>, void, undefined>
-  /** As `sluice.work`. A message that does not fit the schema fails like one whose handler throws. */
+  /** Like `sluice.work`. A message that does not match the schema fails as if its handler had thrown. */
   work(...given: WorkArguments<WorkOptions, Handler<TypedMessage<Output>>>): Promise<void>
-  /** As `sluice.workBatch`. A message that does not fit the schema fails, and is left out of the batch. */
+  /** Like `sluice.workBatch`. A message that does not match the schema fails, and is left out of the batch. */
   workBatch(...given: WorkArguments<BatchOptions, BatchHandler<TypedMessage<Output>>>): Promise<void>
 }
 
-/** The untyped calls that a typed topic is made of. */
+/** The untyped methods that a typed topic delegates to. */
 export interface TopicCalls {
   publish(topic: string, value: unknown, options?: PublishOptions): Promise<Published>
   publishAll(topic: string, messages: Messages): Promise<number>
@@ -51,21 +54,22 @@ export function typedTopic<Input, Output>(
   name: string,
   schema: StandardSchema<Input, Output>,
 ): Topic<Input, Output> {
-  /** Readers get what the schema makes of the value, so the value itself is sent. */
+  /** Encodes the schema's input, not its output, because consumers apply the schema themselves. */
   const encode = (value: Input): string => {
     const result = validate(schema, value)
-    if ('problem' in result) throw invalidMessage(`the value does not fit topic ${name}: ${result.problem}`)
+    if ('problem' in result)
+      throw invalidMessage(`the value does not match the schema of topic ${name}: ${result.problem}`)
     const json = jsonOf(value)
     const readBack = validate(schema, JSON.parse(json))
     if ('value' in readBack) return json
     throw invalidMessage(
-      `consumers of topic ${name} could not read the value, because its JSON does not fit the schema: ${readBack.problem}. ` +
+      `consumers of topic ${name} could not read the value, because its JSON does not match the schema: ${readBack.problem}. ` +
         'Use a schema that accepts the JSON form, such as z.coerce.date() for a Date.',
     )
   }
   return {
     name,
-    // Not after an await, and the next call would overtake this one.
+    // Nothing is awaited before the publish, so that a later call cannot overtake this one.
     publish: async (value, options) => calls.publish(name, encode(value), options),
     publishAll: (messages) => calls.publishAll(name, encodeAll(messages, encode)),
     subscribe: ({ onInvalid, ...options } = {}) =>
@@ -128,7 +132,9 @@ function typed<Output>(message: Message, schema: StandardSchema<unknown, Output>
 }
 
 function misfit({ offset, partition }: Message, problem: string): Error {
-  return invalidMessage(`the message at offset ${offset} of ${partition} does not fit its topic: ${problem}`)
+  return invalidMessage(
+    `the message at offset ${offset} of ${partition} does not match the topic's schema: ${problem}`,
+  )
 }
 
 function valueOf<Output>(

@@ -1,9 +1,9 @@
 /** The options that a method takes. */
 export interface OptionNames {
-  /** As the warning names it, such as `work()`. */
+  /** The method's name for the warning, such as `work()`. */
   readonly method: string
   readonly known: ReadonlySet<string>
-  /** Names from other libraries, each with the sentence that says what to write here. */
+  /** Option names of other libraries, each with advice on what to use instead. */
   readonly hints: Readonly<Record<string, string>>
 }
 

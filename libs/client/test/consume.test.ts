@@ -126,7 +126,9 @@ test('a topic with a schema gives and takes values of its type', async () => {
   for await (const { value } of topic.subscribe({ follow: false, onInvalid })) values.push(value)
   expect(values).toEqual([0.5, 2.5])
   expect(invalid).toEqual(['a.0: is no number'])
-  await expect(topic.publish('x' as never)).rejects.toThrow('does not fit topic t: a.0: is no number')
+  await expect(topic.publish('x' as never)).rejects.toThrow(
+    'does not match the schema of topic t: a.0: is no number',
+  )
 })
 
 test('a subscription that is stopped before it begins gives nothing, and its listeners are gone', async () => {

@@ -94,9 +94,9 @@ test('a typed topic rejects a value whose JSON does not fit the schema', async (
   const schema: StandardSchema<Date> = { '~standard': { version: 1, vendor: 'test', validate } }
   const topic = sluice.topic('t', schema)
   await expect(topic.publish(new Date(0))).rejects.toThrow(
-    'its JSON does not fit the schema: expected a date',
+    'its JSON does not match the schema: expected a date',
   )
-  await expect(topic.publishAll([{ value: new Date(0) }])).rejects.toThrow('its JSON does not fit')
+  await expect(topic.publishAll([{ value: new Date(0) }])).rejects.toThrow('its JSON does not match')
   expect(stub.calls).toEqual([])
 })
 
@@ -116,12 +116,12 @@ test('concurrent publishAll calls wait for room, also with messages above half o
 })
 
 test.each<[string, unknown]>([
-  ['batchMessagesMax must be a number from 1 up to 10000, not 0', { batchMessagesMax: 0 }],
-  ["timeoutMs must be a number from 1 up to 300000, not '5000'", { timeoutMs: '5000' }],
+  ['batchMessagesMax must be a number from 1 to 10000, not 0', { batchMessagesMax: 0 }],
+  ["timeoutMs must be a number from 1 to 300000, not '5000'", { timeoutMs: '5000' }],
   ['queueBytesMax must be a number of at least 1, not NaN', { queueBytesMax: Number.NaN }],
   ['headers must be a function', { headers: { a: 'b' } }],
   ['key must be an access key', { key: 'two\nlines' }],
-  ['producers must map topics to ids', { producers: { t: Promise.resolve(1) } }],
+  ['producers must be an object that maps topics to ids', { producers: { t: Promise.resolve(1) } }],
   ['must be an object, not string', 'a key'],
 ])('an invalid client option throws at once: %s', (problem, options) => {
   expect(() => new Sluice(stub.url, options as SluiceOptions)).toThrow(problem)
@@ -151,7 +151,7 @@ test('an unknown option gives one warning that names the right option, and does 
   await client.createTopic('t', { numPartitions: 3 } as never)
   expect(warn.mock.calls.map(([text]) => text)).toEqual([
     expect.stringMatching(/"timeout".*"timeoutMs"/),
-    expect.stringMatching(/"attempts".*"deliveriesMax"/),
+    expect.stringMatching(/"attempts".*"maxDeliveries"/),
     expect.stringMatching(/"numPartitions".*"partitions"/),
   ])
   expect(sent()).toHaveLength(3)

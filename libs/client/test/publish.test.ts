@@ -142,7 +142,7 @@ test('values that have no JSON, and dates that are none, are refused before anyt
   cycle['self'] = cycle
   for (const value of [undefined, () => 1, 10n, cycle])
     await expect(sluice.publish('t', value)).rejects.toMatchObject({ code: 'INVALID_MESSAGE', outcome: 'no' })
-  await expect(sluice.publish('t', 1, { timestamp: new Date('never') })).rejects.toThrow('no valid date')
+  await expect(sluice.publish('t', 1, { timestamp: new Date('never') })).rejects.toThrow('not a valid date')
   expect(stub.calls).toEqual([])
 })
 

@@ -10,7 +10,7 @@ export interface Call {
 
 type Answer = Record<string, unknown> | 'hang up' | { readonly html: number }
 
-/** A server that answers calls as a test says, and keeps them. */
+/** A server that responds as the test specifies, and records the requests. */
 export class StubCluster {
   readonly calls: Call[] = []
   readonly url: string
@@ -57,7 +57,7 @@ export class StubCluster {
   }
 }
 
-/** As the API answers a produce call. */
+/** Builds the API's response to a produce request. */
 export function placesOf({ body }: Call): Record<string, unknown> {
   const messages = body['messages'] as unknown[]
   return { messages: messages.map((_, offset) => ({ partition: 't.1', offset, timestamp: 0 })) }

@@ -1,7 +1,7 @@
 import { Client } from 'undici'
 import { SluiceError } from '../sluice-error.js'
 
-/** Calls that wait longer than this for an answer want to know whether anybody is there still. Milliseconds. */
+/** How long a request waits for its response before the address gets a liveness check, in milliseconds. */
 const PATIENCE_MS = 1500
 /** A busy load balancer may miss one check. */
 const FAILURES_MAX = 2
@@ -12,23 +12,23 @@ interface WaitingCall {
 }
 
 /**
- * Notices that the machine at an address has vanished. It closes no connection then, and calls would wait for it as long as
- * they may.
+ * Detects that the host at an address has disappeared without closing its connections. Requests to it would otherwise
+ * wait for their full timeout.
  */
 export class AddressWatch {
   readonly #base: string
   readonly #connect: object
-  /** In the order in which they began. */
+  /** The requests in flight, oldest first. */
   readonly #waiting = new Set<WaitingCall>()
   #timer: NodeJS.Timeout | undefined
 
-  /** @param connect how connections are made */
+  /** @param connect the connection options for undici */
   constructor(base: string, connect: object) {
     this.#base = base
     this.#connect = connect
   }
 
-  /** @throws SluiceError UNREACHABLE while `answer` is still awaited, when nobody is there; what `answer` throws */
+  /** Awaits a response. @throws SluiceError UNREACHABLE when the address fails its liveness check first */
   guard<T>(answer: Promise<T>): Promise<T> {
     return new Promise<T>((resolve, reject) => {
       const call = { since: performance.now(), giveUp: reject }
@@ -58,7 +58,7 @@ export class AddressWatch {
       for (const call of late) {
         this.#waiting.delete(call)
         call.giveUp(
-          new SluiceError('UNREACHABLE', `${this.#base} does not answer any more`, {
+          new SluiceError('UNREACHABLE', `${this.#base} has stopped responding`, {
             retriable: true,
             outcome: 'unknown',
           }),
@@ -68,7 +68,7 @@ export class AddressWatch {
     if (this.#waiting.size > 0) this.#schedule()
   }
 
-  /** Over a connection of its own: those that are there belong to whoever has vanished. */
+  /** Checks liveness over a new connection, because the open connections may lead to a host that is gone. */
   async #isThere(): Promise<boolean> {
     const { origin, pathname } = new URL(this.#base)
     for (let failures = 0; failures < FAILURES_MAX; failures++) {
@@ -82,7 +82,7 @@ export class AddressWatch {
         await body.dump()
         return true
       } catch {
-        // Asked once more.
+        // The loop retries the check.
       } finally {
         await client.destroy()
       }

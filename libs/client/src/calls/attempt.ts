@@ -3,7 +3,7 @@ import { SluiceError } from '../sluice-error.js'
 import type { Answer, Attempt } from './call.js'
 import type { ClusterAddress } from './cluster-address.js'
 
-/** Failures before a connection is made: the call was not sent. */
+/** Codes of errors that occur before a connection is established, so the request was not sent. */
 const NOT_SENT = new Set([
   'ECONNREFUSED',
   'EHOSTUNREACH',
@@ -14,8 +14,8 @@ const NOT_SENT = new Set([
 ])
 
 /**
- * One try of one call.
- * @throws SluiceError; what `signal` was aborted with
+ * Sends a request once, without retries.
+ * @throws SluiceError, or the abort reason of `signal`
  */
 export async function attempt(
   dispatcher: Dispatcher,
@@ -61,15 +61,19 @@ function answerOf(
       answer,
     })
   }
-  throw new SluiceError('NOT_SLUICE', `${base} answered HTTP ${status}, and not as Sluice does`, {
-    // As proxies answer while what is behind them starts, or is slow.
-    retriable: status >= 500 || status === 408 || status === 429,
-    outcome: 'unknown',
-    retryAfterMs: retryAfterMsOf(headers),
-  })
+  throw new SluiceError(
+    'NOT_SLUICE',
+    `${base} returned HTTP ${status} with a body that is not a Sluice response`,
+    {
+      // Proxies return these statuses while their upstream server is starting or slow.
+      retriable: status >= 500 || status === 408 || status === 429,
+      outcome: 'unknown',
+      retryAfterMs: retryAfterMsOf(headers),
+    },
+  )
 }
 
-/** 0 unless the answer names a number of seconds. */
+/** Returns the Retry-After header in milliseconds, or 0 if it is not a number of seconds. */
 function retryAfterMsOf(headers: Dispatcher.ResponseData['headers']): number {
   const text = String(headers['retry-after'])
   return /^[0-9]{1,6}$/.test(text) ? Number(text) * 1000 : 0
@@ -86,7 +90,7 @@ function parse(text: string): Answer | undefined {
 
 function unreachable(base: string, cause: unknown): SluiceError {
   const { code, message } = cause as NodeJS.ErrnoException
-  // Node names no reason when it tried several addresses of one host.
+  // Node leaves the message empty when it tried several addresses of one host.
   const reason = message === '' ? (code ?? String(cause)) : message
   return new SluiceError('UNREACHABLE', `${base} cannot be reached: ${reason}`, {
     retriable: true,

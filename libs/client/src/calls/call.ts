@@ -1,13 +1,13 @@
-/** The fields of an answer with success. */
+/** The JSON body of a successful response. */
 export type Answer = Readonly<Record<string, unknown>>
 
 export interface Attempt {
   readonly method: 'GET' | 'POST' | 'PATCH' | 'DELETE'
-  /** Without a slash in front. */
+  /** The URL path, without a leading slash. */
   readonly path: string
-  /** JSON. */
+  /** The request body as JSON. */
   readonly body: string | undefined
-  /** The cluster carries calls of the same key out once. */
+  /** The cluster executes requests with the same key only once. */
   readonly idempotencyKey: string | undefined
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined

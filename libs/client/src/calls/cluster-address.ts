@@ -1,6 +1,6 @@
-/** Where calls go, and what they bring for a cluster, or a proxy, that asks who they are. */
+/** The base URL of a cluster, and the Authorization header for the cluster or a proxy in front of it. */
 export interface ClusterAddress {
-  /** With a slash at its end. */
+  /** The base URL, with a trailing slash. */
   readonly base: string
   readonly authorization: string | undefined
 }
@@ -12,15 +12,15 @@ export function parseAddresses(addresses: unknown, key: string | undefined): rea
   if (list.length === 0) throw new TypeError('a Sluice object needs the address of a cluster')
   return list.map((address) => {
     if (typeof address === 'string' || address instanceof URL) return parseAddress(address, key)
-    // An object may hold a password, so only its type is named.
+    // An object may contain a password, so the message names only its type.
     const given = address === undefined || address === null ? String(address) : `of type ${typeof address}`
     throw new TypeError(`the address is ${given}; pass a string such as http://127.0.0.1:8080`)
   })
 }
 
 /**
- * @param key an access key. Default: name and password of the address, else the key in SLUICE_KEY
- * @throws TypeError with a sentence when the text is no such address
+ * @param key the access key. Default: the user name and password in the URL, or else SLUICE_KEY
+ * @throws TypeError when the text is not an HTTP or HTTPS URL
  */
 function parseAddress(text: string | URL, key: string | undefined): ClusterAddress {
   if (/[,;\s]\s*https?:\/\//.test(String(text).trim()))
@@ -32,7 +32,7 @@ function parseAddress(text: string | URL, key: string | undefined): ClusterAddre
     )
   const { username, password } = url
   const credentials = [username, password].map(decodeCredential).join(':')
-  // Node's fetch refuses addresses that hold a password.
+  // The credentials move to a header, because Node's fetch rejects URLs that contain a password.
   const basic =
     username === '' && password === '' ? undefined : `Basic ${Buffer.from(credentials).toString('base64')}`
   const authorization = bearer(key) ?? basic ?? bearer(process.env['SLUICE_KEY'])
@@ -47,7 +47,7 @@ function decodeCredential(text: string): string {
   }
 }
 
-/** Works on text that is no URL, too. */
+/** Masks the user name and password, even in a string that is not a valid URL. */
 function withoutCredentials(text: string): string {
   return text.replace(/^(\w+:\/\/)?.*@/s, '$1***@')
 }

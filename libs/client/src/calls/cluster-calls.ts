@@ -10,26 +10,32 @@ import type { Answer, Attempt } from './call.js'
 import type { ClusterAddress } from './cluster-address.js'
 
 export interface CallOptions {
-  /** The monotonic time after which the call is not repeated, milliseconds. */
+  /** The monotonic time after which the request is no longer retried, in milliseconds. */
   readonly deadline: number
-  /** How long the cluster may wait for messages before it answers, milliseconds. */
+  /** How long the cluster may wait for messages before it responds (long polling), in milliseconds. */
   readonly waitMs?: number
   readonly signal?: AbortSignal | undefined
   /** Lets the caller retry a POST later. Default: a new key. */
   readonly idempotencyKey?: string
-  /** Called with the failure of every try, also of those that are retried. */
+  /** Called with the error of every failed attempt, including attempts that are retried. */
   readonly onFailure?: (error: SluiceError) => void
 }
 
-/** The load balancer gives a call up after 15 s unless it is told otherwise, and says so itself. Milliseconds. */
+/**
+ * The response timeout in milliseconds. It exceeds the load balancer's default of 15 s, so that its error arrives
+ * first.
+ */
 const ANSWER_MS = 30_000
 const CONNECT_MS = 5000
-/** How long a cluster that never answered is tried: its address may be wrong. Milliseconds. */
+/**
+ * How long a cluster that has never responded is retried, in milliseconds. It is short, because the address may be
+ * wrong.
+ */
 const FIRST_CONTACT_MS = 10_000
-/** Another address may do better where this one does not serve. */
+/** Error codes after which the client fails over to the next address. */
 const ELSEWHERE = new Set(['UNREACHABLE', 'NOT_SLUICE', 'SHUTTING_DOWN', 'MANAGER_UNAVAILABLE', 'OVERLOADED'])
 
-/** Calls the cluster, and repeats what is retriable until the deadline. */
+/** Sends requests to the cluster, and retries retriable failures until the deadline. */
 export class ClusterCalls {
   readonly #addresses: readonly ClusterAddress[]
   readonly #onRetry: ((error: SluiceError) => void) | undefined
@@ -39,7 +45,7 @@ export class ClusterCalls {
   #wasReached = false
 
   /**
-   * @param addresses at least one; the first that serves is used
+   * @param addresses at least one; they are tried in order
    * @throws Error when the CA file cannot be read or has no usable certificate
    */
   constructor(
@@ -61,11 +67,11 @@ export class ClusterCalls {
   }
 
   /**
-   * A call that takes effect once, however often it is made.
-   * @param path without a slash in front
+   * Sends a POST request with an idempotency key, so that it takes effect only once even if it is retried.
+   * @param path the URL path, without a leading slash
    * @param body an object, or its JSON
-   * @throws SluiceError the last failure, with outcome `unknown` when any try may have taken effect; what `signal` was
-   * aborted with
+   * @throws SluiceError the last failure, with outcome `unknown` if any attempt may have taken effect; or the abort
+   * reason of `signal`
    */
   post(path: string, body: object | string, options: CallOptions): Promise<Answer> {
     const text = typeof body === 'string' ? body : JSON.stringify(body)
@@ -74,7 +80,7 @@ export class ClusterCalls {
   }
 
   /**
-   * Any call of the API. One that may have taken effect is not made again, unless it only asks.
+   * Sends any API request. Except for GET, a request that may have taken effect is not retried.
    * @throws SluiceError
    */
   request(
@@ -121,7 +127,7 @@ export class ClusterCalls {
   }
 }
 
-/** An earlier try may have taken effect, whatever became of the last one. */
+/** Sets the outcome of an error to `unknown`, because an earlier attempt may have taken effect. */
 function inDoubt(error: SluiceError): SluiceError {
   if (error.outcome === 'unknown') return error
   const { code, message, retriable, retryAfterMs, answer } = error

@@ -1,7 +1,9 @@
 import { isCode } from '../sluice-error.js'
 import type { CallOptions, ClusterCalls } from './cluster-calls.js'
 
-/** @param fields of the API. @returns false when there was a topic of that name, which stays as it is */
+/**
+ * Creates a topic from the fields of `POST /topics`. Returns false, and changes nothing, if the topic already exists.
+ */
 export async function createTopic(
   calls: ClusterCalls,
   fields: object,

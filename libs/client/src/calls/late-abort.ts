@@ -1,7 +1,7 @@
 /**
- * Runs `run` with a signal that is aborted `graceMs` after the given one: for a call whose effect must be undone when its
- * caller has left, so that its answer is still wanted.
- * @throws what `signal` was aborted with, when that was before
+ * Calls `run` with a signal that aborts `graceMs` after `signal` does. Use it for a request that has to be undone when
+ * it is cancelled, which requires its response.
+ * @throws the abort reason of `signal`, if it has already aborted
  */
 export async function withLateAbort<T>(
   signal: AbortSignal,

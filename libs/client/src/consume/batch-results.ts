@@ -38,7 +38,10 @@ function isReport(entry: unknown): boolean {
   )
 }
 
-/** Rows that a handler happens to return may have a `status` too. */
+/**
+ * Recognises a result of `Promise.allSettled`. A `status` is not enough: a handler may return database rows that have
+ * one.
+ */
 function isSettled(entry: unknown): entry is Result {
   if (typeof entry !== 'object' || entry === null || !('status' in entry)) return false
   return entry.status === 'rejected' ? 'reason' in entry : entry.status === 'fulfilled' && 'value' in entry

@@ -1,6 +1,6 @@
 import type { CallOptions, ClusterCalls } from '../calls/cluster-calls.js'
 
-/** The fields by which requests name a consumer. */
+/** The request fields that identify a consumer. */
 export interface ConsumerIdentity {
   readonly consumer_id: number
   readonly topic_name: string

@@ -25,9 +25,12 @@ export interface ConsumerParts {
 /** The deliveries of one handler call or loop iteration. */
 export type Batch = readonly Delivery[]
 
-/** How long handlers that only compute are paused for acks and extensions to complete, in milliseconds. */
+/** The longest pause of CPU-bound handlers while acks and lease extensions complete, in milliseconds. */
 const CATCH_UP_MS_MAX = 1000
-/** The cluster ends a long poll at once while a last attempt waits, so a worker that defers it polls. In milliseconds. */
+/**
+ * The poll interval of a worker that defers a last attempt, in milliseconds. Long polls return at once while one is
+ * waiting.
+ */
 const DEFERRING_POLL_MS = 200
 
 /** Moves deliveries through their states: it fetches them, hands them to user code, and settles them. */
@@ -89,9 +92,10 @@ export class Consumer implements DeliveryOwner {
   }
 
   /**
-   * Waits until user code has room and messages can run. The caller settles them, and then calls `finish`.
-   * @returns undefined at the end
-   * @throws what ended the consumer, once the messages before it have been taken
+   * Returns the next batch as soon as user code has capacity for it. The caller settles the messages and then calls
+   * `finish`.
+   * @returns undefined when the consumer has ended
+   * @throws the error that ended the consumer, after all messages fetched before it have been taken
    */
   async take(): Promise<Batch | undefined> {
     for (;;) {
@@ -112,7 +116,7 @@ export class Consumer implements DeliveryOwner {
     }
   }
 
-  /** Frees the room and the partitions of a batch whose user code has returned. */
+  /** Frees the concurrency slot and the partitions of a batch whose user code has returned. */
   finish(batch: Batch): void {
     if (!this.#running.delete(batch)) return
     if (this.#registration.isPartitionOrdered)
@@ -244,7 +248,10 @@ export class Consumer implements DeliveryOwner {
     return batch
   }
 
-  /** Lets the event loop turn. A request takes several turns, so every so often it also waits for those in flight. */
+  /**
+   * Yields to the event loop. A request takes several turns, so this periodically also waits for the requests in
+   * flight.
+   */
   async #yield(now: number): Promise<void> {
     await nextTurn()
     if (this.#leases === undefined || now - this.#caughtUpAt < this.#leases.intervalMs) return
@@ -302,7 +309,7 @@ export class Consumer implements DeliveryOwner {
   }
 
   #reportSkipped(skipped: Skipped = {}): void {
-    // A consumer without a group has promised nothing about messages that were deleted before it started.
+    // Without a group there is no default report: the messages may have been deleted before the consumer started.
     const onSkipped = this.#parts.onSkipped ?? (this.#registration.isGroup ? printSkipped : undefined)
     for (const [partition, count] of Object.entries(skipped)) this.report(() => onSkipped?.(partition, count))
   }
@@ -316,13 +323,13 @@ export class Consumer implements DeliveryOwner {
   /** @param wasIdle the consumer held nothing when the empty fetch began */
   async #endIfDrained(empty: Fetched, wasIdle: boolean): Promise<void> {
     if (this.#leases === undefined) this.#end()
-    // What the consumer holds may unblock other messages, or be redelivered.
+    // The messages that the consumer holds may unblock other messages, or be redelivered.
     else if (!wasIdle) this.#policy.fetchWhenIdle()
     else if (await this.#fetcher.isDrained(empty)) this.#end()
     else this.#policy.pollForRest()
   }
 
-  /** Ends a running delivery. @returns whether the cluster has to be told */
+  /** Ends a running delivery. Returns whether the cluster has to be notified. */
   #settle(delivery: Delivery, state: 'acked' | 'nacked' | 'released' | 'lost'): boolean {
     if (delivery.state !== 'running') return false
     delivery.state = state
@@ -330,7 +337,7 @@ export class Consumer implements DeliveryOwner {
     return delivery.ackId !== undefined
   }
 
-  /** With `order: 'partition'`, the messages after one that will be redelivered have to be redelivered too. */
+  /** With `order: 'partition'`, requeues the messages that follow a message that will be redelivered. */
   #holdBackPartition({ message: { partition, offset }, followsFailure }: Delivery): void {
     if (!this.#registration.isPartitionOrdered || followsFailure) return
     for (const other of this.#busyPartitions.get(partition) ?? [])
@@ -365,7 +372,10 @@ export class Consumer implements DeliveryOwner {
     }
   }
 
-  /** An older cluster only has nack, which would dead-letter a final delivery untried. Such a message still runs here. */
+  /**
+   * Replaces a release on an older cluster. It only has nack, which would dead-letter a final delivery unprocessed, so
+   * such a message stays here and runs.
+   */
   #keepOrNack(deliveries: readonly Delivery[]): void {
     const { deliveriesMax } = this.#registration.leases!
     const now = performance.now()

@@ -10,7 +10,7 @@ import { type MessageDelivery, type MessageFields, ReceivedMessage } from './rec
  */
 type DeliveryState = 'prefetched' | 'running' | 'acked' | 'nacked' | 'released' | 'lost'
 
-/** Carries out the methods of a message. */
+/** Implements the methods of a message. */
 export interface DeliveryOwner {
   readonly topic: string
   ack(delivery: Delivery): void
@@ -24,14 +24,14 @@ export class Delivery implements MessageDelivery {
   state: DeliveryState = 'prefetched'
   readonly message: ReceivedMessage
   readonly ackId: string | undefined
-  /** It must run alone, because a crash of the process would dead-letter it. */
+  /** A last attempt must run alone, because a crash of the process would dead-letter the message. */
   readonly isLastAttempt: boolean
   /** When the lease may expire, in monotonic milliseconds. */
   expiresAt = Number.POSITIVE_INFINITY
   /** The extension request in flight. It never rejects. */
   extension: Promise<void> | undefined
   wasStarted = false
-  /** An earlier message of its batch and partition failed, so it must be handled again after that one. */
+  /** An earlier message of the same batch and partition failed, so this message must be redelivered after it. */
   followsFailure = false
   readonly #owner: DeliveryOwner
   /** Created on first use, because most handlers never read the signal. */

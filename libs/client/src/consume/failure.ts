@@ -2,11 +2,11 @@ import { inspect, types } from 'node:util'
 
 /** A process may load both the ES module and the CommonJS build, and `instanceof` would tell their classes apart. */
 const UNRECOVERABLE = Symbol.for('sluice.UnrecoverableError')
-/** The cluster keeps no more characters than these. */
+/** The cluster stores at most this many characters of an error message and a stack trace. */
 const ERROR_LENGTH_MAX = 200
 const STACK_LENGTH_MAX = 4000
 
-/** Thrown by a handler, it sends the message to the dead-letter topic without further attempts. */
+/** Throw this error from a handler to move the message to the dead-letter topic without further attempts. */
 export class UnrecoverableError extends Error {
   override name = 'UnrecoverableError'
 

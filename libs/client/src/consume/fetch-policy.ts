@@ -13,10 +13,10 @@ export interface Capacity {
   readonly follows: boolean
 }
 
-/** What a consumer holds. */
+/** The work that a consumer currently holds. */
 export interface Load {
   readonly prefetched: number
-  /** Batches. */
+  /** The number of running batches. */
   readonly running: number
   /** Acks, nacks or releases have not been confirmed yet. */
   readonly isSettling: boolean
@@ -46,8 +46,8 @@ export class FetchPolicy {
   }
 
   /**
-   * How many messages to fetch now; 0 for none.
-   * @param isStarved user code has room, and none of the prefetched messages can run
+   * Returns how many messages to fetch now, or 0 to fetch none.
+   * @param isStarved user code has free capacity, and none of the prefetched messages can run
    */
   countFor(load: Load, isStarved: boolean): number {
     const { concurrency, batchSize, aheadMax } = this.#capacity
@@ -74,7 +74,7 @@ export class FetchPolicy {
     this.#waitsForIdle = true
   }
 
-  /** With `follow: false`, when undelivered messages remain. */
+  /** Makes the next fetch a short long poll. It is used with `follow: false` while undelivered messages remain. */
   pollForRest(): void {
     this.#drainPollMs = DRAIN_POLL_MS
   }

@@ -12,7 +12,7 @@ export type Skipped = Readonly<Record<string, number>>
 export interface Fetched {
   readonly messages: readonly MessageFields[]
   readonly skipped?: Skipped
-  /** The next message is a last attempt, and the request or the response had other messages. */
+  /** The next message is a last attempt. It was held back, because the consumer would have other messages beside it. */
   readonly last_attempt_waits?: boolean
   readonly lease_ms?: number
   /** Messages are waiting in the window of `order: 'time'`. */
@@ -27,14 +27,17 @@ export interface Fetched {
 const RETRY_MS = 300_000
 const NOTHING: Fetched = { messages: [] }
 
-/** Sends the requests by which a consumer gets messages, one at a time. */
+/** Sends a consumer's fetch requests, one at a time. */
 export class Fetcher {
   readonly #registration: Registration
   readonly #stopping = new AbortController()
   readonly #onFailure: (error: SluiceError) => void
   #previousLag: number | undefined
 
-  /** @param onSkipped called when a failed request reports deleted messages, which its retry does not report again */
+  /**
+   * @param onSkipped called when a failed request reports deleted messages, because the retry will not report them
+   * again
+   */
   constructor(registration: Registration, onSkipped: (skipped: Skipped | undefined) => void) {
     this.#registration = registration
     this.#onFailure = ({ answer }) => onSkipped(answer['skipped'] as Skipped | undefined)
@@ -45,7 +48,11 @@ export class Fetcher {
     this.#stopping.abort()
   }
 
-  /** @param holding the fields that keep a last attempt from a consumer that holds messages. @throws SluiceError */
+  /**
+   * @param holding request fields that stop the cluster from delivering a last attempt while the consumer holds other
+   * messages
+   * @throws SluiceError
+   */
   async fetch(countMax: number, waitMs: number, holding: object): Promise<Fetched> {
     const { member, leases } = this.#registration
     const { signal } = this.#stopping
@@ -61,7 +68,7 @@ export class Fetcher {
   }
 
   /**
-   * Whether every message has been delivered, or the consumer is paused. Ask after a fetch that returned nothing.
+   * Returns whether every message has been delivered, or the consumer is paused. Call it after an empty fetch.
    * @throws SluiceError
    */
   async isDrained({ held, paused }: Fetched): Promise<boolean> {
@@ -70,12 +77,12 @@ export class Fetcher {
     const { calls, identity, timeoutMs } = this.#registration
     const options = { deadline: performance.now() + timeoutMs, signal: this.#stopping.signal }
     const { undelivered, parked = 0, leased, backing_off, partitions } = await lagOf(calls, identity, options)
-    // A second look tells a blocked group from one that received a message after the fetch.
+    // The group counts as blocked only on the second check, because a message may have arrived just after the fetch.
     const isBlocked = parked > 0 && undelivered !== 0 && leased === 0 && backing_off === 0
     if (isBlocked && undelivered === this.#previousLag)
       throw new SluiceError(
         'GROUP_BLOCKED',
-        `${undelivered} messages of ${identity.topic_name} wait for ${parked} dead letters. Redrive or discard those.`,
+        `${undelivered} messages of ${identity.topic_name} are blocked by ${parked} dead letters. Redrive or discard the dead letters.`,
         { retriable: false, outcome: 'no' },
       )
     if (undelivered !== undefined) this.#previousLag = isBlocked ? undelivered : undefined
@@ -88,8 +95,8 @@ export class Fetcher {
   }
 
   /**
-   * The response to an aborted fetch may already have been on its way, and its leases would expire as attempts. A retry with the
-   * same key makes the cluster take them back.
+   * Recovers the messages of an aborted fetch. Its response may already have been sent, and the leases would then
+   * expire and count as attempts. A retry with the same idempotency key makes the cluster requeue the messages.
    */
   async #recall(idempotencyKey: string): Promise<Fetched> {
     const { member, isGroup, leases } = this.#registration

@@ -33,7 +33,7 @@ export class LastAttemptWait<Batch> {
     }, this.#waitMs)
   }
 
-  /** The worker holds nothing any more. */
+  /** Ends the wait, because the worker no longer holds any messages. */
   end(): void {
     if (this.#timer === undefined) return
     clearTimeout(this.#timer)

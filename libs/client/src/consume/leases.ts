@@ -13,7 +13,7 @@ export interface LeasesParts {
 }
 
 const CHECKS_PER_LEASE = 10
-/** A lease is extended when this part of it has passed, and the request is retried for as long. */
+/** A lease is extended when this fraction of it has passed. The request is retried for the same length of time. */
 const EXTEND_AFTER = 0.25
 
 /** Extends the leases of prefetched and running messages, with one timer for all of them. */
@@ -34,7 +34,9 @@ export class Leases {
     return this.#leaseMs / CHECKS_PER_LEASE
   }
 
-  /** @param leaseMs the length of these leases, which follows the group's settings */
+  /**
+   * Starts extending the leases of new deliveries. @param leaseMs their duration, which follows the group's settings
+   */
   grant(deliveries: readonly Delivery[], leaseMs = this.#leaseMs): void {
     if (leaseMs !== this.#leaseMs) {
       this.#leaseMs = leaseMs
@@ -61,10 +63,13 @@ export class Leases {
     clearInterval(this.#timer)
   }
 
-  /** Resolves when no extension is in flight. It never rejects, because the next check retries. */
+  /**
+   * Extends the leases that are due, and resolves when no extension is in flight. It never rejects: the next check
+   * retries.
+   */
   async extendDue(): Promise<void> {
     const now = performance.now()
-    // A running handler that cannot be told keeps its message: the cluster accepts a late ack unless it has redelivered.
+    // A running handler that never read `signal` keeps its message: the cluster accepts a late ack until it redelivers.
     const expired = [...this.#held].filter(
       ({ expiresAt, state, isWatched }) => expiresAt <= now && (state === 'prefetched' || isWatched),
     )

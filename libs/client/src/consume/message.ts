@@ -1,51 +1,63 @@
+/** The options of `message.nack()`. */
 export interface NackOptions {
   /** Delay before the message is redelivered, up to 24 hours, in milliseconds. Default: the group's retry delay. */
   readonly delayMs?: number | undefined
-  /** Why the attempt failed, for the dead letter. An `UnrecoverableError` dead-letters the message at once. */
+  /**
+   * The cause of the failure, which is recorded in the dead letter. An `UnrecoverableError` dead-letters the message at
+   * once.
+   */
   readonly error?: unknown
 }
 
+/** The options of `message.extend()`. */
 export interface ExtendOptions {
-  /** How long the lease lasts from now, up to 24 hours, in milliseconds. Default and minimum: the group's `leaseMs`. */
+  /**
+   * The new duration of the lease from now, up to 24 hours, in milliseconds. Default and minimum: the group's
+   * `leaseMs`.
+   */
   readonly leaseMs?: number | undefined
 }
 
 /** A received message. Of `ack`, `nack` and `release`, only the first call has an effect. */
 export interface Message {
+  /** The name of the message's topic. */
   readonly topic: string
-  /** Name of its partition, such as `orders.1`. */
+  /** The name of the message's partition, such as `orders.1`. */
   readonly partition: string
+  /** The position of the message in its partition. */
   readonly offset: number
-  /** Milliseconds since 1970. */
+  /** The message's timestamp, in milliseconds since the epoch. */
   readonly timestamp: number
-  /** Bytes when it is no text; absent for a message without a key. */
+  /** The message key: a string, or bytes if it is not valid UTF-8. Absent if the message has no key. */
   readonly key?: string | Uint8Array
   /** The `dedupKey` that the message was published with. */
   readonly dedupKey?: string
+  /** The headers that the message was published with. */
   readonly headers: Readonly<Record<string, string>>
-  /** The value as text. Throws a SluiceError when it is no text: then there are only `bytes`. */
+  /** The value as a string. Throws a `SluiceError` if the value is not valid UTF-8; use `bytes` for binary values. */
   readonly text: string
+  /** The value as bytes. */
   readonly bytes: Uint8Array
   /** The number of this attempt, starting at 1. Always 1 without a group. */
   readonly deliveryCount: number
-  /** With `order: 'time'`: messages with later times came before. */
+  /** With `order: 'time'`: true if messages with later timestamps have already been delivered. */
   readonly isLate: boolean
-  /** The value, parsed. Throws a SluiceError when it is not JSON. */
-  // eslint-disable-next-line @typescript-eslint/no-unnecessary-type-parameters -- callers say what they published
+  /** Parses the value as JSON. Throws a `SluiceError` if it is not valid JSON. */
+  // eslint-disable-next-line @typescript-eslint/no-unnecessary-type-parameters -- the caller asserts the type
   json<Value = unknown>(): Value
   /**
-   * Aborts when the lease is lost, or when the timeout of `close()` expires. The message is then redelivered, whatever the
-   * handler returns.
+   * Aborts when the lease is lost, or when `handlerTimeoutMs` or the timeout of `close()` expires. The message is then
+   * redelivered, whatever the handler returns.
    */
   readonly signal: AbortSignal
   /**
-   * Acknowledges the message, so that it is not redelivered. A handler that returns, and a loop that asks for the next message,
-   * do so automatically: call it before `break` and `return`.
+   * Acknowledges the message, so that it is not redelivered. This happens automatically when a handler returns or a
+   * loop continues with the next message. In a loop, call it before `break` or `return`.
    */
   ack(): void
-  /** Fails this attempt. The message is redelivered, or dead-lettered after its last attempt. Needs a group. */
+  /** Fails this attempt. The message is redelivered, or dead-lettered after its last attempt. Requires a group. */
   nack(options?: NackOptions): void
-  /** Returns a message that was not processed to the group, without using up an attempt. Needs a group. */
+  /** Returns an unprocessed message to the group without using up an attempt. Requires a group. */
   release(): void
   /**
    * Extends the lease now. Leases are extended automatically, so await this only before code that blocks the event loop for

@@ -4,8 +4,8 @@ import { SluiceError } from '../sluice-error.js'
 import type { Registration } from './registration.js'
 
 /**
- * Sends a request of a consumer with fields that version 0.3.0 rejects, and leaves them out for such a cluster. During a rolling
- * upgrade, a request may reach an older read manager than the registration did.
+ * Sends a consumer request with fields that version 0.3.0 rejects, and omits those fields for such a cluster. During a
+ * rolling upgrade, a request may reach an older read manager than the registration did.
  */
 export async function postWithNewerFields(
   { calls, identity, leases }: Registration,

@@ -1,29 +1,10 @@
 import { types } from 'node:util'
-import { shown } from '../shown.js'
-import { warnOfUnknownOptions } from '../unknown-options.js'
+import { type Check, checker, hintsFor, integer, mustBe, ofType, oneOf } from '../value-checks.js'
 import { type CloseOptions, type ConsumerOptions, MESSAGES_MAX } from './options.js'
-
-/** @throws TypeError, RangeError */
-type Check = (value: unknown, name: string) => void
 
 const DAY_MS = 86_400_000
 /** The longest delay of a timer. */
 const TIMER_MS_MAX = 2 ** 31 - 1
-
-function mustBe(expected: string, isValid: (value: unknown) => boolean, Failure = TypeError): Check {
-  return (value, name) => {
-    if (!isValid(value)) throw new Failure(`${name} must be ${expected}, not ${shown(value)}.`)
-  }
-}
-
-function integer(min: number, max: number): Check {
-  const expected = `an integer ${max === Number.POSITIVE_INFINITY ? `of at least ${min}` : `from ${min} to ${max}`}`
-  return mustBe(
-    expected,
-    (value) => Number.isInteger(value) && Number(value) >= min && Number(value) <= max,
-    RangeError,
-  )
-}
 
 /** The API also accepts digits in a string, and released programs may pass them from the environment. */
 function integerOrDigits(min: number, max: number): Check {
@@ -32,13 +13,10 @@ function integerOrDigits(min: number, max: number): Check {
     check(typeof value === 'string' && /^\d+$/.test(value) ? Number(value) : value, name)
 }
 
-function oneOf(...choices: readonly unknown[]): Check {
-  return mustBe(choices.map((choice) => shown(choice)).join(' or '), (value) => choices.includes(value))
-}
-
 const text = mustBe('a non-empty string', (value) => typeof value === 'string' && value !== '')
-const callback = mustBe('a function', (value) => typeof value === 'function')
+const callback = ofType('function')
 const delay = integerOrDigits(0, DAY_MS)
+const attempts = integerOrDigits(1, 1000)
 
 function isStart(value: unknown): boolean {
   if (typeof value === 'string') return value === 'earliest' || value === 'latest' || /^\d/.test(value)
@@ -49,10 +27,15 @@ function isStart(value: unknown): boolean {
 const CONSUMER = {
   group: text,
   from: mustBe("'earliest', 'latest', a Date, milliseconds since the epoch or { offset }", isStart),
+  autoOffsetReset: mustBe(
+    "'earliest' or 'none' (the start position is set by \"from\")",
+    (value) => value === 'earliest' || value === 'none',
+  ),
   order: oneOf('any', 'key', 'partition', 'time'),
   windowMs: integerOrDigits(1, 60_000),
   leaseMs: integerOrDigits(1000, DAY_MS),
-  deliveriesMax: integerOrDigits(1, 1000),
+  maxDeliveries: attempts,
+  deliveriesMax: attempts,
   deadLetterTopic: text,
   onDeadLetter: oneOf('skip', 'block'),
   backoffMs: integerOrDigits(1, DAY_MS),
@@ -71,22 +54,15 @@ const WORK = {
 }
 
 /** Advice for the option names of BullMQ, pg-boss, KafkaJS, NATS and SQS. */
-function hintsFor(namesByAdvice: Readonly<Record<string, readonly string[]>>): Record<string, string> {
-  return Object.fromEntries(
-    Object.entries(namesByAdvice).flatMap(([advice, names]) => names.map((name) => [name, `Use ${advice}.`])),
-  )
-}
-
 const CONSUMER_HINTS = hintsFor({
   '"group"': ['groupId', 'groupName', 'consumerGroup', 'durable', 'durable_name', 'queue'],
-  '"deliveriesMax", which includes the first attempt': [
+  '"maxDeliveries", which includes the first attempt': [
     'attempts',
     'maxAttempts',
     'retries',
     'maxRetries',
     'retry',
     'retryLimit',
-    'maxDeliveries',
     'max_deliver',
   ],
   '"backoffMs" for exponential backoff, or "retryDelayMs" for a fixed delay': [
@@ -97,7 +73,7 @@ const CONSUMER_HINTS = hintsFor({
   ],
   '"leaseMs"': ['lockDuration', 'visibilityTimeout', 'ackWait', 'ack_wait'],
   '"deadLetterTopic"': ['deadLetter', 'deadLetterQueue', 'dlq'],
-  '"from"': ['fromBeginning', 'start', 'offset', 'autoOffsetReset'],
+  '"from"': ['fromBeginning', 'start', 'offset'],
   '"order"': ['fifo', 'ordered'],
 })
 const WORK_HINTS = {
@@ -111,24 +87,6 @@ const WORK_HINTS = {
   }),
 }
 
-/** @returns a function that throws for an invalid value and warns of an unknown option */
-function checker(
-  method: string,
-  checks: Readonly<Record<string, Check | undefined>>,
-  hints: Readonly<Record<string, string>>,
-): (options: unknown) => void {
-  const names = { method, known: new Set(Object.keys(checks)), hints }
-  return (options) => {
-    if (typeof options !== 'object' || options === null)
-      throw new TypeError(`The options of ${method} must be an object, not ${shown(options)}.`)
-    warnOfUnknownOptions(options, names)
-    for (const name of names.known) {
-      const value = (options as Record<string, unknown>)[name]
-      if (value !== undefined && value !== null) checks[name]?.(value, name)
-    }
-  }
-}
-
 function consumerChecker(
   ...parts: Parameters<typeof checker>
 ): (topic: string, options: ConsumerOptions) => void {
@@ -138,6 +96,11 @@ function consumerChecker(
     checkOptions(options)
     if (options.backoffMs !== undefined && options.retryDelayMs !== undefined)
       throw new TypeError('backoffMs and retryDelayMs both set the first retry delay. Pass only one of them.')
+    const { maxDeliveries, deliveriesMax } = options
+    if (new Set([maxDeliveries, deliveriesMax].filter(Boolean).map(String)).size > 1)
+      throw new TypeError(
+        'deliveriesMax is the older name of maxDeliveries, and their values differ. Pass only one of them.',
+      )
   }
 }
 

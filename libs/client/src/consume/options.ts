@@ -1,99 +1,126 @@
 import type { SluiceError } from '../sluice-error.js'
 import type { Message } from './message.js'
 
-/** The settings of a group. A member that leaves one out uses the group's value; the defaults apply to a new group. */
+/**
+ * The settings of a consumer group. A member that omits a setting uses the group's value; the defaults apply to a new
+ * group.
+ */
 export interface GroupOptions {
   /**
-   * `any` (default): a redelivered message comes after later ones. `key`: the messages of a key are handled one at a time, in
-   * order. `partition`: each partition belongs to one member, which handles its messages in order. `time`: the messages of all
-   * partitions are delivered in timestamp order, each after `windowMs`.
+   * The ordering guarantee. `any` (default): a redelivered message may arrive after later messages. `key`: messages
+   * with the same key are handled one at a time, in order. `partition`: each partition is assigned to one member, which
+   * handles its messages in order. `time`: the messages of all partitions are delivered in timestamp order, each after
+   * a delay of `windowMs`.
    */
   readonly order?: 'any' | 'key' | 'partition' | 'time' | undefined
-  /** With `order: 'time'`: how long messages are held for earlier ones, 1 to 60,000 milliseconds. Default 1000. */
+  /**
+   * With `order: 'time'`: how long a message is held back in case one with an earlier timestamp arrives, 1 to 60,000
+   * milliseconds. Default 1000.
+   */
   readonly windowMs?: number | undefined
   /**
-   * How long the messages of a member that has died wait before they are redelivered, 1 second to 24 hours, in milliseconds.
-   * The library extends leases while the member runs. Default 30,000.
+   * The lease duration (visibility timeout): how long the messages of a crashed member wait before they are
+   * redelivered. The library extends leases while the member runs. 1 second to 24 hours, in milliseconds. Default
+   * 30,000.
    */
   readonly leaseMs?: number | undefined
-  /** Attempts before a message goes to the dead-letter topic, 1 to 1000. Default 5. */
+  /** The number of delivery attempts before a message is moved to the dead-letter topic, 1 to 1000. Default 5. */
+  readonly maxDeliveries?: number | undefined
+  /** The older name of `maxDeliveries`. */
   readonly deliveriesMax?: number | undefined
-  /** Default: the name of the topic, and `.dead`. */
+  /** The topic that receives messages after their last attempt. Default: the topic's name followed by `.dead`. */
   readonly deadLetterTopic?: string | undefined
   /**
-   * With `order: 'key'` or `'partition'`. `skip` (default): later messages continue past a dead letter. `block`: they wait until
-   * it is redriven or discarded.
+   * What happens to the messages after a dead letter, with `order: 'key'` or `'partition'`. `skip` (default): they are
+   * delivered. `block`: they wait until the dead letter is redriven or discarded.
    */
   readonly onDeadLetter?: 'skip' | 'block' | undefined
   /**
-   * Exponential backoff with jitter, starting at this delay in milliseconds. Short for `retryDelayMs`,
+   * Enables exponential backoff with jitter, starting at this delay in milliseconds. Shorthand for `retryDelayMs`,
    * `retryBackoff: 'exponential'` and `retryJitter: true`.
    */
   readonly backoffMs?: number | undefined
   /** Delay before a failed message is redelivered, in milliseconds. Default 0. */
   readonly retryDelayMs?: number | undefined
-  /** `exponential` doubles the delay after each attempt. Default `fixed`. */
+  /** `exponential` doubles the retry delay after each attempt. Default `fixed`. */
   readonly retryBackoff?: 'fixed' | 'exponential' | undefined
-  /** The limit of an exponential delay, in milliseconds. Default: one hour. */
+  /** The maximum retry delay with exponential backoff, in milliseconds. Default: one hour. */
   readonly retryDelayMaxMs?: number | undefined
-  /** Shortens each delay by a random part of up to half. */
+  /** Shortens each retry delay by a random amount of up to half. Default `false`. */
   readonly retryJitter?: boolean | undefined
 }
 
+/** The options that `subscribe()`, `work()` and `workBatch()` have in common. */
 export interface ConsumerOptions extends GroupOptions {
-  /** Name of the group that shares the messages. Without it the consumer reads alone, and is removed when it ends. */
+  /**
+   * The consumer group whose members share the messages. Without a group, the consumer receives every message and is
+   * deleted when it ends.
+   */
   readonly group?: string | undefined
   /**
-   * Where a new consumer starts: `earliest` (default), `latest`, or the first message at a date or at milliseconds since the
-   * epoch. Without a group it may also be an offset, which applies to each partition.
+   * The start position of a new consumer: `earliest` (default), `latest`, or a time, as a `Date` or in milliseconds
+   * since the epoch. Without a group it may also be `{ offset }`, which applies to each partition.
    */
   readonly from?: 'earliest' | 'latest' | Date | number | { readonly offset: number } | undefined
-  /** Called when retention deleted messages before they were handled. Default in a group: a line on standard error. */
+  /**
+   * What happens when retention has deleted messages that were not consumed yet. `earliest` (default): the consumer skips
+   * to the oldest remaining message and calls `onSkipped`. `none`: the consumer fails with `OFFSET_OUT_OF_RANGE`. Unlike in
+   * Kafka, this does not set the start position; `from` does.
+   */
+  readonly autoOffsetReset?: 'earliest' | 'none' | undefined
+  /** Called when retention deleted messages before they were handled. Default in a group: logs to standard error. */
   readonly onSkipped?: ((partition: string, count: number) => void) | undefined
 }
 
+/** The options of `subscribe()`. */
 export interface SubscribeOptions extends ConsumerOptions {
   /** Ends the loop after its current message. */
   readonly signal?: AbortSignal | undefined
-  /** `false` ends the loop when everything has been read. By default it waits for new messages. */
+  /** `false` ends the loop when all messages have been consumed. By default the loop waits for new messages. */
   readonly follow?: boolean | undefined
-  /** Messages to prefetch, 1 to 10,000. Default 2000; in a group 200, or none with `deliveriesMax: 1`. */
+  /** The number of messages to prefetch, 1 to 10,000. Default 2000; in a group 200, or none with `maxDeliveries: 1`. */
   readonly aheadMax?: number | undefined
   /** Called when an acknowledgement or nack failed, so that messages may be redelivered. */
   readonly onLost?: ((error: SluiceError) => void) | undefined
 }
 
+/** The options of `work()`. */
 export interface WorkOptions extends ConsumerOptions {
-  /** Name of the group that shares the messages. Default `workers`. */
+  /** The consumer group whose members share the messages. Default `workers`. */
   readonly group?: string | undefined
-  /** Handlers that run at the same time. Default 1. */
+  /** The number of handler calls that may run concurrently. Default 1. */
   readonly concurrency?: number | undefined
   /**
-   * Fails an attempt that runs for longer, in milliseconds. `message.signal` aborts and the next handler starts, also for the same
-   * key, so the handler should stop at that signal. Default: no limit.
+   * Fails an attempt whose handler runs longer than this, in milliseconds. `message.signal` aborts and the next message
+   * starts, even for the same key, so the handler should stop on that signal. Default: no timeout.
    */
   readonly handlerTimeoutMs?: number | undefined
-  /** Stops the worker, which resolves when its running handlers have finished. */
+  /** Stops the worker. Its promise resolves when the running handlers have finished. */
   readonly signal?: AbortSignal | undefined
   /**
-   * Called for every message whose handler failed, and without a message when an acknowledgement or nack failed. Default: a line
-   * on standard error.
+   * Called for every message whose handler failed, and without a message when an acknowledgement or nack failed.
+   * Default: logs to standard error.
    */
   readonly onError?: ((error: unknown, message?: Message) => void) | undefined
 }
 
+/** The options of `workBatch()`. */
 export interface BatchOptions extends WorkOptions {
-  /** The most messages in one batch, 1 to 10,000. A worker does not wait for a batch to fill. Default 100. */
+  /**
+   * The maximum number of messages in a batch, 1 to 10,000. A worker does not wait for a batch to fill. Default 100.
+   */
   readonly batchSize?: number | undefined
 }
 
+/** The options of `close()`. */
 export interface CloseOptions {
   /**
-   * How long running handlers and loop bodies may take, in milliseconds. Then their messages are nacked and `message.signal`
-   * aborts. Without it nothing is aborted: `close()` waits for handlers without a limit, and for loop bodies for 4 seconds.
+   * How long to wait for running handlers and loop bodies, in milliseconds. After that, their messages are nacked and
+   * `message.signal` aborts. Without a timeout nothing is aborted: `close()` waits indefinitely for handlers, and 4
+   * seconds for loop bodies.
    */
   readonly timeoutMs?: number | undefined
 }
 
-/** The most messages that one request may fetch or settle. */
+/** The maximum number of messages that one request may publish, fetch or settle. */
 export const MESSAGES_MAX = 10_000

@@ -14,7 +14,7 @@ export interface MessageFields {
   readonly key_base64?: string
   readonly dedup_key?: string
   readonly headers?: Readonly<Record<string, string>>
-  /** Names this delivery; only where each message is acknowledged. */
+  /** Identifies this delivery. Present only with per-message acknowledgement. */
   readonly ack_id?: string
   readonly delivery_count?: number
   readonly last_attempt?: boolean
@@ -63,7 +63,7 @@ export class ReceivedMessage implements Message {
 
   get text(): string {
     if (typeof this.#value === 'string') return this.#value
-    throw this.#unreadable('is no text')
+    throw this.#unreadable('is not UTF-8 text; read its bytes instead')
   }
 
   get bytes(): Uint8Array {

@@ -10,7 +10,7 @@ import type { ConsumerIdentity } from './consumer-identity.js'
 import type { ConsumerOptions } from './options.js'
 import { startAtOffset } from './start-at-offset.js'
 
-/** The settings that the client has to know of a consumer with per-message acknowledgement. */
+/** The settings that the client needs for a consumer with per-message acknowledgement. */
 interface LeaseSettings {
   readonly leaseMs: number
   readonly deliveriesMax: number
@@ -39,7 +39,7 @@ export interface RegistrationRequest {
   readonly options: ConsumerOptions
 }
 
-/** How long a request may take that only tidies up after a consumer, in milliseconds. */
+/** The timeout of a cleanup request after a consumer has stopped, in milliseconds. */
 export const CLEANUP_MS = 2000
 /** The defaults of clusters that do not report a group's settings. */
 const LEGACY_DEFAULTS = { leaseMs: 30_000, deliveriesMax: 5 }
@@ -50,7 +50,12 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
   const { group } = options
   const from = options.from ?? 'earliest'
   const hasLeases = group !== undefined || options.order !== undefined
-  const body = { topic_name: topic, start: startOf(from), ...(hasLeases ? groupFields(options) : {}) }
+  const body = {
+    topic_name: topic,
+    start: startOf(from),
+    auto_offset_reset: options.autoOffsetReset,
+    ...(hasLeases ? groupFields(options) : {}),
+  }
   const call = { deadline: performance.now() + timeoutMs, signal }
   // Without the response, a consumer that has no group could never be deregistered.
   const post = (): Promise<Answer> =>
@@ -84,7 +89,10 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
   return registration
 }
 
-/** Never throws: other members notice a silent one after a lease, and an unused consumer costs only a row. */
+/**
+ * Leaves the group, or deregisters a consumer without one. Failures are ignored: a silent member is removed when its
+ * lease expires, and an unused consumer costs only a row.
+ */
 export async function leave({ calls, identity, isGroup, member }: Registration): Promise<void> {
   if (isGroup && member === undefined) return
   const path = isGroup ? 'consumer/leave' : 'consumer/deregister'
@@ -109,7 +117,8 @@ interface ReportedSettings {
 
 function leaseSettingsOf(reported: ReportedSettings | undefined, options: ConsumerOptions): LeaseSettings {
   // The options may hold digits in a string.
-  const { leaseMs, deliveriesMax } = options as { leaseMs?: unknown; deliveriesMax?: unknown }
+  const leaseMs: unknown = options.leaseMs
+  const deliveriesMax: unknown = options.maxDeliveries ?? options.deliveriesMax
   return {
     leaseMs: Number(reported?.lease_ms ?? leaseMs ?? LEGACY_DEFAULTS.leaseMs),
     deliveriesMax: Number(reported?.deliveries_max ?? deliveriesMax ?? LEGACY_DEFAULTS.deliveriesMax),
@@ -117,7 +126,7 @@ function leaseSettingsOf(reported: ReportedSettings | undefined, options: Consum
   }
 }
 
-/** Only what the caller named is sent, so that the group's values apply to the rest. */
+/** Returns only the settings that the caller passed, so that the group's values apply to the rest. */
 function groupFields(options: ConsumerOptions): object {
   const hasBackoff = Boolean(options.backoffMs)
   return {
@@ -126,7 +135,7 @@ function groupFields(options: ConsumerOptions): object {
     order: options.order,
     window_ms: options.windowMs,
     lease_ms: options.leaseMs,
-    deliveries_max: options.deliveriesMax,
+    deliveries_max: options.maxDeliveries ?? options.deliveriesMax,
     dead_letter_topic: options.deadLetterTopic,
     on_dead_letter: options.onDeadLetter,
     retry_delay_ms: options.retryDelayMs ?? options.backoffMs,
@@ -147,7 +156,7 @@ function startOf(from: Start): string | number {
   return isOffset(from) ? 'earliest' : millisecondsOf(from)
 }
 
-/** The name tells an operator where the member runs. */
+/** Generates a member name that tells an operator the host and the process. */
 function newMember(): string {
   const host = hostname()
     .replaceAll(/[^A-Za-z0-9-]/g, '-')

@@ -20,10 +20,10 @@ export interface SettlementsParts {
 
 type Send = (deliveries: readonly Delivery[]) => Promise<void>
 
-/** Sends acks, nacks and releases. Those of one kind that accumulate while a request is in flight share the next request. */
+/** Sends acks, nacks and releases. Settlements of one kind that accumulate while a request is in flight are batched. */
 export class Settlements {
   readonly #parts: SettlementsParts
-  /** By kind. A queue exists until its last request has ended. */
+  /** The waiting deliveries, by kind of settlement. A queue exists until its last request has ended. */
   readonly #queues = new Map<string, Delivery[]>()
 
   constructor(parts: SettlementsParts) {
@@ -66,7 +66,7 @@ export class Settlements {
       )
         this.#parts.onUnreleased(deliveries)
     } catch (error) {
-      // Another member already has them, which is what a release is for.
+      // The messages have already been requeued, which is all that a release would do.
       if (!isCode(error, 'LEASE_EXPIRED')) throw error
     }
   }
@@ -96,7 +96,7 @@ export class Settlements {
   }
 }
 
-/** False when the cluster is being upgraded and does not have the feature yet. */
+/** Awaits a request, and returns false if the cluster is being upgraded and does not support it yet. */
 async function isSupported(request: Promise<void>): Promise<boolean> {
   try {
     await request

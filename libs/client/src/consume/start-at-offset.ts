@@ -3,8 +3,8 @@ import { isCode } from '../sluice-error.js'
 import { type ConsumerIdentity, lagOf } from './consumer-identity.js'
 
 /**
- * Moves a new consumer to an offset in every partition: to the end of one that is shorter. It stays at the oldest message of a
- * partition that has deleted the offset.
+ * Seeks a new consumer to an offset in every partition. In a shorter partition it seeks to the end. If retention has
+ * deleted the offset, the consumer stays at the oldest message.
  */
 export async function startAtOffset(
   calls: ClusterCalls,

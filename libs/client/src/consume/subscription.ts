@@ -6,10 +6,10 @@ import type { SubscribeOptions } from './options.js'
 import { checkStart } from './registration.js'
 
 const AHEAD_MAX = 2000
-/** Other members cannot have what this one has prefetched. */
+/** A group member prefetches less, because its prefetched messages are unavailable to the other members. */
 const AHEAD_MAX_GROUP = 200
 
-/** The messages of a topic, for a loop. @throws TypeError, RangeError for an invalid option */
+/** Returns an async iterator over the messages of a topic. @throws TypeError, RangeError for an invalid option */
 export function subscribe(
   consumers: OpenConsumers,
   topic: string,

@@ -2,7 +2,7 @@ import { setImmediate } from 'node:timers'
 
 const SLICE_MS = 10
 
-/** Measures how long handlers have kept the event loop from turning. */
+/** Measures how long handlers have blocked the event loop. */
 export class TimeSlice {
   #endsAt: number | undefined
   readonly #reset = (): void => {

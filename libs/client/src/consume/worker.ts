@@ -9,15 +9,16 @@ import { checkBatchOptions, checkWorkOptions } from './option-checks.js'
 import { type BatchOptions, MESSAGES_MAX, type WorkOptions } from './options.js'
 import { checkStart } from './registration.js'
 
+/** Processes one message. Returning acknowledges the message, and throwing fails the attempt. */
 export type Handler<Received extends Message = Message> = (message: Received) => unknown
 
 /**
- * Returning acknowledges the batch, and throwing fails it. For a result per message, return an array in the order of the
- * messages: of promises, from `Promise.allSettled`, or with an `Error` for each failure.
+ * Processes a batch of messages. Returning acknowledges the batch, and throwing fails it. For a result per message,
+ * return an array in message order: of promises, from `Promise.allSettled`, or with an `Error` for each failure.
  */
 export type BatchHandler<Received extends Message = Message> = (messages: Received[]) => unknown
 
-/** The options may be left out. */
+/** The arguments of `work` and `workBatch` after the topic. The options are optional. */
 export type WorkArguments<Options, Callback> = [handler: Callback] | [options: Options, handler: Callback]
 
 const GROUP = 'workers'

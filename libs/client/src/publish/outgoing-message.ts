@@ -2,21 +2,29 @@ import { invalidMessage } from '../sluice-error.js'
 import { bytesOf, type PublishOptions } from './publish-options.js'
 import { jsonOf } from './value-json.js'
 
-/** A message of `publishAll`. */
+/** A message for `publishAll`: its value, and the options of `publish`. */
 export interface OutgoingMessage<Value = unknown> extends PublishOptions {
+  /** A string or bytes, which are sent unchanged, or any other value, which is sent as JSON. */
   readonly value: Value
 }
 
-/** Where a message is stored. */
+/** The result of a publish: the position at which the message is stored. */
 export interface Published {
-  /** Name of the partition, such as `orders.1`. */
+  /** The name of the partition, such as `orders.1`. */
   readonly partition: string
+  /** The position of the message in its partition. */
   readonly offset: number
-  /** Milliseconds since 1970. */
+  /** The message's timestamp, in milliseconds since the epoch. */
   readonly timestamp: number
-  /** A message with this `id` or `dedupKey` was stored before; partition and offset are those of that message. */
+  /**
+   * Set if a message with this `id` or `dedupKey` was already stored. `partition` and `offset` then refer to the
+   * original.
+   */
   readonly duplicate?: true
-  /** The message is on the disks of a majority of its partition's brokers, or perhaps only on that of the leader. */
+  /**
+   * `quorum`: a majority of the partition's replicas has the message on disk. `leader`: possibly only the leader has
+   * it.
+   */
   readonly durability: 'quorum' | 'leader'
 }
 
@@ -57,11 +65,11 @@ export function encodeMessage(
   return { json, sizeBytes: Buffer.byteLength(json), acks }
 }
 
-/** JSON has no NaN: the time of an invalid date would be taken for none at all. */
+/** Converts a time to milliseconds. It rejects an invalid date, which JSON would send as `null`. */
 export function millisecondsOf(time: Date | number): number {
   const ms = Number(time)
   if (Number.isFinite(ms)) return ms
-  throw invalidMessage('the time is no valid date')
+  throw invalidMessage('the time is not a valid date')
 }
 
 function textOf(value: unknown): string {

@@ -3,6 +3,7 @@ import { invalidMessage } from '../sluice-error.js'
 import type { EncodedMessage, OutgoingMessage, Published } from './outgoing-message.js'
 import type { QueueBytes } from './queue-bytes.js'
 
+/** The source of `publishAll()`: an array, a generator, a stream, or any other iterable of messages. */
 export type Messages<Value = unknown> =
   Iterable<OutgoingMessage<Value>> | AsyncIterable<OutgoingMessage<Value>>
 

@@ -4,29 +4,37 @@ import { invalidMessage } from '../sluice-error.js'
 import { type OptionNames, warnOfUnknownOptions } from '../unknown-options.js'
 import { tagOf } from './value-json.js'
 
+/** The options of `publish()`. */
 export interface PublishOptions {
-  /** Messages of one key go to one partition and keep their order. */
+  /** The partitioning key. Messages with the same key go to the same partition and keep their order. */
   readonly key?: string | Uint8Array | undefined
-  /** Texts that travel beside the value. */
+  /** String metadata that is stored with the value. */
   readonly headers?: Readonly<Record<string, string>> | undefined
-  /** When it happened, a date or milliseconds since 1970. The time of arrival, if it is left out. */
+  /**
+   * The event time, as a `Date` or in milliseconds since the epoch. Default: the time when the cluster receives the
+   * message.
+   */
   readonly timestamp?: Date | number | undefined
-  /** Number of the partition, or its name such as `orders.2`. The key decides if it is left out, else partitions take turns. */
+  /**
+   * The target partition, by number or by name such as `orders.2`. Default: chosen by key, or round-robin without a
+   * key.
+   */
   readonly partition?: number | string | undefined
   /**
-   * Idempotency key of the message, up to 200 characters: this producer stores it once within ten minutes. Each `Sluice` object
-   * is a producer of its own unless its `producers` option names one, so use `dedupKey` to deduplicate across restarts.
+   * The idempotency key of the message, up to 200 characters: this producer stores the message only once within ten
+   * minutes. Each `Sluice` object is a separate producer unless its `producers` option names one, so use `dedupKey` to
+   * deduplicate across restarts.
    */
   readonly id?: string | undefined
   /**
-   * Up to 200 characters. The topic stores one message with this key within its `dedupWindowMs` (default ten minutes), whichever
-   * client publishes it. Handlers read it as `message.dedupKey`.
+   * The deduplication key, up to 200 characters. The topic stores only one message with this key within its
+   * `dedupWindowMs` (default ten minutes), whichever client publishes it. Handlers read it as `message.dedupKey`.
    */
   readonly dedupKey?: string | undefined
   /**
-   * `leader`: resolves as soon as the leader of the partition has the message on its disk, which is faster. The message is
-   * lost if that broker dies before another one has it. `quorum`: resolves when a majority has it. What the topic says, if it
-   * is left out, else `quorum`. A message that travels with others waits as long as the most careful of them.
+   * When the publish resolves. `quorum`: when a majority of the replicas has the message on disk. `leader`: as soon as
+   * the partition's leader has it on disk, which is faster, but loses the message if the leader fails before
+   * replicating it. Default: the topic's setting, or `quorum`. A batch uses the strictest setting among its messages.
    */
   readonly acks?: 'quorum' | 'leader' | undefined
 }
@@ -50,8 +58,8 @@ export const PUBLISH_OPTIONS: OptionNames = {
   hints: {
     delay: NO_DELAY,
     delayMs: NO_DELAY,
-    attempts: 'Set "deliveriesMax" in the options of work().',
-    retries: 'Set "deliveriesMax" in the options of work().',
+    attempts: 'Set "maxDeliveries" in the options of work().',
+    retries: 'Set "maxDeliveries" in the options of work().',
     backoff: 'Set "retryDelayMs" and "retryBackoff" in the options of work().',
     jobId: USE_DEDUP_KEY,
     messageId: USE_DEDUP_KEY,

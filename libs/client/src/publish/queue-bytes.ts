@@ -1,6 +1,6 @@
 import { SluiceError } from '../sluice-error.js'
 
-/** Bytes that wait to be published, of all topics together, those on their way included. */
+/** Counts the bytes in the publish queues of all topics, including requests in flight. */
 export class QueueBytes {
   readonly #bytesMax: number
   #usedBytes = 0
@@ -10,12 +10,12 @@ export class QueueBytes {
     this.#bytesMax = bytesMax
   }
 
-  /** A message that is larger than the bound finds room alone. @throws SluiceError QUEUE_FULL */
+  /** Reserves bytes. A message above the limit is accepted if the queues are empty. @throws SluiceError QUEUE_FULL */
   take(bytes: number): void {
     if (this.#usedBytes > 0 && this.#usedBytes + bytes > this.#bytesMax)
       throw new SluiceError(
         'QUEUE_FULL',
-        `${this.#usedBytes} bytes wait to be published already: await earlier messages, or use publishAll`,
+        `the publish queue is full (${this.#usedBytes} bytes); await earlier publishes, or use publishAll()`,
         { retriable: true, outcome: 'no' },
       )
     this.#usedBytes += bytes
@@ -26,7 +26,7 @@ export class QueueBytes {
     for (const wake of this.#waiters.splice(0)) wake()
   }
 
-  /** True when `publishAll` may queue a message. It stops at half of the bound, which leaves room for `publish`. */
+  /** True when `publishAll` may queue a message. It stops at half of the limit, which leaves room for `publish`. */
   hasRoomFor(bytes: number): boolean {
     if (this.#usedBytes === 0) return true
     return this.#usedBytes <= this.#bytesMax / 2 && this.#usedBytes + bytes <= this.#bytesMax

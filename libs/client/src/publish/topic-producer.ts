@@ -6,11 +6,11 @@ import type { QueueBytes } from './queue-bytes.js'
 
 interface BatchLimits {
   readonly batchMessagesMax: number
-  /** Of the messages in one call, as JSON. */
+  /** The maximum size of the messages in one request, as JSON. */
   readonly batchBytesMax: number
-  /** How long the first message of a batch waits for others, milliseconds. */
+  /** How long the first message of a batch waits for more messages, in milliseconds. */
   readonly batchWaitMs: number
-  /** From `publish` until a message is given up, milliseconds. */
+  /** How long a message is retried after `publish` was called, in milliseconds. */
   readonly timeoutMs: number
 }
 
@@ -19,21 +19,23 @@ export interface TopicProducerParts {
   readonly calls: ClusterCalls
   readonly queueBytes: QueueBytes
   readonly limits: BatchLimits
-  /** `undefined`: one is registered for the first message, and removed at the end. */
+  /** If undefined, a producer is registered for the first message and deregistered on close. */
   readonly producerId: number | undefined
   /** See `SluiceOptions`. */
   readonly clockOffsetMs: number | undefined
 }
 
-/** A message that waits for its place. */
+/** A queued message whose offset is not known yet. */
 interface Waiting extends EncodedMessage {
-  /** Monotonic time after which it is not sent again, milliseconds. */
+  /** The monotonic time after which the message is no longer retried, in milliseconds. */
   readonly deadline: number
   readonly resolve: (place: Published) => void
   readonly reject: (error: unknown) => void
 }
 
-/** Perhaps one message of the call is at fault: the others are stored without it. */
+/**
+ * Error codes that a single message may have caused. The batch is then split, so that the other messages are stored.
+ */
 const PERHAPS_ONE = new Set([
   'INVALID_REQUEST',
   'MESSAGE_TOO_LARGE',
@@ -42,12 +44,12 @@ const PERHAPS_ONE = new Set([
   'PARTITION_CLOSED',
 ])
 
-/** How long the end of a producer may take, milliseconds. */
+/** How long deregistering a producer is retried, in milliseconds. */
 const END_MS = 2000
 
 /**
- * Publishes to one topic: a batch at a time, in the order of the calls. The next batch leaves when the fate of the one
- * before it is known, so a repeated call never brings a message behind a later one.
+ * Publishes to one topic, one batch at a time, in the order of the `publish` calls. The next batch is sent only when
+ * the previous one has succeeded or failed, so a retry cannot reorder messages.
  */
 export class TopicProducer {
   readonly #parts: TopicProducerParts
@@ -78,21 +80,21 @@ export class TopicProducer {
     })
   }
 
-  /** Resolves once every message that was published before is stored, or given up. */
+  /** Resolves when every message queued so far has been stored or has failed. */
   flush(): Promise<void> {
     if (this.#settledCount === this.#queuedCount) return Promise.resolve()
     this.#hurry?.()
     return new Promise((resolve) => this.#flushes.push({ upTo: this.#queuedCount, resolve }))
   }
 
-  /** As `flush`, and removes the producer if it is this object's own. */
+  /** Flushes, and deregisters the producer if this object registered it. */
   async close(): Promise<void> {
     await this.flush()
     if (this.#producerId === undefined || this.#parts.producerId !== undefined) return
     const { calls, topic } = this.#parts
     const body = { producer_id: this.#producerId, topic_name: topic }
     const deadline = performance.now() + END_MS
-    // A producer that stays is only a row more in the table of dead ones.
+    // A failure is ignored, because an unused producer costs only a row.
     await calls.post('producer/deregister', body, { deadline }).catch(() => undefined)
   }
 
@@ -110,7 +112,7 @@ export class TopicProducer {
     this.#isRunning = false
   }
 
-  /** What is published in the same turn of the event loop, or within `batchWaitMs`, travels together. */
+  /** Waits for more messages to batch: until the next turn of the event loop, or for `batchWaitMs`. */
   async #gather(): Promise<void> {
     const { batchMessagesMax, batchWaitMs } = this.#parts.limits
     if (this.#queue.length >= batchMessagesMax) return
@@ -151,7 +153,7 @@ export class TopicProducer {
       const isOwn = this.#parts.producerId === undefined
       if (isOwn && (code === 'PRODUCER_NOT_FOUND' || code === 'TOPIC_NOT_FOUND')) {
         this.#producerId = undefined
-        // There is a new topic of the same name.
+        // The topic was deleted and created again, so it needs a new producer.
         if (code === 'PRODUCER_NOT_FOUND' && mayRegister) return this.#send(batch, false)
       }
       if (batch.length > 1 && outcome === 'no' && PERHAPS_ONE.has(code)) {
@@ -164,7 +166,7 @@ export class TopicProducer {
 
   async #call(batch: readonly Waiting[]): Promise<readonly Published[]> {
     const { topic, calls, clockOffsetMs = 0 } = this.#parts
-    // The newest message decides how long it is worth trying: those behind it wait for this batch in any case.
+    // The batch is retried until the deadline of its newest message. Later messages have to wait for it anyway.
     const { deadline } = batch.at(-1)!
     this.#producerId ??= await registerProducer(calls, topic, deadline)
     const messages = batch.map(({ json }) => json).join(',')
@@ -175,24 +177,28 @@ export class TopicProducer {
     const answer = await calls.post('producer/produce', `${head},"messages":[${messages}]}`, { deadline })
     const places = answer['messages']
     if (Array.isArray(places) && places.length === batch.length) {
-      // A cluster of a version that does not say it always waits for the majority.
+      // An older cluster does not report the durability, and always waits for a quorum.
       const durability = answer['durability'] === 'leader' ? 'leader' : 'quorum'
       return (places as Omit<Published, 'durability'>[]).map((place) => ({ ...place, durability }))
     }
-    throw new SluiceError('NOT_SLUICE', 'an answer to a produce call does not say where the messages are', {
-      retriable: false,
-      outcome: 'unknown',
-    })
+    throw new SluiceError(
+      'NOT_SLUICE',
+      'the response to a produce request lacks the offsets of the messages',
+      {
+        retriable: false,
+        outcome: 'unknown',
+      },
+    )
   }
 }
 
-/** The least that is enough for every message. What the topic says is enough for those that leave it to the topic. */
+/** Returns the weakest `acks` that satisfies every message of a batch, or undefined to use the topic's setting. */
 function acksOf(batch: readonly Waiting[]): PublishOptions['acks'] {
   if (batch.some(({ acks }) => acks === 'quorum')) return 'quorum'
   return batch.every(({ acks }) => acks === 'leader') ? 'leader' : undefined
 }
 
-/** Makes the topic when there is none. */
+/** Registers a producer, and creates the topic if it does not exist. */
 export async function registerProducer(
   calls: ClusterCalls,
   topic: string,

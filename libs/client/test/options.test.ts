@@ -1,0 +1,79 @@
+import { afterEach, beforeEach, expect, test } from '@jest/globals'
+import { Sluice, type SubscribeOptions } from '../src/index.js'
+import { failure, StubCluster } from './stub-cluster.js'
+
+let stub: StubCluster
+let sluice: Sluice
+beforeEach(async () => {
+  stub = await StubCluster.start(({ path }) =>
+    path === '/consumer/consume' ? failure('OFFSET_OUT_OF_RANGE') : { consumer_id: 7 },
+  )
+  sluice = new Sluice(stub.url)
+})
+afterEach(() => stub.stop())
+
+async function registrationWith(options: SubscribeOptions): Promise<unknown> {
+  await expect(sluice.subscribe('t', options).next()).rejects.toMatchObject({ code: 'OFFSET_OUT_OF_RANGE' })
+  return stub.of('/consumer/register')[0]!.body
+}
+
+test.each([{ maxDeliveries: 3 }, { deliveriesMax: 3 }, { maxDeliveries: 3, deliveriesMax: 3 }])(
+  '%j is sent as deliveries_max, which every cluster version accepts',
+  async (options) => {
+    expect(await registrationWith({ group: 'g', ...options })).toEqual({
+      topic_name: 't',
+      start: 'earliest',
+      group: 'g',
+      ack: 'each',
+      deliveries_max: 3,
+    })
+  },
+)
+
+test.each([{}, { group: 'g' }])('autoOffsetReset is sent for a consumer with %j', async (options) => {
+  expect(await registrationWith({ autoOffsetReset: 'none', ...options })).toMatchObject({
+    auto_offset_reset: 'none',
+  })
+})
+
+test.each([
+  ['maxDeliveries must be an integer from 1 to 1000, not 0', { maxDeliveries: 0 }],
+  ['their values differ', { maxDeliveries: 3, deliveriesMax: 4 }],
+  ['the start position is set by "from"', { autoOffsetReset: 'latest' }],
+])('an invalid consumer option throws before any request: %s', (message, options) => {
+  expect(() => sluice.subscribe('t', options as SubscribeOptions)).toThrow(message)
+  expect(stub.calls).toEqual([])
+})
+
+test('growth, retention and size limits of a topic are sent as their API fields', async () => {
+  await sluice.createTopic('t', {
+    growth: 'rate',
+    growthLimit: 500,
+    retentionMessages: 10,
+    messageBytesMax: 64,
+  })
+  expect(stub.of('/topics')[0]!.body).toEqual({
+    topic_name: 't',
+    growth: 'rate',
+    growth_limit: 500,
+    retention_messages: 10,
+    message_bytes_max: 64,
+  })
+})
+
+test.each([
+  [{ compacted: true }, true],
+  [{ compacted: false }, false],
+  [{ retentionByKey: true }, true],
+  [{ compacted: true, retentionByKey: true }, true],
+])('%j is sent as retention_by_key, which every cluster version accepts', async (options, sent) => {
+  await sluice.createTopic('t', options)
+  expect(stub.of('/topics')[0]!.body).toEqual({ topic_name: 't', retention_by_key: sent })
+})
+
+test('a topic is not created when compacted and retentionByKey disagree', async () => {
+  await expect(sluice.createTopic('t', { compacted: true, retentionByKey: false })).rejects.toMatchObject({
+    code: 'INVALID_REQUEST',
+  })
+  expect(stub.calls).toEqual([])
+})

@@ -123,7 +123,9 @@ describe('attempts', () => {
       await publish(running.cluster, { topic: 'A' }, ['a'])
       expect(await take(1, { wait_ms: 5000 })).toHaveLength(1)
       running.cluster.partition('A').aheadMs += 60_000
-      expect(await deadLetters(1)).toMatchObject([{ message: 'a' }])
+      expect(await deadLetters(1)).toMatchObject([
+        { message: 'a', headers: { 'dead-letter-error': expect.stringContaining('the lease expired') } },
+      ])
     },
   )
 

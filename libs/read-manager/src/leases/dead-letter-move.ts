@@ -3,6 +3,9 @@ import { DEAD_LETTER_HEADERS, messageHeaders, originHeader } from './dead-letter
 import type { LeasedMessage } from './leased-message.js'
 import type { Move } from './message-mover.js'
 
+const NO_ERROR =
+  'No error was reported: the lease expired, or the worker nacked the message without an error.'
+
 /** The move of a message to the dead-letter topic, with headers that say where it came from and how it failed. */
 export function deadLetterMove(
   consumer: ConsumerInfo,
@@ -21,7 +24,7 @@ export function deadLetterMove(
     ...(consumer.groupName === undefined ? {} : { [DEAD_LETTER_HEADERS.group]: consumer.groupName }),
     [DEAD_LETTER_HEADERS.deliveries]: String(attempts),
     [DEAD_LETTER_HEADERS.deliveredAt]: attemptTimes.map((ms) => new Date(ms).toISOString()).join(),
-    [DEAD_LETTER_HEADERS.error]: part.error,
+    [DEAD_LETTER_HEADERS.error]: part.error === '' ? NO_ERROR : part.error,
     ...(stack === '' ? {} : { [DEAD_LETTER_HEADERS.stack]: stack }),
   }
   const headers = [

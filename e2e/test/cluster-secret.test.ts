@@ -127,7 +127,7 @@ describe('a cluster with a secret', () => {
     }
     const { code, output } = await sluice(verify, directory)
     expect(code).toBe(2)
-    expect(output).toContain('this call takes the cluster secret')
+    expect(output).toContain('this request requires the cluster secret')
   })
 
   test('takes a broker that knows the secret, not one with another', async () => {
@@ -172,7 +172,7 @@ describe('a cluster with a secret', () => {
     const settings = { LOAD_BALANCER_PORT: String(port), LOAD_BALANCER_PUBLISHED_HOST: '192.0.2.1' }
     const { code, output } = await relaunch(launch, settings, AbortSignal.timeout(60_000))
     expect(code).toBe(1)
-    expect(output).toContain('other machines reach LOAD_BALANCER_PUBLISHED_HOST=192.0.2.1')
+    expect(output).toContain('LOAD_BALANCER_PUBLISHED_HOST=192.0.2.1 is reachable from other machines')
     const kill = new AbortController()
     const ended = relaunch(launch, { ...settings, SLUICE_ACCESS: 'open' }, kill.signal)
     const api = new Api(port)

@@ -33,7 +33,7 @@ test.each(PROGRAMS)('%s says which Node it needs when it is started with an olde
     { encoding: 'utf8', env: {} },
   )
   expect(stderr).toBe(
-    `Sluice runs on Node 20 from 20.19 on, and on Node 22.2 and later. ${process.execPath} is Node 18.20.8.\n`,
+    `Sluice requires Node 20.19 or a later 20.x, or Node 22.2 or later. ${process.execPath} is Node 18.20.8.\n`,
   )
   expect(status).toBe(1)
 })

@@ -137,7 +137,7 @@ test('a certificate that is renewed on disk is taken; one that cannot be used ch
       await use(wrong)
       lines.length = 0
       tls!.look(logger)
-      expect(lines).toEqual([expect.stringContaining('the one before stays')])
+      expect(lines).toEqual([expect.stringContaining('keeping the previous certificate')])
       expect(lines[0]).toMatch(reason)
       expect(await shown()).toBe('other')
     }

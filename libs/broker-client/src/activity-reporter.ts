@@ -5,14 +5,14 @@ import type { Logger } from 'pino'
 export type ActorKind = 'producer' | 'consumer'
 
 const INTERVAL_MS = 1000
-/** Actors in one report; the others wait for the next one. */
+/** The maximum number of producers, and of consumers, in one report. The rest go into the next report. */
 const REPORTED_MAX = 10_000
-/** Actors remembered; past it those seen longest ago are forgotten, they were reported before. */
+/** The maximum number of actors to remember. The least recently seen are evicted; they have already been reported. */
 const REMEMBERED_MAX = 200_000
 
 /**
- * Gathers who was active and tells the metadata leader once a second, in one message, so that a call
- * costs one entry in a map.
+ * Tracks which producers and consumers were active, and reports them to the metadata leader in one message per second.
+ * A client request therefore costs only one map update.
  */
 export class ActivityReporter {
   readonly #clock: Clock
@@ -41,7 +41,7 @@ export class ActivityReporter {
 
   seen(kind: ActorKind, id: number): void {
     const seen = this.#seen[kind]
-    // Deleted first, so that the map stays in order of time and its first entry is the oldest.
+    // Deleting first keeps the map in least-recently-seen order.
     seen.delete(id)
     seen.set(id, this.#clock.now())
     this.#unreported[kind].add(id)
@@ -52,12 +52,12 @@ export class ActivityReporter {
     }
   }
 
-  /** When this process saw the actor last, milliseconds since 1970. */
+  /** Returns when this process last saw the actor, in milliseconds since the epoch. */
   lastSeen(kind: ActorKind, id: number): number | undefined {
     return this.#seen[kind].get(id)
   }
 
-  /** Sends what is not reported yet; what could not be sent goes with the next report. Never rejects. */
+  /** Sends the unreported activity. After a failure it is included in the next report. Never rejects. */
   async report(): Promise<void> {
     const producers = this.#take('producer')
     const consumers = this.#take('consumer')
@@ -67,7 +67,7 @@ export class ActivityReporter {
     } catch (error) {
       for (const [id] of producers) this.#giveBack('producer', id)
       for (const [id] of consumers) this.#giveBack('consumer', id)
-      this.#logger.debug({ err: error }, 'activity could not be reported')
+      this.#logger.debug({ err: error }, 'could not report producer and consumer activity')
     }
   }
 

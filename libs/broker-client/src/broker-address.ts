@@ -1,11 +1,11 @@
-/** Where a broker listens. `id` is known once the address comes from the cluster's metadata. */
+/** The address on which a broker listens. `id` is set when the address comes from the cluster metadata. */
 export interface BrokerAddress {
   readonly host: string
   readonly port: number
   readonly id?: number
 }
 
-/** `127.0.0.1:7001`: tells addresses apart, and is what people read. */
+/** Formats an address as `host:port`, for map keys and messages. */
 export function addressText(address: { readonly host: string; readonly port: number }): string {
   return `${address.host}:${address.port}`
 }

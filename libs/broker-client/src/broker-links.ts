@@ -4,7 +4,7 @@ import { type RpcIdentity, RpcLink, type RpcLimits } from '@sluice/rpc'
 import type { Logger } from 'pino'
 import { addressText, type BrokerAddress } from './broker-address.js'
 
-/** One connection per broker, shared by everything in the process that calls brokers. */
+/** A pool of one connection per broker, shared by the whole process. */
 export class BrokerLinks {
   readonly #links = new Map<string, RpcLink>()
   readonly #identity: RpcIdentity
@@ -30,7 +30,7 @@ export class BrokerLinks {
   }
 
   /**
-   * The connection to `address`, opened when it is asked for the first time.
+   * Returns the connection to `address`, and opens it on first use.
    * @throws BrokerError SHUTTING_DOWN
    */
   to(address: BrokerAddress): RpcLink {
@@ -45,9 +45,12 @@ export class BrokerLinks {
       random: this.#random,
       onUp: () => this.#logger.info({ broker: key }, 'connected to a broker'),
       onUnsupported: (err) =>
-        this.#logger.error({ broker: key, err }, 'a broker is of an incompatible version'),
+        this.#logger.error({ broker: key, err }, 'a broker runs an incompatible version'),
       onUntrusted: (err) =>
-        this.#logger.error({ broker: key, err }, 'a broker and this process do not trust each other'),
+        this.#logger.error(
+          { broker: key, err },
+          'a broker and this process do not trust each other: check the cluster secret and certificates',
+        ),
       onDown: (error) => this.#logger.debug({ broker: key, err: error }, 'connection to a broker is down'),
       ...(this.#limits === undefined ? {} : { limits: this.#limits }),
     })
@@ -55,7 +58,7 @@ export class BrokerLinks {
     return link
   }
 
-  /** Closes the connections to addresses where no broker is any more, so that their number is bounded. */
+  /** Closes the connections to all other addresses, so that connections to removed brokers do not accumulate. */
   async keepOnly(addresses: Iterable<BrokerAddress>): Promise<void> {
     const kept = new Set(Array.from(addresses, addressText))
     const closing: Promise<void>[] = []

@@ -3,18 +3,18 @@ import { BrokerError } from '@sluice/domain'
 import { toError } from '@sluice/foundation'
 import { RpcError } from '@sluice/rpc'
 
-/** What a failed try means for the next one. */
+/** The classification of a failed attempt, which decides whether the request is retried. */
 export interface CallFailure {
-  /** `retry`: ask again, here or elsewhere. `final`: the caller must be told. */
+  /** `retry`: send the request again, to this broker or another. `final`: report the error to the caller. */
   readonly kind: 'retry' | 'final'
-  /** `no`: certain that the try changed nothing. */
+  /** `no` means that the attempt certainly changed nothing. */
   readonly outcome: 'no' | 'unknown'
-  /** Broker id of the leader, when the broker that was asked knows it. */
+  /** The id of the leader, if the broker that responded knows it. */
   readonly leaderId: number | undefined
   readonly error: Error
 }
 
-/** Codes of a broker after which the same call may succeed within this call's time. */
+/** Broker error codes after which a retry may succeed before the deadline. */
 const RETRIED = new Set([
   'NOT_LEADER',
   'NO_QUORUM',
@@ -22,11 +22,11 @@ const RETRIED = new Set([
   'CONNECTION_LOST',
   'SHUTTING_DOWN',
   'STORAGE_FAILED',
-  // The metadata says that it exists: this broker has not heard of it yet.
+  // The partition exists in the metadata, but this broker has not applied that change yet.
   'PARTITION_NOT_FOUND',
 ])
 
-/** Judges what a try threw. */
+/** Classifies the error of a failed attempt. */
 export function judgeFailure(thrown: unknown): CallFailure {
   const error =
     thrown instanceof RpcError && thrown.code === 'REMOTE' ? toBrokerError(thrown.remote) : toError(thrown)
@@ -37,7 +37,7 @@ export function judgeFailure(thrown: unknown): CallFailure {
       leaderId: error.leaderId,
       error,
     }
-  // Another member may be of a version that this process understands.
+  // Another replica may run a compatible version.
   if (error instanceof RpcError && error.code === 'UNSUPPORTED_VERSION')
     return { kind: 'retry', outcome: 'no', leaderId: undefined, error: unsupported(error) }
   if (error instanceof RpcError)
@@ -50,7 +50,7 @@ export function judgeFailure(thrown: unknown): CallFailure {
   return { kind: 'final', outcome: 'unknown', leaderId: undefined, error }
 }
 
-/** No process of this version can talk to that broker: whoever asked must hear that, not that nobody leads. */
+/** Reports a version mismatch with a broker as UNSUPPORTED_VERSION, so that it is not mistaken for a missing leader. */
 export function unsupported(error: RpcError): BrokerError {
   return new BrokerError('UNSUPPORTED_VERSION', error.message, {
     component: 'broker',

@@ -5,8 +5,9 @@ import type { NodeCalls } from './node-calls.js'
 const RETRY_MS = 500
 
 /**
- * Asks brokers, until one answers, whether their cluster was made by a version before 0.3.0, which had no credentials.
- * @throws the reason of `signal`
+ * Returns whether the cluster was created by a version before 0.3.0, which had no credentials. Retries until a broker
+ * responds.
+ * @throws the abort reason of `signal`
  */
 export async function predatesCredentials(
   brokers: readonly BrokerAddress[],
@@ -28,7 +29,7 @@ export async function predatesCredentials(
       }),
     )
     const found = answers.flat()
-    // A broker that was added later is newer than its cluster.
+    // One old broker is enough, because brokers that were added later are newer than their cluster.
     if (found.length > 0) return found.some(({ since }) => since === '')
     await delay(RETRY_MS, signal)
   }

@@ -15,18 +15,18 @@ const NODE_TIMEOUT_MS = 2000
 
 export interface ClusterClientOptions {
   readonly clusterId: string
-  /** How this process calls itself, such as `write-manager-1`. */
+  /** The name of this process, such as `write-manager-1`. */
   readonly nodeId: string
-  /** By which brokers know this process, and it them. */
+  /** The credentials with which this process and the brokers authenticate each other. */
   readonly credentials?: RpcCredentials | undefined
-  /** Some brokers to start from; the others are learnt. At least one. */
+  /** At least one broker address to bootstrap from. The other brokers are discovered through the metadata. */
   readonly seeds: readonly BrokerAddress[]
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
 }
 
-/** A manager's view of the cluster: its metadata, its partitions' leaders, and who was active. */
+/** A manager's client of the cluster. It follows the metadata, calls partition leaders, and reports client activity. */
 export class ClusterClient {
   readonly metadata: MetadataFollower
   readonly partitions: PartitionClient
@@ -66,13 +66,13 @@ export class ClusterClient {
     this.activity.start()
   }
 
-  /** A connection of its own to a broker process that may not be part of this cluster; the caller closes it. */
+  /** Opens a separate connection to a broker process that may not belong to this cluster. The caller closes it. */
   node(address: BrokerAddress): NodeCalls {
     const { nodeId, random, credentials } = this.#options
     return new NodeCalls(address, { nodeId, credentials, random, timeoutMs: NODE_TIMEOUT_MS })
   }
 
-  /** True when the cluster was made by a version without credentials. Waits for a broker that answers. */
+  /** Returns whether the cluster was created by a version without credentials. Waits until a broker responds. */
   predatesCredentials(): Promise<boolean> {
     const connect = (address: BrokerAddress): NodeCalls => this.node(address)
     return (this.#predates ??= predatesCredentials(this.#options.seeds, connect, this.#closing.signal))

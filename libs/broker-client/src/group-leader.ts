@@ -8,43 +8,51 @@ import { type CallFailure, judgeFailure } from './call-failure.js'
 import { LeaderRoute } from './leader-route.js'
 
 /**
- * One try of a call that may be repeated waits at most this long for its answer, so that a leader that hangs does
- * not use up the call. There is no second try of another: it waits as long as the call.
+ * The timeout of one attempt of a retriable request, so that a hung leader does not use up the whole deadline. A
+ * request that cannot be retried has a single attempt, which gets all of the time.
  */
 const TRY_TIMEOUT_MS = 3000
-/** After so long without an answer the leader may have been deposed: other members are asked who leads. */
+/**
+ * After this long without a response, the leader may have been deposed, so other replicas are asked who the leader is.
+ */
 const SILENT_MS = 400
 
 export interface LeaderCall {
   readonly method: number
   readonly payload: Uint8Array
-  /** For all tries together, milliseconds. */
+  /** The timeout for all attempts together, in milliseconds. */
   readonly timeoutMs: number
-  /** For one try; the rest of `timeoutMs` is there for others. Milliseconds. */
+  /** The timeout for one attempt, in milliseconds. The rest of `timeoutMs` is available for retries. */
   readonly tryTimeoutMs?: number
   readonly signal?: AbortSignal | undefined
-  /** Asked before each try: false ends the call, since nobody waits for its answer any more. */
+  /**
+   * Checked before each attempt. Returning false cancels the request, because its caller no longer waits for the
+   * response.
+   */
   readonly isWanted?: (() => Promise<boolean>) | undefined
-  /** A second try cannot do harm, even if the first took effect and its answer was lost. */
+  /** Whether a retry is safe even if the first attempt took effect and its response was lost. */
   readonly repeatable: boolean
-  /** A `change` that may have happened ends in TIMEOUT; after NO_QUORUM it certainly did not happen. */
+  /** A `change` that may have taken effect fails with TIMEOUT. After NO_QUORUM it certainly did not take effect. */
   readonly kind: 'change' | 'question'
 }
 
-/** What a group leader needs to know about the cluster. */
+/** The information about a Raft group that `GroupLeader` needs. */
 export interface GroupMembers {
-  /** What the group is called in messages, such as `orders.1`. */
+  /** The name of the Raft group in error messages, such as `orders.1`. */
   readonly name: string
-  /** Where its members are now, the preferred leader first. */
+  /** Returns the current addresses of the members, the preferred leader first. */
   members(): readonly BrokerAddress[]
   addressOf(brokerId: number): BrokerAddress | undefined
-  /** Why the group does not exist any more, once that is known. It never comes back. */
+  /** Returns the error to throw once the Raft group is known to be permanently deleted. */
   gone?(): BrokerError | undefined
-  /** A cheap question that only the leader answers: who does not lead refuses with NOT_LEADER, and who does. */
+  /** A cheap request that only the leader serves. Other members reject it with NOT_LEADER and a leader hint. */
   readonly probe?: { readonly method: number; readonly payload: Uint8Array }
 }
 
-/** Calls whoever leads one Raft group: finds the leader, follows hints, and tries again until the deadline. */
+/**
+ * Sends requests to the leader of one Raft group. It finds the leader, follows leader hints, and retries until the
+ * deadline.
+ */
 export class GroupLeader {
   readonly #group: GroupMembers
   readonly #links: BrokerLinks
@@ -62,15 +70,16 @@ export class GroupLeader {
     this.#random = parts.random
   }
 
-  /** The broker that the next call goes to first. */
+  /** The presumed leader, to which the next request goes first. */
   get likely(): BrokerAddress | undefined {
     return this.#route.pick(this.#group.members())
   }
 
   /**
-   * @throws BrokerError what the leader refused with; TIMEOUT when a change may have happened; NO_QUORUM
-   * when no leader could be found and nothing was changed; MANAGER_UNAVAILABLE when the call is not wanted any more;
-   * the signal's reason when it aborts
+   * Sends a request to the leader, and returns its response.
+   * @throws BrokerError the leader's rejection; TIMEOUT when a change may have taken effect; NO_QUORUM when no leader
+   * was found and nothing was changed; MANAGER_UNAVAILABLE when `isWanted` returned false; or the abort reason of the
+   * signal
    */
   async call(call: LeaderCall): Promise<Uint8Array> {
     const deadline = this.#clock.monotonic() + call.timeoutMs
@@ -99,7 +108,7 @@ export class GroupLeader {
           const hint = last.leaderId === undefined ? undefined : this.#group.addressOf(last.leaderId)
           const hinted = this.#route.failed(member, hint)
           if (inDoubt && !call.repeatable) throw this.#givenUp(call, last, true)
-          // A hint is followed at once, but not for ever: two brokers may point at each other.
+          // A hint is followed without backoff, but only twice in a row, because two brokers may point at each other.
           if (hinted && hints < 2) {
             hints++
             continue
@@ -114,8 +123,8 @@ export class GroupLeader {
   }
 
   /**
-   * One try. A leader that hangs keeps its connections and says nothing: the try ends as soon as
-   * another member knows a successor, and goes on while nobody does, since a slow leader is still the leader.
+   * Makes one attempt. A hung leader keeps its connections open without responding, so the attempt fails as soon as
+   * another member reports a new leader. Until then it keeps waiting, because a slow leader is still the leader.
    */
   #try(member: BrokerAddress, call: LeaderCall, remainingMs: number): Promise<Uint8Array> {
     const tryTimeoutMs = call.tryTimeoutMs ?? (call.repeatable ? TRY_TIMEOUT_MS : remainingMs)
@@ -123,7 +132,7 @@ export class GroupLeader {
       timeoutMs: Math.min(remainingMs, tryTimeoutMs),
       signal: call.signal,
     })
-    // A call with a time of its own for a try is one that is expected to wait.
+    // A request with its own attempt timeout is a long poll, so its silence is expected.
     if (this.#group.probe === undefined || !call.repeatable || call.tryTimeoutMs !== undefined) return answer
     return new Promise((resolve, reject) => {
       let isOver = false
@@ -132,7 +141,7 @@ export class GroupLeader {
         if (isOver) return
         if (leaderId === undefined) timer = setTimeout(() => void watch(turn + 1), SILENT_MS)
         else {
-          const text = `${this.#group.name}: broker ${leaderId} leads in place of one that does not answer`
+          const text = `${this.#group.name}: the leader did not respond and was replaced by broker ${leaderId}`
           reject(new BrokerError('TIMEOUT', text, { component: 'broker', outcome: 'unknown', leaderId }))
         }
       }
@@ -146,7 +155,7 @@ export class GroupLeader {
     })
   }
 
-  /** The broker that leads in place of `silent`, as far as one other member knows. Never throws. */
+  /** Asks one other member which broker has replaced `silent` as the leader. Never throws. */
   async #askOther(silent: BrokerAddress, turn: number): Promise<number | undefined> {
     const others = this.#group.members().filter((one) => addressText(one) !== addressText(silent))
     const other = others[turn % others.length]
@@ -162,26 +171,30 @@ export class GroupLeader {
     }
   }
 
-  /** A refusal does not undo an earlier try that may have taken effect. */
+  /** Returns the error for a final failure. A rejection does not undo an earlier attempt that may have taken effect. */
   #final(call: LeaderCall, failure: CallFailure, inDoubt: boolean): Error {
     if (this.#links.closed)
       return new BrokerError('SHUTTING_DOWN', 'this process is stopping', {
         outcome: inDoubt ? 'unknown' : 'no',
       })
     if (!inDoubt || failure.outcome === 'unknown' || call.kind === 'question') return failure.error
-    // Whatever an earlier try did is gone with the group.
+    // Any effect of an earlier attempt was deleted together with the topic.
     if (failure.error instanceof BrokerError && failure.error.code === 'TOPIC_NOT_FOUND') return failure.error
     return new BrokerError(
       'TIMEOUT',
-      `${this.#group.name}: an earlier try was not answered, then: ${failure.error.message}`,
+      `${this.#group.name}: an earlier attempt got no response, and the retry failed: ${failure.error.message}`,
       { component: 'broker', outcome: 'unknown', cause: failure.error },
     )
   }
 
   #unwanted(inDoubt: boolean): BrokerError {
-    return new BrokerError('MANAGER_UNAVAILABLE', `${this.#group.name} was not asked: the caller has left`, {
-      outcome: inDoubt ? 'unknown' : 'no',
-    })
+    return new BrokerError(
+      'MANAGER_UNAVAILABLE',
+      `the request to ${this.#group.name} was cancelled because the client disconnected`,
+      {
+        outcome: inDoubt ? 'unknown' : 'no',
+      },
+    )
   }
 
   #givenUp(call: LeaderCall, last: CallFailure | undefined, inDoubt: boolean): Error {
@@ -194,7 +207,7 @@ export class GroupLeader {
     if (inDoubt && call.kind === 'change')
       return new BrokerError(
         'TIMEOUT',
-        `${this.#group.name} did not answer in time, whether the change took effect is not known: ${why}`,
+        `${this.#group.name} did not respond in time, so the change may or may not have taken effect: ${why}`,
         details,
       )
     const error = last?.error
@@ -204,10 +217,10 @@ export class GroupLeader {
     )
       return error
     if ((error instanceof RpcError || error instanceof BrokerError) && error.code === 'TIMEOUT')
-      return new BrokerError('TIMEOUT', `${this.#group.name} did not answer in time: ${why}`, details)
+      return new BrokerError('TIMEOUT', `${this.#group.name} did not respond in time: ${why}`, details)
     return new BrokerError(
       'NO_QUORUM',
-      `no leader of ${this.#group.name} can be reached, so perhaps no majority of its replicas: ${why}`,
+      `no leader of ${this.#group.name} can be reached; a majority of its replicas may be down: ${why}`,
       details,
     )
   }

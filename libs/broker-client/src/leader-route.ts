@@ -1,14 +1,14 @@
 import { type BrokerAddress, addressText } from './broker-address.js'
 
 /**
- * Which broker to ask next for the leader of one group: the one that answered last, else the one that
- * was hinted at, else the members in turn. The first member is the preferred leader.
+ * Chooses the broker to try as the leader of one Raft group: the last one that responded as the leader, else the latest
+ * leader hint, else the members in round-robin order. The first member is the preferred leader.
  */
 export class LeaderRoute {
   #leader: string | undefined
   #turn = 0
 
-  /** @param members never kept; the list of now. `undefined` when it is empty */
+  /** Returns the broker to try next among the current members, or undefined if there are none. */
   pick(members: readonly BrokerAddress[]): BrokerAddress | undefined {
     if (this.#leader !== undefined) {
       for (const member of members) if (addressText(member) === this.#leader) return member
@@ -17,15 +17,16 @@ export class LeaderRoute {
     return members.length === 0 ? undefined : members[this.#turn % members.length]
   }
 
-  /** `member` answered as the leader. */
+  /** Records that `member` responded as the leader. */
   succeeded(member: BrokerAddress): void {
     this.#leader = addressText(member)
     this.#turn = 0
   }
 
   /**
-   * `member` did not answer as the leader; `hint` is who does, as far as it knows.
-   * True when the hint names another broker, which is worth asking at once.
+   * Records that `member` did not respond as the leader.
+   * @param hint the leader according to `member`
+   * @returns true if the hint names another broker, which can be tried without backoff
    */
   failed(member: BrokerAddress, hint: BrokerAddress | undefined): boolean {
     const hinted = hint !== undefined && addressText(hint) !== addressText(member)

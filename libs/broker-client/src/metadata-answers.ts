@@ -2,12 +2,12 @@ import { toBrokerError } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { type MetadataCommand, parseMetadataCommand } from '@sluice/metadata'
 
-/** What a broker tells a follower of the metadata. */
+/** A broker's response to a request for metadata updates. */
 export interface FollowAnswer {
-  /** Instead of entries that the broker no longer has. */
+  /** A snapshot that replaces entries which the broker has already truncated. */
   readonly snapshot: unknown
   readonly entries: readonly (readonly [index: number, command: MetadataCommand])[]
-  /** Everything up to here is in this answer or in earlier ones. */
+  /** The log index up to which this and the earlier responses are complete. */
   readonly version: number
 }
 
@@ -25,7 +25,7 @@ export function parseFollowAnswer(json: unknown): FollowAnswer {
   }
 }
 
-/** @throws BrokerError the refusal that the answer carries; BAD_UPSTREAM_ANSWER */
+/** @throws BrokerError the rejection that the response contains; BAD_UPSTREAM_ANSWER */
 export function parseProposeAnswer(json: unknown): {
   readonly version: number
   readonly result: Record<string, unknown>
@@ -41,7 +41,7 @@ export function parseVersionAnswer(json: unknown): number {
 }
 
 function fields(json: unknown): Record<string, unknown> {
-  if (typeof json !== 'object' || json === null || Array.isArray(json)) throw broken('answer')
+  if (typeof json !== 'object' || json === null || Array.isArray(json)) throw broken('body')
   return json as Record<string, unknown>
 }
 
@@ -51,7 +51,7 @@ function position(value: unknown, field: string): number {
 }
 
 function broken(field: string): BrokerError {
-  return new BrokerError('BAD_UPSTREAM_ANSWER', `a broker's answer has no valid ${field}`, {
+  return new BrokerError('BAD_UPSTREAM_ANSWER', `a broker's response has no valid ${field}`, {
     component: 'broker',
     outcome: 'unknown',
   })

@@ -13,26 +13,26 @@ import { parseFollowAnswer, parseProposeAnswer, parseVersionAnswer } from './met
 import { SharedRun } from './shared-run.js'
 import { VersionWaiters } from './version-waiters.js'
 
-/** A broker waits so long for updates before it answers "nothing new". */
+/** How long a broker holds a long poll for metadata updates before it returns an empty response. */
 const FOLLOW_WAIT_MS = 2000
-/** While somebody here waits for a version, which may be that of an entry without updates. */
+/** The shorter long poll while a caller waits for a version, which may belong to a log entry without updates. */
 const FOLLOW_HASTE_MS = 20
 const FOLLOW_TIMEOUT_MS = FOLLOW_WAIT_MS + 1500
 const REFRESH_TIMEOUT_MS = 5000
 /**
- * While nobody here waits, a broker collects updates so long before it answers: what others have decided costs this
- * process by the second, not by the decision. Who begins to wait meanwhile waits no longer than this.
+ * How long a broker batches updates while no caller waits for a version. It bounds the rate of responses, however many
+ * changes other processes make. A caller that starts waiting meanwhile is delayed by at most this long.
  */
 const FOLLOW_GATHER_MS = 10
-/** A source that lacks what the leader has had so long is left for another. */
+/** The follower switches to another broker when its current source lags the leader for this long. */
 const LAG_MS = 300
 
-/** What has changed, in order; undefined when the state was replaced as a whole, so anything may have. */
+/** Receives the changes in order, or undefined when a snapshot replaced the state and anything may have changed. */
 export type MetadataListener = (changes: readonly MetadataChanges[] | undefined) => void
 
 /**
- * A copy of the cluster's metadata, kept current by asking one broker after another for updates.
- * Reading it costs nothing and may be a little old; `refresh` makes it as new as the call.
+ * A local copy of the cluster metadata, kept current by long polling one broker at a time. Reads are local and may be
+ * slightly stale. `refresh` brings the copy up to date.
  */
 export class MetadataFollower {
   readonly #seeds: readonly BrokerAddress[]
@@ -46,13 +46,13 @@ export class MetadataFollower {
   readonly #listeners = new TurnoverList<MetadataListener>()
   readonly #refresh = new SharedRun(() => this.#refreshNow())
   #state = new MetadataState()
-  // Everything up to here is in the state; the newest may be an entry that is no command.
+  // The log index up to which the state is complete. The entry at this index may not be a command.
   #version = 0
-  /** Where brokers may be: as the metadata says, and as this process was told, which may be newer. */
+  /** The broker addresses from the metadata, and the configured seeds, which may be more recent. */
   #members: readonly BrokerAddress[]
-  /** Which of them is asked for updates. */
+  /** The index of the member that is polled for updates. */
   #source = 0
-  /** Set while the brokers write what this version does not know: the state stays behind. */
+  /** Set while the brokers write commands that this version does not support, so the state cannot advance. */
   #unsupported: BrokerError | undefined
   #polling = new AbortController()
   #following: Promise<void> | undefined
@@ -80,7 +80,7 @@ export class MetadataFollower {
     )
   }
 
-  /** Never kept across an `await`: a snapshot replaces it. */
+  /** The current state. Do not keep it across an `await`, because a snapshot replaces the object. */
   get state(): MetadataState {
     return this.#state
   }
@@ -89,18 +89,18 @@ export class MetadataFollower {
     return this.#version
   }
 
-  /** True once the metadata of a running cluster is here, and as long as this version understands what comes. */
+  /** True once the metadata of a running cluster has arrived, as long as this version supports all of its updates. */
   get ready(): boolean {
     return this.#state.clusterId !== '' && this.#unsupported === undefined
   }
 
   start(): void {
-    // Every call under way listens to it; they are bounded elsewhere.
+    // Every request in flight listens to this signal. Their number is limited elsewhere.
     setMaxListeners(0, this.#closing.signal)
     this.#following ??= this.#follow()
   }
 
-  /** Calls `listener` whenever the state has changed; the result unregisters it. */
+  /** Calls `listener` after every change of the state. Returns a function that removes the listener. */
   onChange(listener: MetadataListener): () => void {
     return this.#listeners.add(listener)
   }
@@ -110,21 +110,23 @@ export class MetadataFollower {
     return broker === undefined ? undefined : { id: brokerId, host: broker.host, port: broker.port }
   }
 
-  /** Resolves once the state holds everything up to `version`. @throws BrokerError TIMEOUT, SHUTTING_DOWN */
+  /** Resolves once the state has reached `version`. @throws BrokerError TIMEOUT, SHUTTING_DOWN */
   async awaitVersion(version: number, timeoutMs: number): Promise<void> {
     if (this.#version >= version) return
     const lagMs = Math.min(LAG_MS, timeoutMs)
     if (await this.#waiters.wait(version, lagMs, this.#closing.signal)) return
-    // This source does not have it, though the leader does: it may be cut off.
+    // The leader has this version and the source does not, so the source may be cut off. Switch to another one.
     this.#polling.abort()
     if (timeoutMs > lagMs && (await this.#waiters.wait(version, timeoutMs - lagMs, this.#closing.signal)))
       return
     this.#closing.signal.throwIfAborted()
-    throw new BrokerError('TIMEOUT', 'the metadata did not arrive here in time', { outcome: 'unknown' })
+    throw new BrokerError('TIMEOUT', 'timed out waiting for a metadata update from the brokers', {
+      outcome: 'unknown',
+    })
   }
 
   /**
-   * Makes the state hold everything that was decided before the call. Calls share the question.
+   * Updates the state with everything that was committed before this call. Concurrent calls share one request.
    * @throws BrokerError NO_QUORUM, TIMEOUT
    */
   refresh(): Promise<void> {
@@ -132,9 +134,9 @@ export class MetadataFollower {
   }
 
   /**
-   * Has the metadata leader decide on a command; resolves once this state holds the decision.
-   * `repeatable`: the command may be proposed again when an answer is lost.
-   * @throws BrokerError the refusal; TIMEOUT and CONNECTION_LOST leave open whether it was decided
+   * Proposes a command to the metadata leader, and resolves once the local state has applied it. With `repeatable`, the
+   * command is proposed again when a response is lost.
+   * @throws BrokerError the leader's rejection. After TIMEOUT or CONNECTION_LOST the command may have been committed.
    */
   async propose(
     command: MetadataCommand,
@@ -151,7 +153,7 @@ export class MetadataFollower {
     return result
   }
 
-  /** Any call that the leader of the metadata answers. */
+  /** Sends a request to the metadata leader. */
   callLeader(
     method: number,
     payload: Uint8Array,
@@ -165,8 +167,8 @@ export class MetadataFollower {
   }
 
   /**
-   * Any call that one broker answers for itself.
-   * @throws BrokerError BROKER_NOT_FOUND, BROKER_UNREACHABLE; the broker's own failure
+   * Sends a request to one specific broker.
+   * @throws BrokerError BROKER_NOT_FOUND, BROKER_UNREACHABLE, or the error that the broker returned
    */
   async callBroker(
     brokerId: number,
@@ -183,10 +185,14 @@ export class MetadataFollower {
         .request(method, payload, { timeoutMs, signal: this.#closing.signal })
     } catch (error) {
       if (error instanceof RpcError && error.code === 'REMOTE') throw toBrokerError(error.remote)
-      throw new BrokerError('BROKER_UNREACHABLE', `broker ${brokerId} does not answer: ${messageOf(error)}`, {
-        component: 'broker',
-        cause: error,
-      })
+      throw new BrokerError(
+        'BROKER_UNREACHABLE',
+        `broker ${brokerId} does not respond: ${messageOf(error)}`,
+        {
+          component: 'broker',
+          cause: error,
+        },
+      )
     }
   }
 
@@ -217,11 +223,14 @@ export class MetadataFollower {
       } catch (error) {
         this.#source++
         if (this.#isClosed()) return
-        // Left on purpose, for a source that is ahead.
+        // The poll was aborted deliberately, to switch to a source that is more up to date.
         if (this.#polling.signal.aborted) continue
         failures++
         if (error instanceof BrokerError && error.code === 'UNSUPPORTED_VERSION') this.#refuse(error)
-        this.#logger.debug({ broker: addressText(source), err: error }, 'a broker gave no metadata')
+        this.#logger.debug(
+          { broker: addressText(source), err: error },
+          'could not fetch metadata from a broker',
+        )
         await delay(backOffMs(failures, this.#random), this.#closing.signal).catch(() => undefined)
       }
     }
@@ -229,7 +238,7 @@ export class MetadataFollower {
 
   #refuse(error: BrokerError): void {
     if (this.#unsupported === undefined)
-      this.#logger.error({ err: error }, 'this version is older than the cluster: start a newer one')
+      this.#logger.error({ err: error }, 'this version is older than the cluster: upgrade this process')
     this.#unsupported = error
   }
 
@@ -267,8 +276,9 @@ export class MetadataFollower {
   }
 
   /**
-   * The source stays the same one: it answers, while what it says of the others may be out of date. Unless a
-   * broker was removed, which may be this one and would hear nothing more.
+   * Updates the list of brokers. The current source is kept, because it responds, while the other addresses may be out
+   * of date. After a removal the choice is reset, because the source may be the removed broker, which receives no more
+   * updates.
    */
   #learnMembers(isRemoval: boolean): void {
     const source = this.#members[this.#source % this.#members.length]!
@@ -279,7 +289,7 @@ export class MetadataFollower {
     this.#members = [...members.values()]
     this.#source = isRemoval ? 0 : Math.max(0, [...members.keys()].indexOf(addressText(source)))
     void this.#links.keepOnly(this.#members).catch((error: unknown) => {
-      this.#logger.warn({ err: toError(error) }, 'a connection could not be closed')
+      this.#logger.warn({ err: toError(error) }, 'could not close a connection to a broker')
     })
   }
 

@@ -13,22 +13,22 @@ import { type RpcCredentials, RpcError, RpcLink } from '@sluice/rpc'
 import { addressText, type BrokerAddress } from './broker-address.js'
 import { unsupported } from './call-failure.js'
 
-/** What a broker process says of itself. */
+/** The identity and state that a broker process reports. */
 export interface NodeInfo {
-  /** Empty: it belongs to no cluster and waits for one. */
+  /** Empty while the broker is waiting to join a cluster. */
   readonly clusterId: string
   readonly nodeUuid: string
   readonly brokerId: number | null
   readonly state: 'waiting' | 'serving'
-  /** Feature levels that it can run in; the first version says nothing. */
+  /** The feature levels that the broker supports. The first version does not report them. */
   readonly features: FeatureRange
-  /** What it speaks; see `CLUSTER_PROTOCOL`. */
+  /** The broker's protocol version; see `CLUSTER_PROTOCOL`. */
   readonly protocol: number
-  /** The version that made its data directory; empty for one before 0.3.0. */
+  /** The version that created the broker's data directory. Empty for versions before 0.3.0. */
   readonly since: string
 }
 
-/** Talks to one broker process as an administrator, whichever cluster it belongs to. */
+/** An administrative connection to one broker process, whichever cluster it belongs to. */
 export class NodeCalls {
   readonly #address: BrokerAddress
   readonly #link: RpcLink
@@ -54,7 +54,10 @@ export class NodeCalls {
     })
   }
 
-  /** @throws BrokerError BROKER_UNREACHABLE: nothing answers; BROKER_REFUSED: no broker; UNSUPPORTED_VERSION */
+  /**
+   * @throws BrokerError BROKER_UNREACHABLE without a response; BROKER_REFUSED if it is not a broker;
+   * UNSUPPORTED_VERSION
+   */
   async info(): Promise<NodeInfo> {
     const json = await this.#ask(RpcMethod.NODE_INFO, new Uint8Array(0))
     const { clusterId, nodeUuid, brokerId, state, protocol, features, since } = (
@@ -68,9 +71,13 @@ export class NodeCalls {
       (state !== 'waiting' && state !== 'serving') ||
       typeof protocol !== 'number'
     )
-      throw new BrokerError('BROKER_REFUSED', `what answers at ${addressText(this.#address)} is no broker`, {
-        outcome: 'no',
-      })
+      throw new BrokerError(
+        'BROKER_REFUSED',
+        `the process at ${addressText(this.#address)} is not a Sluice broker`,
+        {
+          outcome: 'no',
+        },
+      )
     return {
       clusterId,
       nodeUuid,
@@ -82,7 +89,7 @@ export class NodeCalls {
     }
   }
 
-  /** Tells a waiting broker its place in the cluster; telling it again changes nothing. */
+  /** Tells a waiting broker to join the cluster. The request is idempotent. */
   async join(join: NodeJoinCall): Promise<void> {
     await this.#ask(RpcMethod.NODE_JOIN, encodeJson(join))
   }
@@ -106,7 +113,7 @@ export class NodeCalls {
         })
       throw new BrokerError(
         'BROKER_UNREACHABLE',
-        `no broker answers at ${addressText(this.#address)}: ${error.message}`,
+        `no broker responds at ${addressText(this.#address)}: ${error.message}`,
         { component: 'broker', outcome: error.outcome, cause: error },
       )
     }

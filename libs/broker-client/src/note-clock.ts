@@ -1,18 +1,18 @@
 import { BrokerError } from '@sluice/domain'
 import type { MetadataCommand, MetadataState } from '@sluice/metadata'
 
-/** The clock of a machine went past the limit, or came back. */
+/** A machine's clock skew has exceeded the limit, or has returned within it. */
 interface ClockChange {
   readonly isSkewed: boolean
-  /** What is to be added to it, milliseconds. */
+  /** The correction to add to the machine's clock, in milliseconds. */
   readonly offsetMs: number
   readonly limitMs: number
 }
 
 /**
- * Has the audit trail say that the clock of a process is wrong, or right again.
- * @param process such as `broker/2`
- * @throws BrokerError as long as it cannot: UNSUPPORTED_VERSION below the feature level that it takes
+ * Records in the audit trail that the clock of a process is skewed, or is correct again.
+ * @param metadata.process the name of the process, such as `broker/2`
+ * @throws BrokerError UNSUPPORTED_VERSION below the required feature level, or the error of the proposal
  */
 export async function noteClock(
   { isSkewed, offsetMs, limitMs }: ClockChange,
@@ -32,6 +32,10 @@ export async function noteClock(
     reason: `${behind}, the limit is ${limitMs} ms`,
   }
   if (metadata.state.levelRefusal(command) !== undefined)
-    throw new BrokerError('UNSUPPORTED_VERSION', 'the cluster is at a lower feature level', { outcome: 'no' })
+    throw new BrokerError(
+      'UNSUPPORTED_VERSION',
+      "the cluster's feature level is too low to record clock skew",
+      { outcome: 'no' },
+    )
   await metadata.propose(command)
 }

@@ -68,30 +68,33 @@ import { GroupLeader } from './group-leader.js'
 import type { MetadataFollower } from './metadata-follower.js'
 
 export interface CallTime {
-  /** For all tries together, milliseconds. */
+  /** The timeout for all attempts together, in milliseconds. */
   readonly timeoutMs: number
 }
 
 export interface ProduceOptions extends CallTime {
   /**
-   * `leader`: the answer may come as soon as the partition's leader has the batch on its disk. Every broker must be at
-   * `LEADER_ACKS_LEVEL`. Default `quorum`.
+   * With `leader`, the response may be sent as soon as the partition's leader has the batch on disk. That requires
+   * every broker to support `LEADER_ACKS_LEVEL`. Default `quorum`.
    */
   readonly acks?: Durability
 }
 
 export interface FetchTime extends CallTime {
-  /** Whether somebody waits for the messages still. Asked before each try: later ones might overtake a later call's. */
+  /**
+   * Whether the client still waits for the messages. Checked before each attempt, so that a stale retry cannot overtake
+   * a later request.
+   */
   readonly isWanted?: () => Promise<boolean>
 }
 
-/** An answer to a wait arrives at the latest this long after the time waited for. Milliseconds. */
+/** How long after its wait time the response to a long poll may arrive, in milliseconds. */
 const AWAIT_SLACK_MS = 2000
 const ANNOUNCE_MS = 1000
 
 /**
- * Calls the leaders of partitions: finds them, follows them when they move, and tries again until the
- * deadline. Every call may be repeated: a batch carries its sequence, a fetch and a seek their request id.
+ * Sends requests to partition leaders, follows leader changes, and retries until the deadline. Every request is safe to
+ * retry: a batch carries its sequence number, and a fetch or a seek carries its request id.
  */
 export class PartitionClient {
   readonly #metadata: MetadataFollower
@@ -117,8 +120,8 @@ export class PartitionClient {
   }
 
   /**
-   * Stores a record batch that names its producer, epoch and sequence. The batch is not changed.
-   * @throws BrokerError TIMEOUT: it may be stored; NO_QUORUM and others: it is not
+   * Appends a record batch that carries its producer id, epoch and sequence number. The batch is not modified.
+   * @throws BrokerError TIMEOUT if the batch may be stored. After NO_QUORUM and other errors it is not stored.
    */
   async produce(
     groupId: GroupId,
@@ -135,7 +138,10 @@ export class PartitionClient {
     return decodeProduceAnswer(answer)
   }
 
-  /** Says before `produce` which messages are traced. A broker that knows nothing of traces, or does not answer, does no harm. */
+  /**
+   * Tells the leader, before `produce`, which messages are traced. Failures are ignored, as from a broker without
+   * tracing.
+   */
   announceTraces(groupId: GroupId, batch: TracedBatch): void {
     const call = { method: RpcMethod.TRACED_BATCH, payload: encodeTracedBatch(batch) }
     void this.#leader(groupId)
@@ -144,8 +150,9 @@ export class PartitionClient {
   }
 
   /**
-   * The next messages of a consumer. When it fails with outcome `unknown`, the same wish again gives
-   * what was given. MANAGER_UNAVAILABLE: it is not wanted any more.
+   * Fetches a consumer's next messages. After a failure with outcome `unknown`, a retry of the same request returns the
+   * same messages.
+   * @throws BrokerError MANAGER_UNAVAILABLE when `isWanted` returned false
    */
   async fetch(
     groupId: GroupId,
@@ -163,7 +170,7 @@ export class PartitionClient {
     return decodeFetchAnswer(answer)
   }
 
-  /** Whether a consumer would be given nothing. @throws BrokerError UNSUPPORTED_VERSION from a broker of version 0.2.0 */
+  /** Checks whether a consumer has no messages to fetch. @throws BrokerError UNSUPPORTED_VERSION from a 0.2.0 broker */
   async isEmpty(groupId: GroupId, request: IsEmptyRequest, { timeoutMs }: CallTime): Promise<IsEmptyAnswer> {
     const answer = await this.#leader(groupId).call({
       method: RpcMethod.IS_EMPTY,
@@ -175,7 +182,10 @@ export class PartitionClient {
     return decodeIsEmptyAnswer(answer)
   }
 
-  /** The next messages from an offset on; none when the partition has none yet. No consumer is moved. */
+  /**
+   * Reads messages from an offset, without moving any consumer's cursor. The result is empty at the end of the
+   * partition.
+   */
   async read(groupId: GroupId, request: ReadRequest, { timeoutMs }: CallTime): Promise<FetchAnswer> {
     const answer = await this.#leader(groupId).call({
       method: RpcMethod.READ,
@@ -188,8 +198,9 @@ export class PartitionClient {
   }
 
   /**
-   * What became of messages that may have been sent under these ids; what is not stored by now never is.
-   * @throws BrokerError TIMEOUT, NO_QUORUM and others: it is not known
+   * Finds out whether messages with these idempotency keys are stored, and fences the others so that they never will
+   * be.
+   * @throws BrokerError TIMEOUT, NO_QUORUM and others, when the outcome remains unknown
    */
   async resolveKeys(
     groupId: GroupId,
@@ -223,8 +234,9 @@ export class PartitionClient {
   }
 
   /**
-   * The next free messages of a consumer that acknowledges each one. When it fails with outcome `unknown`, the same
-   * request again takes back what was given and gives anew. MANAGER_UNAVAILABLE: it is not wanted any more.
+   * Leases the next available messages to a consumer with per-message acknowledgement. After a failure with outcome
+   * `unknown`, a retry of the same request releases the earlier leases and leases again.
+   * @throws BrokerError MANAGER_UNAVAILABLE when `isWanted` returned false
    */
   async lease(
     groupId: GroupId,
@@ -243,8 +255,8 @@ export class PartitionClient {
   }
 
   /**
-   * When the messages came that a consumer can be given, which is given them in the order of time. What an earlier try of the
-   * call was given is taken back.
+   * Returns the timestamps and arrival times of the messages that are available to a timestamp-ordered consumer. Leases
+   * from an earlier attempt of the same request are released.
    */
   async arrivals(
     groupId: GroupId,
@@ -262,7 +274,7 @@ export class PartitionClient {
     return decodeArrivalsAnswer(answer)
   }
 
-  /** The same as `lease` of certain messages; those that others have by now are left out. */
+  /** Like `lease`, but for specific messages. Messages that another request has leased meanwhile are omitted. */
   async leaseChosen(
     groupId: GroupId,
     request: LeaseChosenRequest,
@@ -279,7 +291,10 @@ export class PartitionClient {
     return decodeLeaseAnswer(answer)
   }
 
-  /** @returns messages that the calls do not have any more, and that are not done */
+  /**
+   * Acks, nacks, releases or extends leases. Returns the unacknowledged messages whose leases the requests no longer
+   * hold.
+   */
   async settle(
     groupId: GroupId,
     request: SettleRequest,
@@ -310,7 +325,10 @@ export class PartitionClient {
     return decodeLeaseAnswer(answer)
   }
 
-  /** Asks every broker where `leaseDead` would return messages. Brokers that fail or are too old are left out. */
+  /**
+   * Asks every broker for the partitions in which `leaseDead` would return messages. Failed and older brokers are
+   * skipped.
+   */
   async findDead({ timeoutMs }: CallTime): Promise<readonly DeadBacklog[]> {
     const responses = await Promise.allSettled(
       this.#metadata.state.brokers().map(async ({ id }) => {
@@ -364,7 +382,7 @@ export class PartitionClient {
     })
   }
 
-  /** True once a consumer that acknowledges each message can be given one; false when that was not so for `waitMs`. */
+  /** Waits up to `waitMs` until a message is available to lease to a consumer. Returns false on timeout. */
   async awaitLease(
     groupId: GroupId,
     consumerId: number,
@@ -383,7 +401,7 @@ export class PartitionClient {
     return decodePosition(answer) === 1
   }
 
-  /** Which messages some calls have: not settled, and not given to another call since. */
+  /** Returns the messages that the given requests still hold: neither settled nor leased to another request since. */
   async held(
     groupId: GroupId,
     request: HeldRequest,
@@ -402,8 +420,8 @@ export class PartitionClient {
   }
 
   /**
-   * Shows a member of a group to the leader of the topic's first partition.
-   * @returns the numbers of the partitions that it reads
+   * Sends a group member's heartbeat to the group coordinator, which is the leader of the topic's first partition.
+   * @returns the numbers of the partitions that are assigned to the member
    */
   async showMember(
     groupId: GroupId,
@@ -420,7 +438,10 @@ export class PartitionClient {
     return decodeJson(answer) as readonly number[]
   }
 
-  /** The members of a group, by the leader of the topic's first partition. */
+  /**
+   * Lists the members of a consumer group. `groupId` is the topic's first partition, whose leader coordinates the
+   * group.
+   */
   async members(groupId: GroupId, consumerId: number, { timeoutMs }: CallTime): Promise<MembersAnswer> {
     const answer = await this.#leader(groupId).call({
       method: RpcMethod.MEMBERS,
@@ -432,7 +453,10 @@ export class PartitionClient {
     return decodeJson(answer) as MembersAnswer
   }
 
-  /** Gives back what a fetch or a lease gave and nobody received. Resolves also when there is nothing to give back. */
+  /**
+   * Requeues the messages of a fetch or lease whose response did not reach the client. It also succeeds if there are
+   * none.
+   */
   async release(groupId: GroupId, release: ReleaseRequest, { timeoutMs }: CallTime): Promise<void> {
     await this.#leader(groupId).call({
       method: RpcMethod.RELEASE,
@@ -443,7 +467,7 @@ export class PartitionClient {
     })
   }
 
-  /** @param consumerId 0 when only the partition's own offsets are wanted */
+  /** @param consumerId 0 to get only the partition's own offsets */
   async offsets(groupId: GroupId, consumerId: number, { timeoutMs }: CallTime): Promise<OffsetsAnswer> {
     const answer = await this.#leader(groupId).call({
       method: RpcMethod.OFFSETS,
@@ -455,7 +479,7 @@ export class PartitionClient {
     return decodeOffsetsAnswer(answer)
   }
 
-  /** Offset of the first message of a time or later; the end when there is none. */
+  /** Returns the offset of the first message at or after a time, or the end offset if there is none. */
   async timeOffset(groupId: GroupId, ms: number, { timeoutMs }: CallTime): Promise<number> {
     const answer = await this.#leader(groupId).call({
       method: RpcMethod.TIME_OFFSET,
@@ -467,14 +491,14 @@ export class PartitionClient {
     return decodePosition(answer)
   }
 
-  /** The broker that the next call goes to first: after a call that it answered, the leader. */
+  /** Returns the broker to which the next request goes first. After a successful request, that is the leader. */
   likelyLeader(groupId: GroupId): number | undefined {
     return this.#leader(groupId).likely?.id
   }
 
   /**
-   * Where a consumer is, how many messages it has not been given, and whether the partition takes messages.
-   * @param consumerId 0 when only the partition matters
+   * Returns a consumer's offset and its number of undelivered messages, and whether the partition accepts new messages.
+   * @param consumerId 0 to get only the partition's state
    */
   async position(groupId: GroupId, consumerId: number, time: CallTime): Promise<PositionAnswer> {
     try {
@@ -487,14 +511,14 @@ export class PartitionClient {
       })
       return decodePositionAnswer(answer)
     } catch (error) {
-      // A broker of version 0.2.0 counts nothing, and tells nothing of its disk.
+      // A 0.2.0 broker reports neither the count nor the state of its disk.
       if (!(error instanceof BrokerError) || error.code !== 'UNSUPPORTED_VERSION') throw error
       const offsets = await this.offsets(groupId, consumerId, time)
       return { ...offsets, unread: Math.max(offsets.end - offsets.cursor, 0), takesMessages: true }
     }
   }
 
-  /** Moves a consumer's cursor and returns where it is then. @throws BrokerError OFFSET_OUT_OF_RANGE, TIMEOUT */
+  /** Moves a consumer's cursor, and returns the new offset. @throws BrokerError OFFSET_OUT_OF_RANGE, TIMEOUT */
   async seek(
     groupId: GroupId,
     seek: { readonly consumerId: number; readonly requestId: string; readonly target: SeekTarget },
@@ -510,7 +534,7 @@ export class PartitionClient {
     return decodePosition(answer)
   }
 
-  /** The partition's end once it is past `offset`, or as it is after `waitMs`. */
+  /** Waits up to `waitMs` until the partition's end offset exceeds `offset`, and returns the end offset. */
   async awaitEnd(
     groupId: GroupId,
     offset: number,
@@ -534,7 +558,7 @@ export class PartitionClient {
     if (known !== undefined) return known
     const leader = new GroupLeader(
       {
-        name: this.#metadata.state.partitionByGroup(groupId)?.name ?? `group ${groupId}`,
+        name: this.#metadata.state.partitionByGroup(groupId)?.name ?? `Raft group ${groupId}`,
         members: () => this.#members(groupId),
         addressOf: (brokerId) => this.#metadata.addressOf(brokerId),
         gone: () => this.#gone(groupId),

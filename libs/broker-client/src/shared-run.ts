@@ -1,6 +1,6 @@
 /**
- * Runs a question for everyone who asks at about the same time. Who asks while a run is under way gets
- * the next one: an answer is never older than its question.
+ * Coalesces concurrent calls of an async function. A caller that arrives while a run is in flight shares the next run,
+ * so a result is never older than the call that asked for it.
  */
 export class SharedRun<T> {
   readonly #run: () => Promise<T>

@@ -3,7 +3,7 @@ interface Waiter {
   readonly resolve: () => void
 }
 
-/** Those who wait until the metadata has reached a version. */
+/** The callers that are waiting for the metadata to reach a version. */
 export class VersionWaiters {
   readonly #waiters = new Set<Waiter>()
 
@@ -11,7 +11,7 @@ export class VersionWaiters {
     return this.#waiters.size > 0
   }
 
-  /** True once `advanced` was called with `version` or a later one; false after `timeoutMs`. */
+  /** Resolves to true once `advanced` is called with `version` or later, and to false on timeout or abort. */
   wait(version: number, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
     return new Promise((resolve) => {
       const end = (reached: boolean): void => {

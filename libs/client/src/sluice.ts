@@ -1,4 +1,3 @@
-import type { Answer } from './calls/call.js'
 import { parseAddresses } from './calls/cluster-address.js'
 import { ClusterCalls } from './calls/cluster-calls.js'
 import { createTopic } from './calls/create-topic.js'
@@ -158,7 +157,11 @@ export class Sluice {
    * @returns the JSON body of the response
    * @throws SluiceError
    */
-  request(method: 'GET' | 'POST' | 'PATCH' | 'DELETE', path: string, body?: object): Promise<Answer> {
+  request(
+    method: 'GET' | 'POST' | 'PATCH' | 'DELETE',
+    path: string,
+    body?: object,
+  ): Promise<Readonly<Record<string, unknown>>> {
     return this.#calls.request(method, path, body, { deadline: this.#deadline() })
   }
 

@@ -1,11 +1,10 @@
-/** Those who asked in this turn of the event loop. */
+/** The callers from the current turn of the event loop. */
 let asking: (() => void)[] = []
 
 /**
- * Resolves once this process has looked at everything that had arrived at it when it was called. A process that
- * stood still finds requests whose callers have left since, and only then that they have: what a connection
- * brought is handed out before its end is read, which the next turn of the event loop does. All who ask in one turn
- * wait for the same look.
+ * Resolves once the event loop has processed all I/O that had arrived before the call. After a stall, a process reads a
+ * connection's requests one turn before it sees that the client has disconnected, and this waits for that turn. All
+ * callers in one turn share the same wait.
  */
 export function arrivalsSeen(): Promise<void> {
   return new Promise((resolve) => {

@@ -1,4 +1,4 @@
-/** The same memory with the methods of a Buffer. What comes from a socket is one already, and costs nothing. */
+/** Returns a Buffer view of the bytes without copying. A Buffer is returned unchanged. */
 export function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
 }

@@ -1,4 +1,4 @@
 declare const brand: unique symbol
 
-/** A value that passed the one gate which makes it; past it no further checks are needed. */
+/** A nominal type for values that have been validated by their constructor function, and need no further checks. */
 export type Brand<T, Name extends string> = T & { readonly [brand]: Name }

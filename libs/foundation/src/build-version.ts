@@ -1,2 +1,2 @@
-/** Of this build, as its packages have it. What refuses another version names both. */
+/** The version of this build, as in package.json. Errors about a version mismatch include it. */
 export const BUILD_VERSION = '0.4.0'

@@ -1,8 +1,8 @@
-/** Time as an argument, so that tests decide what time it is. */
+/** An injectable source of time, so that tests can control it. */
 export interface Clock {
-  /** Wall time, milliseconds since 1970 UTC. May jump. */
+  /** Returns the wall-clock time in milliseconds since the epoch. It may jump. */
   now(): number
-  /** Milliseconds since an arbitrary start. Never goes back. */
+  /** Returns milliseconds since an arbitrary origin. It never decreases. */
   monotonic(): number
 }
 

@@ -3,7 +3,7 @@ interface Closer {
   readonly close: () => unknown
 }
 
-/** What a start has opened so far; closes it in reverse order, all of it, even when one part fails. */
+/** Collects the resources that a startup opens, and closes all of them in reverse order, even if one fails to close. */
 export class Closers {
   readonly #closers: Closer[] = []
   #closing: Promise<void> | undefined
@@ -12,7 +12,7 @@ export class Closers {
     this.#closers.push({ name, close })
   }
 
-  /** May be called twice: the second call waits for the first. Rejects with everything that failed. */
+  /** Closes everything once; a second call waits for the first. Rejects with an AggregateError of all failures. */
   closeAll(): Promise<void> {
     this.#closing ??= this.#run()
     return this.#closing

@@ -1,18 +1,18 @@
 /**
- * Text of a file that a person may have saved: UTF-8 or UTF-16, with a byte-order mark or without, and with the line ends
- * of any system, which become `\n`. Bytes that are not valid become U+FFFD.
+ * Decodes a text file in UTF-8 or UTF-16, with or without a byte-order mark. Line endings are normalised to `\n`, and
+ * invalid bytes become U+FFFD.
  */
 export function decodeText(bytes: Uint8Array): string {
   return new TextDecoder(encodingOf(bytes)).decode(bytes).replace(/\r\n?/g, '\n')
 }
 
-/** True when a file says itself that it is text, as some editors and shells have it. Other bytes may be anything. */
+/** Returns whether the bytes start with a UTF-8 or UTF-16 byte-order mark, which identifies a file as text. */
 export function hasByteOrderMark([first, second, third]: Uint8Array): boolean {
   const isUtf16 = (first === 0xff && second === 0xfe) || (first === 0xfe && second === 0xff)
   return isUtf16 || (first === 0xef && second === 0xbb && third === 0xbf)
 }
 
-/** UTF-16 without a byte-order mark is recognised by the half of its first character that is zero. */
+/** UTF-16 without a byte-order mark is recognised by the zero byte in its first character. */
 function encodingOf([first, second]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
   if (first === undefined || second === undefined) return 'utf-8'
   if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le'

@@ -2,13 +2,13 @@ import { mkdir, open, readFile, rename, rm } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 
 /**
- * Replaces a small file so that a crash leaves either the old content or the new: written beside it,
- * synced, renamed over it, and the directory synced. One writer at a time.
- * @param mode permissions of a new file
+ * Replaces a small file atomically, so that a crash leaves either the old or the new content. It writes and fsyncs a
+ * temporary file, renames it, and fsyncs the directory. Only one writer may run at a time.
+ * @param mode the permissions of the new file
  */
 export async function writeDurably(path: string, content: string, mode = 0o600): Promise<void> {
   const draft = join(dirname(path), `.${basename(path)}.draft`)
-  // An existing draft would keep its permissions, and a link in its place would be followed.
+  // An existing temporary file would keep its permissions, and a symlink in its place would be followed.
   await rm(draft, { force: true })
   const handle = await open(draft, 'wx', mode)
   try {
@@ -26,7 +26,7 @@ export async function writeDurably(path: string, content: string, mode = 0o600):
   await syncDirectory(dirname(path))
 }
 
-/** The file's text; `undefined` when there is no such file. */
+/** Returns the content of a text file, or undefined if the file does not exist. */
 export async function readIfPresent(path: string): Promise<string | undefined> {
   try {
     return await readFile(path, 'utf8')
@@ -36,7 +36,7 @@ export async function readIfPresent(path: string): Promise<string | undefined> {
   }
 }
 
-/** Makes a directory and its parents, each entry durable in the directory above it. */
+/** Creates a directory and its parents, and fsyncs the parent of each new directory. */
 export async function makeDirectoryDurably(directory: string): Promise<void> {
   const first = await mkdir(directory, { recursive: true, mode: 0o700 })
   if (first === undefined) return
@@ -46,7 +46,7 @@ export async function makeDirectoryDurably(directory: string): Promise<void> {
   }
 }
 
-/** Makes what was created, renamed or removed in a directory durable. */
+/** Fsyncs a directory, which makes the creation, renaming and removal of its entries durable. */
 async function syncDirectory(directory: string): Promise<void> {
   const handle = await open(directory, 'r')
   try {

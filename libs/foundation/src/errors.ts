@@ -1,16 +1,16 @@
-/** The message of anything that was thrown. */
+/** Returns the message of any thrown value. */
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error)
 }
 
-/** The value as an Error, so that it can be logged and chained. */
+/** Converts any thrown value to an Error, so that it can be logged and chained. */
 export function toError(error: unknown): Error {
   return error instanceof Error ? error : new Error(String(error))
 }
 
 /**
- * Why a connection or a call failed, for the person who reads it. `fetch` throws "fetch failed" and keeps the reason as
- * its cause; a name with several addresses gives an AggregateError without a message.
+ * Returns a readable reason for a network error. `fetch` throws "fetch failed" with the real reason as its cause, and a
+ * host name with several addresses causes an AggregateError without a message.
  */
 export function networkReason(error: unknown): string {
   const { message, cause, errors } = (error ?? {}) as Readonly<

@@ -8,14 +8,14 @@ export function isSupportedNode(version: string): boolean {
 }
 
 /**
- * Ends the process with a sentence when its Node is not supported. A program calls it before it imports its other modules:
- * such a Node fails while it links them, with a syntax error.
+ * Exits with an explanation if this Node version is not supported. Call it before importing other modules, because an
+ * unsupported Node fails with a syntax error while linking them.
  */
 export function requireSupportedNode(): void {
   const { node } = process.versions
   if (isSupportedNode(node)) return
   console.error(
-    `Sluice runs on Node 20 from 20.19 on, and on Node 22.2 and later. ${process.execPath} is Node ${node}.`,
+    `Sluice requires Node 20.19 or a later 20.x, or Node 22.2 or later. ${process.execPath} is Node ${node}.`,
   )
   process.exit(1)
 }

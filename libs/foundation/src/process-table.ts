@@ -1,15 +1,15 @@
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 
-/** A process as the operating system sees it. A zombie has ended, but its parent has not collected it. */
+/** The state of an operating system process. A zombie has exited, but its parent has not reaped it. */
 export type ProcessState =
   | { readonly kind: 'gone' }
   | { readonly kind: 'zombie' }
   | {
       readonly kind: 'running'
-      /** The words of the command line, parted by spaces. */
+      /** The command-line arguments, separated by spaces. */
       readonly commandLine: string
-      /** Tells two processes apart that had the same id one after the other. */
+      /** The start time, which distinguishes processes that reuse the same pid. */
       readonly startedAt: string
     }
 
@@ -17,18 +17,21 @@ export function processState(pid: number): ProcessState {
   return process.platform === 'linux' ? fromProc(pid) : fromPs(pid)
 }
 
-/** What Linux notes of a process in `/proc`. */
+/** The fields of `/proc/<pid>/stat` that Sluice uses. */
 export interface ProcessStat {
   readonly hasEnded: boolean
-  /** When it began, in clock ticks since the machine started. */
+  /** The start time of the process, in clock ticks since boot. */
   readonly startTicks: string
 }
 
-/** `undefined` when there is no such process, when the kernel hides it, and on other systems than Linux. */
+/**
+ * Reads `/proc/<pid>/stat`. Returns undefined if the process does not exist or is hidden, or if the system is not
+ * Linux.
+ */
 export function processStat(pid: number): ProcessStat | undefined {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'latin1')
-    // The name in parentheses may hold spaces and parentheses. Behind it are the state (field 3) and numbers.
+    // The name in parentheses may contain spaces and parentheses. The state (field 3) and the numbers follow it.
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
     return { hasEnded: fields[0] === 'Z' || fields[0] === 'X', startTicks: fields[19] ?? '' }
   } catch {

@@ -1,4 +1,4 @@
-/** Chance as an argument, so that a seed replays a run. */
+/** An injectable source of random numbers, so that a seed can reproduce a run. */
 export interface Random {
   /** Uniform in [0, 1). */
   next(): number
@@ -46,7 +46,7 @@ export class SeededRandom implements Random {
   }
 }
 
-/** A generator with a seed that differs between processes and starts. */
+/** Returns a generator with a random seed, which differs between processes and restarts. */
 export function entropy(): SeededRandom {
   return new SeededRandom(Math.floor(Math.random() * 0x1_0000_0000))
 }

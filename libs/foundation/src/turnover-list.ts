@@ -1,6 +1,6 @@
 /**
- * Objects that come and go by the thousand, such as callers that wait, for whoever needs all of them at once. A `Set` would
- * keep them in memory after they have gone: see `TurnoverMap`.
+ * An unordered collection for thousands of short-lived objects, such as waiting callers. A `Set` would keep them in
+ * memory after their removal: see `TurnoverMap`.
  */
 export class TurnoverList<T extends object> {
   readonly #items: (T | undefined)[] = []
@@ -10,19 +10,19 @@ export class TurnoverList<T extends object> {
     return this.#items.length - this.#free.length
   }
 
-  /** Returns what takes it out again. */
+  /** Adds an item, and returns a function that removes it. */
   add(item: T): () => void {
     const place = this.#free.pop() ?? this.#items.length
     this.#items[place] = item
     return () => {
-      // Somebody else may have the place since.
+      // The slot may have been reused for another item.
       if (this.#items[place] !== item) return
       this.#items[place] = undefined
       this.#free.push(place)
     }
   }
 
-  /** In no certain order. What is taken out meanwhile is left out. */
+  /** Iterates in no particular order. Items that are removed during the iteration are skipped. */
   *[Symbol.iterator](): Generator<T> {
     for (const item of this.#items) if (item !== undefined) yield item
   }

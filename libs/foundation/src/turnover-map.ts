@@ -1,11 +1,11 @@
 /**
- * A map for objects that come and go by the thousand, such as calls that wait for their answers.
+ * A map for thousands of short-lived objects, such as requests in flight.
  *
- * V8 makes the table of a `Map` or `Set` anew whenever it is full, deleted places included, and the old table goes on
- * pointing to what was in it and to the new one. Once one such table is old, the collector of young objects takes all
- * that follow it for alive, so that nearly everything that was ever in the map stays until the next full collection.
- * With 64 calls under way that made collections ten times as long. Here the table holds numbers only, and the objects
- * are in an array.
+ * V8 reallocates the hash table of a `Map` or `Set` whenever it is full, counting deleted slots, and the old table
+ * keeps pointing to its entries and to the new table. Once one table has been promoted to the old generation, the
+ * scavenger treats all of its successors as live, so nearly every value survives until the next full garbage
+ * collection. With 64 requests in flight, that made collections ten times as long. This map keeps only indexes in the
+ * hash table, and the objects in an array.
  */
 export class TurnoverMap<K extends number | string | bigint, V extends object> {
   readonly #places = new Map<K, number>()
@@ -34,7 +34,7 @@ export class TurnoverMap<K extends number | string | bigint, V extends object> {
     this.#values[place] = value
   }
 
-  /** Returns what was there. */
+  /** Deletes a key, and returns its value. */
   delete(key: K): V | undefined {
     const place = this.#places.get(key)
     if (place === undefined) return undefined
@@ -51,7 +51,7 @@ export class TurnoverMap<K extends number | string | bigint, V extends object> {
     this.#free.length = 0
   }
 
-  /** In the order in which the keys came. What is deleted meanwhile is left out. */
+  /** Iterates in insertion order. Entries that are deleted during the iteration are skipped. */
   *[Symbol.iterator](): Generator<readonly [K, V]> {
     for (const [key, place] of this.#places) yield [key, this.#values[place]!]
   }

@@ -52,7 +52,7 @@ test('a list for what comes and goes has what was added and not taken out', () =
     const [oldest, leave] = [...model][random.below(Math.max(model.size, 1))] ?? []
     if (random.below(2) === 0 || leave === undefined) model.set(n, list.add({ n }))
     else {
-      // A second time it takes out nobody else.
+      // A second call removes no other item.
       for (let times = 0; times < 2; times++) leave()
       model.delete(oldest!)
     }

@@ -1,6 +1,8 @@
 const MIB = 1024 * 1024
 
-/** Between a load balancer and a manager: the largest answers, and many of them at once. */
+/**
+ * The limits of a connection between a load balancer and a manager. They allow many of the largest responses at once.
+ */
 export const FRAME_LIMITS = {
   frameBytesMax: 128 * MIB,
   inFlightMax: 65_536,

@@ -12,18 +12,18 @@ import { RelayMethod } from './relay-method.js'
 export interface RelayLinkOptions {
   readonly host: string
   readonly port: number
-  /** How this load balancer calls itself. */
+  /** The name of this load balancer. */
   readonly nodeId: string
   readonly random: Random
-  /** By which managers know this load balancer, and it them. */
+  /** The credentials with which this load balancer and the managers authenticate each other. */
   readonly credentials?: RpcCredentials | undefined
-  /** The manager and this load balancer have no cluster secret in common; told once until that changes. */
+  /** Called when the manager and this load balancer share no cluster secret. It is called once until that changes. */
   readonly onUntrusted?: (error: RpcError) => void
 }
 
 const UNDELIVERED_TIMEOUT_MS = 5000
 
-/** A load balancer's connection to one manager; comes back by itself until it is closed. */
+/** A load balancer's connection to one manager. It reconnects automatically until it is closed. */
 export class RelayLink {
   readonly #link: RpcLink
 
@@ -38,33 +38,33 @@ export class RelayLink {
     })
   }
 
-  /** False also for good, for a manager of a version that takes calls over HTTP only. */
+  /** Always false for a manager whose version accepts requests only over HTTP. */
   get connected(): boolean {
     return this.#link.connected
   }
 
-  /** @throws RpcError the manager did not answer; its outcome says whether the call may have had an effect */
+  /** @throws RpcError if the manager did not respond. Its outcome says whether the request may have taken effect. */
   async call(call: RelayedCall, timeoutMs: number): Promise<RelayedAnswer> {
     return decodeRelayedAnswer(
       await this.#link.request(RelayMethod.CALL, encodeRelayedCall(call), { timeoutMs }),
     )
   }
 
-  /** The client of a call that is not answered yet has left. */
+  /** Tells the manager that the client of a request in flight has disconnected. */
   callerLeft(tryNumber: number): void {
     const payload = new Uint8Array(8)
     new DataView(payload.buffer).setFloat64(0, tryNumber, true)
     this.#link.send(RelayMethod.CALLER_LEFT, payload)
   }
 
-  /** Tells the manager how many there are that this load balancer gives the same calls in turn. */
+  /** Tells the manager among how many managers this load balancer distributes the same kind of requests. */
   tellManagerCount(count: number): void {
     const payload = new Uint8Array(4)
     new DataView(payload.buffer).setUint32(0, count, true)
     this.#link.send(RelayMethod.MANAGER_COUNT, payload)
   }
 
-  /** The client did not get the answer with this receipt. @throws RpcError the manager does not know of it yet */
+  /** Reports that the response with this receipt did not reach the client. @throws RpcError if the report failed */
   async undelivered(receipt: Uint8Array): Promise<void> {
     await this.#link.request(RelayMethod.UNDELIVERED, receipt, { timeoutMs: UNDELIVERED_TIMEOUT_MS })
   }

@@ -1,11 +1,11 @@
-/** Between load balancers and managers; numbers are on the wire and never change their meaning. */
+/** The RPC methods between load balancers and managers. The numbers are sent on the wire and must never be reused. */
 export const RelayMethod = {
-  /** A request: a client's call, and the manager's whole answer. */
+  /** A request that carries a client's HTTP request. Its response is the manager's complete HTTP response. */
   CALL: 1,
-  /** A message: the client of a call has left. Its payload is the number of the try. */
+  /** A one-way message that a client has disconnected. Its payload is the number of the attempt. */
   CALLER_LEFT: 2,
-  /** A request: the client of a call did not get its answer. Its payload is the answer's receipt. */
+  /** A request reporting that a response did not reach its client. Its payload is the response's receipt. */
   UNDELIVERED: 3,
-  /** A message: how many managers are given the same calls in turn, 4 bytes. */
+  /** A one-way message with the number of managers among which the load balancer distributes requests, in 4 bytes. */
   MANAGER_COUNT: 4,
 } as const

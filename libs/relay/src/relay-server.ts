@@ -11,33 +11,33 @@ import { arrivalsSeen, endedWithin, messageOf, TurnoverMap } from '@sluice/found
 import { FRAME_LIMITS } from './frame-limits.js'
 import { RelayMethod } from './relay-method.js'
 
-/** The client that waits for the answer of a relayed call, and may leave meanwhile. */
+/** The client that waits for the response to a relayed request, and may disconnect before it arrives. */
 export interface RelayedCaller {
   readonly gone: boolean
-  /** Calls `listener` once when the client leaves. */
+  /** Calls `listener` once when the client disconnects. */
   onGone(listener: () => void): void
 }
 
-/** Answers every call, failures included: what it throws is a bug. */
+/** Returns a response for every request, including failures. An exception is a bug. */
 export type RelayHandler = (call: RelayedCall, caller: RelayedCaller) => Promise<RelayedAnswer>
 
 export interface RelayServerOptions {
-  /** How this manager calls itself. */
+  /** The name of this manager. */
   readonly nodeId: string
-  /** By which load balancers know this manager, and it them. */
+  /** The credentials with which this manager and the load balancers authenticate each other. */
   readonly credentials?: RpcCredentials | undefined
   readonly handle: RelayHandler
-  /** A client did not get the answer that had this receipt. */
+  /** Called when the response with this receipt did not reach its client. */
   readonly undelivered: (receipt: Uint8Array) => void
-  /** A load balancer gives so many managers the same calls in turn, this one included. */
+  /** Called with the number of managers, including this one, among which a load balancer distributes requests. */
   readonly onManagerCount?: (count: number) => void
-  /** A connection that ended badly. */
+  /** Called when a connection ends with an error. */
   readonly onError?: (error: Error, peer: RpcPeer) => void
-  /** A caller did not prove that it knows the cluster secret, and was refused. */
+  /** Called when a peer is rejected because it did not prove that it knows the cluster secret. */
   readonly onUntrusted?: (peer: RpcPeer) => void
 }
 
-/** How long a stop waits for the calls that are open. */
+/** How long `close` waits for requests in flight. */
 const CLOSE_MS = 5000
 const NO_RECEIPT = new Uint8Array(0)
 const STOPPING: RelayedAnswer = {
@@ -55,13 +55,15 @@ const STOPPING: RelayedAnswer = {
 }
 
 /**
- * Takes clients' calls from load balancers, many over one connection. A load balancer whose connection ends has
- * lost its clients' answers: their calls end as if each client had left.
+ * Serves client requests that load balancers relay over multiplexed connections. When such a connection closes, its
+ * responses are lost, so its requests are treated as if their clients had disconnected.
  */
 export class RelayServer {
   readonly #options: RelayServerOptions
   readonly #rpc: RpcServer
-  /** The clients that wait, by the number of their call's try: load balancers count each by itself. */
+  /**
+   * The waiting clients, by connection and then by attempt number, because each load balancer numbers its own attempts.
+   */
   readonly #callers = new Map<RpcConnection, TurnoverMap<number, OpenCaller>>()
   readonly #answering = new TurnoverMap<number, Promise<unknown>>()
   #lastAnswer = 0
@@ -95,11 +97,14 @@ export class RelayServer {
     this.#rpc.attach(server)
   }
 
-  /** Answers what it has begun and refuses what comes now, which another manager may take; then ends every connection. */
+  /**
+   * Finishes the requests in flight and rejects new ones, which another manager can serve. Then closes every
+   * connection.
+   */
   async close(): Promise<void> {
     this.#isClosing = true
     await endedWithin(this.#answering.values(), CLOSE_MS)
-    // The last answers are on their way to the network.
+    // Lets the last responses reach the socket.
     await arrivalsSeen()
     await this.#rpc.close()
   }
@@ -114,7 +119,8 @@ export class RelayServer {
       answer.then(forget, forget)
       return answer
     }
-    if (method !== RelayMethod.UNDELIVERED) throw new Error(`this version has no relayed request ${method}`)
+    if (method !== RelayMethod.UNDELIVERED)
+      throw new Error(`this version does not support relay method ${method}`)
     this.#options.undelivered(payload)
     return NO_RECEIPT
   }

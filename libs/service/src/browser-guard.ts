@@ -13,23 +13,29 @@ export interface BrowserGuardOptions {
   readonly isProtected: () => boolean | undefined
 }
 
-/** Names that no DNS server can point elsewhere. `0.0.0.0` reaches loopback too, but browsers do not mark requests to it. */
+/**
+ * Names that no DNS server can point elsewhere. `0.0.0.0` reaches loopback too, but browsers send it no `Sec-Fetch`
+ * headers.
+ */
 const LOOPBACK_NAME = /^(?:(?:.+\.)?localhost|127(?:\.\d+){3}|\[::1\])$/
 /** Routes that another site may link to. They change nothing. */
 const PAGE = /^\/(?:openapi\.json|(?:console|docs)\/?)?$/
-/** Routes on which a GET takes messages. */
+/** Routes on which a GET consumes messages. */
 const CONSUMING: ReadonlySet<string | undefined> = new Set(['/consumer/consume', '/consumer/stream'])
 
 const EXPOSED_HEADERS = 'x-request-id, ratelimit, ratelimit-policy, retry-after'
 const PREFLIGHT_MAX_AGE_SECONDS = 600
 
 /**
- * Keeps web pages of other origins from using a process through their visitor's browser: directly (cross-site request forgery), or
- * under a name of their own that resolves to loopback (DNS rebinding).
+ * Prevents web pages of other origins from reaching a process through a visitor's browser, either directly (cross-site
+ * request forgery) or through a host name that resolves to loopback (DNS rebinding).
  */
 export class BrowserGuard {
   readonly #origins: ReadonlySet<string | undefined>
-  /** Accepted beside loopback names. `undefined`: other machines reach the process, under names that it cannot know. */
+  /**
+   * The host names accepted in addition to loopback names. Undefined accepts all: the process listens on a public
+   * address.
+   */
   readonly #hostNames: ReadonlySet<string | undefined> | undefined
   readonly #isProtected: BrowserGuardOptions['isProtected']
   /** Nearly every request has the same `Host` as the previous one, which saves parsing it. */
@@ -51,7 +57,7 @@ export class BrowserGuard {
     app.addHook('onRequest', (request, reply, done) => {
       const { method, headers } = request
       const isCors = this.#origins.has(headers.origin)
-      // On the raw response, because streams and forwarded requests bypass the reply.
+      // The headers are set on the raw response, because streams and forwarded requests bypass Fastify's reply.
       if (isCors)
         reply.raw
           .setHeader('access-control-allow-origin', headers.origin!)
@@ -72,8 +78,9 @@ export class BrowserGuard {
   }
 
   /**
-   * @param route as it is registered; `undefined` if there is none
-   * @throws BrokerError HOST_NOT_ALLOWED, ORIGIN_NOT_ALLOWED; NOT_READY while it is unknown whether the host name matters
+   * @param route the registered route pattern, or undefined if no route matches
+   * @throws BrokerError HOST_NOT_ALLOWED, ORIGIN_NOT_ALLOWED; NOT_READY while it is unknown whether access control is
+   * on
    */
   check(request: Pick<IncomingMessage, 'method' | 'headers'>, route: string | undefined): void {
     const { host, origin } = request.headers
@@ -91,7 +98,7 @@ export class BrowserGuard {
   #acceptsHost(host: string | undefined): boolean {
     // Browsers always send the header.
     if (this.#hostNames === undefined || host === undefined || host === this.#lastListedHost) return true
-    // A rebound page has no key, and its browser has no password for the page's name.
+    // A DNS-rebinding page has no access key, and the browser has no stored password for the page's host name.
     if (this.#isProtected() === true) return true
     const name = hostNameOf(host)
     const isListed = LOOPBACK_NAME.test(name ?? '') || this.#hostNames.has(name)
@@ -109,7 +116,7 @@ export class BrowserGuard {
       )
     return new BrokerError(
       'HOST_NOT_ALLOWED',
-      `the host name ${name} is not allowed, because this process listens on loopback and asks for no key: use localhost or 127.0.0.1, or add the name to SLUICE_ALLOWED_HOSTS`,
+      `the host name ${name} is not allowed, because this process listens on loopback and requires no access key: use localhost or 127.0.0.1, or add the name to SLUICE_ALLOWED_HOSTS`,
       { field: 'Host', outcome: 'no' },
     )
   }
@@ -124,7 +131,8 @@ function isSafe(
   const source = sourceOf(headers)
   if (source === 'own') return true
   if (method !== 'GET' && method !== 'HEAD') return false
-  // If another origin did send it, that origin cannot read the response. A `Referer` proves no more, because it survives redirects.
+  // If another origin did send the request, it cannot read the response. `Referer` is no stronger proof, because it
+  // survives redirects.
   if (source === 'unknown' || isReferredByAllowed) return !CONSUMING.has(route)
   return isNavigation(headers) && route !== undefined && PAGE.test(route)
 }

@@ -1,7 +1,7 @@
 import { isIPv6 } from 'node:net'
 import type { EnvReader } from './env-reader.js'
 
-/** Which web pages, and which host names, may reach a process. */
+/** The origins and host names from which browsers may reach a process. */
 export interface BrowserSettings {
   /** `SLUICE_ALLOWED_ORIGINS`, spelt as browsers send them in `Origin`. */
   readonly allowedOrigins: readonly string[]
@@ -16,7 +16,10 @@ export function readBrowserSettings(reader: EnvReader): BrowserSettings {
   }
 }
 
-/** The name in a `Host` header or a setting, in lower case and without port or final dot. `undefined` if the text is no host. */
+/**
+ * Returns the host name in a `Host` header or a setting, in lower case and without port or final dot; undefined if
+ * invalid.
+ */
 export function hostNameOf(host: string): string | undefined {
   const url = `http://${isIPv6(host) ? `[${host}]` : host}`
   if (/[\s/\\@?#*]/.test(host) || !URL.canParse(url)) return undefined

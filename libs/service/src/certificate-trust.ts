@@ -1,10 +1,10 @@
 import type { X509Certificate } from 'node:crypto'
 
 /**
- * Says why peers would reject a well-formed certificate; `undefined` when they would accept it.
+ * Returns why peers would reject a well-formed certificate, or undefined if they would accept it.
  *
  * @param chain the certificate, followed by its intermediates
- * @param authorities the CAs that peers are assumed to trust; `undefined` when they are not known
+ * @param authorities the CAs that peers are assumed to trust, or undefined if they are not known
  * @param now milliseconds since the epoch
  */
 export function trustProblem(

@@ -7,18 +7,18 @@ import type { Logger } from 'pino'
 import { trustProblem } from './certificate-trust.js'
 import type { EnvReader } from './env-reader.js'
 
-/** What the files of a certificate hold: PEM. */
+/** The PEM contents of the certificate, key and CA files. */
 interface CertificateTexts {
   readonly cert: string
   readonly key: string
-  /** Of those who may certify other processes; `undefined`: nobody is asked for a certificate. */
+  /** The CAs that issue the certificates of other processes. If undefined, peers are not asked for a certificate. */
   readonly ca: string | undefined
 }
 
-/** Their paths. */
+/** The paths of the certificate, key and CA files. */
 type CertificateFiles = CertificateTexts
 
-/** Files that were validated. */
+/** The validated contents of the certificate files. */
 interface LoadedCertificate {
   readonly texts: CertificateTexts
   readonly context: SecureContext
@@ -26,12 +26,12 @@ interface LoadedCertificate {
   readonly authorities: readonly X509Certificate[] | undefined
 }
 
-/** How often the files are looked at. Milliseconds. */
+/** How often the files are checked for changes, in milliseconds. */
 const LOOK_MS = 60_000
 
-/** The certificate of this process, as its files hold it now: whoever renews them need not restart anything. */
+/** The TLS certificate of this process. It is reloaded when its files change, so a renewal needs no restart. */
 export class Certificates implements RpcTls {
-  /** Connections without TLS are taken from other machines too, while a cluster changes over. */
+  /** Whether plaintext connections from other machines are accepted too, while a cluster migrates to TLS. */
   readonly takesPlain: boolean
   readonly #files: CertificateFiles
   readonly #listeners: (() => void)[] = []
@@ -56,12 +56,12 @@ export class Certificates implements RpcTls {
     return this.#current.context
   }
 
-  /** Calls `listener` whenever the files hold something else that can be used. */
+  /** Calls `listener` whenever a new certificate has been loaded. */
   onRenewed(listener: () => void): void {
     this.#listeners.push(listener)
   }
 
-  /** Looks at the files from now on. @returns ends that */
+  /** Starts polling the files for changes. Returns a function that stops the polling. */
   watch(logger: Logger, everyMs = LOOK_MS): () => void {
     const reason = problemOf(this.#current)
     if (reason !== undefined)
@@ -71,14 +71,14 @@ export class Certificates implements RpcTls {
     return () => clearInterval(timer)
   }
 
-  /** Takes what the files hold now; what cannot be used changes nothing, and is told to the log. */
+  /** Reloads the files. If they are invalid, it logs a warning and keeps the current certificate. */
   look(logger: Logger): void {
     try {
       const texts = readAll(this.#files)
       if (JSON.stringify(texts) === JSON.stringify(this.texts)) return
       const next = load(this.#files, texts)
       const problem = problemOf(next)
-      // A certificate that works is never given up for one that does not. One that does not work is always replaced.
+      // A valid certificate is never replaced by one that peers would reject. An invalid one is always replaced.
       if (problem !== undefined && problemOf(this.#current) === undefined) throw new Error(problem)
       this.#current = next
       for (const listener of this.#listeners) listener()
@@ -91,7 +91,7 @@ export class Certificates implements RpcTls {
     } catch (error) {
       logger.warn(
         { file: this.#files.cert, reason: messageOf(error) },
-        'the files of the certificate cannot be used: the one before stays',
+        'cannot use the changed certificate files; keeping the previous certificate',
       )
     }
   }
@@ -110,7 +110,7 @@ const OF_PROCESS: CertificateSettings = {
   ca: 'SLUICE_TLS_CA_FILE',
 }
 
-/** The certificate that the settings name; `undefined` for none. */
+/** Loads the certificate that the settings name, or returns undefined if they name none. */
 export function readCertificates(
   reader: EnvReader,
   names: CertificateSettings = OF_PROCESS,
@@ -123,7 +123,7 @@ export function readCertificates(
   const takesPlain = reader.choice('SLUICE_TLS_OPTIONAL', ['false', 'true'], 'false') === 'true'
   if (cert === undefined && key === undefined && ca === undefined) return undefined
   if (cert === undefined || key === undefined) {
-    const use = ca === undefined ? 'go together' : `are needed beside ${names.ca ?? ''}`
+    const use = ca === undefined ? 'must be set together' : `are required with ${names.ca ?? ''}`
     reader.reject(`${names.cert} and ${names.key} ${use}`)
     return undefined
   }

@@ -3,14 +3,16 @@ import { ClusterSecrets, type RpcCredentials } from '@sluice/rpc'
 import { type Certificates, readCertificates } from './certificates.js'
 import type { EnvReader } from './env-reader.js'
 
-/** By what the processes of a cluster know each other, and the certificate that this one shows to clients too. */
+/**
+ * The credentials with which the processes of a cluster authenticate each other. Clients see the same TLS certificate.
+ */
 export interface Credentials extends RpcCredentials {
   readonly tls: Certificates | undefined
 }
 
 const SECRET_FILE = 'SLUICE_CLUSTER_SECRET_FILE'
 
-/** By what this process and the others of its cluster know each other, as the settings say. */
+/** Reads the cluster secret and the TLS certificate from the settings. */
 export function readCredentials(reader: EnvReader): Credentials {
   return { secrets: readSecrets(reader), tls: readCertificates(reader) }
 }
@@ -24,12 +26,12 @@ function readSecrets(reader: EnvReader): ClusterSecrets {
   )
   if (file === undefined) return written
   if (written !== ClusterSecrets.NONE)
-    reader.reject(`SLUICE_CLUSTER_SECRET and ${SECRET_FILE} exclude each other`)
+    reader.reject(`SLUICE_CLUSTER_SECRET and ${SECRET_FILE} are both set; set only one of them`)
   const parse = (): ClusterSecrets => ClusterSecrets.parse(readFileSync(file, 'utf8'))
   return reader.parse(SECRET_FILE, parse, ClusterSecrets.NONE)
 }
 
-/** Absolute path of the file that holds the cluster secret; `undefined` when the settings name none. */
+/** Returns the absolute path of the cluster secret file, or undefined if the settings name none. */
 export function secretFileOf(reader: EnvReader): string | undefined {
   return reader.string(SECRET_FILE, { fallback: '' }) === '' ? undefined : reader.path(SECRET_FILE)
 }

@@ -4,7 +4,7 @@ import { join, resolve } from 'node:path'
 import { messageOf } from '@sluice/foundation'
 import { SETTING_ALIASES } from './setting-aliases.js'
 
-/** Every mistake in the configuration, at once. */
+/** An invalid configuration. The message lists all of its errors. */
 export class ConfigError extends Error {
   override readonly name = 'ConfigError'
   readonly mistakes: readonly string[]
@@ -20,7 +20,10 @@ export interface HostPort {
   readonly port: number
 }
 
-/** Reads settings from the environment; gathers mistakes and tells them together. An empty variable is absent. */
+/**
+ * Reads settings from the environment, and collects the errors to report them together. An empty variable counts as
+ * unset.
+ */
 export class EnvReader {
   readonly #env: NodeJS.ProcessEnv
   readonly #mistakes: string[] = []
@@ -29,7 +32,7 @@ export class EnvReader {
     this.#env = env
   }
 
-  /** Text; required without a fallback. */
+  /** Reads a string. The setting is required unless it has a fallback. */
   string(name: string, options: { readonly fallback?: string } = {}): string {
     const text = this.#text(name)
     if (text !== undefined) return text
@@ -38,8 +41,9 @@ export class EnvReader {
   }
 
   /**
-   * Absolute path; required without a fallback. `~` and `$HOME` at its start are the home folder of the user, although no shell
-   * has replaced them. A folder that is really called `~` is used when it exists: earlier versions made one.
+   * Reads a path and makes it absolute. The setting is required unless it has a fallback. A leading `~` or `$HOME`
+   * expands to the user's home directory, unless the literal path exists: earlier versions created a directory called
+   * `~`.
    */
   path(name: string, options: { readonly fallback?: string } = {}): string {
     const text = this.string(name, options)
@@ -56,7 +60,7 @@ export class EnvReader {
     const text = this.#text(name)
     if (text === undefined && fallback !== undefined) return fallback
     if (text === undefined) return this.#mistake(`${name} is not set`, min)
-    // Digits of full width are what some keyboards type.
+    // Some keyboards type full-width digits.
     const digits = text.normalize('NFKC')
     const value = /^-?[0-9]+$/.test(digits) ? Number(digits) : Number.NaN
     if (!Number.isSafeInteger(value) || value < min || value > max)
@@ -71,7 +75,10 @@ export class EnvReader {
     return found ?? this.#mistake(`${name} must be one of ${choices.join(', ')}, not "${text}"`, fallback)
   }
 
-  /** Whatever `parse` makes of the text; what it throws is the mistake. Required without a fallback. */
+  /**
+   * Reads a setting with `parse`, whose exception becomes a configuration error. It is required unless it has a
+   * fallback.
+   */
   parse<T>(name: string, parse: (text: string) => T, fallback?: T): T {
     const text = this.#text(name)
     if (text === undefined) return fallback ?? this.#mistake(`${name} is not set`, undefined as T)
@@ -82,36 +89,36 @@ export class EnvReader {
     }
   }
 
-  /** Entries separated by commas, each as `parse` returns it; empty when the variable is not set. */
+  /** Reads a comma-separated list, and parses each entry. Returns an empty list if the variable is not set. */
   list<T>(name: string, parse: (entry: string) => T): readonly T[] {
     return this.parse(name, (text) => split(text).map(parse), [])
   }
 
-  /** `http://127.0.0.1:7101,http://127.0.0.1:7102`; at least one. */
+  /** Reads a comma-separated list of URLs, such as `http://127.0.0.1:7101,http://127.0.0.1:7102`. */
   urls(name: string, fallback?: readonly string[]): readonly string[] {
     return this.parse(
       name,
       (text) =>
         split(text).map((part) => {
           if (!URL.canParse(part) || !/^https?:$/.test(new URL(part).protocol))
-            throw new Error(`"${part}" is no http address`)
+            throw new Error(`"${part}" is not an HTTP or HTTPS URL`)
           return part
         }),
       fallback,
     )
   }
 
-  /** `127.0.0.1:7001,127.0.0.1:7002`; at least one. */
+  /** Reads a comma-separated list of addresses, such as `127.0.0.1:7001,127.0.0.1:7002`. */
   addresses(name: string, fallback?: readonly HostPort[]): readonly HostPort[] {
     return this.parse(name, (text) => split(text).map(toHostPort), fallback)
   }
 
-  /** A mistake that concerns several settings. */
+  /** Records a configuration error, such as a conflict between settings. */
   reject(mistake: string): void {
     this.#mistakes.push(mistake)
   }
 
-  /** @throws ConfigError with every mistake found */
+  /** @throws ConfigError with all recorded errors */
   finish(): void {
     if (this.#mistakes.length > 0) throw new ConfigError(this.#mistakes)
   }
@@ -142,7 +149,7 @@ export class EnvReader {
   }
 }
 
-/** The choice that a text means, in small or capital letters, or in those of full width that some keyboards type. */
+/** Finds the choice that matches a string, ignoring case and the full-width letters that some keyboards type. */
 export function findChoice<T extends string>(text: string, choices: readonly T[]): T | undefined {
   const written = text.normalize('NFKC').trim().toLowerCase()
   return choices.find((choice) => choice.toLowerCase() === written)

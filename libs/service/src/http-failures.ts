@@ -7,7 +7,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Logger } from 'pino'
 
 export interface FailureParts {
-  /** Named in every failure that names no other. */
+  /** The component named in error responses that do not name another one. */
   readonly component: Component
   readonly logger: Logger
   readonly bodyLimitBytes: number
@@ -16,15 +16,15 @@ export interface FailureParts {
 const JSON_TYPE = 'application/json; charset=utf-8'
 const PROBLEM_JSON = 'application/problem+json'
 
-/** An answer to a call that failed. */
+/** An HTTP error response. */
 export interface FailureAnswer {
   readonly status: number
   readonly contentType: string
-  /** JSON. */
+  /** The response body as JSON. */
   readonly body: string
 }
 
-/** The envelope, or problem details where the client asks for them. */
+/** Builds an error response: the standard envelope, or RFC 9457 problem details if the client asks for them. */
 export function failureAnswer(
   error: BrokerError,
   call: { readonly component: Component; readonly wantsProblem: boolean; readonly url: string },
@@ -65,11 +65,11 @@ interface FrameworkError {
   readonly statusCode?: unknown
 }
 
-/** By what logs name a call. */
+/** The ids that identify a request in the logs. */
 export interface LoggedIds {
-  /** As the client's answer names it. */
+  /** The request id that the client sees in the response. */
   readonly requestId: string
-  /** As brokers know it, where that is another id: see `CallIdentities` of the load balancer. */
+  /** The id that the brokers see, if it differs: see `CallIdentities` of the load balancer. */
   readonly callId?: string
 }
 
@@ -77,19 +77,25 @@ export function loggedIds(requestId: string, callId = requestId): LoggedIds {
   return callId === requestId ? { requestId } : { requestId, callId }
 }
 
-/** What a caller is told of an error: a typed one as it is, the framework's in our words, a bug without its details. */
+/**
+ * Converts any error into the BrokerError for the client. Fastify's errors are translated, and a bug's details are only
+ * logged.
+ */
 export function toFailure(
   error: unknown,
   ids: LoggedIds,
   { logger, bodyLimitBytes }: FailureParts,
 ): BrokerError {
   if (error instanceof BrokerError) {
-    if (PROBLEMS[error.code].status >= 500) logger.warn({ err: error, ...ids }, 'a call failed')
+    if (PROBLEMS[error.code].status >= 500) logger.warn({ err: error, ...ids }, 'a request failed')
     return error
   }
   const { code, statusCode } = error as FrameworkError
   if (code === 'FST_ERR_CTP_BODY_TOO_LARGE')
-    return new BrokerError('PAYLOAD_TOO_LARGE', `the body is over the limit of ${bodyLimitBytes} bytes`)
+    return new BrokerError(
+      'PAYLOAD_TOO_LARGE',
+      `the request body exceeds the limit of ${bodyLimitBytes} bytes`,
+    )
   if (code === 'FST_ERR_CTP_INVALID_MEDIA_TYPE') return notJson()
   if (typeof statusCode === 'number' && statusCode >= 400 && statusCode < 500)
     return new BrokerError(
@@ -97,13 +103,16 @@ export function toFailure(
       `${STATUS_CODES[statusCode] ?? 'bad request'}: ${messageOf(error)}`,
     )
   if (statusCode === 503) return new BrokerError('SHUTTING_DOWN', 'this process is stopping')
-  logger.error({ err: error, ...ids }, 'a call failed for a reason of our own')
+  logger.error({ err: error, ...ids }, 'a request failed with an internal error')
   return new BrokerError('INTERNAL', 'internal error; the log of this component has the details', {
     outcome: 'unknown',
   })
 }
 
-/** Answers what is not a whole HTTP request, which no route and no error handler ever sees, and ends the connection. */
+/**
+ * Responds to a malformed or incomplete HTTP request, which reaches no route or error handler, and closes the
+ * connection.
+ */
 export function failConnection(
   error: Error & { readonly code?: string | undefined },
   socket: Pick<Socket, 'writable' | 'end' | 'destroy'>,
@@ -127,10 +136,10 @@ export function failConnection(
 
 function connectionFailure(error: Error & { readonly code?: string | undefined }): BrokerError {
   if (error.code === 'HPE_HEADER_OVERFLOW')
-    return new BrokerError('HEADERS_TOO_LARGE', 'the headers of the request, with its path, are too large')
+    return new BrokerError('HEADERS_TOO_LARGE', 'the request headers, including the URL, are too large')
   if (error.code === 'ERR_HTTP_REQUEST_TIMEOUT')
-    return new BrokerError('REQUEST_TIMEOUT', 'the request did not arrive whole in time')
-  // Such bytes may follow a whole request, whose length was counted wrongly: that one may have taken effect.
+    return new BrokerError('REQUEST_TIMEOUT', 'timed out waiting for the rest of the request')
+  // These bytes may follow a complete request with a wrong Content-Length, and that request may have taken effect.
   return new BrokerError('INVALID_REQUEST', `this is not an HTTP request: ${error.message}`, {
     outcome: 'unknown',
   })

@@ -4,17 +4,18 @@ import { BrokerError } from '@sluice/domain'
 import type { RpcCredentials } from '@sluice/rpc'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 
-/** In the headers `www-authenticate` and `authorization`. */
+/** The authentication scheme in the `www-authenticate` and `authorization` headers. */
 const SCHEME = 'Sluice'
-/** Given out and not used yet. The oldest is forgotten first; its caller asks again. */
+/**
+ * The maximum number of issued, unused nonces. The oldest is evicted first, and its client has to request a new one.
+ */
 const NONCES_MAX = 10_000
 
 /**
- * Has a server answer only those who know the cluster secret or show a certificate of the cluster, health checks apart. A
- * caller without either gets a number that holds for one call, and repeats the call with a proof for that number, method and
- * path.
+ * Makes a server require the cluster secret or a cluster certificate for everything except health checks. A client with
+ * neither receives a single-use nonce, and retries with a proof of the secret for that nonce, method and path.
  *
- * @param admits callers whom something else lets in
+ * @param admits returns true for a request that is authorised by other means
  */
 export function requireProof(
   app: FastifyInstance,
@@ -45,7 +46,7 @@ export function requireProof(
       }
       void reply.header('www-authenticate', `${SCHEME} nonce="${newNonce(nonces)}"`)
       const message =
-        'this call takes the cluster secret: make it with the command sluice, where SLUICE_CLUSTER_SECRET or SLUICE_CLUSTER_SECRET_FILE is set'
+        'this request requires the cluster secret: send it with the sluice command, with SLUICE_CLUSTER_SECRET or SLUICE_CLUSTER_SECRET_FILE set'
       done(new BrokerError('CLUSTER_SECRET_REQUIRED', message, { outcome: 'no' }))
     }, done)
   })
@@ -66,10 +67,12 @@ function newNonce(nonces: Set<string>): string {
   return next
 }
 
-/** What `fetch` takes, with plain headers. */
+/** The options of `fetch`, with the headers as a plain object. */
 export type HttpCall = Omit<RequestInit, 'headers'> & { readonly headers?: Readonly<Record<string, string>> }
 
-/** `fetch` from a process of the cluster: over TLS where the cluster uses it, and with a proof for servers that ask for one. */
+/**
+ * A `fetch` between cluster processes. It uses TLS if the cluster does, and proves the cluster secret when challenged.
+ */
 export async function fetchWithProof(
   address: string,
   init: HttpCall,
@@ -86,7 +89,7 @@ export async function fetchWithProof(
   return fetch(url, { ...init, headers: { ...init.headers, authorization } })
 }
 
-/** Another process of the cluster shows the certificate that this one checks, and the other way round. */
+/** Returns the URL and the `fetch` to use, with mutual TLS if the cluster has a CA. */
 async function transportTo(
   address: string,
   tls: RpcCredentials['tls'],
@@ -97,7 +100,7 @@ async function transportTo(
   const dispatcher = new Agent({ connect: { secureContext: tls.context }, pipelining: 0 })
   return {
     url: address.replace(/^http:/, 'https:'),
-    // The fetch of Node takes no dispatcher of another version.
+    // Node's own fetch does not accept a dispatcher from another undici version.
     fetch: ((url: string, init: object) =>
       undiciFetch(url, { ...init, dispatcher })) as unknown as typeof fetch,
   }

@@ -17,48 +17,51 @@ import { serveMetrics } from './metrics/serve-metrics.js'
 import type { Tracing } from './tracing/tracing.js'
 
 export interface HttpServiceOptions {
-  /** Named in every failure that names no other. */
+  /** The component named in error responses that do not name another one. */
   readonly component: Component
   readonly logger: Logger
   readonly bodyLimitBytes: number
-  /** Answered at `/metrics`. */
+  /** The metrics that `/metrics` serves. */
   readonly metrics: Metrics
-  /** Absent: calls are not traced. */
+  /** If absent, requests are not traced. */
   readonly tracing?: Tracing | undefined
-  /** True, or why this process cannot serve yet. @throws BrokerError SHUTTING_DOWN when it stops */
+  /** Returns true, or the reason why this process is not ready. @throws BrokerError SHUTTING_DOWN during shutdown */
   readonly ready: (request: FastifyRequest) => true | string | Promise<true | string>
 }
 
-/** How long a whole request may take to arrive, milliseconds. */
+/** The timeout for receiving a complete request, in milliseconds. */
 const REQUEST_TIMEOUT_MS = 300_000
 
-/** Longer than any name in a path, also when each of its characters is escaped. */
+/** Enough for any name in a path, even if every character is percent-encoded. */
 const PATH_PARAMETER_CHARACTERS_MAX = 1000
 
 /**
- * Schemas only describe; the parsers of the contracts check, and name a field as the client spelt it. Without these Fastify
- * would load its schema compilers, which the package leaves out (`scripts/bundle.js`).
+ * Route schemas only document the API. The parsers in `libs/contracts` validate requests, and name a field as the
+ * client spelt it. Without these no-op compilers, Fastify would load its own, which the package omits
+ * (`scripts/bundle.js`).
  */
 const NO_COMPILERS = {
   buildValidator: () => () => () => true,
   buildSerializer: () => () => JSON.stringify,
 } as unknown as NonNullable<NonNullable<FastifyServerOptions['schemaController']>['compilersFactory']>
 
-/** A Fastify server with the failures, the body rules, the health paths and the metrics that all processes share. */
+/**
+ * Creates a Fastify server with the error handling, body parsing, health checks and metrics that all processes share.
+ */
 export function createHttpService(options: HttpServiceOptions): FastifyInstance {
   const { component, logger } = options
   const app = Fastify({
     loggerInstance: logger,
     logController: new LogController({ disableRequestLogging: true }),
     bodyLimit: options.bodyLimitBytes,
-    // Logs of all processes name a call by the same id.
+    // All processes log a request under the same id.
     genReqId: ({ headers }) => readCallFacts(headers).logId ?? randomBytes(16).toString('hex'),
     forceCloseConnections: 'idle',
-    // What arrives while the server closes is refused as everything else is: see below.
+    // `refuseWhileClosing` rejects requests during shutdown, with the standard error format.
     return503OnClosing: false,
     requestTimeout: REQUEST_TIMEOUT_MS,
     routerOptions: { ignoreTrailingSlash: true, maxParamLength: PATH_PARAMETER_CHARACTERS_MAX },
-    // A path that cannot be decoded, or a part of one that is too long, reaches no route.
+    // Handles a path that cannot be decoded or has an overlong segment, which reaches no route.
     frameworkErrors: (error, request, reply) => {
       void fail(toFailure(error, idsOf(request), options), request, reply, component)
     },
@@ -86,17 +89,17 @@ export function createHttpService(options: HttpServiceOptions): FastifyInstance 
   return app
 }
 
-/** Responds with 404 or 405 before the body is read: no key is asked for on a route that does not exist. */
+/** Responds with 404 or 405 before the body is read, because a route that does not exist requires no access key. */
 function rejectUnknownRoutes(app: FastifyInstance, component: Component): void {
   const reject = (request: FastifyRequest, reply: FastifyReply): void => {
     const allow = allowedMethods(app, request).join(', ')
     if (allow !== '') void reply.header('allow', allow)
     const error =
       allow === ''
-        ? new BrokerError('ROUTE_NOT_FOUND', `there is nothing at ${pathOf(request)}`)
+        ? new BrokerError('ROUTE_NOT_FOUND', `there is no route ${pathOf(request)}`)
         : new BrokerError(
             'METHOD_NOT_ALLOWED',
-            `${request.method} is not for ${pathOf(request)}; ${allow} is`,
+            `${request.method} is not allowed for ${pathOf(request)}; use ${allow}`,
           )
     void fail(error, request, reply, component)
   }
@@ -108,12 +111,12 @@ function rejectUnknownRoutes(app: FastifyInstance, component: Component): void {
 }
 
 const REAP_MS = 20
-/** A client that has just connected gets this long to send its request, and be told that the process is stopping. */
+/** How long a newly connected client has to send its request during shutdown, and so to receive SHUTTING_DOWN. */
 const SILENT_GRACE_MS = 500
 
 /**
- * Closes connections that would hold up the closing of the server: those that fall idle meanwhile, and those that never sent
- * a request, as browsers and connection pools open them in advance. Node does not count the latter as idle.
+ * Closes connections that would delay shutdown: those that become idle, and those that never sent a request, which
+ * browsers and connection pools open in advance. Node does not count the latter as idle.
  */
 function closeIdleConnections(app: FastifyInstance): void {
   const sockets = new Set<Socket>()
@@ -134,7 +137,7 @@ function closeIdleConnections(app: FastifyInstance): void {
   })
 }
 
-/** On a connection that is kept alive a call may come when the process stops already: it has done nothing then. */
+/** Rejects requests that arrive on keep-alive connections during shutdown. Such a request has no effect. */
 function refuseWhileClosing(app: FastifyInstance, component: Component): void {
   let isClosing = false
   app.addHook('preClose', (done) => {
@@ -153,7 +156,7 @@ function refuseWhileClosing(app: FastifyInstance, component: Component): void {
 /** Routes that need no key take no fields either. Some clients send `{}` with every request. */
 const OPEN_BODY_BYTES_MAX = 1024
 
-/** JSON only; a body that is none is MALFORMED_JSON, an empty one is no body. */
+/** Accepts only JSON bodies. Invalid JSON is MALFORMED_JSON, and an empty body counts as absent. */
 function parseBodies(app: FastifyInstance): void {
   app.addHook('onRoute', (route) => {
     if (OPEN_PATHS.has(route.url)) route.bodyLimit = OPEN_BODY_BYTES_MAX

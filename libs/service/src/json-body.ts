@@ -4,14 +4,14 @@ import { messageOf } from '@sluice/foundation'
 import { parse } from 'secure-json-parse'
 import { checkJsonStructure } from './json-structure.js'
 
-/** The headers of a request that say how its body is written. */
+/** The request headers that describe the encoding of the body. */
 export interface BodyHeaders {
   readonly 'content-type'?: string | undefined
   readonly 'content-encoding'?: string | undefined
 }
 
 /**
- * What a JSON body says; `undefined` when it is empty.
+ * Parses a JSON request body. Returns undefined for an empty body.
  * @throws BrokerError MALFORMED_JSON, UNSUPPORTED_MEDIA_TYPE, INVALID_REQUEST
  */
 export function parseJsonBody(bytes: Buffer, headers: BodyHeaders): unknown {
@@ -35,8 +35,8 @@ const CHARSET = /;\s*charset\s*=\s*"?([^\s";]+)/i
 const UTF_8 = /^utf-?8$/i
 
 /**
- * The text of a JSON body, exactly as the client wrote it. Nothing is guessed or replaced: what is not UTF-8 is refused,
- * because two different keys could become one.
+ * Decodes a JSON body exactly as the client wrote it. Invalid UTF-8 is rejected instead of replaced, because
+ * replacement could make two different keys equal.
  * @throws BrokerError MALFORMED_JSON, UNSUPPORTED_MEDIA_TYPE
  */
 function jsonText(bytes: Buffer, headers: BodyHeaders): string {
@@ -44,12 +44,12 @@ function jsonText(bytes: Buffer, headers: BodyHeaders): string {
   if (encoding !== undefined && encoding.toLowerCase() !== 'identity')
     throw new BrokerError(
       'UNSUPPORTED_MEDIA_TYPE',
-      `a body with content-encoding ${encoding} is not taken here`,
+      `content-encoding ${encoding} is not supported; send the body uncompressed`,
     )
   const charset = CHARSET.exec(headers['content-type'] ?? '')?.[1]
-  // ASCII is the same in other charsets, except in those that write a zero beside each letter.
+  // ASCII text is the same in other charsets, except in UTF-16 and UTF-32, which add zero bytes.
   if (charset !== undefined && !UTF_8.test(charset) && (!isAscii(bytes) || bytes.includes(0)))
-    throw new BrokerError('UNSUPPORTED_MEDIA_TYPE', `the body is in ${charset}; JSON is sent in UTF-8`)
+    throw new BrokerError('UNSUPPORTED_MEDIA_TYPE', `the body is in ${charset}; send JSON in UTF-8`)
   // ASCII needs no decoding.
   if (isAscii(bytes)) return bytes.toString('latin1')
   if (!isUtf8(bytes))
@@ -60,36 +60,39 @@ function jsonText(bytes: Buffer, headers: BodyHeaders): string {
   return bytes.toString('utf8')
 }
 
-/** The escape of a half, or of both halves, of a character beyond U+FFFF; or the same letters behind an escaped backslash. */
+/**
+ * Matches the escape of a UTF-16 surrogate, whether paired or not. It also matches the same letters after an escaped
+ * backslash.
+ */
 const HALF_ESCAPE = /\\u[dD][89a-fA-F]/
 
 /**
- * Refuses half a character, such as text that was cut in the middle of an emoji. JSON can say it, UTF-8 cannot: it would be
- * stored as another character.
- * @param text what `body` was parsed from
+ * Rejects lone surrogates, as in a string that was cut in the middle of an emoji. JSON can express them but UTF-8
+ * cannot, so they would be stored as a different character.
+ * @param text the JSON from which `body` was parsed
  * @throws BrokerError INVALID_REQUEST with the field
  */
 function refuseHalfCharacters(text: string, body: unknown): void {
-  // Most bodies have no escape of any character, which `includes` finds out much faster.
+  // Most bodies contain no Unicode escape, which `includes` detects much faster than the regular expression.
   if (!text.includes('\\u') || !HALF_ESCAPE.test(text)) return
   const place = halfCharacterIn(body)
   if (place === undefined) return
   const field = pathOf(place)
   throw new BrokerError(
     'INVALID_REQUEST',
-    `${field === '' ? 'the body' : field} has half a character, such as text that was cut in the middle of an emoji`,
+    `${field === '' ? 'the body' : field} contains a lone surrogate, as in a string that was cut in the middle of an emoji`,
     field === '' ? {} : { field },
   )
 }
 
-/** A value in the body, with the way to it. */
+/** A value in the body, with the path to it. */
 interface Place {
   readonly value: unknown
   readonly name: string
   readonly parent: Place | undefined
 }
 
-/** Finds the first string with half a character. */
+/** Finds the first string or property name with a lone surrogate. */
 function halfCharacterIn(body: unknown): Place | undefined {
   const places: Place[] = [{ value: body, name: '', parent: undefined }]
   for (let place = places.pop(); place !== undefined; place = places.pop()) {
@@ -104,7 +107,7 @@ function halfCharacterIn(body: unknown): Place | undefined {
 
 const PATH_CHARACTERS_MAX = 200
 
-/** Such as `messages[3].key`. */
+/** Formats the path to a value, such as `messages[3].key`. */
 function pathOf(place: Place): string {
   const parts: string[] = []
   for (let { name, parent } = place; parent !== undefined; { name, parent } = parent)

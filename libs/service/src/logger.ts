@@ -3,7 +3,10 @@ import { type EnvReader, findChoice } from './env-reader.js'
 
 const LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal'] as const
 
-/** JSON lines, by default on standard output. An unknown level means `info`; `checkLogLevel` refuses it. */
+/**
+ * Creates a logger of JSON lines, by default on standard output. An unknown level means `info`; `checkLogLevel` rejects
+ * it.
+ */
 export function createLogger(options: {
   readonly component: string
   readonly level: string
@@ -16,7 +19,10 @@ export function createLogger(options: {
   )
 }
 
-/** The logger is there before the configuration is read, whose mistakes it tells. An unknown level is one of them. */
+/**
+ * Validates SLUICE_LOG_LEVEL. The logger cannot do so, because it has to exist before configuration errors are
+ * reported.
+ */
 export function checkLogLevel(reader: EnvReader): void {
   reader.choice('SLUICE_LOG_LEVEL', LEVELS, 'info')
 }

@@ -4,11 +4,11 @@ import type { Logger } from 'pino'
 import { type BrowserSettings, readBrowserSettings } from './browser-settings.js'
 import type { EnvReader } from './env-reader.js'
 
-/** What the settings say about requests from other machines and from web pages. */
+/** The settings that govern requests from other machines and from web pages. */
 export interface PublicAccess {
-  /** `SLUICE_ACCESS=open`: whoever reaches the process may use it. */
+  /** `SLUICE_ACCESS=open`: any client that can reach the process may use it. */
   readonly isOpen: boolean
-  /** Clients need a key. */
+  /** Whether an admin key is configured, so that clients need an access key. */
   readonly hasClientKey: boolean
   readonly browsers: BrowserSettings
 }
@@ -22,11 +22,16 @@ export function readPublicAccess(reader: EnvReader): PublicAccess {
   }
 }
 
-/** Of a cluster: its clients need keys; a version without keys made it; everybody who reaches it may use it. */
+/**
+ * How a cluster is protected. `guarded`: clients need keys. `older`: a version without keys created it. `open`: no
+ * keys.
+ */
 export const OPENNESS = ['guarded', 'older', 'open'] as const
 export type Openness = (typeof OPENNESS)[number]
 
-/** A process may not listen where it was told to: whoever is there could use it. */
+/**
+ * A process may not listen on its configured address, because any client on that network could use it without a key.
+ */
 export class PublicAccessError extends Error {
   override readonly name = 'PublicAccessError'
 }
@@ -35,37 +40,37 @@ const LOOPBACK = new BlockList()
 LOOPBACK.addSubnet('127.0.0.0', 8, 'ipv4')
 LOOPBACK.addAddress('::1', 'ipv6')
 
-/** True when other machines may reach what listens there. */
+/** Returns whether other machines can reach a server that listens on this host. */
 export async function isPublicHost(host: string): Promise<boolean> {
   try {
     const found = await lookup(host.replace(/^\[(.+)\]$/, '$1'), { all: true })
     return found.some(({ address }) => !LOOPBACK.check(address, isIPv6(address) ? 'ipv6' : 'ipv4'))
   } catch {
-    // Nothing can listen there either, and that failure says more.
+    // Listening on the host will fail too, with a more useful error.
     return false
   }
 }
 
 const CLIENT_REMEDY =
-  'set a first key for clients (SLUICE_ADMIN_KEY or SLUICE_ADMIN_KEY_FILE), or SLUICE_ACCESS=open where the network is trusted'
+  'set an admin key (SLUICE_ADMIN_KEY or SLUICE_ADMIN_KEY_FILE), or SLUICE_ACCESS=open if the network is trusted'
 
-/** Why a process for clients may not listen there; `undefined` when it may. */
+/** Returns why a client-facing process may not listen on this host, or undefined if it may. */
 export async function openAddressProblem(
   setting: string,
   host: string,
   { isOpen, hasClientKey }: PublicAccess,
 ): Promise<string | undefined> {
   if (isOpen || hasClientKey || !(await isPublicHost(host))) return undefined
-  return `other machines reach ${setting}=${host}, and clients need no key: ${CLIENT_REMEDY}`
+  return `${setting}=${host} is reachable from other machines, and clients need no key: ${CLIENT_REMEDY}`
 }
 
 /**
- * Finds out whether a process without a disk may be open to other machines. A cluster that ran with a version without keys goes
- * on as it was, with a warning. Until a cluster is reached, there is nothing that the process could give away.
+ * Decides whether a stateless process may stay reachable from other machines. A cluster that was created by a version
+ * without access keys keeps running, with a warning. Until it reaches a cluster, the process has nothing to expose.
  *
- * @param problem of `openAddressProblem`
+ * @param problem the result of `openAddressProblem`
  * @param askCluster rejects only when the process stops
- * @returns the reason to end, once it is known; never resolves when there is none
+ * @returns the error with which the process must exit. The promise never resolves if there is none.
  */
 export async function reasonToEnd(
   problem: string | undefined,
@@ -77,9 +82,9 @@ export async function reasonToEnd(
       const openness = await askCluster()
       if (openness === 'open') return new PublicAccessError(problem)
       if (openness === 'older')
-        logger.warn(`${problem}. This cluster was made by an earlier version and goes on as it was`)
+        logger.warn(`${problem}. This cluster was created by an earlier version, so it stays open`)
     } catch {
-      // The process stops.
+      // The process is stopping.
     }
   return new Promise(() => undefined)
 }

@@ -9,15 +9,18 @@ import type { Metrics } from './metrics/metrics.js'
 import { tracedRelay } from './tracing/traced-relay.js'
 import type { Tracing } from './tracing/tracing.js'
 
-/** The answer to a call that succeeded. */
+/** The response to a successful relayed request. */
 export interface RelayedSuccess {
-  /** A JSON text. */
+  /** The response body as JSON. */
   readonly body: Uint8Array
-  /** For the manager, should the client not get the answer. */
+  /** Opaque data that is returned to the manager if the response does not reach the client. */
   readonly receipt?: Uint8Array
 }
 
-/** Carries out a call; `input` is its JSON body, else its query. What it throws is answered as over HTTP. */
+/**
+ * Handles a relayed request. `input` is its JSON body, or else its query. An exception becomes an error response as
+ * over HTTP.
+ */
 export type RelayedRoute = (
   input: unknown,
   call: RelayedCall,
@@ -30,12 +33,12 @@ const NO_RECEIPT = new Uint8Array(0)
 export type Authorize = (input: unknown) => void
 
 /**
- * Authenticates a request before its body is parsed, and throws to reject it. The response has the headers that this adds to
- * `answerHeaders`, names and values in turn, whatever its outcome.
+ * Authenticates a request before its body is parsed, and throws to reject it. It may append alternating header names
+ * and values to the array, which the response carries whatever its outcome.
  */
 type Admit = (call: RelayedCall, answerHeaders: string[]) => Authorize | Promise<Authorize>
 
-/** Answers relayed calls exactly as the HTTP service answers the same calls. */
+/** Serves relayed requests with exactly the responses that the HTTP server would send. */
 export function relayedCalls(
   routes: ReadonlyMap<string, RelayedRoute>,
   parts: FailureParts & { readonly metrics: Metrics; readonly tracing?: Tracing | undefined },
@@ -48,7 +51,7 @@ export function relayedCalls(
     try {
       const route = routes.get(call.path)
       if (route === undefined)
-        throw new BrokerError('ROUTE_NOT_FOUND', `there is nothing at ${call.path}`, { outcome: 'no' })
+        throw new BrokerError('ROUTE_NOT_FOUND', `there is no route ${call.path}`, { outcome: 'no' })
       const admitted = admit(call, headers)
       const authorize = admitted instanceof Promise ? await admitted : admitted
       const input = inputOf(call)
@@ -57,7 +60,7 @@ export function relayedCalls(
       counts.answered(200, secondsSince(startedMs))
       return { status: 200, isProblem: false, headers, receipt, body }
     } catch (error) {
-      // Nobody reads why a call ended whose client has left.
+      // The client has disconnected, so the error is neither logged nor counted as a failure.
       if (caller.gone && error instanceof BrokerError) {
         counts.abandoned.observe(secondsSince(startedMs))
         return failed(error, call, headers, parts)

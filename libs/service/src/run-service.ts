@@ -4,8 +4,8 @@ import { logStartFailure, type Service, type StartService } from './service.js'
 const STOP_DEADLINE_MS = 10_000
 
 /**
- * Runs a process: starts the service, stops it on SIGTERM, SIGINT or when the parent is gone, and ends
- * with 0 when that went well. A start that fails, or an error nobody handled, ends it with 1.
+ * Runs a service as a process. It stops the service on SIGTERM or SIGINT, or when the parent process exits, and then
+ * exits with status 0. A failed start or stop, or an unhandled error, exits with status 1.
  */
 export async function runService(component: string, start: StartService): Promise<void> {
   const { env } = process
@@ -23,7 +23,7 @@ export async function runService(component: string, start: StartService): Promis
     logger.info({ why }, 'stopping')
     starting.abort(new Error(`stopped by ${why}`))
     const deadline = setTimeout(() => {
-      logger.error({ deadlineMs: STOP_DEADLINE_MS }, 'stopping took too long')
+      logger.error({ deadlineMs: STOP_DEADLINE_MS }, 'shutdown timed out')
       end(1)
     }, STOP_DEADLINE_MS)
     deadline.unref()
@@ -31,7 +31,7 @@ export async function runService(component: string, start: StartService): Promis
     service.stop().then(
       () => end(0),
       (err: unknown) => {
-        logger.error({ err }, 'stopping failed')
+        logger.error({ err }, 'shutdown failed')
         end(1)
       },
     )
@@ -39,14 +39,14 @@ export async function runService(component: string, start: StartService): Promis
   process.once('SIGTERM', () => stop('SIGTERM'))
   process.once('SIGINT', () => stop('SIGINT'))
   process.once('disconnect', () => stop('the end of its parent'))
-  // The parent may have gone before this was loaded. A process that never had one lacks the property.
+  // The parent may have exited before this module was loaded. A process without an IPC channel lacks the property.
   if ('connected' in process && !process.connected) stop('the end of its parent')
   process.on('uncaughtException', (err) => {
-    logger.fatal({ err }, 'an error nobody handled')
+    logger.fatal({ err }, 'uncaught exception')
     end(1)
   })
   process.on('unhandledRejection', (err) => {
-    logger.fatal({ err }, 'a rejection nobody handled')
+    logger.fatal({ err }, 'unhandled promise rejection')
     end(1)
   })
   try {
@@ -57,10 +57,10 @@ export async function runService(component: string, start: StartService): Promis
     end(1)
   }
   void service?.failed?.then((err) => {
-    logger.fatal({ err }, `cannot go on: ${err.message}`)
+    logger.fatal({ err }, `cannot continue: ${err.message}`)
     end(1)
   })
-  // A signal that came while it started.
+  // A stop signal arrived during startup.
   if (state.stopping)
     await service?.stop().then(
       () => end(0),

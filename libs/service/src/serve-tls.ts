@@ -7,12 +7,12 @@ import type { Certificates } from './certificates.js'
 
 /** First byte of a TLS connection: a handshake record. */
 const HANDSHAKE = 22
-/** A connection that has not begun properly by then is closed. Milliseconds. */
+/** The timeout for a connection's first byte, and for its TLS handshake, in milliseconds. */
 const BEGIN_MS = 5000
 
 /**
- * Has a service speak TLS with a certificate, and follow its files until it closes. Without a certificate nothing changes.
- * @param options.asksForCertificate callers may show one of the cluster; who does not is served as a client
+ * Enables TLS on a service, and reloads the certificate until the service closes. Does nothing without a certificate.
+ * @param options.asksForCertificate peers may present a cluster certificate; those without one are served as clients
  */
 export function secureService(
   app: FastifyInstance,
@@ -25,16 +25,16 @@ export function secureService(
   const stopWatching = certificates.watch(logger)
   app.addHook('preClose', (done) => {
     stopWatching()
-    // The server would wait for them.
+    // The server would wait for these connections before it closes.
     for (const socket of beginning.values()) socket.destroy()
     done()
   })
 }
 
 /**
- * Has an HTTP server speak TLS. Connections without it are taken from this machine, for health checks and `sluice start`; from
- * elsewhere only while a cluster changes over.
- * @returns the connections that no request can come on yet, by the address of the caller
+ * Enables TLS on an HTTP server. Plaintext connections are accepted from this machine, for health checks and `sluice
+ * start`, and from other machines only while a cluster migrates to TLS.
+ * @returns the connections that have not completed their handshake, by remote address
  */
 function serveTls(
   server: Server,
@@ -54,7 +54,7 @@ function serveTls(
   const plain = new WeakSet<Socket>()
   server.removeAllListeners('connection')
   server.on('connection', (socket: Socket) => {
-    // The load balancer hands connections back whose upgrade it declines.
+    // The load balancer re-emits a connection after it has declined a protocol upgrade.
     if (socket instanceof TLSSocket || plain.has(socket)) serve(socket)
     else {
       const caller = callerOf(socket)
@@ -104,7 +104,7 @@ function isOfThisMachine({ remoteAddress, localAddress }: Socket): boolean {
 }
 
 function refuse(socket: Socket): void {
-  const message = 'this port speaks TLS: its address begins with https://'
+  const message = 'this port requires TLS: use an address that begins with https://'
   const body = JSON.stringify({ status: 'failure', code: 'INVALID_REQUEST', message, outcome: 'no' })
   socket.on('error', () => undefined)
   socket.end(

@@ -3,21 +3,21 @@ import type { Logger } from 'pino'
 import { ConfigError } from './env-reader.js'
 
 export interface Service {
-  /** Rejects new work, drains, closes. May be called twice. */
+  /** Rejects new requests, finishes those in flight, and closes all resources. It may be called more than once. */
   stop(): Promise<void>
-  /** Resolves with the reason when the service finds that it must not continue. */
+  /** Resolves with the error when the service has failed and must be stopped. */
   readonly failed?: Promise<Error>
 }
 
 interface ServiceContext {
-  /** The settings, named as environment variables. */
+  /** The settings, as environment variables. */
   readonly env: NodeJS.ProcessEnv
   readonly logger: Logger
   /** Cancels the start. */
   readonly signal: AbortSignal
 }
 
-/** Starts a broker, a manager or a load balancer: in a process of its own, or beside the others. */
+/** Starts a broker, a manager or a load balancer, either in its own process or in one shared with the others. */
 export type StartService = (context: ServiceContext) => Promise<Service>
 
 export function logStartFailure(logger: Logger, err: unknown): void {

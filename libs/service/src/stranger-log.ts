@@ -1,10 +1,10 @@
 import type { RpcPeer } from '@sluice/rpc'
 import type { Logger } from 'pino'
 
-/** A process that is refused tries again every second. Milliseconds. */
+/** The minimum interval between warnings, in milliseconds. A rejected process reconnects every second. */
 const PAUSE_MS = 60_000
 
-/** Tells the log of callers that do not know the cluster secret, at most once a minute. */
+/** Returns a function that logs peers without the cluster secret, at most once a minute. */
 export function strangerLog(logger: Logger): (peer: RpcPeer) => void {
   let count = 0
   let toldAt = -Infinity
@@ -15,7 +15,7 @@ export function strangerLog(logger: Logger): (peer: RpcPeer) => void {
     toldAt = now
     logger.warn(
       { caller: nodeId, remoteAddress, build, refused: count },
-      'refused a process that does not know the cluster secret',
+      'rejected a process that does not know the cluster secret',
     )
   }
 }

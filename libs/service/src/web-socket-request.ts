@@ -1,7 +1,7 @@
 import { type IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 
-/** Answers a request for another protocol as any other request is answered. The connection ends with the answer. */
+/** Creates an ordinary HTTP response for a protocol upgrade request. The connection closes after the response. */
 export function responseOn(request: IncomingMessage, socket: Socket): ServerResponse {
   const response = new ServerResponse(request)
   response.shouldKeepAlive = false

@@ -35,7 +35,7 @@ function errorOf(clock: { now(): number }, offMs: number): number {
 
 test.each([2000, -2000])('a clock that is off by %i ms is corrected to within 20 ms', async (offMs) => {
   const { clock, report } = await follow(offMs)
-  // No answer says more about a clock than half of its way: on a busy machine that may be long.
+  // A sample is only accurate to half its round-trip time, which may be long on a busy machine.
   const errorMsMax = Math.max(20, report.roundTripMs! / 2 + 1)
   expect(errorOf(clock, offMs)).toBeLessThanOrEqual(errorMsMax)
   expect(report).toMatchObject({ isCompared: true, failure: null, lastSuccess: expect.any(Number) })

@@ -96,7 +96,7 @@ describe('settings', () => {
       'B must be an integer from 1 to 9, not "10"',
       'C must be an integer from 1 to 9, not "1.5"',
       'D must be one of info, not "loud"',
-      'E: "ftp://x" is no http address',
+      'E: "ftp://x" is not an HTTP or HTTPS URL',
       'F: "h:99999" is not host:port',
       'A and B exclude each other',
     ])

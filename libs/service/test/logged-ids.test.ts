@@ -37,7 +37,7 @@ test.each([
   app.get('/fails', fail)
   await app.inject({ url: '/fails', headers })
   await app.close()
-  expect(lines).toEqual([expect.objectContaining({ msg: 'a call failed', ...ids })])
+  expect(lines).toEqual([expect.objectContaining({ msg: 'a request failed', ...ids })])
   expect('callId' in lines[0]!).toBe('callId' in ids)
 })
 
@@ -66,6 +66,6 @@ test.each([
     authorization: '',
   }
   await handle(call, { gone: false, onGone: () => undefined })
-  expect(lines).toEqual([expect.objectContaining({ msg: 'a call failed', ...ids })])
+  expect(lines).toEqual([expect.objectContaining({ msg: 'a request failed', ...ids })])
   expect('callId' in lines[0]!).toBe('callId' in ids)
 })

@@ -20,18 +20,18 @@ async function stub(offMs: number, change?: (answer: Buffer) => void) {
 
 test('a server says how far this clock is off', async () => {
   const { offsetMs, roundTripMs } = await askTime(await stub(-1500), options)
-  // No answer says more about a clock than half of its way. Both clocks count in whole milliseconds.
+  // A sample is only accurate to half its round-trip time. Both clocks count in whole milliseconds.
   expect(Math.abs(offsetMs + 1500)).toBeLessThanOrEqual(roundTripMs / 2 + 20)
 })
 
 test.each([
-  ['another mode', (answer: Buffer) => (answer[0] = 0x23), 'did not answer as a server'],
-  ['no synchronisation', (answer: Buffer) => (answer[0] = 0xe4), 'does not know the time itself'],
-  ['a stratum that is too high', (answer: Buffer) => (answer[1] = 16), 'does not know the time itself'],
+  ['another mode', (answer: Buffer) => (answer[0] = 0x23), 'did not respond as an NTP server'],
+  ['no synchronisation', (answer: Buffer) => (answer[0] = 0xe4), 'is not synchronised'],
+  ['a stratum that is too high', (answer: Buffer) => (answer[1] = 16), 'is not synchronised'],
   [
     'a request to stop',
     (answer: Buffer) => answer.fill(0, 1, 2).write('RATE', 12),
-    'refuses to answer: RATE',
+    'rejected the query: RATE',
   ],
 ])('an answer with %s is no time', async (_what, change, message) => {
   const server = await stub(0, (answer) => void change(answer))
@@ -45,7 +45,7 @@ test('the answer to another request is not taken', async () => {
   const server = await stub(0, (answer) => void answer.fill(7, 24, 32))
   await expect(askTime(server, { ...options, timeoutMs: 300 })).rejects.toMatchObject({
     name: 'NtpError',
-    message: `127.0.0.1:${server.port} did not answer in 300 ms`,
+    message: `127.0.0.1:${server.port} did not respond within 300 ms`,
   })
 })
 

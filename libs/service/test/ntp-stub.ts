@@ -11,7 +11,7 @@ export interface StubServer {
 
 /**
  * @param off by how much, in milliseconds, at each time that it is asked
- * @param change makes something else of a good answer
+ * @param change modifies the valid response before it is sent
  */
 export async function startNtpStub(
   off: number | (() => number),

@@ -2,14 +2,14 @@ import { once } from 'node:events'
 import http from 'node:http'
 
 export interface ServerEvent {
-  /** `message` unless the server names it. */
+  /** The event type, `message` by default. */
   readonly event: string
   readonly data: string
-  /** Of this event or of an earlier one. */
+  /** The id of this event, or of the last event that had one. */
   readonly id: string
 }
 
-/** A client of server-sent events that hands them out one after the other. */
+/** A Server-Sent Events client that returns the events one at a time. */
 export class EventStream {
   readonly status: number
   readonly headers: http.IncomingHttpHeaders
@@ -35,7 +35,7 @@ export class EventStream {
     return new EventStream(response)
   }
 
-  /** `undefined` when the stream has ended, however it ended. */
+  /** Returns the next event, or undefined when the stream has ended or failed. */
   async next(): Promise<ServerEvent | undefined> {
     for (;;) {
       const { value, done } = (await this.#blocks.next()) as IteratorResult<string, undefined>
@@ -52,7 +52,7 @@ export class EventStream {
     }
   }
 
-  /** So many messages, as the JSON that they are. Other events are passed over. */
+  /** Returns the parsed JSON of the next `count` events of type `message`. Other events are skipped. */
   async messages(count: number): Promise<Record<string, unknown>[]> {
     const found: Record<string, unknown>[] = []
     while (found.length < count) {
@@ -77,7 +77,7 @@ async function* blocksOf(response: http.IncomingMessage): AsyncGenerator<string,
       yield* blocks
     }
   } catch {
-    // The connection broke off.
+    // A broken connection ends the stream.
   }
   return undefined
 }

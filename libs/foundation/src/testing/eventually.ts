@@ -1,6 +1,6 @@
 import { messageOf } from '../errors.js'
 
-/** Awaits a condition with a limit: calls `probe` until it returns without throwing, and gives its value. */
+/** Polls `probe` until it returns without throwing, and returns its value. Throws after `limitMs`. */
 export async function eventually<T>(probe: () => T | Promise<T>, limitMs = 10_000): Promise<T> {
   const end = performance.now() + limitMs
   for (;;) {

@@ -1,6 +1,6 @@
 import type { Clock } from '../clock.js'
 
-/** A clock that stands still until it is moved. */
+/** A clock that moves only when `advance` is called. */
 export class ManualClock implements Clock {
   #now: number
 

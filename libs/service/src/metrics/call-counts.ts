@@ -3,23 +3,23 @@ import type { ErrorCode } from '@sluice/domain'
 import { Histogram, LATENCY_BOUNDS } from './histogram.js'
 import type { Labels } from './series.js'
 
-/** Of calls that are no operation of the API, such as those between processes. */
+/** The operation label of requests outside the public API, such as those between processes. */
 const OTHER = 'other'
-/** Of consume calls that wait for messages, and answer late on purpose. */
+/** The operation label of long-polling consume requests, whose duration is not latency. */
 const WAITING = 'waitForMessages'
 
-/** The calls of one operation, with their durations in seconds. */
+/** The request durations of one operation by outcome, in seconds. */
 export class OperationCalls {
   readonly success = new Histogram(LATENCY_BOUNDS)
-  /** The client is to change something: HTTP errors from 400 on. */
+  /** Requests that ended with a client error (HTTP 4xx). */
   readonly refused = new Histogram(LATENCY_BOUNDS)
-  /** The cluster could not do it: HTTP errors from 500 on. */
+  /** Requests that ended with a server error (HTTP 5xx). */
   readonly failed = new Histogram(LATENCY_BOUNDS)
-  /** The client left before it had its answer. */
+  /** Requests whose client disconnected before the response. */
   readonly abandoned = new Histogram(LATENCY_BOUNDS)
   readonly #failures = new Map<ErrorCode, number>()
 
-  /** A call was answered with this HTTP status. */
+  /** Records a response with this HTTP status. */
   answered(status: number, seconds: number): void {
     if (status < 400) this.success.observe(seconds)
     else if (status < 500) this.refused.observe(seconds)
@@ -35,9 +35,9 @@ export class OperationCalls {
   }
 }
 
-/** The calls of a process by operation. There are as many series as operations that were called, and no more for more users. */
+/** The request metrics of a process, by operation. The number of series does not grow with the number of clients. */
 export class CallCounts {
-  /** By path, then by method. */
+  /** Operation names by route, then by method. */
   readonly #names = new Map<string, Map<string, string>>()
   readonly #operations = new Map<string, OperationCalls>()
 
@@ -49,12 +49,12 @@ export class CallCounts {
     }
   }
 
-  /** @param route as it is registered, such as `/topics/:topic` */
+  /** @param route the registered route pattern, such as `/topics/:topic` */
   of(method: string, route: string | undefined): OperationCalls {
     return this.#named(this.#names.get(route ?? '')?.get(method) ?? OTHER)
   }
 
-  /** Consume calls that wait for messages, where they are told from others. */
+  /** The metrics of long-polling consume requests, in processes that distinguish them from other consume requests. */
   get waiting(): OperationCalls {
     return this.#named(WAITING)
   }

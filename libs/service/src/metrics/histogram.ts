@@ -1,14 +1,13 @@
-/** How long calls take: from less than a millisecond to half a minute. Seconds. */
+/** The bucket bounds for request latency, in seconds. */
 export const LATENCY_BOUNDS: readonly number[] = [
   0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30,
 ]
 
 /**
- * How values are spread, in plain numbers: to observe one costs a few additions. Everything else is done when somebody
- * reads the metrics.
+ * A histogram of plain counters. Observing a value costs a few additions, and all formatting happens during a scrape.
  */
 export class Histogram {
-  /** The highest value that counts for each bucket, in order. The bucket behind the last one has no bound. */
+  /** The inclusive upper bound of each bucket, in ascending order. One more bucket without a bound follows. */
   readonly bounds: readonly number[]
   readonly #counts: Float64Array
   #sum = 0
@@ -26,12 +25,11 @@ export class Histogram {
     this.#sum += value
   }
 
-  /** How many values fell into each bucket. */
+  /** The number of values in each bucket, not cumulative. */
   get counts(): Readonly<Float64Array> {
     return this.#counts
   }
 
-  /** No value was observed yet. */
   get isEmpty(): boolean {
     return this.#counts.every((count) => count === 0)
   }

@@ -5,7 +5,7 @@ import { CallCounts } from './call-counts.js'
 import type { Histogram } from './histogram.js'
 import type { Labels, Series } from './series.js'
 
-/** Asked for the values whenever somebody reads the metrics. */
+/** Returns the current values of a metric. It is called on every scrape. */
 type Read<T> = () => Series<T> | Promise<Series<T>>
 
 interface Value {
@@ -15,30 +15,28 @@ interface Value {
 }
 
 /**
- * What a process tells Prometheus. The process counts in plain numbers wherever it counts; they are read, and get their
- * names and labels, when Prometheus asks.
+ * The Prometheus metrics of a process. Components keep plain counters, which are read and given their names and labels
+ * only during a scrape.
  */
 export class Metrics {
-  /** Calls that this process has answered. */
+  /** The requests that this process has served. */
   readonly calls = new CallCounts()
-  /** One for each process, or for each app of a test: never the global one. */
+  /** A separate registry, never the global one, so that several services can run in one process. */
   readonly #registry = new Registry()
   readonly #logger: Logger
 
   constructor({ component, logger }: { readonly component: string; readonly logger: Logger }) {
     this.#logger = logger
     this.#registry.setDefaultLabels({ component })
-    this.gauge('sluice_build_info', 'Always 1; its labels say which version runs', () => [
+    this.gauge('sluice_build_info', 'Always 1; the labels give the versions of Sluice and Node', () => [
       [{ version: BUILD_VERSION, node_version: process.version }, 1],
     ])
-    this.histogram(
-      'sluice_request_duration_seconds',
-      'From the request to its answer, by operation of the API and outcome',
-      () => this.calls.durations(),
+    this.histogram('sluice_request_duration_seconds', 'Request latency, by API operation and outcome', () =>
+      this.calls.durations(),
     )
     this.counter(
       'sluice_request_failures_total',
-      'Requests that were answered with an error code, by operation and code',
+      'Requests that returned an error, by operation and error code',
       () => this.calls.failures(),
     )
   }
@@ -52,7 +50,7 @@ export class Metrics {
     this.#add({ name, help, type: 'gauge' }, async () => valuesOf(await read()))
   }
 
-  /** With labels, a series begins with its first value: most operations never fail in most ways. */
+  /** Registers a histogram. A labelled series is omitted until it has a value, because most outcomes never occur. */
   histogram(name: string, help: string, read: Read<Histogram>): void {
     this.#add({ name, help, type: 'histogram' }, async () =>
       Array.from(seriesOf(await read())).flatMap(([labels, histogram]) =>
@@ -65,12 +63,12 @@ export class Metrics {
     return this.#registry.contentType
   }
 
-  /** Everything in the text format of Prometheus. */
+  /** Returns all metrics in the Prometheus text format. */
   text(): Promise<string> {
     return this.#registry.metrics()
   }
 
-  /** A value that cannot be read is left out, and costs none of the others. */
+  /** Registers a metric. If reading it fails, it is omitted from the scrape and the other metrics are unaffected. */
   #add(
     about: { readonly name: string; readonly help: string; readonly type: string },
     read: () => Promise<readonly Value[]>,
@@ -81,12 +79,12 @@ export class Metrics {
         try {
           return { ...about, values: await read() }
         } catch (err) {
-          this.#logger.warn({ err, metric: about.name }, 'a metric could not be read')
+          this.#logger.warn({ err, metric: about.name }, 'could not read a metric')
           return { ...about, values: [] }
         }
       },
     }
-    // The registry asks a metric for nothing but these two. The classes of prom-client look labels up for each value.
+    // The registry needs only `name` and `get`. The classes of prom-client would look up the labels for every value.
     this.#registry.registerMetric(metric as unknown as Gauge)
   }
 }

@@ -2,34 +2,42 @@ import { systemClock } from '@sluice/foundation'
 import { Histogram } from './histogram.js'
 import type { Metrics } from './metrics.js'
 
-/** How often the event loop is looked at. Milliseconds. */
+/** How often the event loop delay is sampled, in milliseconds. */
 const LOOK_MS = 500
-/** Seconds. */
+/** The bucket bounds for the event loop delay, in seconds. */
 const DELAY_BOUNDS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5]
 
-/** What every process says of itself. @returns ends the measurement of the event loop */
+/** Registers the metrics that every process has. Returns a function that stops sampling the event loop. */
 export function measureProcess(metrics: Metrics): () => void {
   const startedAt = systemClock.now() / 1000 - process.uptime()
-  metrics.gauge('sluice_process_start_time_seconds', 'When the process began, since 1970', () => startedAt)
-  metrics.counter('sluice_process_cpu_seconds_total', 'Processor time of the process', () => {
+  metrics.gauge(
+    'sluice_process_start_time_seconds',
+    'Start time of the process, in seconds since the epoch',
+    () => startedAt,
+  )
+  metrics.counter('sluice_process_cpu_seconds_total', 'CPU time of the process, by mode', () => {
     const { user, system } = process.cpuUsage()
     return [
       [{ mode: 'user' }, user / 1e6],
       [{ mode: 'system' }, system / 1e6],
     ]
   })
-  metrics.gauge('sluice_process_memory_bytes', 'Memory of the process, by what it is for', () => {
-    const { rss, heapUsed, external } = process.memoryUsage()
-    return [
-      [{ part: 'resident' }, rss],
-      [{ part: 'heap_used' }, heapUsed],
-      [{ part: 'external' }, external],
-    ]
-  })
+  metrics.gauge(
+    'sluice_process_memory_bytes',
+    'Memory of the process: resident, used heap and external',
+    () => {
+      const { rss, heapUsed, external } = process.memoryUsage()
+      return [
+        [{ part: 'resident' }, rss],
+        [{ part: 'heap_used' }, heapUsed],
+        [{ part: 'external' }, external],
+      ]
+    },
+  )
   const delays = new Histogram(DELAY_BOUNDS)
   metrics.histogram(
     'sluice_event_loop_delay_seconds',
-    'How late a timer ran that was due: twice a second',
+    'Event loop delay, sampled twice per second',
     () => delays,
   )
   let dueMs = systemClock.monotonic() + LOOK_MS

@@ -3,17 +3,17 @@ import type { FastifyInstance } from 'fastify'
 import type { Metrics } from './metrics.js'
 import { measureProcess } from './process-metrics.js'
 
-/** Paths that Prometheus and load balancers ask all the time. */
+/** Paths that Prometheus and load balancers poll constantly. Their requests are not counted. */
 const OWN_PATHS: ReadonlySet<string | undefined> = new Set(['/metrics', '/health/live', '/health/ready'])
 
-/** Answers `GET /metrics`, and measures the process as long as the server runs. */
+/** Serves `GET /metrics`, and samples the process metrics while the server runs. */
 export function serveMetrics(app: FastifyInstance, metrics: Metrics): void {
   const stop = measureProcess(metrics)
   app.addHook('onClose', (_app, done) => {
     stop()
     done()
   })
-  metrics.gauge('sluice_open_connections', 'Connections to the port of the process', () =>
+  metrics.gauge('sluice_open_connections', "Open connections to the process's port", () =>
     countConnections(app.server),
   )
   app.get('/metrics', { logLevel: 'silent' }, async (_request, reply) => {
@@ -22,7 +22,7 @@ export function serveMetrics(app: FastifyInstance, metrics: Metrics): void {
   })
 }
 
-/** Counts the calls that the framework routes. */
+/** Counts the requests that Fastify routes. */
 export function countRequests(app: FastifyInstance, { calls }: Metrics): void {
   app.addHook('onResponse', ({ method, routeOptions }, reply, done) => {
     if (!OWN_PATHS.has(routeOptions.url))

@@ -5,10 +5,10 @@ import { CorrectedClock } from './corrected-clock.js'
 import { askTime, NtpError, type TimeSample } from './ntp-client.js'
 import type { TimeSettings } from './time-settings.js'
 
-/** The clock of a machine is off by more than the limit, or is right again. */
+/** A machine's clock skew has exceeded the limit, or has returned within it. */
 export interface SkewChange {
   readonly isSkewed: boolean
-  /** What is to be added to the clock of the machine, milliseconds. */
+  /** The correction to add to the machine's clock, in milliseconds. */
   readonly offsetMs: number
   readonly limitMs: number
 }
@@ -16,18 +16,22 @@ export interface SkewChange {
 type TellSkew = (change: SkewChange) => Promise<void>
 
 const ANSWER_MS = 2000
-/** Times that each server is asked in one comparison, and the pause in between, as servers want it. */
+/** How many times each server is queried per synchronisation, and the pause between queries that NTP servers expect. */
 const ROUNDS = 3
 const ROUND_PAUSE_MS = 2000
-/** After a comparison that failed. Milliseconds. */
+/** The delay before a failed synchronisation is retried, in milliseconds. */
 const RETRY_MS = 16_000
-/** A clock that is off by more is not corrected, since the server may be the wrong one. Milliseconds; as in ntpd. */
+/**
+ * A larger offset is not corrected, because the server may be wrong. In milliseconds; this is ntpd's panic threshold.
+ */
 const CORRECTION_MS_MAX = 1_000_000
-/** How often the process looks whether somebody set the clock of the machine, and what counts as that. Milliseconds. */
+/**
+ * How often the process checks whether the machine's clock was set, and the smallest jump that counts, in milliseconds.
+ */
 const LOOK_MS = 1000
 const SET_MS = 50
 
-/** Compares the clock of this process with NTP servers, and corrects it. Without servers it does nothing. */
+/** Synchronises the clock of this process with NTP servers. It does nothing if no server is configured. */
 export class ClockSync {
   readonly clock: CorrectedClock
   readonly #source: Clock
@@ -40,9 +44,9 @@ export class ClockSync {
   #failure: string | undefined
   #isSkewed = false
   #tell: TellSkew = () => Promise.resolve()
-  /** What is still to be told. */
+  /** The skew change that has not been reported yet. */
   #untold: SkewChange | undefined
-  /** What the clock of the machine was ahead of the monotonic one when it was last compared. */
+  /** The difference between the machine's wall clock and the monotonic clock at the last check. */
   #aheadMs = 0
 
   constructor(parts: { readonly source: Clock; readonly settings: TimeSettings; readonly logger: Logger }) {
@@ -52,11 +56,11 @@ export class ClockSync {
     this.clock = new CorrectedClock(parts.source)
   }
 
-  /** @param tell called when the clock of the machine goes past the limit, or comes back; again when it fails */
+  /** @param tell called when the skew exceeds the limit or returns within it, and retried if it fails */
   start(tell: TellSkew = () => Promise.resolve()): void {
     this.#tell = tell
     if (this.#settings.servers.length === 0) {
-      this.#logger.info('SLUICE_NTP_SERVERS names no server: the clock is not compared with any')
+      this.#logger.info('clock synchronisation is off, because SLUICE_NTP_SERVERS is not set')
       return
     }
     this.#running ??= this.#run().catch((error: unknown) => {
@@ -64,7 +68,7 @@ export class ClockSync {
     })
   }
 
-  /** What this process can say of its clock. */
+  /** The current time and synchronisation status of this process. */
   get report(): ClockReport {
     return {
       now: this.clock.now(),
@@ -78,7 +82,7 @@ export class ClockSync {
   }
 
   async close(): Promise<void> {
-    this.#closing.abort(new Error('the process stops'))
+    this.#closing.abort(new Error('this process is stopping'))
     await this.#running
   }
 
@@ -90,7 +94,7 @@ export class ClockSync {
     }
   }
 
-  /** Asks every server a few times, and takes the best answer. @returns false when there was none */
+  /** Queries every server several times, and adopts the best sample. Returns false if there was no usable sample. */
   async #compare(): Promise<boolean> {
     const { signal } = this.#closing
     const samples: TimeSample[] = []
@@ -115,18 +119,18 @@ export class ClockSync {
       await this.#tellSkew()
     }
     if (samples.length > 0) return true
-    this.#failed(failure ?? 'no server answered')
+    this.#failed(failure ?? 'no NTP server responded')
     return false
   }
 
-  /** @returns false when the clocks are too far apart */
+  /** Corrects the clock from a sample. Returns false if the offset is too large to correct. */
   #adopt(sample: TimeSample): boolean {
     const { offsetMs, server } = sample
     this.#best = sample
     this.#note(offsetMs)
     if (Math.abs(offsetMs) > CORRECTION_MS_MAX) {
       this.#failed(
-        `${server} and this machine are ${Math.round(Math.abs(offsetMs) / 1000)} s apart, which is not corrected: set the clock of this machine, or name another server`,
+        `the clocks of ${server} and this machine are ${Math.round(Math.abs(offsetMs) / 1000)} s apart, which is too much to correct: set this machine's clock, or use another NTP server`,
       )
       return false
     }
@@ -141,8 +145,8 @@ export class ClockSync {
     const isSkewed = Math.abs(offsetMs) > limitMs
     if (isSkewed === this.#isSkewed) return
     this.#isSkewed = isSkewed
-    if (isSkewed) this.#logger.warn({ offsetMs, limitMs }, 'the clock of this machine is wrong')
-    else this.#logger.info({ offsetMs, limitMs }, 'the clock of this machine is right again')
+    if (isSkewed) this.#logger.warn({ offsetMs, limitMs }, "this machine's clock skew exceeds the limit")
+    else this.#logger.info({ offsetMs, limitMs }, "this machine's clock skew is within the limit again")
     this.#untold = { isSkewed, offsetMs, limitMs }
   }
 
@@ -153,16 +157,16 @@ export class ClockSync {
       await this.#tell(change)
       if (this.#untold === change) this.#untold = undefined
     } catch (err) {
-      this.#logger.debug({ err }, 'the audit trail does not know of the clock yet')
+      this.#logger.debug({ err }, 'could not record the clock skew in the audit trail yet')
     }
   }
 
   #failed(reason: string): void {
-    if (this.#failure !== reason) this.#logger.warn({ reason }, 'the clock cannot be compared')
+    if (this.#failure !== reason) this.#logger.warn({ reason }, 'clock synchronisation failed')
     this.#failure = reason
   }
 
-  /** Ends early when somebody sets the clock of the machine. */
+  /** Waits until the next synchronisation. Returns early if the machine's clock is set. */
   async #rest(ms: number): Promise<void> {
     const until = this.#source.monotonic() + ms
     for (;;) {
@@ -179,7 +183,7 @@ export class ClockSync {
   }
 }
 
-/** Of the samples that agree with most others, the one with the shortest way: a single wrong server has no say. */
+/** Drops outliers, so that one wrong server has no effect, and returns the sample with the lowest round-trip time. */
 export function bestOf(samples: readonly TimeSample[]): TimeSample | undefined {
   const agreeing = samples.map(
     (one) =>

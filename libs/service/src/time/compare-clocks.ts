@@ -1,7 +1,7 @@
 import type { ClockReport, ComparedClock } from '@sluice/contracts'
 import type { Clock } from '@sluice/foundation'
 
-/** Asks another process for its time. Half of the way there and back is how wrong the answer may be. */
+/** Measures the clock skew of another process. The error is at most half of the round-trip time. */
 export async function compareClocks(clock: Clock, ask: () => Promise<ClockReport>): Promise<ComparedClock> {
   const sentAt = clock.now()
   const began = clock.monotonic()

@@ -1,12 +1,12 @@
 import type { Clock } from '@sluice/foundation'
 
 /**
- * The clock of this machine, corrected once it was compared with another one. From then on it runs by the monotonic
- * clock, so that it stays right when somebody sets the clock of the machine.
+ * The machine's clock with an NTP correction. After the first correction it follows the monotonic clock, so it stays
+ * accurate when the machine's clock is set.
  */
 export class CorrectedClock implements Clock {
   readonly #source: Clock
-  /** The right time when the monotonic clock was at 0. */
+  /** The corrected time at which the monotonic clock was 0. */
   #originMs: number | undefined
 
   constructor(source: Clock) {
@@ -23,7 +23,7 @@ export class CorrectedClock implements Clock {
     return this.#source.monotonic()
   }
 
-  /** @param offsetMs what is to be added to the clock of this machine now */
+  /** @param offsetMs the correction to add to the machine's current time */
   correct(offsetMs: number): void {
     this.#originMs = this.#source.now() + offsetMs - this.#source.monotonic()
   }

@@ -1,16 +1,16 @@
 import type { Metrics } from '../metrics/metrics.js'
 import type { ClockSync } from './clock-sync.js'
 
-/** What a process says of its clock. */
+/** Registers the clock metrics of a process. */
 export function describeClock(metrics: Metrics, time: Pick<ClockSync, 'clock' | 'report'>): void {
   metrics.gauge(
     'sluice_clock_time_seconds',
-    'The time of the process, since 1970',
+    'Current time of the process, in seconds since the epoch',
     () => time.clock.now() / 1000,
   )
   metrics.gauge(
     'sluice_clock_offset_seconds',
-    'What is to be added to the clock of the machine, as NTP servers say; absent while none has said it',
+    "Correction to add to the machine's clock according to NTP; absent until a server has responded",
     () => {
       const { offsetMs } = time.report
       return offsetMs === null ? [] : offsetMs / 1000

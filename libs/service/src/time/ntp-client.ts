@@ -25,23 +25,23 @@ const SERVER_MODE = 4
 const LEAP_UNSYNCHRONISED = 3
 const STRATUM_MAX = 15
 const SECONDS_1900_TO_1970 = 2_208_988_800
-/** In 2036 the seconds begin anew. A time in their first half is one after that. */
+/** NTP timestamps wrap around in 2036. A value in the lower half of the range is taken to be after that. */
 const ERA_SECONDS = 2 ** 32
 
-/** How this clock compares with that of a server. Milliseconds. */
+/** One measurement of the local clock against an NTP server. All values are in milliseconds. */
 export interface TimeSample {
   readonly server: string
-  /** What is to be added to this clock to have the server's time. */
+  /** The correction to add to the local clock to get the server's time. */
   readonly offsetMs: number
   readonly roundTripMs: number
-  /** The offset is wrong by no more than this, unless a clock is broken. */
+  /** The maximum error of the offset, unless one of the clocks is faulty. */
   readonly errorMsMax: number
 }
 
-/** A server gave no time that can be used. */
+/** An NTP server did not return a usable time. */
 export class NtpError extends Error {
   override readonly name = 'NtpError'
-  /** The server asks to be left alone. */
+  /** The server sent a kiss-o'-death packet, which asks the client to stop querying it. */
   readonly isRefusal: boolean
 
   constructor(server: string, reason: string, { isRefusal = false }: { readonly isRefusal?: boolean } = {}) {
@@ -50,7 +50,7 @@ export class NtpError extends Error {
   }
 }
 
-/** Asks one server for the time. @throws NtpError; the reason of `signal` */
+/** Queries one NTP server. @throws NtpError, or the abort reason of `signal` */
 export async function askTime(
   { host, port }: HostPort,
   {
@@ -62,13 +62,13 @@ export async function askTime(
   const server = host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
   signal.throwIfAborted()
   const { address, family } = await lookup(host).catch((error: unknown) => {
-    throw new NtpError(server, `is not found: ${messageOf(error)}`)
+    throw new NtpError(server, `cannot be resolved: ${messageOf(error)}`)
   })
   const socket = createSocket(family === 6 ? 'udp6' : 'udp4')
   const limit = new AbortController()
   const abort = (): void => limit.abort(signal.reason)
   const timer = setTimeout(
-    () => limit.abort(new NtpError(server, `did not answer in ${timeoutMs} ms`)),
+    () => limit.abort(new NtpError(server, `did not respond within ${timeoutMs} ms`)),
     timeoutMs,
   )
   signal.addEventListener('abort', abort, { once: true })
@@ -92,16 +92,16 @@ interface Exchange {
 
 function exchange(socket: Socket, { server, address, port, clock, signal }: Exchange): Promise<TimeSample> {
   return new Promise((resolve, reject) => {
-    const fail = (error: Error): void => reject(new NtpError(server, `cannot be asked: ${error.message}`))
+    const fail = (error: Error): void => reject(new NtpError(server, `cannot be queried: ${error.message}`))
     if (signal.aborted) {
       reject(signal.reason as Error)
       return
     }
     signal.addEventListener('abort', () => reject(signal.reason as Error), { once: true })
     socket.on('error', fail)
-    // A connected socket takes packets of this address only.
+    // A connected socket receives packets from this address only.
     socket.connect(port, address, () => {
-      // In place of the time, which is nobody's business: what comes back shows that this request is answered.
+      // Random bytes replace the transmit time. They keep the local time private, and the echo identifies the response.
       const cookie = randomBytes(8)
       const request = Buffer.alloc(PACKET_BYTES)
       request[0] = CLIENT_VERSION_4
@@ -124,23 +124,23 @@ function exchange(socket: Socket, { server, address, port, clock, signal }: Exch
   })
 }
 
-/** @throws NtpError when the server has no time to give */
+/** @throws NtpError when the packet contains no usable time */
 function readSample(
   packet: Buffer,
   { server, sentAt, tookMs }: { readonly server: string; readonly sentAt: number; readonly tookMs: number },
 ): TimeSample {
   const stratum = packet[1]!
-  if ((packet[0]! & 7) !== SERVER_MODE) throw new NtpError(server, 'did not answer as a server')
+  if ((packet[0]! & 7) !== SERVER_MODE) throw new NtpError(server, 'did not respond as an NTP server')
   if (stratum === 0) {
     const code = packet.toString('latin1', REFERENCE_AT, REFERENCE_AT + 4).replace(/[^ -~]/g, '')
-    throw new NtpError(server, `refuses to answer: ${code}`, { isRefusal: true })
+    throw new NtpError(server, `rejected the query: ${code}`, { isRefusal: true })
   }
   if (
     packet[0]! >> 6 === LEAP_UNSYNCHRONISED ||
     stratum > STRATUM_MAX ||
     packet.readUInt32BE(TRANSMIT_AT) === 0
   )
-    throw new NtpError(server, 'does not know the time itself')
+    throw new NtpError(server, 'is not synchronised')
   const received = millisecondsAt(packet, RECEIVE_AT)
   const answered = millisecondsAt(packet, TRANSMIT_AT)
   const roundTripMs = Math.max(tookMs - (answered - received), 0)

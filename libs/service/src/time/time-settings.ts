@@ -1,19 +1,19 @@
 import type { EnvReader, HostPort } from '../env-reader.js'
 
-/** How a process compares its clock with others. */
+/** The settings for clock synchronisation. */
 export interface TimeSettings {
-  /** None: the clock of the machine is taken as it is. */
+  /** The NTP servers. Without any, the machine's clock is used uncorrected. */
   readonly servers: readonly HostPort[]
-  /** From one comparison to the next, milliseconds. */
+  /** The interval between synchronisations, in milliseconds. */
   readonly intervalMs: number
-  /** A clock that is off by more is told of in the log and the audit trail, milliseconds. */
+  /** A larger clock skew is reported in the log and the audit trail. In milliseconds. */
   readonly skewMsMax: number
 }
 
 const NTP_PORT = 123
 const SERVERS_MAX = 8
 
-/** The settings that all processes have in common. */
+/** Reads the clock settings, which all processes share. */
 export function readTimeSettings(reader: EnvReader): TimeSettings {
   return {
     servers: reader.parse('SLUICE_NTP_SERVERS', parseServers, []),
@@ -22,7 +22,7 @@ export function readTimeSettings(reader: EnvReader): TimeSettings {
   }
 }
 
-/** `time.example.org,192.0.2.1:1123,[2001:db8::1]:123` */
+/** Parses a list such as `time.example.org,192.0.2.1:1123,[2001:db8::1]:123`. */
 function parseServers(text: string): readonly HostPort[] {
   const servers = text
     .split(',')
@@ -36,6 +36,6 @@ function parseServers(text: string): readonly HostPort[] {
       return { host: (match[1] ?? match[2])!, port }
     })
   if (servers.length > SERVERS_MAX)
-    throw new Error(`names ${servers.length} servers; ${SERVERS_MAX} are the most`)
+    throw new Error(`${servers.length} servers are listed; the maximum is ${SERVERS_MAX}`)
   return servers
 }

@@ -1,12 +1,14 @@
-/** A header of a message, in JSON. In a text its quotes would be escaped. */
+/**
+ * Matches a message's `traceparent` header in JSON. It cannot match inside a string value, whose quotes are escaped.
+ */
 const HEADER = /"traceparent"\s*:\s*"(00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2})"/g
 const NAME = '"traceparent"'
-/** A step has no more links. */
+/** The maximum number of links on one span. */
 const TRACES_MAX = 128
 
 /**
- * The traces in which messages were published, as far as their headers name them.
- * @param json of a call or an answer; it is searched, not parsed
+ * Returns the `traceparent` headers of the messages in a JSON body.
+ * @param json a request or response body, which is searched without being parsed
  */
 export function tracesOfMessages(json: Uint8Array): readonly string[] {
   const bytes = Buffer.from(json.buffer, json.byteOffset, json.byteLength)

@@ -14,12 +14,12 @@ import { BUILD_VERSION, messageOf, systemClock } from '@sluice/foundation'
 import type { StepOptions, TracedStep, Tracing, TracingParts } from './tracing.js'
 
 const CLOSE_MS = 1000
-/** A collector that is away is worth a line in the log so often. */
+/** The minimum interval between warnings about an unreachable collector. */
 const COMPLAINT_MS = 60_000
 
 /**
- * Sends spans with OTLP over HTTP. Endpoint, headers, sampler and the bounds of the queue are what the variables `OTEL_…` say.
- * When the queue is full, spans are dropped: no call ever waits for the collector.
+ * Exports spans with OTLP over HTTP. The `OTEL_…` variables configure the endpoint, headers, sampler and queue size.
+ * Spans are dropped when the queue is full, so a request never waits for the collector.
  */
 export class OpenTelemetry implements Tracing {
   readonly #provider: BasicTracerProvider
@@ -33,7 +33,7 @@ export class OpenTelemetry implements Tracing {
       if (now - complainedAt < COMPLAINT_MS) return
       complainedAt = now
       const reason = error instanceof Error || typeof error === 'string' ? messageOf(error) : error.message
-      logger.warn({ reason }, 'traces cannot be sent; calls go on')
+      logger.warn({ reason }, 'traces cannot be sent to the collector; requests are not affected')
     })
     this.#provider = new BasicTracerProvider({
       resource: resourceOf(component),
@@ -92,7 +92,7 @@ function linkTo(traceparent: string): readonly Link[] {
   return context === null ? [] : [{ context }]
 }
 
-/** What the variables say of the service goes before. */
+/** Builds the resource attributes. Those from the environment take precedence. */
 function resourceOf(component: string): Resource {
   const own = { 'service.name': 'sluice', 'service.version': BUILD_VERSION, 'sluice.component': component }
   return defaultResource()

@@ -2,8 +2,8 @@ import { messageOf } from '@sluice/foundation'
 import type { Tracing, TracingParts } from './tracing.js'
 
 /**
- * Reads the variables that OpenTelemetry has for all programs.
- * @returns undefined when they name no collector; the packages of OpenTelemetry are not even loaded then
+ * Starts tracing as the standard `OTEL_…` environment variables configure it.
+ * @returns undefined if they name no collector, in which case the OpenTelemetry packages are not loaded
  */
 export async function openTracing(env: NodeJS.ProcessEnv, parts: TracingParts): Promise<Tracing | undefined> {
   const endpoint = env['OTEL_EXPORTER_OTLP_TRACES_ENDPOINT'] ?? env['OTEL_EXPORTER_OTLP_ENDPOINT'] ?? ''
@@ -11,11 +11,14 @@ export async function openTracing(env: NodeJS.ProcessEnv, parts: TracingParts): 
   if (endpoint === '' || isOff) return undefined
   try {
     const { OpenTelemetry } = await import('./open-telemetry.js')
-    parts.logger.info({ endpoint: withoutSecrets(endpoint) }, 'calls are traced')
+    parts.logger.info({ endpoint: withoutSecrets(endpoint) }, 'tracing is enabled')
     return new OpenTelemetry(parts)
   } catch (error) {
-    // A cluster without traces is better than none.
-    parts.logger.error({ reason: messageOf(error) }, 'calls are not traced: OpenTelemetry does not start')
+    // The process runs without tracing rather than failing to start.
+    parts.logger.error(
+      { reason: messageOf(error) },
+      'tracing is disabled, because OpenTelemetry failed to start',
+    )
     return undefined
   }
 }

@@ -8,7 +8,7 @@ const NAMES: Readonly<Record<string, string>> = {
   '/consumer/consume': 'deliver',
 }
 
-/** Records the calls of which the load balancer says that they are traced. */
+/** Records a span for each relayed request that the load balancer marked as traced. */
 export function tracedRelay(handle: RelayHandler, tracing: Tracing): RelayHandler {
   return async (call, caller) => {
     const parent = traceparentOf(call.contentType)

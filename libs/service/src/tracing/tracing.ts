@@ -1,30 +1,30 @@
 import type { Component } from '@sluice/domain'
 import type { Logger } from 'pino'
 
-/** A part of a trace that is recorded: what one process does for one call. */
+/** A recorded span: the work of one process on one request. */
 export interface TracedStep {
-  /** Names this step to those that it calls, as W3C Trace Context does. */
+  /** The W3C Trace Context header that identifies this span to its children. */
   readonly traceparent: string
-  /** @param traceparents of steps in other traces that this one belongs to */
+  /** Links this span to spans of other traces. */
   link(traceparents: readonly string[]): void
-  /** @param status of the HTTP answer; absent: the step failed without one */
+  /** @param status the HTTP status of the response; omit it if the span failed without one */
   end(status?: number): void
 }
 
 export interface StepOptions {
-  /** The step that caused this one, as a caller names it. Absent or not valid: a new trace begins. */
+  /** The `traceparent` of the parent span. If it is absent or invalid, a new trace begins. */
   readonly parent?: string | undefined
   readonly attributes?: Readonly<Record<string, string | number>>
 }
 
-/** Records what happens to calls, for a collector of traces. */
+/** Records spans for a trace collector. */
 export interface Tracing {
-  /** @returns undefined for a call that is not recorded */
+  /** Starts a span. Returns undefined if the request is not sampled. */
   begin(name: string, options: StepOptions): TracedStep | undefined
-  /** Runs something as part of a step, which is the `current` one until the promise settles. */
+  /** Calls `run` with `step` as the `current` span until the promise settles. */
   within<T>(step: TracedStep, run: () => Promise<T>): Promise<T>
   readonly current: TracedStep | undefined
-  /** Sends what is left, as long as that takes no more than a second. Never throws. */
+  /** Flushes the remaining spans, for at most one second. Never throws. */
   close(): Promise<void>
 }
 

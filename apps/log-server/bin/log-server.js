@@ -1,11 +1,11 @@
 #!/usr/bin/env node
-// The command `log-server`. npm links a command only when its file is there at install time, before anything is built.
+// Entry point of `log-server`. npm links a command only if its file exists at install time, which is before the build.
 import { existsSync } from 'node:fs'
 
 const program = new URL('../dist/main.js', import.meta.url)
 if (existsSync(program)) {
   await import(program)
 } else {
-  console.error('log-server is not built yet. Build it first, in the root of the repository: npm run build')
+  console.error('log-server is not built yet. Run npm run build in the repository root.')
   process.exitCode = 1
 }

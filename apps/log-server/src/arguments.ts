@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto'
 
 export const USAGE = `usage: log-server <output_id> <host:port> <node1> ... <nodeN>
-
-One node of a consistent distributed log. <host:port> is this node and is among the 1 to 9 nodes, which
+Runs one node of a replicated log. <host:port> is this node's address, and must be in the node list.
+All nodes (1 to 9) need the same list. The working directory must contain output/, where /exit writes the log.`
 are the same for all. Started in a folder that has a folder output/; the log is written there on /exit.`
 
 export const NODES_MAX = 9
@@ -19,27 +19,27 @@ export interface Address {
 export interface LogServerArguments {
   readonly outputId: string
   readonly self: Address
-  /** Id of this node: its place in the sorted list, from 1. */
+  /** This node's id: its 1-based position in the sorted node list. */
   readonly nodeId: number
-  /** By id; the first is node 1's. */
+  /** The addresses of all nodes, in order of id. */
   readonly nodes: readonly Address[]
-  /** 16 bytes, the same for all nodes of one log and no others. */
+  /** The 16-byte id of the Raft group, derived from the output id and the node list. */
   readonly groupUuid: Uint8Array
 }
 
-/** @throws UsageError that says which argument is wrong, and how */
+/** @throws UsageError that names the invalid argument */
 export function parseArguments(args: readonly string[]): LogServerArguments {
   const [outputId, selfText, ...nodeTexts] = args
   if (outputId === undefined || selfText === undefined || nodeTexts.length === 0)
     throw new UsageError(
-      `an output id, this node's address and the list of nodes are needed, not ${args.length} arguments`,
+      `expected an output id, this node's address and the list of nodes, but got ${args.length} arguments`,
     )
   if (!/^[A-Za-z0-9._-]{1,100}$/.test(outputId))
     throw new UsageError(
-      `output id ${JSON.stringify(outputId)} is not made of up to 100 letters, digits, ".", "_" and "-"`,
+      `output id ${JSON.stringify(outputId)} must be 1 to 100 letters, digits, ".", "_" or "-"`,
     )
   if (nodeTexts.length > NODES_MAX)
-    throw new UsageError(`${nodeTexts.length} nodes are more than ${NODES_MAX}`)
+    throw new UsageError(`${nodeTexts.length} nodes are listed, but the maximum is ${NODES_MAX}`)
   parseAddress(selfText)
   const sorted = nodeTexts
     .map((text) => ({ text, ...parseAddress(text) }))
@@ -60,6 +60,6 @@ function parseAddress(text: string): Address {
   const match = /^([^\s:/]+|\[[0-9A-Fa-f:]+\]):([0-9]{1,5})$/.exec(text)
   const port = Number(match?.[2])
   if (match === null || port < 1 || port > 65_535)
-    throw new UsageError(`${JSON.stringify(text)} is no host:port`)
+    throw new UsageError(`${JSON.stringify(text)} is not a valid host:port`)
   return { host: match[1]!.replace(/^\[|\]$/g, ''), port }
 }

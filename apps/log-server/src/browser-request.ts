@@ -3,8 +3,9 @@ import type { IncomingHttpHeaders } from 'node:http'
 const LOOPBACK = /^(?:localhost|127(?:\.\d+){3}|\[?::1\]?)$/i
 
 /**
- * Why a request may come from a web page, which must not stop a node or read its log; `undefined` if it cannot. This server has no
- * pages of its own. A page whose name resolves to loopback (DNS rebinding) shows only in `Host`.
+ * Returns the reason to reject a request that may come from a web page, or `undefined` to allow it. This server has no
+ * pages of its own, and other sites must not stop a node or read its log. A page whose name resolves to loopback (DNS
+ * rebinding) can be recognised only by `Host`.
  * @param ownHost the host that this node listens on
  */
 export function browserProblem(headers: IncomingHttpHeaders, ownHost: string): string | undefined {

@@ -3,21 +3,21 @@ import { browserProblem } from './browser-request.js'
 import { HeldAnswer } from './held-answer.js'
 import type { LogNode } from './log-node.js'
 
-/** Of one entry. */
+/** Maximum size of one log entry. */
 const BODY_BYTES_MAX = 64 * 1024
 
-/** What only the process can do. */
+/** The actions that the HTTP handler delegates to the server process. */
 export interface ProcessControl {
-  /** The node has crashed: its connections to peers end. */
+  /** Called after a simulated crash. Closes the connections to peers. */
   crashed(): void
   recovered(): void
-  /** The log's file is to be written; resolves when it is complete. */
+  /** Writes the log file, and resolves when the file is complete. */
   writeLog(): Promise<void>
-  /** Everything is answered: the process may end. */
+  /** Called after the response to `/exit` has been sent. The process may now exit. */
   exited(): void
 }
 
-/** The HTTP calls of clients. While the node is crashed all but three get no byte. */
+/** Handles clients' HTTP requests. A crashed node drops the connection for all but `/crash`, `/recover` and `/exit`. */
 export class ClientDoor {
   readonly #node: LogNode
   readonly #control: ProcessControl
@@ -77,7 +77,11 @@ export class ClientDoor {
         return
       default:
         request.resume()
-        this.#refuse(response, isKnownPath(request.url) ? 405 : 404, `${call} is no call of this server`)
+        this.#refuse(
+          response,
+          isKnownPath(request.url) ? 405 : 404,
+          `${call} is not supported by this server`,
+        )
     }
   }
 
@@ -95,9 +99,9 @@ export class ClientDoor {
       if (isTooLarge) return
       isTooLarge = true
       response.setHeader('connection', 'close')
-      this.#refuse(response, 413, `a body has at most ${BODY_BYTES_MAX} bytes`)
+      this.#refuse(response, 413, `the request body exceeds the limit of ${BODY_BYTES_MAX} bytes`)
     })
-    // A request that was cut off has no end: nothing is stored of it.
+    // An aborted request never emits `end`, so a partial entry is never stored.
     request.on('end', () => {
       if (isTooLarge) return
       let withdraw = (): void => undefined
@@ -111,7 +115,7 @@ export class ClientDoor {
       await this.#control.writeLog()
       response.end(() => this.#control.exited())
     } catch (error) {
-      this.#refuse(response, 500, `the log was not written: ${String(error)}`)
+      this.#refuse(response, 500, `could not write the log file: ${String(error)}`)
     }
   }
 
@@ -129,9 +133,11 @@ function isKnownPath(url: string | undefined): boolean {
   return ['/', '/crash', '/recover', '/exit', '/status', '/log'].includes((url ?? '').split('?')[0] ?? '')
 }
 
-/** An entry per line, with the bytes that its client sent; line ends within an entry are written as `\n` and `\r`. */
+/**
+ * Formats the log with one entry per line. Bytes are unchanged, except that line breaks are escaped as `\n` and `\r`.
+ */
 export function logText(entries: readonly Uint8Array[]): Buffer {
-  // In latin1 each byte is a character, whatever text it belongs to.
+  // latin1 maps each byte to one character, so entries in any encoding survive the round trip.
   const lines = entries.map((entry) => {
     const text = Buffer.from(entry).toString('latin1')
     return `${text.replaceAll('\n', '\\n').replaceAll('\r', '\\r')}\n`

@@ -1,15 +1,14 @@
 import { invariant } from '@sluice/foundation'
 
-/** The largest frame, bytes. */
 const FRAME_BYTES_MAX = 16 * 1024 * 1024
 const LENGTH_BYTES = 4
 
-/** Bytes that are no frames: the connection they came over is of no use any more. */
+/** Thrown when a connection delivers invalid framing. The connection must then be closed. */
 export class FrameError extends Error {
   override readonly name = 'FrameError'
 }
 
-/** A frame as it goes over a connection: length u32 little endian, then its bytes. */
+/** Prefixes a frame with its length (u32, little endian) for sending over a connection. */
 export function framed(frame: Uint8Array): Uint8Array {
   invariant(frame.length <= FRAME_BYTES_MAX, 'a frame is within the bound')
   const bytes = new Uint8Array(LENGTH_BYTES + frame.length)
@@ -18,12 +17,12 @@ export function framed(frame: Uint8Array): Uint8Array {
   return bytes
 }
 
-/** Cuts what arrives into frames again. Never holds more than one frame and what arrived with its end. */
+/** Splits a byte stream into frames. Buffers at most one frame plus the rest of the chunk that completes it. */
 export class FrameReader {
   #parts: Buffer[] = []
   #bytes = 0
 
-  /** @throws FrameError when a frame says that it is over the bound */
+  /** @throws FrameError when a frame's length exceeds the limit */
   push(chunk: Buffer): readonly Uint8Array[] {
     this.#parts.push(chunk)
     this.#bytes += chunk.length
@@ -32,7 +31,7 @@ export class FrameReader {
       const length = this.#frameBytes()
       if (this.#bytes < LENGTH_BYTES + length) break
       const whole = this.#joined()
-      // A copy: entries stay in memory for ever, and shall not hold on to what arrived around them.
+      // Copy the frame, because entries stay in memory forever and must not retain the whole receive buffer.
       frames.push(Uint8Array.from(whole.subarray(LENGTH_BYTES, LENGTH_BYTES + length)))
       const rest = whole.subarray(LENGTH_BYTES + length)
       this.#parts = rest.length === 0 ? [] : [rest]
@@ -45,7 +44,7 @@ export class FrameReader {
     if (this.#parts[0]!.length < LENGTH_BYTES) this.#joined()
     const length = this.#parts[0]!.readUInt32LE(0)
     if (length > FRAME_BYTES_MAX)
-      throw new FrameError(`a frame of ${length} bytes is over ${FRAME_BYTES_MAX}`)
+      throw new FrameError(`a frame of ${length} bytes exceeds the limit of ${FRAME_BYTES_MAX}`)
     return length
   }
 

@@ -1,20 +1,20 @@
 import type { ServerResponse } from 'node:http'
 import type { PutOutcome } from './log-node.js'
 
-/** A client gives up when it hears nothing for 5 seconds. Milliseconds. */
+/** When to send the first keep-alive byte. Clients time out after 5 seconds without data. */
 const FIRST_BYTE_MS = 4500
 const NEXT_BYTE_MS = 2000
 
 /**
- * The answer to a PUT: complete when the entry is stored, and otherwise cut off, because a client takes
- * any complete answer for a success, whatever its status. While nothing is decided, it is kept alive.
+ * The pending response to a PUT. It is completed only if the entry is stored, and aborted otherwise, because clients
+ * treat any complete response as success, whatever its status. Keep-alive bytes are sent until the outcome is known.
  */
 export class HeldAnswer {
   readonly #response: ServerResponse
   #timer: NodeJS.Timeout | undefined
   #isSettled = false
 
-  /** @param onGone is called when the client leaves before there is an answer */
+  /** @param onGone called if the client disconnects before the outcome is known */
   constructor(response: ServerResponse, onGone: () => void) {
     this.#response = response
     this.#timer = setTimeout(() => this.#keepAlive(), FIRST_BYTE_MS)

@@ -1,13 +1,13 @@
 import { invariant } from '@sluice/foundation'
 
-/** Which entry of which run of which node: 14 bytes as hexadecimal text. */
+/** A unique entry id of 14 bytes in hex: node id, boot id and sequence number. */
 export type EntryId = string
 
 /**
- * What is replicated, little endian:
+ * A replicated command, little endian:
  *
- *     kind u8 | node u16 | boot 8 B | number u32 | body        STORE: the log gets the body, unless withdrawn
- *                                                              WITHDRAW: it will not, unless it has it
+ *     kind u8 | node u16 | boot 8 B | number u32 | body        STORE: appends the body, unless already withdrawn
+ *                                                              WITHDRAW: cancels the entry, unless already stored
  */
 export interface LogCommand {
   readonly kind: CommandKind
@@ -22,7 +22,7 @@ const ID_BYTES = 14
 const HEAD_BYTES = 1 + ID_BYTES
 const NO_BODY = new Uint8Array(0)
 
-/** @param boot 8 random bytes, new with every start of a process */
+/** @param boot 8 random bytes, generated each time the process starts */
 export function entryId(node: number, boot: Uint8Array, number: number): EntryId {
   invariant(boot.length === 8, 'a boot id has 8 bytes')
   const bytes = Buffer.alloc(ID_BYTES)
@@ -40,7 +40,7 @@ export function encodeCommand(kind: CommandKind, id: EntryId, body: Uint8Array =
   return bytes
 }
 
-/** `undefined` for bytes that are no command. The body is a view. */
+/** Decodes a command, or returns `undefined` if the bytes are invalid. The body is a view of `bytes`. */
 export function decodeCommand(bytes: Uint8Array): LogCommand | undefined {
   const kind = bytes[0]
   if (bytes.length < HEAD_BYTES || (kind !== CommandKind.STORE && kind !== CommandKind.WITHDRAW))

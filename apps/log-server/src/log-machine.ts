@@ -5,8 +5,8 @@ import { CommandKind, decodeCommand, type EntryId } from './log-command.js'
 export type Decision = 'stored' | 'withdrawn'
 
 /**
- * The log, and what was decided of every entry that anybody asked for. The first command of an entry in
- * the replicated order decides it for ever, on all nodes alike: later ones change nothing.
+ * The replicated state machine: the stored entries, and the outcome of every submitted entry. The first command for an
+ * entry in the Raft log decides its outcome on all nodes, and later commands for it are ignored.
  */
 export class LogMachine implements StateMachine {
   readonly entries: Uint8Array[] = []

@@ -11,14 +11,14 @@ import {
 import { CommandKind, decodeCommand, encodeCommand, type EntryId, entryId } from './log-command.js'
 import { type Decision, LogMachine } from './log-machine.js'
 
-/** What a PUT comes to: `refused` and `withdrawn` leave no trace in any log. */
+/** The outcome of a PUT. With `refused` and `withdrawn`, the entry never appears in any node's log. */
 export type PutOutcome = Decision | 'refused'
 
 export interface LogNodeOptions {
   readonly nodeId: number
   readonly nodeCount: number
   readonly groupUuid: Uint8Array
-  /** 8 random bytes, new with every start. */
+  /** 8 random bytes, generated each time the process starts. */
   readonly boot: Uint8Array
   readonly random: Random
   readonly scheduler: TurnScheduler
@@ -26,21 +26,21 @@ export interface LogNodeOptions {
   readonly onFatal: (error: Error) => void
 }
 
-/** Length of a tick, milliseconds. */
+/** The interval between calls to `tick`. */
 export const TICK_MS = 20
 const ELECTION_TICKS = 12
 const HEARTBEAT_TICKS = 2
-/** An entry that is not decided is sent to the leader again after this. */
+/** An undecided entry is resent to the leader after this many ticks. */
 const RESEND_TICKS = 10
-/** After this a withdrawal is asked for: a client of ours gives up 5 seconds after its last byte. */
+/** An undecided entry is withdrawn after this many ticks, because clients time out after 5 seconds. */
 const WITHDRAW_TICKS = 4000 / TICK_MS
-/** So long a node that is told to crash, or to exit, tries to learn of everything that is committed. */
+/** How long a node tries to catch up with the commit index before it crashes or exits. */
 const CATCH_UP_TICKS = 2000 / TICK_MS
 const PENDING_MAX = 10_000
-/** Of all bodies in the log. */
+/** Maximum total size of all entries in the log. */
 const LOG_BYTES_MAX = 1024 ** 3
 const GROUP = 1 as RaftGroupId
-/** First byte of a frame that holds a command for the leader; Raft's own frames start below 16. */
+/** The first byte of a frame that forwards a command to the leader. Raft's own frames start with a byte below 16. */
 const SUBMIT = 0xa0
 
 interface PendingPut {
@@ -52,8 +52,8 @@ interface PendingPut {
 }
 
 /**
- * One node of the log, without sockets and timers: frames come and go through `send` and `receive`, time
- * through `tick`. A crash is played: nothing comes in, nothing goes out and no time passes until recovery.
+ * One node of the log, without sockets or timers: the caller supplies frames through `receive` and time through `tick`.
+ * Crashes are simulated: the node sends nothing, and ignores frames and ticks until it recovers.
  */
 export class LogNode {
   readonly #options: LogNodeOptions
@@ -61,7 +61,7 @@ export class LogNode {
   readonly #group: RaftGroup
   readonly #machine: LogMachine
   readonly #pending = new Map<EntryId, PendingPut>()
-  /** Crashes and recoveries in the order they were asked for; the first is under way. */
+  /** The queue of crash, recover and exit requests. The first one is in progress. */
   readonly #controls: (() => void)[] = []
   #barrier: { done: () => void; ticksLeft: number; isAsked: boolean } | undefined
   /** Called once nothing is pending. */
@@ -132,8 +132,8 @@ export class LogNode {
   }
 
   /**
-   * `done` is called once it is certain that the entry is in the log, or that it never will be.
-   * @returns to be called when nobody waits for the answer any more: the entry is withdrawn, if it still can be
+   * Submits an entry. `done` is called once the entry is certain to be in the log, or certain never to be.
+   * @returns a function to call if the client disconnects; it withdraws the entry unless it is already stored
    */
   put(body: Uint8Array, done: (outcome: PutOutcome) => void): () => void {
     const isFull = this.#pending.size >= PENDING_MAX || this.#machine.sizeBytes + body.length > LOG_BYTES_MAX
@@ -154,8 +154,9 @@ export class LogNode {
   }
 
   /**
-   * Crashes once every PUT that came before is decided, and, if there is a leader, everything that was
-   * committed before is known here: a node that does not come back must not lack what a client was told.
+   * Simulates a crash. First waits until all earlier PUTs are decided and, if there is a leader, until this node has
+   * all committed entries. A node that never recovers must still have every entry that was acknowledged before its
+   * crash.
    */
   crash(done: () => void): void {
     this.#isClosing = true
@@ -180,7 +181,7 @@ export class LogNode {
     })
   }
 
-  /** Calls back when the log here is as complete as it can be: at once on a crashed node. */
+  /** Calls `done` once this node has caught up as far as it can, or immediately if it is crashed. */
   finish(done: () => void): void {
     this.#control(() => {
       this.#isClosing = true
@@ -193,7 +194,7 @@ export class LogNode {
     })
   }
 
-  /** A peer's frame. One that makes no sense is dropped. */
+  /** Handles a frame from a peer. Malformed frames are dropped. */
   receive(from: number, frame: Uint8Array): void {
     if (this.#isCrashed) return
     if (frame[0] === SUBMIT) {
@@ -232,7 +233,7 @@ export class LogNode {
     return true
   }
 
-  /** Asks the leader, whoever that is, for a decision. Asking twice does no harm. */
+  /** Submits the entry, or its withdrawal, to the current leader. Submitting twice is harmless. */
   #submit(put: PendingPut): void {
     put.sentTicks = put.ageTicks
     const isLate = put.ageTicks >= WITHDRAW_TICKS

@@ -10,7 +10,7 @@ import { LogNode, TICK_MS } from './log-node.js'
 import { PeerDoor } from './peer-door.js'
 import { type PeerIdentity, PeerLink } from './peer-link.js'
 
-/** So long after `/exit` a node still takes part, for the sake of those that are not there yet. Milliseconds. */
+/** How long a node stays in the Raft group after `/exit`, so that the other nodes keep a quorum until they exit too. */
 const LINGER_MS = 3000
 
 const turns: TurnScheduler = {
@@ -22,15 +22,15 @@ const turns: TurnScheduler = {
 }
 
 export interface RunningLogServer {
-  /** Resolves when the process may end: after `/exit`. */
+  /** Resolves after `/exit`, when the process may exit. */
   readonly ended: Promise<void>
   close(): void
 }
 
 /**
  * Starts one node.
- * @param folder has a folder `output/`
- * @throws when there is none, or the port is in use
+ * @param parts.folder a directory that contains `output/`
+ * @throws Error when `output/` is missing or the port is in use
  */
 export async function startLogServer(
   settings: LogServerArguments,
@@ -63,7 +63,7 @@ export async function startLogServer(
       identity,
       random: entropy(),
       onDown: () => node.peerDown(id),
-      onRefused: (reason) => parts.onFatal(new Error(`node ${id} refused this one: ${reason}`)),
+      onRefused: (reason) => parts.onFatal(new Error(`node ${id} rejected this node: ${reason}`)),
     })
     links.set(id, link)
   }

@@ -2,7 +2,7 @@
 import { messageOf, requireSupportedNode } from '@sluice/foundation'
 import { type LogServerArguments, parseArguments, USAGE, UsageError } from './arguments.js'
 
-// Before the modules below are loaded: an older Node cannot.
+// Check the version first, because older versions of Node cannot load the modules below.
 requireSupportedNode()
 const { startLogServer } = await import('./log-server.js')
 
@@ -15,8 +15,9 @@ function explained(error: unknown, { self }: LogServerArguments): string {
   const code = error instanceof Error && 'code' in error ? error.code : undefined
   const address = `${self.host}:${self.port}`
   if (code === 'EADDRINUSE') return `${address} is in use by another process`
-  if (code === 'EADDRNOTAVAIL' || code === 'ENOTFOUND') return `${address} is no address of this machine`
-  if (code === 'ENOENT') return 'there is no folder output/ here; the log would have no place'
+  if (code === 'EADDRNOTAVAIL' || code === 'ENOTFOUND') return `${address} is not an address of this machine`
+  if (code === 'ENOENT')
+    return 'the working directory has no output/ folder for the log file; create it first'
   return messageOf(error)
 }
 

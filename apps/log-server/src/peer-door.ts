@@ -4,13 +4,13 @@ import type { Duplex } from 'node:stream'
 import { FrameError, FrameReader } from './frame-stream.js'
 import { PEER_PATH, PEER_PROTOCOL, type PeerIdentity } from './peer-link.js'
 
-/** Takes the peers' connections: each brings one peer's frames to this node. */
+/** Accepts incoming peer connections. Each one carries one peer's frames to this node. */
 export class PeerDoor {
   readonly #self: PeerIdentity
   readonly #nodeCount: number
   readonly #onFrame: (from: number, frame: Uint8Array) => void
   readonly #sockets = new Set<Duplex>()
-  /** The run of each peer that was met first: one that starts again has forgotten what it promised. */
+  /** The first boot id seen from each peer. A restarted peer is rejected, because it has lost its Raft state. */
   readonly #boots = new Map<number, string>()
   #isOpen = true
 
@@ -28,14 +28,14 @@ export class PeerDoor {
     this.#isOpen = true
   }
 
-  /** Ends all connections without a word; new ones end at once. */
+  /** Drops all peer connections, and drops new ones until `open` is called. */
   close(): void {
     this.#isOpen = false
     for (const socket of this.#sockets) socket.destroy()
     this.#sockets.clear()
   }
 
-  /** An upgrade request of the HTTP server. */
+  /** Handles an HTTP upgrade request from a peer. */
   accept(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     socket.on('error', () => undefined)
     if (!this.#isOpen) {
@@ -72,13 +72,13 @@ export class PeerDoor {
   #refusal(request: IncomingMessage, from: number): string | undefined {
     const { headers, url } = request
     const boot = String(headers['x-log-boot'])
-    if (url !== PEER_PATH || headers.upgrade !== PEER_PROTOCOL) return `only ${PEER_PROTOCOL} is spoken here`
-    if (headers['x-log-group'] !== this.#self.group) return 'another output id or another list of nodes'
+    if (url !== PEER_PATH || headers.upgrade !== PEER_PROTOCOL) return `only ${PEER_PROTOCOL} is supported`
+    if (headers['x-log-group'] !== this.#self.group) return 'the output id or the list of nodes differs'
     if (!Number.isInteger(from) || from < 1 || from > this.#nodeCount || from === this.#self.nodeId)
-      return 'no node of this log'
+      return 'the node id is not that of a peer in this log'
     const known = this.#boots.get(from)
     if (known !== undefined && known !== boot)
-      return `node ${from} was started again and has forgotten its log; start all nodes anew`
+      return `node ${from} was restarted and has lost its log; restart all nodes`
     this.#boots.set(from, boot)
     return undefined
   }

@@ -7,12 +7,12 @@ import { framed } from './frame-stream.js'
 export const PEER_PROTOCOL = 'sluice-log/1'
 export const PEER_PATH = '/peers'
 
-/** Who a node is, as it says when it connects. */
+/** The identity that a node presents when it connects to a peer. */
 export interface PeerIdentity {
   readonly nodeId: number
-  /** New with every start of the process. Hexadecimal. */
+  /** A random hex id, generated each time the process starts. */
   readonly boot: string
-  /** Tells one log's nodes from another's. Hexadecimal. */
+  /** The hex id of the Raft group, which distinguishes the nodes of different logs. */
   readonly group: string
 }
 
@@ -23,10 +23,10 @@ function peerHeaders({ nodeId, boot, group }: PeerIdentity): Record<string, stri
 const RETRY_MS_MIN = 20
 const RETRY_MS_MAX = 100
 const CONNECT_MS_MAX = 1000
-/** What waits for a slow peer; beyond it frames are dropped, which Raft repairs. Bytes. */
+/** The send buffer limit for a slow peer. Further frames are dropped, and Raft retransmits them. */
 const WAITING_BYTES_MAX = 64 * 1024 * 1024
 
-/** The connection over which this node speaks to one peer: an HTTP upgrade on the address for clients. */
+/** The outgoing connection to one peer, opened as an HTTP upgrade on the peer's client port. */
 export class PeerLink {
   readonly #address: Address
   readonly #identity: PeerIdentity
@@ -43,7 +43,7 @@ export class PeerLink {
     readonly identity: PeerIdentity
     readonly random: Random
     readonly onDown: () => void
-    /** The peer will never talk to this process. */
+    /** Called when the peer has permanently rejected this process. */
     readonly onRefused: (reason: string) => void
   }) {
     this.#address = parts.address
@@ -53,7 +53,7 @@ export class PeerLink {
     this.#onRefused = parts.onRefused
   }
 
-  /** Connects, and again whenever the connection is lost. */
+  /** Connects, and reconnects whenever the connection is lost. */
   open(): void {
     if (this.#isOpen) return
     this.#isOpen = true
@@ -69,7 +69,7 @@ export class PeerLink {
     this.#socket = undefined
   }
 
-  /** What cannot leave now is dropped. */
+  /** Sends a frame, or drops it if the link is down or its buffer is full. */
   send(frame: Uint8Array): void {
     if (this.#socket !== undefined && this.#socket.writableLength < WAITING_BYTES_MAX)
       this.#socket.write(framed(frame))

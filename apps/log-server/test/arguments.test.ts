@@ -38,15 +38,15 @@ describe('the command line', () => {
     [
       'a port that is none',
       ['run', 'localhost:70000', 'localhost:70000'],
-      /"localhost:70000" is no host:port/,
+      /"localhost:70000" is not a valid host:port/,
     ],
-    ['no port', ['run', 'localhost', 'localhost'], /is no host:port/],
+    ['no port', ['run', 'localhost', 'localhost'], /is not a valid host:port/],
     ['a node twice', ['run', 'a:1', 'a:1', 'a:1'], /a:1 is listed twice/],
     ['itself not in the list', ['run', 'a:1', 'a:2', 'a:3'], /a:1 is not in the list of nodes: a:2 a:3/],
     [
       'ten nodes',
       ['run', 'a:1', ...Array.from({ length: 10 }, (_, i) => `a:${i + 1}`)],
-      /10 nodes are more than 9/,
+      /10 nodes are listed, but the maximum is 9/,
     ],
   ])('%s is refused', (_what, args, message) => {
     expect(() => parseArguments(args)).toThrow(UsageError)

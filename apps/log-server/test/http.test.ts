@@ -17,7 +17,7 @@ interface Answer {
   readonly bytes: Buffer
 }
 
-/** `undefined` when the connection ended without a complete answer. */
+/** `undefined` when the connection ended without a complete response. */
 function ask(
   port: number,
   method: string,
@@ -151,7 +151,7 @@ describe('what makes no sense', () => {
       socket.on('error', reject)
       socket.write('GET /peers HTTP/1.1\r\nhost: x\r\nconnection: upgrade\r\nupgrade: sluice-log/1\r\n\r\n')
     })
-    expect(answer).toMatch(/^HTTP\/1\.1 403 .*\r\nx-log-refused: another output id or another list/s)
+    expect(answer).toMatch(/^HTTP\/1\.1 403 .*\r\nx-log-refused: the output id or the list of nodes differs/s)
   })
 
   test.each<[string, readonly string[], RegExp]>([
@@ -174,7 +174,7 @@ describe('what makes no sense', () => {
       status: 1,
       stderr: `log-server: ${node} is in use by another process\n`,
     })
-    expect(run(tmpdir())).toMatchObject({ status: 1, stderr: expect.stringMatching(/no folder output/) })
+    expect(run(tmpdir())).toMatchObject({ status: 1, stderr: expect.stringMatching(/no output\/ folder/) })
     server.close()
   })
 })

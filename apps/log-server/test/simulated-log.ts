@@ -19,7 +19,7 @@ export interface SimulatedPut {
 export class SimulatedLog {
   readonly nodes: LogNode[] = []
   readonly puts: SimulatedPut[] = []
-  /** When each node crashed for good, if it did. */
+  /** When each node crashed permanently, if it did. */
   readonly crashedAtMs: (number | undefined)[]
   readonly random: SeededRandom
   readonly failures: Error[] = []

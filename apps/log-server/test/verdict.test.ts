@@ -25,8 +25,8 @@ describe('the verdict', () => {
   test.each<[string, Parameters<typeof judge>[1], RegExp]>([
     ['a lost entry', [server(['a', 'b', 'c']), server(['a', 'b'])], /lacks c/],
     ['an entry lost before the crash', [server(['a', 'b', 'c']), server(['a'], 150)], /lacks b/],
-    ['an invented entry', [server(['a', 'b', 'c', 'x'])], /holds x, which the client was not told/],
-    ['a doubled entry', [server(['a', 'b', 'c', 'c'])], /holds 1 entries twice/],
+    ['an invented entry', [server(['a', 'b', 'c', 'x'])], /has the entry x, which was never acknowledged/],
+    ['a doubled entry', [server(['a', 'b', 'c', 'c'])], /has 1 duplicate entries/],
     [
       'another order',
       [server(['a', 'b', 'c']), server(['a', 'c', 'b'])],

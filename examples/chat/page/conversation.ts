@@ -1,12 +1,12 @@
 import type { ChatClient } from '../src/chat-client.js'
 import { showItems } from './keyed-list.js'
 
-/** A line of a conversation: a message, or one that is on its way, or one that nobody will get. */
+/** One line of a conversation: a stored, pending or rejected message. */
 interface Line {
   readonly key: string
   readonly text: string
   readonly isMine: boolean
-  /** Such as its time. */
+  /** The status text under the message, such as its time. */
   readonly about: string
   readonly actions: readonly Action[]
   readonly refused?: boolean
@@ -27,7 +27,7 @@ interface RefusedMessage {
 const TODAY = new Intl.DateTimeFormat(undefined, { timeStyle: 'short' })
 const EARLIER = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'short' })
 
-/** The messages with one partner, and the form that sends new ones. */
+/** Displays the conversation with one user, and sends new messages to that user. */
 export class Conversation {
   readonly #client: ChatClient
   readonly #list: HTMLElement
@@ -50,7 +50,7 @@ export class Conversation {
     this.show()
   }
 
-  /** Shows the message at once, and says later whether it was sent. */
+  /** Shows the message immediately as pending, and updates it when the server responds. */
   send(text: string, recipient = this.#partner): void {
     this.#client.send(recipient, text).catch((error: unknown) => {
       const reason = error instanceof Error ? error.message : String(error)
@@ -99,7 +99,7 @@ export class Conversation {
           this.send(text)
         }
         const actions = [
-          { name: 'Send again', run: again },
+          { name: 'Retry', run: again },
           { name: 'Discard', run: drop },
         ]
         return { key, text, isMine: true, about: `Not sent: ${reason}`, actions, refused: true }
@@ -113,7 +113,7 @@ function createLine({ text }: Line): HTMLElement {
   const words = document.createElement('p')
   words.className = 'text'
   words.dir = 'auto'
-  // As text: what others write never becomes part of the page.
+  // Use textContent, so that a message can never inject HTML.
   words.textContent = text
   const about = document.createElement('p')
   about.className = 'about'

@@ -5,8 +5,7 @@ export interface ListParts<Item> {
 }
 
 /**
- * Makes the children of a list those of the items. An item that stays keeps its element, and with it the focus and what the
- * user has selected.
+ * Updates a list's children to match `items`. An existing item keeps its element, so focus and text selection survive.
  */
 export function showItems<Item>(
   list: HTMLElement,

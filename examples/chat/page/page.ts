@@ -27,7 +27,7 @@ const people = new People({
   client,
   list: byId('names'),
   search: byId('search') as HTMLInputElement,
-  nobody: byId('nobody'),
+  nobody: byId('no-users'),
   onChoose: choose,
 })
 
@@ -40,10 +40,10 @@ function show(): void {
   byId('me').textContent = me ?? ''
   status.textContent =
     server === undefined
-      ? 'Looking for a server …'
+      ? 'Connecting to a server …'
       : isWritable
         ? `Connected to ${new URL(server).host}`
-        : 'Most servers are down: you can read, and not send.'
+        : 'Most servers are down: you can read messages, but not send them.'
   status.classList.toggle('problem', server === undefined || !isWritable)
   const unreadCount = client.messages.filter(({ sender, isRead }) => sender !== me && !isRead).length
   document.title = unreadCount === 0 ? 'Chat' : `(${unreadCount}) Chat`
@@ -52,9 +52,9 @@ function show(): void {
   if (document.visibilityState === 'visible') client.markRead(conversation.partner)
 }
 
-/** @param name of the user to write to; empty: nobody */
+/** Opens the conversation with a user. An empty name closes the conversation. */
 function choose(name: string): void {
-  byId('partner').textContent = name === '' ? 'Choose somebody to write to' : name
+  byId('partner').textContent = name === '' ? 'Select a user to chat with' : name
   compose.hidden = name === ''
   main.classList.toggle('has-partner', name !== '')
   people.partner = name
@@ -91,7 +91,7 @@ compose.addEventListener('submit', (event) => {
 })
 
 text.addEventListener('keydown', (event) => {
-  // An input method uses Enter to end a word.
+  // Input method editors use Enter to confirm a word.
   if (event.key !== 'Enter' || event.shiftKey || event.isComposing) return
   event.preventDefault()
   compose.requestSubmit()

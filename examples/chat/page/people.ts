@@ -11,12 +11,12 @@ export interface PeopleParts {
   readonly client: ChatClient
   readonly list: HTMLElement
   readonly search: HTMLInputElement
-  /** Shown when nobody has such a name. */
+  /** The element to show when no user matches the search. */
   readonly nobody: HTMLElement
   readonly onChoose: (name: string) => void
 }
 
-/** Those with whom there are messages, and others whose names contain what was typed. */
+/** The user list: existing conversation partners first, then other users who match the search. */
 export class People {
   readonly #parts: PeopleParts
   #found: readonly string[] = []
@@ -37,7 +37,7 @@ export class People {
     const { client, search } = this.#parts
     const text = search.value
     const found = await client.users(text).catch(() => undefined)
-    // An answer to an earlier text may come later.
+    // Ignore a late response to an earlier search.
     if (found === undefined || text !== search.value) return
     this.#found = found
     this.show()
@@ -54,7 +54,7 @@ export class People {
     const wanted = search.value.toLowerCase()
     const isWanted = (name: string): boolean => name.toLowerCase().includes(wanted)
     const known = [...unread.keys()].filter(isWanted).sort()
-    // They may be an answer to what was typed before.
+    // The results may belong to an earlier search, so filter them again.
     const others = this.#found.filter((name) => isWanted(name) && !unread.has(name))
     const people = [...known, ...others].map((name) => ({
       name,

@@ -1,7 +1,7 @@
 import { ChatError } from './chat-error.js'
 import type { ChatMessage, Push, Reply, Request } from './protocol.js'
 
-/** What the client uses of the standard WebSocket. Browsers have it, and the package `ws` has it for Node. */
+/** The subset of the WebSocket API that the client uses. Browsers provide it, and so does the `ws` package in Node. */
 export interface Socket {
   send(text: string): void
   close(): void
@@ -10,16 +10,16 @@ export interface Socket {
 }
 
 export interface ChatClientParts {
-  /** Of all servers. Those behind the first one serve when it does not. */
+  /** The addresses of all servers. The client starts with the first, and fails over to the others in order. */
   readonly addresses: readonly string[]
   readonly openSocket: (address: string) => Socket
-  /** Told whenever something is different that this object shows. */
+  /** Called whenever the client's visible state changes. */
   readonly onChange: () => void
 }
 
 /** A message that no server has confirmed yet. */
 export interface OutgoingMessage {
-  /** The message has it as well, once it is there. */
+  /** The request id. The stored message has the same id. */
   readonly id: string
   readonly recipient: string
   readonly message: string
@@ -32,33 +32,35 @@ type WithoutId<One> = One extends unknown ? Omit<One, 'id'> : never
 interface OpenRequest {
   readonly id: string
   readonly wish: Wish
-  /** Monotonic milliseconds. */
+  /** When the request was created, in monotonic milliseconds. */
   readonly madeAt: number
-  /** On the connection of now. */
+  /** True if the request has been sent on the current connection. */
   isSent: boolean
-  /** It was sent, and nobody knows what came of it: only an answer that decides it is an end. */
+  /**
+   * True if an earlier attempt has an unknown outcome. A write in doubt is retried until it gets a definite response.
+   */
   isInDoubt: boolean
   readonly resolve: (reply: Reply) => void
   readonly reject: (error: ChatError) => void
 }
 
 const HEARTBEAT_MS = 2000
-/** A server that says nothing for so many heartbeats hangs. */
+/** A server that misses this many heartbeats is considered hung. */
 const HEARTBEATS_MISSED_MAX = 3
-/** How long a request may wait until a server can be reached, milliseconds. */
+/** How long a request waits for a reachable server before it fails. */
 const UNREACHABLE_MS = 4000
 const RECONNECT_MS_MAX = 1000
-/** How long until a write in doubt is sent again, milliseconds. */
+/** The delay before a write with an unknown outcome is retried. */
 const DOUBT_MS = 500
 const WAITING_MAX = 100
 
 /**
- * Keeps a connection to one of several servers, and goes on at the next one when it breaks: it logs in again, and repeats what
- * was not answered. Writes are made one after the other, and take effect once: a server knows a write by its id.
+ * Keeps a connection to one of several servers. When the connection breaks, the client fails over to the next server,
+ * logs in again and retries pending requests. Writes are sent one at a time, and servers deduplicate them by id.
  */
 export class ChatClient {
   readonly #parts: ChatClientParts
-  /** In the order in which they take effect; only the first one is on its way. */
+  /** The queue of pending writes. Only the first one is in flight. */
   readonly #writes: OpenRequest[] = []
   readonly #others = new Map<string, OpenRequest>()
   /** Senders whose messages are being marked as read. */
@@ -66,16 +68,16 @@ export class ChatClient {
   readonly #heartbeat: ReturnType<typeof setInterval>
   #messages = new Map<number, ChatMessage>()
   #socket: Socket | undefined
-  /** The user is logged in on this connection, if there is one. */
+  /** True once the connection is open and the user, if any, is logged in on it. */
   #isReady = false
-  /** The messages are those that this server has; else it has been asked for them. */
+  /** True once the message list has been loaded from the current server. */
   #isCurrent = false
   #isWritable = true
   #isClosed = false
   #heartbeatsMissed = 0
   #serverIndex = 0
   #failureCount = 0
-  /** The newest event that a server told of: another server answers once it knows it as well. */
+  /** The offset of the newest event seen. After a failover, the new server catches up to it before it responds. */
   #position: number | undefined
   #credentials: { readonly username: string; readonly password: string } | undefined
 
@@ -85,7 +87,7 @@ export class ChatClient {
     this.#connect()
   }
 
-  /** Sent and received, oldest first. */
+  /** All sent and received messages, oldest first. */
   get messages(): readonly ChatMessage[] {
     return [...this.#messages.values()]
   }
@@ -97,12 +99,12 @@ export class ChatClient {
     )
   }
 
-  /** `undefined` when nobody is logged in. */
+  /** The name of the logged-in user, or `undefined` if no user is logged in. */
   get username(): string | undefined {
     return this.#credentials?.username
   }
 
-  /** The address of the server that serves now. */
+  /** The address of the connected server, or `undefined` while the client is reconnecting. */
   get server(): string | undefined {
     return this.#isReady ? this.#address : undefined
   }
@@ -124,7 +126,7 @@ export class ChatClient {
       type: 'L',
       payload: { username, password, ...(position !== undefined && { position }) },
     })
-    // The server has the name as it was registered, perhaps with a capital letter.
+    // Use the name as it was registered, which may differ in case.
     const registered = reply.type === 'S' ? reply.payload.username : undefined
     this.#credentials = { username: registered ?? username, password }
     this.#isCurrent = false
@@ -134,13 +136,13 @@ export class ChatClient {
   async logOff(): Promise<void> {
     this.#abandonWrites()
     this.#forgetUser()
-    // Nobody is logged in on the next connection in any case.
+    // A failure does not matter, because the next connection starts logged out.
     await this.#ask({ type: 'O' }).catch(() => undefined)
   }
 
   /**
-   * Resolves once the message is stored on a majority of the servers.
-   * @throws ChatError when it was refused, and nobody will get it
+   * Sends a message, and resolves once a majority of the servers has stored it.
+   * @throws ChatError when the message is rejected, or the user logs out before it is confirmed
    */
   async send(recipient: string, message: string): Promise<void> {
     await this.#write({ type: 'M', payload: { recipient, message } })
@@ -155,7 +157,9 @@ export class ChatClient {
     this.#forgetUser()
   }
 
-  /** The user has seen the messages of a sender. To be called again after each change, as servers may refuse it meanwhile. */
+  /**
+   * Marks a sender's messages as read. Call it again after each change, because a server may have rejected the request.
+   */
   markRead(sender: string): void {
     const isUnread = (one: ChatMessage): boolean =>
       one.sender === sender && one.recipient === this.username && !one.isRead
@@ -167,7 +171,7 @@ export class ChatClient {
       .finally(() => this.#marking.delete(sender))
   }
 
-  /** Names that contain a text. */
+  /** Returns the user names that contain `search`. */
   async users(search: string): Promise<readonly string[]> {
     const reply = await this.#ask({ type: 'G', payload: { search } })
     return reply.type === 'G' ? reply.payload.users : []
@@ -191,7 +195,9 @@ export class ChatClient {
 
   #write(wish: Wish<'R' | 'M' | 'D' | 'U'>): Promise<Reply> {
     if (this.#writes.length >= WAITING_MAX)
-      return Promise.reject(new ChatError('UNAVAILABLE', `${WAITING_MAX} messages wait to be sent already.`))
+      return Promise.reject(
+        new ChatError('UNAVAILABLE', `${WAITING_MAX} messages are already waiting to be sent.`),
+      )
     if (!this.#isWritable && this.#writes.length > 0) return Promise.reject(noQuorum())
     return this.#open(wish, (request) => this.#writes.push(request))
   }
@@ -204,7 +210,7 @@ export class ChatClient {
     })
   }
 
-  /** Sends what has not been sent on this connection. */
+  /** Sends the pending requests that have not been sent on this connection yet. */
   #sendOpen(): void {
     if (!this.#isReady) return
     for (const request of [...this.#writes.slice(0, 1), ...this.#others.values()])
@@ -236,7 +242,7 @@ export class ChatClient {
     socket.addEventListener('error', () => this.#leave(socket))
   }
 
-  /** The user is logged in at the new server before anything else is said. */
+  /** Logs the user in on a new connection, before any other request is sent. */
   #greet(socket: Socket): void {
     if (socket !== this.#socket) return
     if (this.#credentials === undefined) {
@@ -254,7 +260,7 @@ export class ChatClient {
     this.#parts.onChange()
   }
 
-  /** Goes on at the next server. */
+  /** Drops the connection and fails over to the next server. */
   #leave(socket: Socket): void {
     if (socket !== this.#socket) return
     this.#socket = undefined
@@ -275,14 +281,14 @@ export class ChatClient {
   #beat(): void {
     for (const request of [...this.#writes, ...this.#others.values()]) {
       const isLate = performance.now() - request.madeAt > UNREACHABLE_MS
-      // A write that was sent is sent again until a server knows what came of it.
+      // A write that has been sent is retried until a server reports its outcome.
       const isKept = request.isInDoubt && this.#writes.includes(request)
       if (isLate && !this.#isReady && !isKept)
         this.#fail(request, new ChatError('UNREACHABLE', 'No server can be reached.'))
     }
     const socket = this.#socket
     if (socket === undefined) return
-    // A server that hangs does not close its connections.
+    // A hung server does not close its connections, so only missed heartbeats reveal it.
     if (++this.#heartbeatsMissed > HEARTBEATS_MISSED_MAX) this.#leave(socket)
     else if (this.#isReady) socket.send(JSON.stringify({ type: 'GS', id: newId() }))
   }
@@ -312,7 +318,9 @@ export class ChatClient {
     this.#parts.onChange()
   }
 
-  /** The cluster takes its time to say what became of the first write. The user is told of the others at once. */
+  /**
+   * Without a quorum, the write in flight may stay undecided for a while. The queued writes are rejected immediately.
+   */
   #hearOfQuorum(isWritable: boolean): void {
     this.#isWritable = isWritable
     if (!isWritable) for (const waiting of this.#writes.splice(1)) waiting.reject(noQuorum())
@@ -335,7 +343,7 @@ export class ChatClient {
       return
     }
     request.isInDoubt = true
-    // Messages never overtake each other, and users are told at once what was not sent.
+    // Reject the queued writes now, so that they cannot overtake this one and the user learns that they were not sent.
     const earlier = 'An earlier message is not confirmed yet, so this one was not sent.'
     for (const other of this.#writes.splice(1)) other.reject(new ChatError('UNAVAILABLE', earlier))
     setTimeout(() => {
@@ -349,7 +357,7 @@ export class ChatClient {
       this.#leave(socket)
       return
     }
-    // The account was deleted meanwhile.
+    // The login fails permanently if the account was deleted in the meantime.
     if (reply.type === 'E') this.#forgetUser()
     else void this.#ask({ type: 'GM' }).catch(() => undefined)
     this.#serve()
@@ -357,7 +365,7 @@ export class ChatClient {
 
   #follow(push: Push): void {
     const { type, payload } = push
-    // It would come before those that were missed while there was no connection. The list that follows has all of them.
+    // Ignore pushes until the message list arrives. It includes them, after the messages missed while disconnected.
     if (!this.#isCurrent && type !== 'U') return
     this.#reached(push.position)
     switch (type) {
@@ -388,7 +396,7 @@ export class ChatClient {
     if (position !== undefined) this.#position = Math.max(position, this.#position ?? 0)
   }
 
-  /** Nobody will hear of these writes any more. */
+  /** Rejects all pending writes, because the user is leaving. */
   #abandonWrites(): void {
     for (const { isSent, isInDoubt, reject } of this.#writes.splice(0))
       reject(
@@ -404,7 +412,7 @@ export class ChatClient {
   }
 }
 
-/** The id of the login that the client makes by itself. */
+/** The request id of the automatic login after a failover. */
 const LOGIN_AGAIN = 'login-after-failover'
 
 function noQuorum(): ChatError {

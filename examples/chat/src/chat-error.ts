@@ -1,9 +1,9 @@
 import type { Failure, FailureCode } from './protocol.js'
 
-/** Failures of a server that could not decide: the same request may succeed later, or at another server. */
+/** Temporary failures: the same request may succeed later, or on another server. */
 const RETRIABLE: ReadonlySet<FailureCode> = new Set(['NO_QUORUM', 'UNAVAILABLE', 'BEHIND', 'UNCONFIRMED'])
 
-/** A failure that the user is told about. */
+/** An error whose message is shown to the user. */
 export class ChatError extends Error {
   override readonly name = 'ChatError'
   readonly code: FailureCode
@@ -13,7 +13,7 @@ export class ChatError extends Error {
     this.code = code
   }
 
-  /** As the client is told. */
+  /** The payload of the error response. */
   get failure(): Failure {
     const { code, message } = this
     const outcome = code === 'UNCONFIRMED' ? 'unknown' : 'no'

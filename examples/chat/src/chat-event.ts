@@ -1,12 +1,12 @@
 import { z } from 'zod'
 
 const id = z.string()
-/** The account that acts: the offset of its registration, so that a new account of the same name is another one. */
+/** The acting account, identified by the offset of its registration. A new account with the same name gets a new id. */
 const account = z.int()
 
 /**
- * What the topic holds. An event is a wish: what comes of it depends on the events before it, and every server comes to the
- * same result.
+ * The events in the topic. An event is a command that may still be rejected: its outcome depends on the events before
+ * it, and every server computes the same outcome.
  */
 export const chatEventSchema = z.discriminatedUnion('type', [
   z.object({ type: z.literal('R'), id, username: z.string(), passwordHash: z.string() }),

@@ -9,14 +9,14 @@ import type { ServerSettings } from './settings.js'
 
 const CONNECTIONS_MAX = 1000
 const REQUEST_BYTES_MAX = 16 * 1024
-/** Requests of one connection that wait for their answers. */
+/** Maximum number of requests in flight on one connection. */
 const REQUESTS_OPEN_MAX = 100
-/** What may wait for a client that reads slowly. A client that connects anew gets everything. Bytes. */
+/** The send buffer limit. A slower client is disconnected, and reloads its messages when it reconnects. */
 const UNSENT_BYTES_MAX = 4 * 1024 * 1024
-/** A client that answers no ping for so long is gone. Milliseconds. */
+/** A client that does not respond to a ping within this interval is disconnected. */
 const PING_INTERVAL_MS = 15_000
 
-/** The connections of everybody who is logged in at this server. */
+/** The sessions of all users who are logged in on this server. */
 class Connections implements Directory {
   readonly #sessions = new Map<number, Set<Session>>()
 
@@ -38,12 +38,12 @@ class Connections implements Directory {
 
 export interface ChatServer {
   readonly port: number
-  /** Rejects when the server cannot go on. */
+  /** Rejects when the server hits a fatal error. */
   readonly ended: Promise<void>
   close(): Promise<void>
 }
 
-/** Serves the page and the clients once this server has applied everything that the topic holds. */
+/** Replays the whole topic, and then starts serving the page and WebSocket clients. */
 export async function startChatServer(settings: ServerSettings): Promise<ChatServer> {
   const { clusterAddresses, topic: name, host, port, chatAddresses } = settings
   const topic = await ChatTopic.open(clusterAddresses, name)
@@ -53,21 +53,21 @@ export async function startChatServer(settings: ServerSettings): Promise<ChatSer
   })
   const http = createServer(await openPage(chatAddresses))
   await listen(http, host, port)
-  // Before, it would throw a refused port where nobody can catch it.
+  // Attach only after `listen`. Otherwise the WebSocket server rethrows a listen error where it cannot be caught.
   const sockets = new WebSocketServer({
     server: http,
     maxPayload: REQUEST_BYTES_MAX,
     verifyClient: ({ req: { headers } }, done) => done(isChatPage(headers.origin, chatAddresses), 403),
   })
   sockets.on('connection', (socket) => {
-    if (sockets.clients.size > CONNECTIONS_MAX) socket.close(1013, 'This server has no more room.')
+    if (sockets.clients.size > CONNECTIONS_MAX) socket.close(1013, 'This server has too many connections.')
     else serve(socket, replica, connections)
   })
   return {
     port: (http.address() as AddressInfo).port,
     ended: replica.follow(),
     close: async () => {
-      for (const socket of sockets.clients) socket.close(1001, 'This server stops.')
+      for (const socket of sockets.clients) socket.close(1001, 'This server is shutting down.')
       http.close()
       await topic.close()
     },
@@ -92,8 +92,8 @@ function serve(socket: WebSocket, replica: Replica, connections: Connections): v
   })
   let openCount = 0
   socket.on('message', (data: Buffer) => {
-    if (++openCount > REQUESTS_OPEN_MAX) socket.close(1008, 'Too many requests at once.')
-    // They are not awaited one by one: reads are answered while a write waits for the cluster.
+    if (++openCount > REQUESTS_OPEN_MAX) socket.close(1008, 'Too many concurrent requests.')
+    // Handle requests concurrently, so that reads are not blocked by a write that is waiting for the cluster.
     else void session.receive(data.toString()).finally(() => openCount--)
   })
   let isAlive = true

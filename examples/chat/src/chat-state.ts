@@ -1,44 +1,44 @@
 import type { ChatEvent } from './chat-event.js'
 import { type ChatMessage, type FailureCode, MAILBOX_MAX, type Push, USERS_MAX } from './protocol.js'
 
-/** Writes whose outcome is remembered, for clients that send them again. */
+/** How many write outcomes are remembered, to deduplicate retries. */
 const OUTCOMES_MAX = 100_000
 const SEARCH_MAX = 50
 
 export interface Account {
-  /** Offset of its registration. */
+  /** The offset of the account's registration event. */
   readonly number: number
   readonly username: string
   readonly passwordHash: string
 }
 
-/** What came of an event. */
+/** The result of applying an event. */
 export type Outcome =
   | { readonly kind: 'done'; readonly position: number }
   | { readonly kind: 'refused'; readonly code: FailureCode; readonly message: string }
 
-/** Something that the connections of an account are told. */
+/** A push notification for all connections of an account. */
 export interface Notice {
   readonly account: number
   readonly push: Push
 }
 
-/** Who is told what of the event at hand. */
+/** Queues a push notification about the current event for an account. */
 type Tell = (account: Member, push: DistributiveOmit<Push, 'position'>) => void
 type DistributiveOmit<Union, Key extends PropertyKey> = Union extends unknown ? Omit<Union, Key> : never
 
-/** Where an event is in the topic, and when it came. */
+/** The offset and timestamp of an event. */
 interface Place {
   readonly number: number
   readonly time: number
 }
 
 interface Member extends Account {
-  /** Sent and received, by number, oldest first. */
+  /** Sent and received messages by number, oldest first. */
   readonly messages: Map<number, ChatMessage>
 }
 
-/** A refusal that the order of the topic decided. */
+/** The rejection of an event. It follows from the earlier events, so all servers agree on it. */
 class Refusal {
   readonly code: FailureCode
   readonly message: string
@@ -50,18 +50,19 @@ class Refusal {
 }
 
 /**
- * What the events of the topic amount to. The same events give the same state on every server, refusals included. It touches
- * nothing else.
+ * The chat's state machine. It is deterministic and does no I/O, so the same events produce the same state and the same
+ * rejections on every server.
  */
 export class ChatState {
   readonly #members = new Map<number, Member>()
-  /** By name in lower case: `Ann` and `ann` are one name. */
+  /** Members by lower-case name, because names are case-insensitive. */
   readonly #byName = new Map<string, Member>()
   readonly #outcomes = new Map<string, Outcome>()
 
   /**
-   * @param position offset of the event; each is higher than the one before
-   * @param time when the event came, milliseconds since 1970
+   * Applies one event. An event whose id was applied before returns its earlier outcome.
+   * @param position the event's offset, which increases with every call
+   * @param time the event's timestamp, in milliseconds since the epoch
    */
   apply(
     event: ChatEvent,
@@ -82,7 +83,7 @@ export class ChatState {
     return { outcome, notices }
   }
 
-  /** What came of a write, if it is among the newest ones. */
+  /** Returns the outcome of a recent write, or `undefined` if it is unknown. */
   outcomeOf(id: string): Outcome | undefined {
     return this.#outcomes.get(id)
   }
@@ -95,7 +96,7 @@ export class ChatState {
     return this.#members.has(account)
   }
 
-  /** The first names in the order of the alphabet that contain the text. */
+  /** Returns the first 50 user names, in alphabetical order, that contain `search`. */
   usernames(search: string): readonly string[] {
     const wanted = search.normalize('NFKC').toLowerCase()
     return [...this.#byName.entries()]
@@ -105,7 +106,7 @@ export class ChatState {
       .slice(0, SEARCH_MAX)
   }
 
-  /** Oldest first. */
+  /** Returns an account's messages, oldest first. */
   messagesOf(account: number): readonly ChatMessage[] {
     return [...(this.#members.get(account)?.messages.values() ?? [])]
   }
@@ -117,7 +118,7 @@ export class ChatState {
       : this.messagesOf(account).filter((message) => isUnreadBy(member, message))
   }
 
-  /** Changes nothing when it refuses. */
+  /** Applies an event, or returns a rejection and leaves the state unchanged. */
   #decide(event: ChatEvent, place: Place, tell: Tell): Refusal | undefined {
     if (event.type === 'R') return this.#register(event, place.number)
     const member = this.#members.get(event.account)
@@ -139,7 +140,8 @@ export class ChatState {
   #register({ username, passwordHash }: ChatEvent & { type: 'R' }, position: number): Refusal | undefined {
     const name = username.toLowerCase()
     if (this.#byName.has(name)) return new Refusal('NAME_TAKEN', `The name ${username} is taken.`)
-    if (this.#members.size >= USERS_MAX) return new Refusal('CHAT_FULL', 'The chat takes no more members.')
+    if (this.#members.size >= USERS_MAX)
+      return new Refusal('CHAT_FULL', 'The chat has reached its user limit.')
     const member = { number: position, username, passwordHash, messages: new Map<number, ChatMessage>() }
     this.#members.set(position, member)
     this.#byName.set(name, member)
@@ -192,7 +194,7 @@ export class ChatState {
     this.#byName.delete(username.toLowerCase())
     const push = { type: 'U', payload: { username } } as const
     tell(member, push)
-    // Others may have messages that the mailbox of this one had no room for any more, so all of them are looked through.
+    // Check every member, because others may still have messages that were evicted from this member's mailbox.
     for (const other of this.#members.values()) {
       const numbers = [...other.messages.values()]
         .filter(({ sender, recipient }) => sender === username || recipient === username)
@@ -228,7 +230,7 @@ function isUnreadBy(member: Member, { recipient, isRead }: ChatMessage): boolean
   return recipient === member.username && !isRead
 }
 
-/** The message that makes room for a new one: one that its owner has not read is kept. */
+/** Returns the message to evict from a full mailbox. Unread messages are never evicted. */
 function oldestRead(member: Member): ChatMessage | undefined {
   for (const message of member.messages.values()) if (!isUnreadBy(member, message)) return message
   return undefined

@@ -2,14 +2,14 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { Sluice, SluiceError, type Topic, type TypedMessage } from '@sluice/client'
 import { type ChatEvent, chatEventSchema } from './chat-event.js'
 
-/** How long a write is tried, and the reader's calls, milliseconds. A new leader is elected well within it. */
+/** The timeout for publish and consume requests. It is well above the time that a leader election takes. */
 const CALL_MS = 5000
 const PROBE_INTERVAL_MS = 500
-/** A cluster that could store nothing for so long is not asked to: the user is told at once. Milliseconds. */
+/** After the cluster has been unready for this long, writes are rejected immediately instead of timing out. */
 const QUORUM_LOST_MS = 2000
 const REPLICAS_MAX = 5
 
-/** The topic that holds everything that was ever done in the chat. */
+/** The Sluice topic that holds all chat events. */
 export class ChatTopic {
   readonly #sluice: Sluice
   readonly #probe: Sluice
@@ -24,7 +24,7 @@ export class ChatTopic {
     this.#topic = this.#sluice.topic(name, chatEventSchema)
   }
 
-  /** @param addresses of the cluster's load balancers; the first one that serves is used */
+  /** @param addresses the cluster's load balancers; the first one that responds is used */
   static async open(addresses: readonly string[], name: string): Promise<ChatTopic> {
     const topic = new ChatTopic(addresses, name)
     await topic.#create()
@@ -32,30 +32,30 @@ export class ChatTopic {
     return topic
   }
 
-  /** The cluster stored something a moment ago, or could have. */
+  /** True if the cluster passed a readiness check recently. */
   get isWritable(): boolean {
     return performance.now() - this.#writableAt < QUORUM_LOST_MS
   }
 
-  /** @throws SluiceError whose `outcome` says whether the event may be stored nevertheless */
+  /** @throws SluiceError whose `outcome` says whether the event may have been stored anyway */
   async publish(event: ChatEvent): Promise<void> {
     await this.#topic.publish(event)
   }
 
-  /** Gives every event to `apply`, in order, and resolves at the end of what is stored now. */
+  /** Passes every stored event to `apply` in order, and resolves at the current end of the topic. */
   async readAll(apply: (message: TypedMessage<ChatEvent>) => void): Promise<void> {
     await this.#read(apply, false)
   }
 
-  /** Gives every new event to `apply`, in order, until `close`. @throws when the topic is not the one that it was */
+  /** Passes every new event to `apply` in order, until `close`. @throws Error when the topic was deleted or replaced */
   async follow(apply: (message: TypedMessage<ChatEvent>) => void): Promise<void> {
     while (!this.#stopping.signal.aborted) {
       try {
         await this.#read(apply, true)
       } catch (error) {
-        // While most brokers are down, this process could not start again: it stays, and serves what it has.
+        // Keep running and serve the current state, because a restart cannot succeed while most brokers are down.
         if (!(error instanceof SluiceError) || error.code === 'TOPIC_NOT_FOUND') throw error
-        console.error(`The topic cannot be read, and is tried again: ${error.message}`)
+        console.error(`Cannot read the topic, retrying: ${error.message}`)
         await delay(PROBE_INTERVAL_MS)
       }
     }
@@ -66,7 +66,7 @@ export class ChatTopic {
     await Promise.all([this.#sluice.close(), this.#probe.close()])
   }
 
-  /** One partition, and never another one: its order is the order of everything. */
+  /** Creates the topic with exactly one partition, so that all events have a single total order. */
   async #create(): Promise<void> {
     const { brokers } = await this.#sluice.request('GET', 'brokers')
     const fields = {
@@ -78,26 +78,24 @@ export class ChatTopic {
     try {
       await this.#sluice.request('POST', 'topics', fields)
     } catch (error) {
-      // Another server was first.
+      // Another server has created the topic first.
       if (!(error instanceof SluiceError) || error.code !== 'TOPIC_EXISTS') throw error
     }
   }
 
   async #read(apply: (message: TypedMessage<ChatEvent>) => void, follow: boolean): Promise<void> {
-    /** False for an event that this server has: while brokers fail, one may come again. */
+    /** Returns false for an event that was already applied. Events can be redelivered when brokers fail. */
     const advance = ({ offset }: { readonly offset: number }): boolean => {
       if (offset < this.#nextOffset) return false
-      // A gap would make this server's view another one than that of the others.
+      // Skipping an event would make this server's state diverge from the others.
       if (offset > this.#nextOffset)
-        throw new Error(`event ${this.#nextOffset} was expected, and ${offset} came: the topic was replaced`)
+        throw new Error(`Expected event ${this.#nextOffset}, but received ${offset}: the topic was replaced.`)
       this.#nextOffset++
       return true
     }
     const onInvalid = (message: { readonly offset: number }, problem: string): void => {
       if (advance(message))
-        console.error(
-          `Event ${message.offset} is none of the chat's, and every server leaves it out: ${problem}`,
-        )
+        console.error(`Skipping message ${message.offset}, which is not a valid chat event: ${problem}`)
     }
     const from = { offset: this.#nextOffset }
     const { signal } = this.#stopping
@@ -112,7 +110,7 @@ export class ChatTopic {
         await this.#probe.request('GET', 'health/ready')
         this.#writableAt = performance.now()
       } catch {
-        // The time since the last success is what counts.
+        // `isWritable` depends only on the time since the last success.
       }
       await delay(PROBE_INTERVAL_MS)
     }

@@ -3,27 +3,27 @@ import { fileURLToPath } from 'node:url'
 import { Sluice } from '@sluice/client'
 
 const SLUICE = fileURLToPath(new URL('../../../apps/cli/dist/main.js', import.meta.url))
-/** How the command says where its load balancers are, once they serve. */
+/** Matches the load balancer addresses that `sluice start` prints when it is ready. */
 const ADDRESS = /(?:Sluice is ready|and at): +(http:\/\/[\w.:-]+)/g
 const OUTPUT_MAX = 10_000
-/** One try: what does not answer is not asked again after this time, milliseconds. */
+/** A timeout so short that the probe makes one attempt and does not retry. */
 const PROBE_MS = 1
-/** So long a write is tried while most brokers are down, milliseconds. Their leaders change within a second. */
+/** How long a write is retried while most brokers are down. A leader election takes less than a second. */
 const PRODUCE_MS = 3000
 
-/** A cluster of Sluice on this machine. */
+/** A Sluice cluster on this machine. */
 export interface LocalCluster {
-  /** Of its load balancers. */
+  /** The addresses of the load balancers. */
   readonly addresses: readonly string[]
-  /** Stops it if it was started here. */
+  /** Stops the cluster, if this process started it. */
   stop(): Promise<void>
 }
 
 /**
- * Finds the cluster on this machine, or starts one with the command line of Sluice. A host has every process once, so as many
- * of each are started as there are hosts.
- * @param signal ends the start
- * @throws Error with what the command said last
+ * Finds the local cluster, or starts one with `sluice start`. Each simulated host gets one broker, write manager, read
+ * manager and load balancer.
+ * @param signal aborts the startup
+ * @throws Error with the command's last output
  */
 export async function openLocalCluster(
   port: number,
@@ -39,7 +39,7 @@ export async function openLocalCluster(
     {
       env: { SLUICE_PRODUCE_TIMEOUT_MS: String(PRODUCE_MS), ...process.env },
       stdio: ['ignore', 'pipe', 'inherit'],
-      // Ctrl-C reaches this process alone, which stops the chat servers first.
+      // Detach, so that Ctrl-C reaches only this process, which stops the chat servers first.
       detached: true,
     },
   )
@@ -69,7 +69,7 @@ function readyAddresses(child: ChildProcess, signal: AbortSignal): Promise<reado
       output = (output + chunk.toString()).slice(-OUTPUT_MAX)
       if (!/Sluice is ready.*stop {2}/s.test(output)) return
       resolve([...output.matchAll(ADDRESS)].map(([, address]) => address!))
-      // Its log is in files as well. A pipe that nobody reads would hold the command up.
+      // Discard further output, which is also in the log files. An unread pipe would block the command.
       child.stdout!.off('data', read).resume()
     }
     child.stdout!.on('data', read)
@@ -86,7 +86,7 @@ function end(child: ChildProcess): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return Promise.resolve()
   return new Promise((resolve) => {
     child.once('close', () => resolve())
-    // A second signal would not wait for what is being stored.
+    // A second signal would skip the graceful shutdown.
     if (!child.killed) child.kill('SIGTERM')
   })
 }

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs'
 
 const COMMANDS = 'start (default), server, client [ADDRESS …]'
 
-/** Settings may be in a file `.env` in the working directory; the environment comes first. */
+/** Settings can also come from `.env` in the working directory. Environment variables take precedence. */
 if (existsSync('.env')) process.loadEnvFile()
 
 const [command = 'start', ...words] = process.argv.slice(2)
@@ -18,10 +18,10 @@ try {
       await (await import('./terminal.js')).runTerminal(words, process.env)
       break
     default:
-      throw new Error(`There is no command "${command}". The commands are: ${COMMANDS}.`)
+      throw new Error(`Unknown command "${command}". The commands are: ${COMMANDS}.`)
   }
 } catch (error) {
   console.error(error instanceof Error ? error.message : error)
-  // Open connections would keep the process from its end, and a server from being started again.
+  // Open connections would keep the process alive, and a failed server would never be restarted.
   process.exit(1)
 }

@@ -1,14 +1,14 @@
 import { readFile } from 'node:fs/promises'
 import type { RequestListener } from 'node:http'
 
-/** The page and what it is made of. There is nothing else to be had, so no path can lead out of here. */
+/** The files of the page. Only these are served, which rules out path traversal. */
 const FILES = [
   { path: '/', file: '../page/index.html', type: 'text/html' },
   { path: '/style.css', file: '../page/style.css', type: 'text/css' },
   ...['page', 'conversation', 'people', 'keyed-list'].map((name) =>
     script(`/page/${name}.js`, `./page/${name}.js`),
   ),
-  // The page imports the client by the path that it has in the sources.
+  // The page imports the client by its source path.
   ...['chat-client', 'chat-error'].map((name) => script(`/src/${name}.js`, `./${name}.js`)),
 ]
 
@@ -16,7 +16,7 @@ function script(path: string, file: string): { path: string; file: string; type:
   return { path, file, type: 'text/javascript' }
 }
 
-/** @param chatAddresses of all servers, which the page may connect to */
+/** @param chatAddresses the addresses of all chat servers, which the page is allowed to connect to */
 export async function openPage(chatAddresses: readonly string[]): Promise<RequestListener> {
   const answers = new Map<string | undefined, { readonly type: string; readonly body: Buffer | string }>([
     ['/servers.json', { type: 'application/json', body: JSON.stringify(chatAddresses) }],

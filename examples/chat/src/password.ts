@@ -3,7 +3,7 @@ import { randomBytes, scrypt, timingSafeEqual } from 'node:crypto'
 const SALT_BYTES = 16
 const HASH_BYTES = 32
 
-/** Salt and hash, in hex. */
+/** Returns `<salt>:<scrypt hash>`, both in hex. */
 export async function hashPassword(password: string): Promise<string> {
   const salt = randomBytes(SALT_BYTES)
   return `${salt.toString('hex')}:${(await derive(password, salt)).toString('hex')}`
@@ -14,7 +14,7 @@ export async function isPassword(password: string, passwordHash: string): Promis
   return timingSafeEqual(await derive(password, Buffer.from(salt, 'hex')), Buffer.from(hash, 'hex'))
 }
 
-/** Unicode writes some letters in two ways; keyboards differ in which one they send. */
+/** Normalises the password first, because keyboards can encode the same letter in different ways. */
 function derive(password: string, salt: Buffer): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     scrypt(password.normalize('NFKC'), salt, HASH_BYTES, (error, hash) => {

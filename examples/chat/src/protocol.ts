@@ -1,9 +1,9 @@
 import { z } from 'zod'
 
-/** Members of the chat, and the messages that one of them has at most, sent and received. */
+/** Limits on the number of users, and on the sent and received messages that are kept per user. */
 export const USERS_MAX = 1000
 export const MAILBOX_MAX = 500
-/** Characters. */
+/** Maximum message length in characters. */
 const MESSAGE_LENGTH_MAX = 1000
 
 const username = z
@@ -11,28 +11,30 @@ const username = z
   .normalize('NFKC')
   .regex(
     /^[\p{L}\p{M}\p{N}_.-]{1,20}$/u,
-    'A name has 1 to 20 letters, digits, dots, hyphens and underscores.',
+    'A name must be 1 to 20 letters, digits, dots, hyphens or underscores.',
   )
 const newPassword = z
   .string()
-  .min(8, 'A password has at least 8 characters.')
-  .max(200, 'A password has at most 200 characters.')
+  .min(8, 'A password must have at least 8 characters.')
+  .max(200, 'A password must have at most 200 characters.')
 const text = z
   .string()
-  .max(MESSAGE_LENGTH_MAX, `A message has at most ${MESSAGE_LENGTH_MAX} characters.`)
-  .refine((value) => value.trim() !== '', 'A message needs a text.')
-  // Half an emoji could not be stored as it is.
-  .refine((value) => value.isWellFormed(), 'The message ends in the middle of a character.')
-/** Offset of an event in the topic, which names what the event made. */
+  .max(MESSAGE_LENGTH_MAX, `A message must have at most ${MESSAGE_LENGTH_MAX} characters.`)
+  .refine((value) => value.trim() !== '', 'A message must not be empty.')
+  // A lone surrogate, such as half an emoji, cannot be stored as UTF-8.
+  .refine((value) => value.isWellFormed(), 'The message contains an incomplete Unicode character.')
+/** The offset of an event in the topic. It is also the id of the message that the event created. */
 const position = z.int().min(0)
-/** The client's name for a request. A write that is sent again under its id takes effect once. */
-const id = z.string().regex(/^[\w-]{16,64}$/, 'An id has 16 to 64 letters, digits, hyphens and underscores.')
+/** A request id chosen by the client. A write that is retried with the same id takes effect only once. */
+const id = z
+  .string()
+  .regex(/^[\w-]{16,64}$/, 'An id must be 16 to 64 letters, digits, hyphens or underscores.')
 
-/** What a client sends: one JSON object in each WebSocket message. */
+/** The requests that a client can send, as one JSON object per WebSocket message. */
 export const requestSchema = z.discriminatedUnion('type', [
   /** Register. */
   z.strictObject({ type: z.literal('R'), id, payload: z.strictObject({ username, password: newPassword }) }),
-  /** Log in. `position`: the newest event that the client has heard of; the server answers once it has it too. */
+  /** Log in. `position` is the newest event that the client has seen; the server catches up to it before responding. */
   z.strictObject({
     type: z.literal('L'),
     id,
@@ -48,43 +50,43 @@ export const requestSchema = z.discriminatedUnion('type', [
     id,
     payload: z.strictObject({ sender: username.optional(), recipient: username, message: text }),
   }),
-  /** Delete a message, for both who have it. */
+  /** Delete a message for both its sender and its recipient. */
   z.strictObject({ type: z.literal('D'), id, payload: z.strictObject({ number: position }) }),
   /** Delete the account that is logged in, with all its messages. */
   z.strictObject({ type: z.literal('U'), id, payload: z.strictObject({}).optional() }),
-  /** The messages of a sender up to a number were read. */
+  /** Mark a sender's messages as read, up to a message number. */
   z.strictObject({ type: z.literal('W'), id, payload: z.strictObject({ sender: username, upTo: position }) }),
-  /** Log off. */
+  /** Log out. */
   z.strictObject({ type: z.literal('O'), id, payload: z.strictObject({}).optional() }),
-  /** The names of users, all or those that contain a text. */
+  /** List user names, optionally only those that contain a search string. */
   z.strictObject({
     type: z.literal('G'),
     id,
     payload: z.strictObject({ search: z.string().max(100) }).optional(),
   }),
-  /** All messages of the user, or the unread ones. */
+  /** List the user's messages, optionally only the unread ones. */
   z.strictObject({
     type: z.literal('GM'),
     id,
     payload: z.strictObject({ unread: z.boolean() }).optional(),
   }),
-  /** How many messages are unread, and whether writes are possible. */
+  /** Get the number of unread messages, and whether writes are possible. */
   z.strictObject({ type: z.literal('GS'), id, payload: z.strictObject({}).optional() }),
 ])
 export type Request = z.infer<typeof requestSchema>
 
-/** A message as its sender and its recipient get it. */
+/** A chat message, as sent to its sender and its recipient. */
 export interface ChatMessage {
   /** Later messages have higher numbers. */
   readonly number: number
-  /** The id under which it was sent. */
+  /** The id of the request that sent the message. */
   readonly id: string
   readonly sender: string
   readonly recipient: string
   readonly message: string
-  /** Milliseconds since 1970. */
+  /** Milliseconds since the epoch. */
   readonly time: number
-  /** By its recipient. */
+  /** True once the recipient has read the message. */
   readonly isRead: boolean
 }
 
@@ -97,30 +99,30 @@ export type FailureCode =
   | 'MESSAGE_NOT_FOUND'
   | 'MAILBOX_FULL'
   | 'CHAT_FULL'
-  /** Most servers are down: there are reads, and no writes. */
+  /** Most servers are down, so the chat is read-only. */
   | 'NO_QUORUM'
-  /** The cluster stores nothing just now, for another reason. */
+  /** The cluster is temporarily rejecting writes for a reason other than a lost quorum. */
   | 'UNAVAILABLE'
-  /** This server does not know yet what other servers know. */
+  /** This server has not caught up with the other servers yet. */
   | 'BEHIND'
   /** No server confirmed the write, and it may take effect later. */
   | 'UNCONFIRMED'
-  /** No server answers; clients say so themselves. */
+  /** No server can be reached. The client generates this code itself. */
   | 'UNREACHABLE'
 
 export interface Failure {
   readonly code: FailureCode
-  /** A sentence for people. */
+  /** A message to show to the user. */
   readonly message: string
-  /** The server could not decide: the same request may succeed later, or elsewhere. */
+  /** True if the same request may succeed later, or on another server. */
   readonly retriable: boolean
   /** `no`: nothing was changed. `unknown`: the write may still take effect. */
   readonly outcome: 'no' | 'unknown'
 }
 
-/** An answer, which has the `id` of its request. */
+/** A response. It carries the `id` of its request. */
 export type Reply =
-  /** Done. `position` is that of the event that did it, `username` the name of the user who has logged in. */
+  /** Success. `position` is the offset of the write's event, and `username` is the user who has logged in. */
   | {
       readonly type: 'S'
       readonly id: string
@@ -131,7 +133,7 @@ export type Reply =
   | {
       readonly type: 'BM'
       readonly id: string
-      /** `position` is that of the newest event that this server has. */
+      /** `position` is the offset of the newest event that this server has applied. */
       readonly payload: { readonly messages: readonly ChatMessage[]; readonly position: number }
     }
   | {
@@ -140,18 +142,18 @@ export type Reply =
       readonly payload: { readonly unread: number; readonly isWritable: boolean }
     }
 
-/** What a server tells those who are logged in, on all their connections. */
+/** A notification that a server pushes to all connections of a logged-in user. */
 export type Push = {
-  /** Of the event that did it. */
+  /** The offset of the event that caused the notification. */
   readonly position: number
 } & (
   | { readonly type: 'M'; readonly payload: ChatMessage }
   | { readonly type: 'D'; readonly payload: { readonly number: number } }
-  /** The recipient has read the messages of the sender up to a number. */
+  /** The recipient has read the sender's messages up to a message number. */
   | {
       readonly type: 'W'
       readonly payload: { readonly sender: string; readonly recipient: string; readonly upTo: number }
     }
-  /** The account is gone, and all messages from and to it. */
+  /** An account was deleted, with all messages from and to it. */
   | { readonly type: 'U'; readonly payload: { readonly username: string } }
 )

@@ -4,10 +4,12 @@ import { ChatState, type Notice, type Outcome } from './chat-state.js'
 import type { ChatTopic } from './chat-topic.js'
 import { ChatError } from './chat-error.js'
 
-/** How long a server may take to apply what is stored, milliseconds. */
+/** How long to wait for this server to apply an event that is already stored. */
 const APPLY_MS = 5000
 
-/** This server's copy of the chat: it applies the events of the topic, and answers writes once it has applied them. */
+/**
+ * This server's replica of the chat state. It applies the topic's events, and completes a write once it has applied it.
+ */
 export class Replica {
   readonly state = new ChatState()
   readonly #topic: ChatTopic
@@ -21,14 +23,14 @@ export class Replica {
     this.#onNotice = onNotice
   }
 
-  /** Resolves once everything that is stored now has been applied. */
+  /** Resolves once all events that are currently stored have been applied. */
   static async open(topic: ChatTopic, onNotice: (notice: Notice) => void): Promise<Replica> {
     const replica = new Replica(topic, onNotice)
     await topic.readAll((message) => replica.#apply(message))
     return replica
   }
 
-  /** Applies new events as they come, until the topic is closed. */
+  /** Applies new events as they arrive, until the topic is closed. */
   follow(): Promise<void> {
     return this.#topic.follow((message) => this.#apply(message))
   }
@@ -43,21 +45,21 @@ export class Replica {
   }
 
   /**
-   * Stores an event, and applies it. A write that was made before under the same id is answered as it was then.
-   * @returns the position of the event
+   * Publishes an event and waits until it has been applied. A retry with the same id gets the original outcome.
+   * @returns the event's offset
    * @throws ChatError
    */
   async write(event: ChatEvent): Promise<number> {
     if (this.state.outcomeOf(event.id) === undefined) await this.#store(event)
     const outcome = await this.#awaited(() => this.state.outcomeOf(event.id))
     if (outcome === undefined)
-      throw new ChatError('UNCONFIRMED', 'The message was stored, and this server has not read it yet.')
+      throw new ChatError('UNCONFIRMED', 'The write was stored, but this server has not applied it yet.')
     return positionOf(outcome)
   }
 
   /**
-   * Waits until this server knows what a client has learnt from another one. While no majority is there, nobody can tell it: it
-   * serves what it has then.
+   * Waits until this server has applied the event at `position`, which a client has seen on another server. Without a
+   * quorum the server cannot catch up, so it returns early and serves its current state.
    * @throws ChatError BEHIND
    */
   async reach(position: number): Promise<void> {
@@ -73,9 +75,13 @@ export class Replica {
     } catch (error) {
       if (!(error instanceof SluiceError)) throw error
       if (error.outcome === 'no') throw error.code === 'NO_QUORUM' ? noQuorum(error) : unavailable(error)
-      // Its answer was lost, but perhaps it is in the topic already.
+      // The outcome is unknown, unless the event has already arrived through the topic.
       if (this.state.outcomeOf(event.id) === undefined)
-        throw new ChatError('UNCONFIRMED', 'No majority of the servers has confirmed the write yet.', error)
+        throw new ChatError(
+          'UNCONFIRMED',
+          'A majority of the servers has not confirmed the write yet.',
+          error,
+        )
     }
   }
 
@@ -86,7 +92,7 @@ export class Replica {
     for (const wake of this.#waiters) wake()
   }
 
-  /** What `find` gives, once it gives something; `undefined` when that takes too long. */
+  /** Calls `find` after each event until it returns a value. Resolves to `undefined` on timeout. */
   #awaited<Value>(find: () => Value | undefined): Promise<Value | undefined> {
     return new Promise((resolve) => {
       const end = (value: Value | undefined): void => {
@@ -105,14 +111,14 @@ export class Replica {
   }
 }
 
-/** @throws ChatError when the order of the topic decided against the write */
+/** @throws ChatError when the state machine rejected the write */
 function positionOf(outcome: Outcome): number {
   if (outcome.kind === 'done') return outcome.position
   throw new ChatError(outcome.code, outcome.message)
 }
 
 function unavailable(cause: SluiceError): ChatError {
-  return new ChatError('UNAVAILABLE', `Nothing can be stored just now: ${cause.message}`, cause)
+  return new ChatError('UNAVAILABLE', `Writes are temporarily unavailable: ${cause.message}`, cause)
 }
 
 function noQuorum(cause?: SluiceError): ChatError {

@@ -1,9 +1,9 @@
 import { startChatServer } from './chat-server.js'
 import { readServerSettings } from './settings.js'
 
-/** Runs one chat server until this process is asked to stop, or the one that started it is gone. */
+/** Runs one chat server until this process receives a stop signal or its parent exits. */
 export async function serve(env: NodeJS.ProcessEnv): Promise<void> {
-  // Nothing is lost with this process: what it has is in the topic.
+  // Exiting immediately is safe, because all state is in the topic.
   process.once('disconnect', () => process.exit())
   const server = await startChatServer(readServerSettings(env))
   process.send?.('ready')

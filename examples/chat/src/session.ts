@@ -4,13 +4,13 @@ import { hashPassword, isPassword } from './password.js'
 import { type Push, type Reply, type Request, requestSchema } from './protocol.js'
 import type { Replica } from './replica.js'
 
-/** Where the accounts that are logged in find their connections. */
+/** A registry of the sessions of logged-in accounts. */
 export interface Directory {
   add(account: number, session: Session): void
   remove(account: number, session: Session): void
 }
 
-/** One connection of a client: who is logged in on it, and what it may do. */
+/** One client connection. It tracks the logged-in user, and authorises and handles the requests. */
 export class Session {
   readonly #replica: Replica
   readonly #directory: Directory
@@ -18,14 +18,14 @@ export class Session {
   #account: Account | undefined
   #isClosed = false
 
-  /** @param send takes a JSON text for the client */
+  /** @param send sends a JSON string to the client */
   constructor(replica: Replica, directory: Directory, send: (text: string) => void) {
     this.#replica = replica
     this.#directory = directory
     this.#send = send
   }
 
-  /** Answers a request; never throws. */
+  /** Handles a request and sends the response. Never throws. */
   async receive(text: string): Promise<void> {
     const { id, request, problem } = parseRequest(text)
     try {
@@ -34,7 +34,7 @@ export class Session {
     } catch (error) {
       if (!(error instanceof ChatError)) console.error('A request failed:', error)
       const known =
-        error instanceof ChatError ? error : new ChatError('UNCONFIRMED', 'The server made a mistake.')
+        error instanceof ChatError ? error : new ChatError('UNCONFIRMED', 'Internal server error.')
       this.#reply({ type: 'E', id, payload: known.failure })
     }
   }
@@ -49,7 +49,7 @@ export class Session {
     this.#account = undefined
   }
 
-  /** The client is gone. */
+  /** Called when the client disconnects. */
   close(): void {
     this.#isClosed = true
     this.logOff()
@@ -98,7 +98,7 @@ export class Session {
     const isRight = account !== undefined && (await isPassword(password, account.passwordHash))
     // The account may have been deleted while the password was checked.
     if (!isRight || !this.#replica.state.hasAccount(account.number))
-      throw new ChatError('LOGIN_FAILED', 'The name or the password is wrong.')
+      throw new ChatError('LOGIN_FAILED', 'Incorrect name or password.')
     this.logOff()
     if (!this.#isClosed) {
       this.#account = account
@@ -114,7 +114,7 @@ export class Session {
       case 'M': {
         const { sender = username, recipient, message } = request.payload
         if (sender.toLowerCase() !== username.toLowerCase())
-          throw new ChatError('LOGIN_FIRST', `${username} is logged in here, and not ${sender}.`)
+          throw new ChatError('LOGIN_FIRST', `Cannot send as ${sender}: you are logged in as ${username}.`)
         return this.#replica.write({ type: 'M', id, account, recipient, message })
       }
       case 'D':
@@ -133,7 +133,9 @@ export class Session {
   }
 }
 
-/** A request that cannot be used still has an id as a rule, which its answer names. */
+/**
+ * Parses a request. Returns the id even for an invalid request, if it has one, so that the error response can carry it.
+ */
 function parseRequest(text: string): {
   readonly id: string
   readonly request?: Request
@@ -150,5 +152,5 @@ function parseRequest(text: string): {
   if (result.success) return { id: result.data.id, request: result.data, problem: '' }
   const [issue] = result.error.issues
   const place = issue?.path.join('.') ?? ''
-  return { id: typeof id === 'string' ? id : '', problem: `${place}: ${issue?.message ?? 'is not known'}` }
+  return { id: typeof id === 'string' ? id : '', problem: `${place}: ${issue?.message ?? 'is invalid'}` }
 }

@@ -1,29 +1,29 @@
-/** What one chat server needs. */
+/** The settings of one chat server. */
 export interface ServerSettings {
-  /** Of the load balancers of Sluice; the first one that serves is used. */
+  /** The addresses of Sluice's load balancers. The first one that responds is used. */
   readonly clusterAddresses: readonly string[]
   readonly topic: string
   readonly host: string
   readonly port: number
-  /** Of all chat servers, as clients reach them. */
+  /** The public addresses of all chat servers. */
   readonly chatAddresses: readonly string[]
 }
 
-/** What the program needs that starts all of them on one machine. */
+/** The settings of the launcher, which runs all chat servers on one machine. */
 export interface StartSettings {
   readonly serverCount: number
   readonly host: string
-  /** Of the first server; the others listen on the ports behind it. */
+  /** The port of the first server. The others use the following ports. */
   readonly port: number
-  /** Of a cluster that runs already; empty: one on this machine, which is started if it does not run. */
+  /** The addresses of an existing cluster. If empty, a local cluster is used, and started if necessary. */
   readonly clusterAddresses: readonly string[]
-  /** Of the first load balancer of a cluster on this machine. */
+  /** The port of the local cluster's first load balancer. */
   readonly clusterPort: number
 }
 
 const SERVERS_MAX = 9
 
-/** @throws Error with a sentence that names the setting */
+/** @throws Error that names the invalid setting */
 export function readServerSettings(env: NodeJS.ProcessEnv): ServerSettings {
   const host = env['CHAT_HOST'] ?? '127.0.0.1'
   const port = integer(env, 'CHAT_PORT', { min: 0, max: 65_535, fallback: 8091 })
@@ -36,7 +36,7 @@ export function readServerSettings(env: NodeJS.ProcessEnv): ServerSettings {
   }
 }
 
-/** @throws Error with a sentence that names the setting */
+/** @throws Error that names the invalid setting */
 export function readStartSettings(env: NodeJS.ProcessEnv): StartSettings {
   const serverCount = integer(env, 'CHAT_SERVER_COUNT', { min: 1, max: SERVERS_MAX, fallback: 3 })
   return {
@@ -48,13 +48,13 @@ export function readStartSettings(env: NodeJS.ProcessEnv): StartSettings {
   }
 }
 
-/** Where clients find the chat servers of this machine. @throws Error with a sentence that names the setting */
+/** Returns the addresses at which clients reach the chat servers. @throws Error that names the invalid setting */
 export function readServerAddresses(env: NodeJS.ProcessEnv): readonly string[] {
   const { serverCount, host, port } = readStartSettings(env)
   return addresses(env, 'CHAT_ADDRESSES', localAddresses(host, port, serverCount))
 }
 
-/** @param host where the servers listen, which may be on every network */
+/** @param host the address that the servers listen on, which may be 0.0.0.0 */
 export function localAddresses(host: string, port: number, count: number): readonly string[] {
   const name = host === '0.0.0.0' ? '127.0.0.1' : host
   return Array.from({ length: count }, (_, index) => `http://${name}:${port + index}`)
@@ -69,15 +69,15 @@ function integer(
   if (text === '') return fallback
   const value = Number(text)
   if (Number.isInteger(value) && value >= min && value <= max) return value
-  throw new Error(`${name} must be a whole number from ${min} to ${max}, not "${text}".`)
+  throw new Error(`${name} must be an integer from ${min} to ${max}, not "${text}".`)
 }
 
-/** Addresses with commas between them. */
+/** Parses a comma-separated list of URLs. */
 function addresses(env: NodeJS.ProcessEnv, name: string, fallback: readonly string[]): readonly string[] {
   const texts = (env[name] ?? '').split(',').map((text) => text.trim())
   const given = texts.filter((text) => text !== '')
   for (const text of given)
     if (!URL.canParse(text) || !/^https?:$/.test(new URL(text).protocol))
-      throw new Error(`${name} must hold addresses such as http://127.0.0.1:8080, not "${text}".`)
+      throw new Error(`${name} must list URLs such as http://127.0.0.1:8080, not "${text}".`)
   return given.length === 0 ? fallback : given
 }

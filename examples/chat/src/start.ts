@@ -6,7 +6,7 @@ import { localAddresses, readServerAddresses, readStartSettings } from './settin
 const MAIN = fileURLToPath(new URL('./main.js', import.meta.url))
 const RESTART_MS = 1000
 
-/** Runs a cluster if none runs, and the chat servers, until this process is asked to stop. */
+/** Runs the chat servers, and a cluster if none is running, until this process receives a stop signal. */
 export async function start(env: NodeJS.ProcessEnv): Promise<void> {
   const { serverCount, host, port, clusterAddresses, clusterPort } = readStartSettings(env)
   const stopping = new AbortController()
@@ -37,9 +37,9 @@ export async function start(env: NodeJS.ProcessEnv): Promise<void> {
   await cluster.stop()
 }
 
-/** A chat server that is started again whenever it ends. */
+/** A chat server process that is restarted whenever it exits. */
 class ServerProcess {
-  /** Resolves when it serves for the first time. */
+  /** Resolves when the server is ready for the first time. */
   readonly ready: Promise<void>
   readonly #name: string
   readonly #address: string
@@ -76,7 +76,7 @@ class ServerProcess {
     child.once('exit', (code, signal) => {
       this.#child = undefined
       if (this.#isStopping) return
-      console.log(`${this.#name} ended (${signal ?? `code ${code ?? 0}`}) and is started again`)
+      console.log(`${this.#name} exited (${signal ?? `code ${code ?? 0}`}), restarting`)
       this.#restart = setTimeout(() => this.#start(onReady), RESTART_MS)
     })
   }

@@ -6,18 +6,20 @@ import { ChatError } from './chat-error.js'
 import type { ChatMessage } from './protocol.js'
 import { readServerAddresses } from './settings.js'
 
-const HELP = `/register NAME PASSWORD   makes an account, and logs in
-/login NAME PASSWORD      shows unread messages
-@NAME TEXT                sends a message; the next lines without a name go to the same user
-/users [TEXT]             lists users, or those whose names contain the text
-/messages                 lists your messages, with their numbers
-/delete NUMBER            deletes a message, for both who have it
-/delete-account           deletes your account with all its messages
+const HELP = `/register NAME PASSWORD   create an account and log in
+/login NAME PASSWORD      log in and show unread messages
+@NAME TEXT                send a message; later lines without @NAME go to the same user
+/users [TEXT]             list users, optionally only those whose names contain TEXT
+/messages                 list your messages with their numbers
+/delete NUMBER            delete a message for both its sender and its recipient
+/delete-account           delete your account and all its messages
 /quit`
 
 const CLOSE_MS = 10_000
 
-/** A chat for people and scripts: it reads lines, and writes a line for everything that happens. */
+/**
+ * Runs the terminal client. It reads commands line by line and prints one line per event, so it also works in scripts.
+ */
 export async function runTerminal(words: readonly string[], env: NodeJS.ProcessEnv): Promise<void> {
   const lines = createInterface({
     input: process.stdin,
@@ -34,11 +36,11 @@ export async function runTerminal(words: readonly string[], env: NodeJS.ProcessE
 class Terminal {
   readonly #client: ChatClient
   #recipient: string | undefined
-  /** The newest message that was shown: after a change of servers none is shown again. */
+  /** The number of the newest message printed, so that no message is printed twice after a failover. */
   #shown = -1
   #isLoggingIn = false
   #isWritable = true
-  /** Messages of which it is not known yet whether they were sent. */
+  /** The sends that are still pending. */
   readonly #open = new Set<Promise<void>>()
 
   constructor(addresses: readonly string[]) {
@@ -49,13 +51,13 @@ class Terminal {
     })
   }
 
-  /** Waits a while for what was sent last: the lines of a script end before their answers come. */
+  /** Waits briefly for pending sends before closing, because a script's input ends before the responses arrive. */
   async close(): Promise<void> {
     await Promise.race([Promise.all(this.#open), delay(CLOSE_MS, undefined, { ref: false })])
     this.#client.close()
   }
 
-  /** Resolves when a command is done, with false when the user wants to leave. Messages are not waited for. */
+  /** Handles one input line, and returns false if the user quits. It waits for commands, but not for message sends. */
   async enter(line: string): Promise<boolean> {
     const [command = '', ...words] = line.split(/\s+/)
     const addressed = /^@(\S+)\s*(.*)$/s.exec(line)
@@ -69,7 +71,7 @@ class Terminal {
 
   #send(text: string): void {
     if (this.#recipient === undefined) {
-      console.log('To whom? Write @NAME in front of the message.')
+      console.log('No recipient. Start the message with @NAME.')
       return
     }
     const sent = this.#client
@@ -98,18 +100,18 @@ class Terminal {
         break
       case '/delete':
         await client.deleteMessage(Number(first))
-        console.log(`Message ${first} is deleted.`)
+        console.log(`Message ${first} was deleted.`)
         break
       case '/delete-account':
         await client.deleteAccount()
-        console.log('Your account is deleted.')
+        console.log('Your account was deleted.')
         break
       default:
         console.log(HELP)
     }
   }
 
-  /** Shows unread messages, and from then on everything that is new. */
+  /** Logs in, prints the unread messages, and then prints new messages as they arrive. */
   async #logIn(name: string, password: string): Promise<void> {
     this.#isLoggingIn = true
     try {
@@ -149,10 +151,10 @@ function lineOf({ sender, recipient, message, time }: ChatMessage): string {
 
 function fail(line: string, error: unknown): void {
   const reason = error instanceof ChatError ? error.message : String(error)
-  console.log(`Not done: ${printable(line)} (${reason})`)
+  console.log(`Failed: ${printable(line)} (${reason})`)
 }
 
-/** Control characters of others must not move the cursor, or turn the direction of what follows. */
+/** Replaces control characters, so that other users cannot move the cursor or change the text direction. */
 function printable(text: string): string {
   return text.replaceAll(/[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu, '�')
 }

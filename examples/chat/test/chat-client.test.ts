@@ -29,7 +29,7 @@ class FakeSocket implements Socket {
     this.#listeners.get(type)?.({ data: JSON.stringify(data) })
   }
 
-  /** Answers a request once it is made. */
+  /** Waits for a request and responds to it. */
   async answer(type: string, reply: { readonly type: string; readonly payload: object }): Promise<string> {
     const find = (): Sent | undefined => this.sent.find((one) => one.type === type)
     await until(

@@ -107,6 +107,6 @@ test('a full mailbox drops what was read, and refuses a message when nothing was
 test('the chat has a bounded number of members', () => {
   const log = new Log()
   for (let count = 0; count < USERS_MAX; count++) log.register(`user-${count}`)
-  expect(() => log.register('one-more')).toThrow('The chat takes no more members.')
+  expect(() => log.register('one-more')).toThrow('The chat has reached its user limit.')
   expect(log.state.accountOf('one-more')).toBeUndefined()
 })

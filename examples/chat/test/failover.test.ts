@@ -14,7 +14,7 @@ let typists: readonly Typist[]
 /** What was opened, oldest first. */
 const opened: { stop(): Promise<unknown> }[] = []
 
-/** Somebody who types numbered messages for the other one, without a look at what comes of them. */
+/** A user who sends numbered messages to the other user, without waiting for the results. */
 class Typist {
   readonly #name: string
   readonly #terminal: Command
@@ -58,7 +58,7 @@ class Typist {
   /** What this terminal said was not sent, with the reason. */
   get refused(): ReadonlyMap<string, string> {
     const lines = this.#terminal.lines.flatMap((line) => {
-      const [, text, reason] = /^Not done: (\S+) \((.*)\)$/.exec(line) ?? []
+      const [, text, reason] = /^Failed: (\S+) \((.*)\)$/.exec(line) ?? []
       return text === undefined ? [] : [[text, reason!] as const]
     })
     return new Map(lines)
@@ -98,7 +98,7 @@ function processesOf(host: number): readonly { readonly pid: number; readonly po
   return [chatServer, ...cluster.processes().filter(({ id, kind }) => id === host && kind !== 'postgres')]
 }
 
-/** Ends hosts, and has something happen before their processes are started again, as they are by themselves. */
+/** Takes hosts down, and runs an action before their processes are restarted automatically. */
 async function whileDown(
   hosts: readonly number[],
   signal: 'SIGTERM' | 'SIGKILL',

@@ -37,7 +37,7 @@ afterAll(async () => {
   await rm(dataDirectory, { recursive: true, force: true })
 })
 
-/** A browser of somebody's own, with the page of one server. */
+/** Opens one server's page in a new browser context. */
 async function openPage(server = 0, viewport = { width: 1000, height: 700 }): Promise<Page> {
   const context = await browser.newContext({ viewport })
   const page = await context.newPage()
@@ -53,7 +53,7 @@ async function register(page: Page, name: string): Promise<void> {
   await page.getByLabel('Name').fill(name)
   await page.getByLabel('Password').fill(PASSWORD)
   await page.getByRole('button', { name: 'Register' }).click()
-  await page.getByRole('button', { name: 'Log off' }).waitFor()
+  await page.getByRole('button', { name: 'Log out' }).waitFor()
 }
 
 async function send(page: Page, text: string): Promise<void> {
@@ -109,7 +109,7 @@ test('the page goes on at another server when its own is killed', async () => {
   await page.getByRole('button', { name: 'Delete', exact: true }).nth(3).waitFor()
   expect(await texts(page)).toEqual(['before', 'one', 'two', 'three'])
   await page.getByText(`Connected to ${new URL(chat.addresses[0]!).host}`).waitFor()
-  await chat.command.says(/^chat-3 ended/)
+  await chat.command.says(/^chat-3 exited/)
 })
 
 test('a message that nobody gets says why, and can be sent again', async () => {
@@ -124,7 +124,7 @@ test('a message that nobody gets says why, and can be sent again', async () => {
   await send(dora, 'are you there?')
   await dora.getByText('Not sent: There is no user emil.').waitFor()
   await register(emil, 'emil')
-  await dora.getByRole('button', { name: 'Send again' }).click()
+  await dora.getByRole('button', { name: 'Retry' }).click()
   await dora.getByRole('button', { name: 'Delete', exact: true }).waitFor()
   expect(await texts(dora)).toEqual(['are you there?'])
   expect(complaints).toEqual([])

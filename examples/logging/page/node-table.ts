@@ -12,14 +12,14 @@ interface NodeStatus {
 const EVERY_MS = 2000
 const signed = new Intl.NumberFormat(undefined, { maximumFractionDigits: 0, signDisplay: 'exceptZero' })
 
-/** Asks this node for the state of all nodes, again and again. */
+/** Polls this node for the status of all nodes, and shows it in the table. */
 export async function followNodes(rows: HTMLElement): Promise<void> {
   for (;;) {
     try {
       const { nodes } = (await (await fetch('/status')).json()) as { readonly nodes: readonly NodeStatus[] }
       rows.replaceChildren(...nodes.map(rowOf))
     } catch {
-      // The line above the table says that the node does not answer.
+      // The status line above the table already reports that the node is unreachable.
     }
     await new Promise((resolve) => setTimeout(resolve, EVERY_MS))
   }

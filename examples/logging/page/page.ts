@@ -10,7 +10,7 @@ const list = new RecordList(records, newest)
 let stream: EventSource | undefined
 const RETRY_MS = 3000
 
-/** The address of the page holds the filter, so that it can be kept and sent to others. */
+/** Loads the filter from the page's URL, which can be bookmarked and shared. */
 function readAddress(): void {
   for (const [name, value] of new URLSearchParams(location.search)) {
     const field = form.elements.namedItem(name)
@@ -18,11 +18,11 @@ function readAddress(): void {
   }
 }
 
-/** Begins anew with the records that fit the filter. */
+/** Clears the list and opens a new stream with the current filter. */
 function follow(): void {
   const fields = [...new FormData(form)].filter((field): field is [string, string] => field[1] !== '')
   history.replaceState(null, '', `?${new URLSearchParams(fields).toString()}`)
-  // The fields hold the time of this machine's zone.
+  // The inputs hold the browser's local time.
   const query = fields.map(([name, value]) =>
     name === 'from' || name === 'until' ? [name, String(Date.parse(value))] : [name, value],
   )
@@ -33,8 +33,8 @@ function follow(): void {
   opened.onopen = () => (state.textContent = 'Live')
   opened.onmessage = ({ data }) => list.add(JSON.parse(data as string) as ShownRecord)
   opened.onerror = () => {
-    state.textContent = 'This node does not answer. Trying again …'
-    // The browser tries again by itself, but not after a refusal.
+    state.textContent = 'Cannot reach this node. Reconnecting …'
+    // EventSource reconnects automatically, except after an error response.
     if (opened.readyState === EventSource.CLOSED)
       setTimeout(() => (opened === stream ? follow() : undefined), RETRY_MS)
   }

@@ -20,22 +20,22 @@ const clock = new Intl.DateTimeFormat(undefined, {
 })
 
 /**
- * The newest records, oldest first. The list follows the log while its end is in view, and stands still while somebody reads
- * further up.
+ * Shows the newest records, oldest first. The list follows the log while its end is in view, and pauses when the user
+ * scrolls up.
  */
 export class RecordList {
   readonly #rows: HTMLElement
   readonly #newest: HTMLButtonElement
-  /** Ids that came before; a stream that begins again repeats some. */
+  /** The ids already received, because a reconnected stream repeats some records. */
   readonly #known = new Set<string>()
-  /** The newest of those that are not shown yet. */
+  /** The newest records that have not been rendered yet. */
   #waiting: ShownRecord[] = []
-  /** All that are not shown yet. */
+  /** The number of records not rendered yet, including those dropped from `#waiting`. */
   #waitingCount = 0
   #lastDay = ''
   #isDrawing = false
 
-  /** @param newest leads back to the end of the list */
+  /** @param newest the button that jumps to the end of the list */
   constructor(rows: HTMLElement, newest: HTMLButtonElement) {
     this.#rows = rows
     this.#newest = newest
@@ -52,7 +52,7 @@ export class RecordList {
     if (this.#known.size > KNOWN_MAX) this.#known.delete(this.#known.values().next().value!)
     this.#waiting.push(record)
     this.#waitingCount++
-    // Not one by one, which would copy the list for each record.
+    // Drop records in bulk, to avoid copying the array for each one.
     if (this.#waiting.length === 2 * ROWS_MAX) this.#waiting.splice(0, ROWS_MAX)
     this.#draw()
   }
@@ -66,7 +66,7 @@ export class RecordList {
     this.#newest.hidden = true
   }
 
-  /** Once a frame, however many records come. */
+  /** Renders at most once per animation frame. */
   #draw(): void {
     if (this.#isDrawing) return
     this.#isDrawing = true
@@ -81,7 +81,7 @@ export class RecordList {
 
   #show(): void {
     if (this.#waitingCount === 0) return
-    // The rows that are shown leave with the first of these, so no gap can be seen.
+    // If records were dropped, the rest replace all current rows, so the list never shows a gap.
     this.#rows.append(...this.#waiting.slice(-ROWS_MAX).flatMap((record) => this.#rowsOf(record)))
     this.#waiting = []
     this.#waitingCount = 0
@@ -90,7 +90,7 @@ export class RecordList {
     this.#rows.scrollTop = this.#rows.scrollHeight
   }
 
-  /** A line for the record, below one for the day when it is another one. */
+  /** Returns the row for a record, preceded by a date heading when the day changes. */
   #rowsOf({ timestamp, level, service, message, late }: ShownRecord): readonly HTMLElement[] {
     const time = new Date(timestamp)
     const row = element('li', level)
@@ -99,7 +99,7 @@ export class RecordList {
     const text = element('span', 'message', message)
     if (late) {
       const mark = element('span', 'late', 'late')
-      mark.title = 'Records with later times came before this one.'
+      mark.title = 'This record arrived after records with later timestamps.'
       text.append(' ', mark)
     }
     row.append(shownTime, element('span', 'level', level), element('span', 'service', service), text)
@@ -110,7 +110,7 @@ export class RecordList {
   }
 }
 
-/** What users wrote becomes text, never markup. */
+/** Creates an element. The content is set as text, so it cannot inject HTML. */
 export function element(name: string, className: string, text = ''): HTMLElement {
   const made = document.createElement(name)
   made.className = className

@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { Sluice } from '@sluice/client'
 
-/** The command `sluice`. */
+/** The path of the `sluice` command. */
 const SLUICE = fileURLToPath(new URL('../../../apps/cli/dist/main.js', import.meta.url))
 const OUTPUT_LENGTH_MAX = 4000
 
@@ -14,7 +14,7 @@ export class Cluster {
   #output = ''
 
   private constructor(args: readonly string[]) {
-    // Detached, so that Ctrl-C ends the nodes first, and then the cluster.
+    // Detach, so that Ctrl-C stops the nodes first and the cluster afterwards.
     this.#process = spawn(process.execPath, [SLUICE, 'start', ...args], {
       detached: true,
       stdio: ['ignore', 'pipe', 'pipe'],
@@ -27,7 +27,10 @@ export class Cluster {
     this.#process.stderr?.on('data', keep)
   }
 
-  /** @param args for `sluice start`. @throws Error when the cluster ends before it is ready */
+  /**
+   * @param args the arguments for `sluice start`
+   * @throws Error when the cluster exits before it is ready
+   */
   static async start(url: string, args: readonly string[]): Promise<Cluster> {
     const cluster = new Cluster(args)
     while (!(await isReady(url))) {
@@ -37,7 +40,7 @@ export class Cluster {
     return cluster
   }
 
-  /** The data stays. */
+  /** Stops the cluster and keeps its data. */
   async stop(): Promise<void> {
     if (this.#hasEnded) return
     const ended = once(this.#process, 'exit')
@@ -50,14 +53,14 @@ export class Cluster {
   }
 }
 
-/** Brokers of the cluster at this address, also those that are down. */
+/** Returns the number of brokers in the cluster, including those that are down. */
 export async function countBrokers(url: string): Promise<number> {
   const sluice = new Sluice(url)
   const { brokers } = await sluice.request('GET', 'brokers')
   return (brokers as readonly object[]).length
 }
 
-/** True when something answers at this address. */
+/** Returns true if an HTTP server responds at this address. */
 export function isRunning(url: string): Promise<boolean> {
   return fetch(url).then(
     () => true,

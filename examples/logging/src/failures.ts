@@ -4,11 +4,11 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { NodeStatus } from './node-status.js'
 import type { Services } from './services.js'
 
-/** `primary`: it dies. `all`: the backups die first, and come back before the primary does. */
+/** `primary` kills the primary. `all` kills the backups and then the primary, and the backups recover first. */
 export type Fault = 'primary' | 'all'
 
 export interface FailureParts {
-  /** Of the cluster. */
+  /** The cluster's data directory. */
   readonly dataDirectory: string
   /** Addresses of the nodes. */
   readonly urls: readonly string[]
@@ -16,17 +16,17 @@ export interface FailureParts {
 }
 
 export interface FailureTimes {
-  /** From the failure until a backup was the primary, milliseconds. */
+  /** The longest time from a failure until a backup became the primary. */
   readonly takeoverMsMax: number
-  /** From the failure until the old primary had its role again, milliseconds. */
+  /** The longest time from a failure until the old primary became the primary again. */
   readonly returnMsMax: number
 }
 
-/** How long the primary goes on without its backups. */
+/** How long the primary keeps running without its backups. */
 const ALONE_MS = 200
 const LIMIT_MS = 60_000
 
-/** Fails brokers when a third of the records is written, and again when the primary had its role back. */
+/** Injects the fault twice: after one third of the records, and after two thirds, once the primary has recovered. */
 export async function failTwice(
   fault: Fault,
   { dataDirectory, urls, services }: FailureParts,
@@ -36,15 +36,24 @@ export async function failTwice(
   const returns: number[] = []
   for (const part of [1, 2]) {
     services.recordsMax = Math.ceil((records * (part + 1)) / 3)
-    await until(() => services.written.size > (records * part) / 3, 'The services write no records.')
+    await until(
+      () => services.written.size > (records * part) / 3,
+      'Timed out waiting for the services to write records.',
+    )
     const primary = await primaryOf(urls)
     const successor = async (): Promise<void> => {
-      await until(async () => ![undefined, primary].includes(await primaryOf(urls)), 'No backup takes over.')
+      await until(
+        async () => ![undefined, primary].includes(await primaryOf(urls)),
+        'Timed out waiting for a backup to take over.',
+      )
       takeovers.push(performance.now() - failedAt)
     }
     const failedAt = performance.now()
     await failBrokers(fault, { dataDirectory, primary: primary!, successor })
-    await until(async () => (await primaryOf(urls)) === primary, 'The primary does not get its role back.')
+    await until(
+      async () => (await primaryOf(urls)) === primary,
+      'Timed out waiting for the old primary to lead again.',
+    )
     returns.push(performance.now() - failedAt)
   }
   return { takeoverMsMax: Math.max(...takeovers), returnMsMax: Math.max(...returns) }
@@ -57,7 +66,7 @@ interface Failure {
   readonly successor: () => Promise<void>
 }
 
-/** Kills brokers, which their supervisor starts again. */
+/** Kills brokers. Their supervisor restarts them. */
 async function failBrokers(fault: Fault, { dataDirectory, primary, successor }: Failure): Promise<void> {
   const file = JSON.parse(await readFile(join(dataDirectory, 'cluster.json'), 'utf8')) as {
     readonly processes: readonly { readonly kind: string; readonly id: number; readonly pid: number }[]
@@ -71,7 +80,7 @@ async function failBrokers(fault: Fault, { dataDirectory, primary, successor }: 
   }
   for (const { id, pid: backup } of brokers) if (id !== primary) process.kill(backup, 'SIGKILL')
   await delay(ALONE_MS)
-  // It is paused, and killed later, because it would come back at once.
+  // Pause the primary now and kill it later, because a killed broker would be restarted immediately.
   process.kill(pid, 'SIGSTOP')
   await successor().finally(() => process.kill(pid, 'SIGKILL'))
 }
@@ -87,7 +96,7 @@ async function primaryOf(urls: readonly string[]): Promise<number | undefined> {
   return (await statusOf(urls)).find((node) => node.is_leader)?.node_id
 }
 
-/** @throws Error with this sentence when the condition does not come true in a minute */
+/** Polls a condition. @throws Error with the message `otherwise` if the condition is still false after a minute */
 export async function until(condition: () => boolean | Promise<boolean>, otherwise: string): Promise<void> {
   const deadline = performance.now() + LIMIT_MS
   while (!(await condition())) {

@@ -4,16 +4,18 @@ import { serveTime, type TimeServer } from './ntp.js'
 import { type LogSettings, RecordLog } from './record-log.js'
 
 export interface NodeSettings extends LogSettings {
-  /** 1 for the first node. It stands beside the first broker of the cluster, and so on. */
+  /** The node's number, starting at 1. Node n is paired with the cluster's nth broker. */
   readonly id: number
-  /** Addresses of all nodes, in their order. */
+  /** The addresses of all nodes, in order of id. */
   readonly urls: readonly string[]
   readonly ntp: TimeServer
-  /** Makes the clock of this node wrong by so much, for tests and demonstrations. Milliseconds. */
+  /** An artificial clock error in milliseconds, for tests and demos. */
   readonly clockError: number
 }
 
-/** Serves until the process is told to stop, or its parent is gone. @throws Error when it cannot begin */
+/**
+ * Runs a node until the process receives a stop signal or its parent exits. @throws Error when the node cannot start
+ */
 export async function runNode({ id, urls, ntp, clockError, ...settings }: NodeSettings): Promise<void> {
   const clock = new NodeClock(ntp, clockError)
   await clock.start()

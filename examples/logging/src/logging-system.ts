@@ -6,11 +6,11 @@ import { serveTime, type TimeServer } from './ntp.js'
 import type { LogSettings } from './record-log.js'
 
 export interface SystemSettings extends LogSettings {
-  /** One for each node. */
+  /** One port per node. */
   readonly ports: readonly number[]
-  /** The clock of this machine is taken for right when there is none. */
+  /** The NTP server. If absent, this machine's clock is the reference. */
   readonly ntp?: TimeServer | undefined
-  /** How wrong the clock of each node is made, milliseconds. */
+  /** The artificial clock error of each node, in milliseconds. */
   readonly clockErrors: readonly number[]
 }
 
@@ -19,7 +19,7 @@ type NodeFlags = Readonly<Record<string, string | number>>
 const PROGRAM = fileURLToPath(new URL('./main.js', import.meta.url))
 const RESTART_AFTER_MS = 1000
 
-/** The nodes of a log, each a process of its own that is started again when it dies. */
+/** Runs each log node in its own process, and restarts it when it dies. */
 export class LoggingSystem {
   readonly urls: readonly string[]
   readonly #processes: ChildProcess[] = []
@@ -69,10 +69,10 @@ export class LoggingSystem {
     )
   }
 
-  /** Starts a node, and starts it again whenever it dies. Resolves when it serves. */
+  /** Starts a node and restarts it whenever it dies. Resolves when the node is ready. */
   async #run(place: number, flags: NodeFlags): Promise<void> {
     const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`)
-    // Detached, so that Ctrl-C ends the nodes from here. They also end when this process is gone.
+    // Detach, so that this process handles Ctrl-C and stops the nodes. They also exit if this process dies.
     const node = spawn(process.execPath, [PROGRAM, 'node', ...args], {
       detached: true,
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
@@ -85,7 +85,7 @@ export class LoggingSystem {
   }
 
   async #restart(place: number, flags: NodeFlags): Promise<void> {
-    console.error(`Node ${place + 1} ended. It is started again.`)
+    console.error(`Node ${place + 1} exited. Restarting it.`)
     await delay(RESTART_AFTER_MS)
     if (!this.#isStopping) await this.#run(place, flags).catch(() => this.#restart(place, flags))
   }

@@ -7,7 +7,7 @@ import type { TimeServer } from './ntp.js'
 import { describeProof, type ProofSettings, prove } from './proof.js'
 
 const CLUSTER_PORT = 8080
-/** A record has a copy on each broker, and Sluice makes no more. */
+/** The log has a replica on every broker, and this is Sluice's maximum replication factor. */
 const NODES_MAX = 9
 
 const program = new Command('example:logging').description('A distributed logging system on Sluice.')
@@ -20,12 +20,16 @@ interface StartFlags extends Omit<SystemSettings, 'url' | 'ports'> {
 
 program
   .command('start', { isDefault: true })
-  .description('starts a log node for each broker, and a cluster if none runs, until Ctrl-C')
-  .option('--nodes <number>', 'log nodes and brokers of a new cluster (3)', wholeNumber(1, NODES_MAX))
-  .option('--port <number>', 'port of the first node; 0 takes free ones', wholeNumber(0, 65_000), 8001)
-  .option('--url <address>', 'a cluster that runs')
-  .option('--ntp <host:port>', 'time server; without it the clock of this machine is right', timeServer)
-  .option('--clock-errors <ms,ms,…>', 'makes the clocks of the nodes wrong, for demonstrations', numbers, [])
+  .description('start one log node per broker, and a cluster if none is running; stop with Ctrl-C')
+  .option(
+    '--nodes <number>',
+    'number of log nodes and brokers in a new cluster (default: 3)',
+    wholeNumber(1, NODES_MAX),
+  )
+  .option('--port <number>', 'port of the first node; 0 picks free ports', wholeNumber(0, 65_000), 8001)
+  .option('--url <address>', 'address of an existing cluster')
+  .option('--ntp <host:port>', "NTP server (default: use this machine's clock as the reference)", timeServer)
+  .option('--clock-errors <ms,ms,…>', 'artificial clock error of each node, for demos', numbers, [])
   .addOption(topicOption())
   .addOption(acksOption())
   .addOption(windowOption())
@@ -38,12 +42,12 @@ program
       const brokers = await countBrokers(url)
       if (brokers > NODES_MAX || (nodes ?? brokers) !== brokers)
         throw new Error(
-          `The cluster has ${brokers} brokers. Each gets a log node, up to ${NODES_MAX} of them.`,
+          `The cluster has ${brokers} brokers. The example needs exactly one log node per broker, and supports at most ${NODES_MAX}.`,
         )
       const ports =
         port === 0 ? await freePorts(brokers) : Array.from({ length: brokers }, (_, i) => port + i)
       const system = await LoggingSystem.start({ ...flags, url, ports })
-      console.log(`The log is at ${system.urls.join(' ')} until Ctrl-C.`)
+      console.log(`The log is at ${system.urls.join(' ')} (press Ctrl-C to stop)`)
       await stopped
       await system.stop()
     } finally {
@@ -53,10 +57,10 @@ program
 
 program
   .command('prove')
-  .description('kills the primary under load, and counts records that are lost, doubled or out of order')
-  .option('--records <number>', 'records of each run', wholeNumber(300, 60_000), 30_000)
-  .option('--runs <number>', 'how many of the three runs', wholeNumber(1, 3), 3)
-  .option('--json', 'prints the figures for a program')
+  .description('kill the primary under load, and count lost, duplicated and reordered records')
+  .option('--records <number>', 'number of records per run', wholeNumber(300, 60_000), 30_000)
+  .option('--runs <number>', 'how many of the three failure scenarios to run', wholeNumber(1, 3), 3)
+  .option('--json', 'print the results as JSON')
   .action(async ({ json, ...settings }: ProofSettings & { readonly json?: true }) => {
     const proof = await prove(settings, stopSignal())
     console.log(json === true ? JSON.stringify(proof) : describeProof(proof))
@@ -65,14 +69,18 @@ program
 
 program
   .command('node')
-  .description('runs one log node, beside a broker on any machine')
-  .requiredOption('--id <number>', 'place of its broker in the cluster, from 1 on', wholeNumber(1, 9))
-  .requiredOption('--urls <address,address,…>', 'addresses of all nodes in their order', (urls) =>
+  .description('run a single log node next to a broker, on any machine')
+  .requiredOption(
+    '--id <number>',
+    "position of the node's broker in the cluster, starting at 1",
+    wholeNumber(1, 9),
+  )
+  .requiredOption('--urls <address,address,…>', 'addresses of all nodes, in order of id', (urls) =>
     urls.split(','),
   )
   .requiredOption('--url <address>', 'address of the cluster')
-  .requiredOption('--ntp <host:port>', 'time server', timeServer)
-  .option('--clock-error <ms>', 'makes the clock of the node wrong, for demonstrations', Number, 0)
+  .requiredOption('--ntp <host:port>', 'NTP server', timeServer)
+  .option('--clock-error <ms>', 'artificial clock error, for demos', Number, 0)
   .addOption(topicOption())
   .addOption(acksOption())
   .addOption(windowOption())
@@ -83,13 +91,19 @@ function topicOption(): Option {
 }
 
 function acksOption(): Option {
-  return new Option('--acks <level>', 'a record is acknowledged when a majority has it, or the primary alone')
+  return new Option(
+    '--acks <level>',
+    'acknowledge a record once a majority has stored it, or once the primary has',
+  )
     .choices(['quorum', 'leader'])
     .default('quorum')
 }
 
 function windowOption(): Option {
-  return new Option('--window-ms <ms>', 'how long readers wait for earlier records')
+  return new Option(
+    '--window-ms <ms>',
+    'reordering window: how long to wait for records with earlier timestamps',
+  )
     .argParser(wholeNumber(1, 60_000))
     .default(1000)
 }
@@ -98,14 +112,14 @@ function wholeNumber(min: number, max: number): (text: string) => number {
   return (text) => {
     const value = Number(text)
     if (Number.isInteger(value) && value >= min && value <= max) return value
-    throw new InvalidArgumentError(`It must be a whole number from ${min} to ${max}.`)
+    throw new InvalidArgumentError(`It must be an integer from ${min} to ${max}.`)
   }
 }
 
 function numbers(text: string): readonly number[] {
   const values = text.split(',').map(Number)
   if (values.every(Number.isFinite)) return values
-  throw new InvalidArgumentError('It must be numbers with commas between them.')
+  throw new InvalidArgumentError('It must be a comma-separated list of numbers.')
 }
 
 function timeServer(text: string): TimeServer {
@@ -114,7 +128,7 @@ function timeServer(text: string): TimeServer {
   return { host: match[1]!, port: Number(match[2] ?? 123) }
 }
 
-/** Resolves on Ctrl-C. Until then, and afterwards, the program ends by itself, so that it leaves nothing running. */
+/** Resolves on SIGINT or SIGTERM, instead of exiting, so that the program can stop its child processes first. */
 function stopSignal(): Promise<void> {
   return new Promise((resolve) => {
     for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => resolve())

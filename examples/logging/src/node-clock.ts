@@ -2,13 +2,13 @@ import { measureOffset, type TimeServer } from './ntp.js'
 
 const COMPARE_EVERY_MS = 300_000
 
-/** The clock of a node's machine, and what is to be added to it to have the right time. */
+/** A node's system clock, with the correction that NTP has measured for it. */
 export class NodeClock {
   readonly #server: TimeServer
   readonly #errorMs: number
   #offsetMs = 0
 
-  /** @param errorMs makes the clock wrong by so much, for tests and demonstrations */
+  /** @param errorMs an artificial clock error, for tests and demos */
   constructor(server: TimeServer, errorMs: number) {
     this.#server = server
     this.#errorMs = errorMs
@@ -18,17 +18,17 @@ export class NodeClock {
     return this.#offsetMs
   }
 
-  /** What the clock shows. */
+  /** Returns the uncorrected time. */
   readonly now = (): number => Date.now() + this.#errorMs
 
-  /** The right time, as far as the node knows. */
+  /** Returns the time corrected by the last measured offset. */
   readonly correctedNow = (): number => this.now() + this.#offsetMs
 
-  /** Compares the clock now, and then every five minutes. @throws Error when the server cannot be asked now */
+  /** Measures the offset now and then every five minutes. @throws Error when the first measurement fails */
   async start(): Promise<void> {
     await this.#compare()
     const keepLastOffset = (error: Error): void =>
-      console.error(`The clock is not compared: ${error.message}`)
+      console.error(`Could not measure the clock offset, keeping the previous one: ${error.message}`)
     setInterval(() => void this.#compare().catch(keepLastOffset), COMPARE_EVERY_MS).unref()
   }
 

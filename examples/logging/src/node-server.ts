@@ -13,16 +13,16 @@ export interface NodeParts {
   readonly id: number
   readonly log: RecordLog
   readonly clock: NodeClock
-  /** Of node 1, node 2 and so on. */
+  /** The addresses of all nodes, in order of id. */
   readonly urls: readonly string[]
 }
 
 const BODY_BYTES_MAX = 8 * 1024 * 1024
 const STREAMS_MAX = 100
-/** A stream that begins again goes back so far, for records that came late. Readers know those that they have. */
+/** A reconnected stream rewinds this far, to include late records. Clients drop the duplicates by id. */
 const OVERLAP_MS = 10_000
 
-/** A call that cannot be served, in the words of the client. Fastify answers with its fields. */
+/** An HTTP error. Fastify builds the error response from its fields. */
 class CallError extends Error {
   readonly statusCode: number
   readonly code: string
@@ -34,7 +34,7 @@ class CallError extends Error {
   }
 }
 
-/** The HTTP calls of a node, and its page. */
+/** Builds a node's HTTP server, which serves the API and the page. */
 export async function buildServer(parts: NodeParts): Promise<FastifyInstance> {
   const { id, log, clock, urls } = parts
   const app = fastify({
@@ -59,7 +59,11 @@ export async function buildServer(parts: NodeParts): Promise<FastifyInstance> {
   app.get('/logs/stream', ({ query, headers }, reply) => {
     const filter = parseFilter(query)
     if (streamCount === STREAMS_MAX)
-      throw new CallError(503, 'TOO_MANY_STREAMS', `This node serves ${STREAMS_MAX} streams already.`)
+      throw new CallError(
+        503,
+        'TOO_MANY_STREAMS',
+        `This node has reached its limit of ${STREAMS_MAX} streams.`,
+      )
     streamCount++
     const gone = new AbortController()
     reply.raw.once('close', () => {
@@ -71,7 +75,7 @@ export async function buildServer(parts: NodeParts): Promise<FastifyInstance> {
     return reply.type('text/event-stream').header('cache-control', 'no-store').send(Readable.from(events))
   })
   const refuse = (): never => {
-    throw new CallError(405, 'APPEND_ONLY', 'Records are never changed or deleted.')
+    throw new CallError(405, 'APPEND_ONLY', 'The log is append-only: records cannot be changed or deleted.')
   }
   app.put('/logs/:id', refuse)
   app.delete('/logs/:id', refuse)
@@ -104,7 +108,7 @@ function originError({ 'sec-fetch-site': site = 'none' }: IncomingHttpHeaders): 
   return new CallError(403, 'ORIGIN_NOT_ALLOWED', 'Requests from pages of other origins are not allowed.')
 }
 
-/** The record with its corrected time. */
+/** Returns the record with its timestamp corrected by the clock offset. */
 function dated(sent: SentRecord, node: number, clock: NodeClock): LogRecord {
   const { timestamp = clock.now(), clock_offset_ms: offsetMs = clock.offsetMs, ...fields } = sent
   return { ...fields, timestamp: Math.round(timestamp + offsetMs), node, clock_offset_ms: offsetMs }
@@ -112,7 +116,7 @@ function dated(sent: SentRecord, node: number, clock: NodeClock): LogRecord {
 
 async function store(record: LogRecord, log: RecordLog): Promise<object> {
   const { duplicate, durability } = await log.append(record)
-  // The first record with this id may have other fields.
+  // For a duplicate, do not echo the fields: the stored record with this id may differ.
   return duplicate === true ? { id: record.id, duplicate, durability } : { ...record, durability }
 }
 
@@ -121,7 +125,7 @@ async function* eventsOf(
   filter: Filter,
   { signal, lastTime }: { readonly signal: AbortSignal; readonly lastTime: number },
 ): AsyncGenerator<string, void, undefined> {
-  // The browser knows that it is connected when something comes.
+  // Send something immediately, so that the browser sees the connection as open.
   yield 'retry: 1000\n\n'
   const from = lastTime > 0 ? Math.max(lastTime - OVERLAP_MS, filter.from ?? 0) : filter.from
   for await (const record of log.follow(filter, signal, from))
@@ -131,7 +135,7 @@ async function* eventsOf(
 function callError(error: unknown): unknown {
   if (error instanceof z.ZodError) return new CallError(400, 'INVALID_REQUEST', z.prettifyError(error))
   if (error instanceof TooManyRecordsError) return new CallError(400, 'TOO_MANY_RECORDS', error.message)
-  // The record may be stored or not. To send it again under its id is right in both cases.
+  // The record may or may not be stored. Retrying with the same id is safe either way.
   if (error instanceof SluiceError)
     return new CallError(error.retriable ? 503 : 500, error.code, error.message)
   return error
@@ -144,7 +148,7 @@ const FILES = {
   '/record-list.js': ['./page/record-list.js', 'text/javascript; charset=utf-8'],
   '/node-table.js': ['./page/node-table.js', 'text/javascript; charset=utf-8'],
 } as const
-/** The page loads nothing from elsewhere, and runs no code that is not its own. */
+/** The content security policy: the page may load scripts, styles and data only from this node. */
 const POLICY = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:"
 
 async function servePage(app: FastifyInstance): Promise<void> {

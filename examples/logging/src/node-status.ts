@@ -2,22 +2,24 @@ import type { NodeClock } from './node-clock.js'
 import { measureOffset } from './ntp.js'
 import type { RecordLog } from './record-log.js'
 
-/** What a node says of itself. */
+/** The status that a node reports about itself. */
 export interface OwnStatus {
   readonly node_id: number
-  /** That of its broker: the primary takes all writes, and the backups copy them. `none`: it has no copy of the log. */
+  /**
+   * The role of the node's broker. The primary takes all writes, and backups replicate them. `none` means no replica.
+   */
   readonly role: 'primary' | 'backup' | 'none' | 'down'
   readonly is_leader: boolean
-  /** Grows with every election. */
+  /** The Raft term, which increases with every election. */
   readonly term: number | null
   readonly log_length: number | null
-  /** What the node adds to the clock of its machine. */
+  /** The correction that the node adds to its system clock. */
   readonly clock_offset_ms: number | null
 }
 
 export interface NodeStatus extends OwnStatus {
   readonly url: string
-  /** How far its corrected clock is ahead of that of the node that was asked. */
+  /** How far this node's corrected clock is ahead of the clock of the node that served the request. */
   readonly skew_ms: number | null
 }
 
@@ -37,10 +39,10 @@ export async function ownStatus(id: number, log: RecordLog, clock: NodeClock): P
   }
 }
 
-/** Asks every node. @param urls of node 1, node 2 and so on */
+/** Fetches the status of every node. @param urls the addresses of all nodes, in order of id */
 export async function allStatuses(urls: readonly string[], clock: NodeClock): Promise<readonly NodeStatus[]> {
   const nodes = await Promise.all(urls.map((url, i) => askStatus(url, i + 1, clock)))
-  // A primary that was cut off may take a moment to notice that the others have elected another one.
+  // An isolated primary may not have noticed yet that the others have elected a new one.
   const term = Math.max(...nodes.map((node) => node.term ?? 0))
   return nodes.map((node) =>
     node.is_leader && node.term !== term ? { ...node, role: 'backup', is_leader: false } : node,
@@ -52,7 +54,7 @@ async function askStatus(url: string, id: number, clock: NodeClock): Promise<Nod
     const { hostname: host, port } = new URL(url)
     const [response, skewMs] = await Promise.all([
       fetch(`${url}/consensus/status`, { signal: AbortSignal.timeout(TIMEOUT_MS) }),
-      // Each node serves its corrected time by NTP, on the port of the same number.
+      // Each node serves its corrected time over NTP, on the UDP port with the same number.
       measureOffset({ host, port: Number(port) }, clock.correctedNow),
     ])
     return { ...((await response.json()) as OwnStatus), url, skew_ms: skewMs }

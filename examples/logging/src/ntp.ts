@@ -3,17 +3,17 @@ import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 
 /*
- * The simple use of NTP (RFC 4330): a client sends 48 bytes, and a server answers with two times. A time is 32.32 bits of
- * seconds since 1900.
+ * Simple NTP (RFC 4330): a client sends 48 bytes, and the server responds with its receive and transmit timestamps.
+ * A timestamp is a 32.32 fixed-point number of seconds since 1900.
  */
 const PACKET_BYTES = 48
 const ORIGINATE_AT = 24
 const RECEIVE_AT = 32
 const TRANSMIT_AT = 40
-/** Version 4 and the mode, in the first byte. */
+/** The first byte of a packet: version 4 and the mode. */
 const CLIENT = 0x23
 const SERVER = 0x24
-/** The level of a server that has its time from no better clock. */
+/** The conventional stratum of a server that uses only its local clock. */
 const LOCAL_CLOCK_STRATUM = 10
 const STRATUM_MAX = 15
 const SECONDS_1900_TO_1970 = 2_208_988_800
@@ -31,8 +31,8 @@ interface Sample {
 }
 
 /**
- * Compares a clock with that of a server.
- * @returns what is to be added to the clock, milliseconds. It is wrong by half of the shortest round trip at most.
+ * Measures a clock's offset from an NTP server.
+ * @returns the milliseconds to add to the clock, accurate to half of the shortest round-trip time
  */
 export async function measureOffset(server: TimeServer, now: () => number): Promise<number> {
   const samples: Sample[] = []
@@ -48,7 +48,7 @@ async function ask({ host, port }: TimeServer, now: () => number): Promise<Sampl
     await once(socket, 'connect', { signal })
     const request = Buffer.alloc(PACKET_BYTES)
     request[0] = CLIENT
-    // The server sends it back, which shows that it answers this request.
+    // The server echoes this value, which matches the response to this request.
     const cookie = randomBytes(8)
     cookie.copy(request, TRANSMIT_AT)
     const sentAt = now()
@@ -57,7 +57,7 @@ async function ask({ host, port }: TimeServer, now: () => number): Promise<Sampl
       const [answer] = (await once(socket, 'message', { signal })) as [Buffer]
       const arrivedAt = now()
       if (answer.length < PACKET_BYTES || !answer.subarray(ORIGINATE_AT, RECEIVE_AT).equals(cookie)) continue
-      if (answer[1] === 0 || answer[1]! > STRATUM_MAX) throw new Error('it does not know the time')
+      if (answer[1] === 0 || answer[1]! > STRATUM_MAX) throw new Error('its clock is not synchronised')
       const receivedAt = readTime(answer, RECEIVE_AT)
       const answeredAt = readTime(answer, TRANSMIT_AT)
       return {
@@ -66,14 +66,14 @@ async function ask({ host, port }: TimeServer, now: () => number): Promise<Sampl
       }
     }
   } catch (error) {
-    const reason = signal.aborted ? `no answer in ${TIMEOUT_MS} ms` : (error as Error).message
+    const reason = signal.aborted ? `no response within ${TIMEOUT_MS} ms` : (error as Error).message
     throw new Error(`the time server ${host}:${port} cannot be used: ${reason}`, { cause: error })
   } finally {
     socket.close()
   }
 }
 
-/** Serves the time of a clock until the process ends. @param at port 0: a free one. @returns where it is served */
+/** Runs an NTP server for a clock until the process exits, and returns its address. Port 0 picks a free port. */
 export async function serveTime(at: TimeServer, now: () => number): Promise<TimeServer> {
   const socket = createSocket(at.host.includes(':') ? 'udp6' : 'udp4')
   socket.on('message', (request, { address, port }) => {
@@ -95,7 +95,7 @@ export async function serveTime(at: TimeServer, now: () => number): Promise<Time
 
 function readTime(packet: Buffer, at: number): number {
   const seconds = packet.readUInt32BE(at) - SECONDS_1900_TO_1970
-  // The seconds begin anew in 2036.
+  // The NTP seconds counter wraps around in 2036.
   return ((seconds < 0 ? seconds + 2 ** 32 : seconds) + packet.readUInt32BE(at + 4) / 2 ** 32) * 1000
 }
 

@@ -9,22 +9,22 @@ import { LoggingSystem } from './logging-system.js'
 import { countRecords, type RecordCounts } from './record-counts.js'
 import { Services } from './services.js'
 
-/** What happens in a run, twice. */
+/** The scenario of one run. Its fault is injected twice. */
 interface Run {
   readonly acks: 'quorum' | 'leader'
-  /** How often each record is sent, to another node each time. */
+  /** How many nodes each record is sent to. */
   readonly copies: number
   readonly fault: Fault
 }
 
-/** What became of the records of a run. All of them were acknowledged. */
+/** The results of one run. Every counted record was acknowledged. */
 interface RunFigures extends Run, FailureTimes, RecordCounts {
   readonly records: number
 }
 
 export interface Proof {
   readonly runs: readonly RunFigures[]
-  /** Nothing is doubled, only `acks: leader` loses records, and the order holds while a majority of brokers lives. */
+  /** True if nothing was duplicated, only `acks: leader` lost records, and order was kept while a quorum was alive. */
   readonly holds: boolean
 }
 
@@ -37,21 +37,22 @@ const RUNS: readonly Run[] = [
 ]
 
 export interface ProofSettings {
-  /** Of each run. */
+  /** The number of records per run. */
   readonly records: number
-  /** How many of the three runs. */
+  /** How many of the three scenarios to run. */
   readonly runs: number
 }
 
 /**
- * @param stopped ends it early
- * @throws Error when the system does not recover from a fault, or it was stopped
+ * Runs the failure scenarios on a temporary cluster.
+ * @param stopped cancels the runs when it resolves
+ * @throws Error when the system does not recover from a fault, or the runs are cancelled
  */
 export async function prove({ records, runs: count }: ProofSettings, stopped: Promise<void>): Promise<Proof> {
   const early = stopped.then((): never => {
-    throw new Error('It was stopped.')
+    throw new Error('The run was interrupted.')
   })
-  // It may be stopped before anything waits for that.
+  // Avoid an unhandled rejection if the interrupt comes before the first run awaits this promise.
   early.catch(() => undefined)
   const dataDirectory = await mkdtemp(join(tmpdir(), 'sluice-logging-'))
   const [port] = await freePorts(1)
@@ -87,7 +88,7 @@ async function runOnce({ url, dataDirectory, ...run }: RunSettings): Promise<Run
   const delivered: Message[] = []
   const read = async (): Promise<never> => {
     for await (const message of sluice.subscribe(topic, { order: 'time' })) delivered.push(message)
-    throw new Error('The reader gets no more records.')
+    throw new Error('The subscription ended unexpectedly.')
   }
   const measure = async (): Promise<RunFigures> => {
     const { urls } = system
@@ -95,12 +96,12 @@ async function runOnce({ url, dataDirectory, ...run }: RunSettings): Promise<Run
     const services = new Services({ urls, clockErrors: CLOCK_ERRORS, clockOffsets, ...run })
     const failing = failTwice(run.fault, { dataDirectory, urls, services })
     const [times] = await Promise.all([failing, services.run()])
-    // Once a majority has this one, it has every record that is not lost.
+    // Once a majority has stored this marker, it also has every earlier record that survived.
     await sluice.publish(topic, 'The end', { acks: 'quorum' })
     const stored: string[] = []
     for await (const { headers } of sluice.subscribe(topic, { follow: false }))
       stored.push(headers['id'] ?? '')
-    await until(() => delivered.length >= stored.length, 'Not all records are delivered.')
+    await until(() => delivered.length >= stored.length, 'Timed out waiting for all records to be delivered.')
     const { written, acknowledged } = services
     const counts = countRecords({ written, acknowledged, stored, delivered, windowMs: WINDOW_MS })
     return { ...run, ...times, ...counts }
@@ -113,20 +114,20 @@ async function runOnce({ url, dataDirectory, ...run }: RunSettings): Promise<Run
   }
 }
 
-/** A table for people, with a line for each run. */
+/** Formats the results as a table with one row per run. */
 export function describeProof({ runs, holds }: Proof): string {
   const head = [
     'acks',
-    'fails',
+    'fault',
     'sent',
     'records',
     'lost',
-    'doubled',
+    'duplicated',
     'late',
     'out of order',
     'clock error',
-    'takeover',
-    'role back',
+    'failover',
+    'failback',
   ]
   const rows = runs.map((run) => [
     run.acks,
@@ -145,7 +146,7 @@ export function describeProof({ runs, holds }: Proof): string {
     row.map((cell, column) => cell.padStart(widths[column]!)).join('  '),
   )
   const verdict = holds
-    ? 'Nothing is doubled, and nothing is lost that a majority had.'
-    : 'A promise is broken: see the figures.'
+    ? 'No record was duplicated, and no record stored on a majority was lost.'
+    : 'A guarantee was violated: see the table above.'
   return [...lines, '', verdict].join('\n')
 }

@@ -1,6 +1,6 @@
 import type { Message } from '@sluice/client'
 
-/** What was seen of the records of a run. Times are by a clock that is right. */
+/** The observations of one run. All times come from the reference clock. */
 export interface Observed {
   /** When each record was written, by its id. */
   readonly written: ReadonlyMap<string, number>
@@ -8,7 +8,7 @@ export interface Observed {
   readonly acknowledged: ReadonlyMap<string, number>
   /** The ids of all stored records. */
   readonly stored: readonly string[]
-  /** What a reader got in the order of time. */
+  /** The records that a consumer with timestamp order received. */
   readonly delivered: readonly Pick<Message, 'timestamp' | 'headers'>[]
   readonly windowMs: number
 }
@@ -16,11 +16,11 @@ export interface Observed {
 export interface RecordCounts {
   readonly lost: number
   readonly doubled: number
-  /** Records that took longer than the window to be stored, and were delivered behind one with a later time. */
+  /** Records that took longer than the window to store, and were delivered after a record with a later timestamp. */
   readonly late: number
-  /** Records that were stored within the window, and were delivered behind one with a later time all the same. */
+  /** Records that were stored within the window, but were still delivered after a record with a later timestamp. */
   readonly outOfOrder: number
-  /** The largest difference between the corrected time of a record and the right one, milliseconds. */
+  /** The largest difference between a record's corrected timestamp and the true time. */
   readonly clockErrorMsMax: number
 }
 
@@ -34,7 +34,7 @@ export function countRecords({ written, acknowledged, stored, delivered, windowM
     latest = Math.max(latest, timestamp)
     clockErrorMsMax = Math.max(clockErrorMsMax, Math.abs(timestamp - (written.get(id) ?? timestamp)))
   }
-  // A record that is dated ahead by the error of its clock leaves the window so much earlier.
+  // A record whose timestamp is ahead because of clock error shortens the window by that error.
   const late = overtaken.filter(
     ({ id, timestamp }) => (acknowledged.get(id) ?? timestamp) - timestamp > windowMs - clockErrorMsMax,
   ).length

@@ -7,15 +7,15 @@ export interface LogSettings {
   readonly topic: string
   /** `quorum`: a record is acknowledged when a majority has it on disk. `leader`: when the primary has it. */
   readonly acks: 'quorum' | 'leader'
-  /** How long a record is held for earlier ones before readers get it, milliseconds. */
+  /** The reordering window: how long a record is held back to wait for records with earlier timestamps. */
   readonly windowMs: number
 }
 
-/** A copy of the log, as its broker describes it. */
+/** A replica of the log, as reported by its broker. */
 export interface Replica {
   readonly name: string
   readonly role: 'leader' | 'follower'
-  /** Grows with every election. */
+  /** The Raft term, which increases with every election. */
   readonly term: number
   /** The offset of the next record. */
   readonly end: number
@@ -27,16 +27,16 @@ interface BrokerAddress {
 }
 
 const WEEK_MS = 7 * 86_400_000
-/** How long a node tries to store a record before it says that it could not. */
+/** How long a node retries storing a record before it returns an error. */
 const TIMEOUT_MS = 10_000
 const BROKER_TIMEOUT_MS = 1000
-/** A reader that names no time gets so many older records. */
+/** How many past records a stream replays when it has no start time. */
 const FOLLOWED_MAX = 10_000
 const LISTED_MAX = 10_000
 
 export class TooManyRecordsError extends Error {}
 
-/** The log of all nodes: a topic with one partition, so that one broker leads it and is the primary. */
+/** The shared log: a topic with a single partition, whose leader is the primary. */
 export class RecordLog {
   readonly #settings: LogSettings
   readonly #sluice: Sluice
@@ -47,7 +47,7 @@ export class RecordLog {
     this.#sluice = new Sluice(settings.url, { timeoutMs: TIMEOUT_MS, producers })
   }
 
-  /** Makes the topic when there is none. @param copies of each record, on different brokers */
+  /** Opens the log, and creates its topic if necessary. @param copies the replication factor */
   static async open(settings: LogSettings, copies: number): Promise<RecordLog> {
     const { url, topic } = settings
     const sluice = new Sluice(url)
@@ -56,14 +56,14 @@ export class RecordLog {
       await sluice.createTopic(topic, options)
       const { partitions, created_at: createdAt } = await sluice.request('GET', `topics/${topic}`)
       if ((partitions as readonly string[]).length !== 1)
-        throw new Error(`Topic ${topic} has several partitions. Name another one with --topic.`)
+        throw new Error(`Topic ${topic} has more than one partition. Choose another topic with --topic.`)
       return new RecordLog(settings, await sharedProducer(sluice, topic, String(createdAt)))
     } finally {
       await sluice.close()
     }
   }
 
-  /** Resolves when the record is stored. One whose id was stored before changes nothing. @throws SluiceError */
+  /** Resolves when the record is stored. A record with a recently stored id is ignored. @throws SluiceError */
   append({ message, timestamp, ...fields }: LogRecord): Promise<Published> {
     const { topic, acks } = this.#settings
     const headers = Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, String(value)]))
@@ -71,8 +71,9 @@ export class RecordLog {
   }
 
   /**
-   * Follows the log in the order of time until `signal` ends it. Records that come too late for that are marked.
-   * @param from where to begin; the newest records come first if it is left out
+   * Streams the log in timestamp order until `signal` aborts. Records that miss the reordering window are marked as
+   * late.
+   * @param from the start time; if absent, the stream starts with the most recent records
    * @throws SluiceError
    */
   async *follow(
@@ -93,7 +94,7 @@ export class RecordLog {
     }
   }
 
-  /** What is stored now, in the order of time. @throws SluiceError, TooManyRecordsError */
+  /** Returns the stored records that match the filter, in timestamp order. @throws SluiceError, TooManyRecordsError */
   async list(filter: Filter): Promise<readonly LogRecord[]> {
     const records: LogRecord[] = []
     const options = { from: filter.from ?? 'earliest', follow: false } as const
@@ -102,7 +103,7 @@ export class RecordLog {
       if (!matches(filter, record)) continue
       if (records.length === LISTED_MAX)
         throw new TooManyRecordsError(
-          `There are more than ${LISTED_MAX} records. Ask for a shorter time with from and until.`,
+          `More than ${LISTED_MAX} records match. Narrow the time range with from and until.`,
         )
       records.push(record)
     }
@@ -110,9 +111,9 @@ export class RecordLog {
   }
 
   /**
-   * The copy of the log that a broker has.
-   * @param place of the broker among those of the cluster, from 1 on
-   * @throws Error when the broker does not answer
+   * Returns the status of a broker's replica of the log, or `undefined` if it has none.
+   * @param place the broker's position in the cluster, starting at 1
+   * @throws Error when the broker does not respond
    */
   async replicaAt(place: number): Promise<Replica | undefined> {
     const { brokers } = await this.#sluice.request('GET', 'brokers')
@@ -141,21 +142,21 @@ export class RecordLog {
 }
 
 /**
- * Sluice recognises a message that is sent again by its producer and its id, so all nodes are one producer. The first node
- * registers it and writes its number into a topic, where the others find it.
+ * Returns the producer id that all nodes share, because Sluice deduplicates by producer id and message id. The first
+ * node registers the producer and publishes its id to a topic, where the other nodes find it.
  */
 async function sharedProducer(sluice: Sluice, topic: string, createdAt: string): Promise<number> {
   const register = `${topic}.producer`
   await sluice.createTopic(register, { partitions: 1 })
   for (;;) {
-    // The producers of a topic are gone with it, so those of an earlier topic of the same name do not count.
+    // Deleting a topic deletes its producers, so ignore ids that belong to an earlier topic with the same name.
     for await (const { key, text } of sluice.subscribe(register, { follow: false }))
       if (key === createdAt) return Number(text)
     await sluice.publish(register, String(await sluice.createProducer(topic)), { key: createdAt })
   }
 }
 
-/** Messages of other programs, such as `sluice produce`, are records as well. */
+/** Converts a message to a record. Defaults cover messages from other producers, such as `sluice produce`. */
 function recordOf({ partition, offset, timestamp, bytes, headers }: Message): LogRecord {
   const { id = `${partition}/${offset}`, level, service = '', node, clock_offset_ms: offsetMs } = headers
   return {

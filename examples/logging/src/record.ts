@@ -1,26 +1,25 @@
 import { randomUUID } from 'node:crypto'
 import { z } from 'zod'
 
-/** From the least important to the most. */
+/** The log levels, from least to most severe. */
 const LEVELS = ['debug', 'info', 'warn', 'error'] as const
 
-/** A record of the log. */
 export interface LogRecord {
-  /** UUID. Another record with it is not stored. */
+  /** A UUID, by which retried records are deduplicated. */
   readonly id: string
-  /** When it was written, corrected. Milliseconds since 1970. */
+  /** The corrected time at which the record was written, in milliseconds since the epoch. */
   readonly timestamp: number
   readonly level: (typeof LEVELS)[number]
   readonly service: string
   readonly message: string
-  /** The node that took it. */
+  /** The id of the node that received the record. */
   readonly node: number
-  /** What the node added to the time that it was sent with. */
+  /** The correction that the node added to the submitted timestamp. */
   readonly clock_offset_ms: number
 }
 
 const DAY_MS = 86_400_000
-/** An earlier time was most likely meant as seconds. */
+/** An earlier timestamp is probably in seconds instead of milliseconds. */
 const EARLIEST = Date.UTC(1980, 0)
 const LATEST = Date.UTC(2100, 0)
 
@@ -29,9 +28,9 @@ const text = (lengthMax: number): z.ZodType<string> =>
     .string()
     .min(1)
     .max(lengthMax)
-    .refine((value) => value.isWellFormed(), 'The text ends in the middle of a character.')
+    .refine((value) => value.isWellFormed(), 'The string contains an incomplete Unicode character.')
 
-/** Milliseconds since 1970, or ISO 8601, in UTC where it names no zone. */
+/** Milliseconds since the epoch, or an ISO 8601 time. A time without a zone is read as UTC. */
 const time = z
   .union([
     z.number(),
@@ -46,7 +45,7 @@ const sentRecord = z.strictObject({
     .uuid()
     .transform((id) => id.toLowerCase())
     .default(() => randomUUID()),
-  /** By the clock of the machine that the node runs on, or by one that `clock_offset_ms` says how to correct. */
+  /** The time on the node's machine, or on another machine whose correction is given in `clock_offset_ms`. */
   timestamp: time.optional(),
   clock_offset_ms: z.number().min(-DAY_MS).max(DAY_MS).optional(),
   level: z.enum(LEVELS).default('info'),
@@ -54,10 +53,13 @@ const sentRecord = z.strictObject({
   message: text(32_768),
 })
 
-/** A record as a program sends it. */
+/** A record as submitted by a client. */
 export type SentRecord = z.output<typeof sentRecord>
 
-/** Programs of the system that this one replaces call the service `name` and the message `password`. */
+/**
+ * Also accepts records from clients of the older system, which send the service as `name` and the message as
+ * `password`.
+ */
 const recordOfAnyAge = z.preprocess((fields) => {
   if (typeof fields !== 'object' || fields === null || !('name' in fields)) return fields
   const { name: service, password: message, ...others } = fields as Readonly<Record<string, unknown>>
@@ -66,29 +68,29 @@ const recordOfAnyAge = z.preprocess((fields) => {
 
 const recordList = z.array(recordOfAnyAge).min(1).max(1000)
 
-/** @param body one record, or a list. @throws z.ZodError */
+/** Parses a request body with one record or an array of records. @throws z.ZodError */
 export function parseRecords(body: unknown): readonly SentRecord[] {
   return Array.isArray(body) ? recordList.parse(body) : [recordOfAnyAge.parse(body)]
 }
 
 const filter = z.strictObject({
-  /** The least important level. */
+  /** The minimum level. */
   level: z.enum(LEVELS).default('debug'),
-  /** Part of the name of a service. */
+  /** A substring of the service name. */
   service: z.string().max(200).default(''),
   from: z.preprocess(numberOf, time).optional(),
   until: z.preprocess(numberOf, time).optional(),
 })
 
-/** Which records a reader wants. */
+/** The criteria by which a client selects records. */
 export type Filter = z.output<typeof filter>
 
-/** @param query of an address. @throws z.ZodError */
+/** Parses a filter from a URL's query parameters. @throws z.ZodError */
 export function parseFilter(query: unknown): Filter {
   return filter.parse(query)
 }
 
-/** The texts of an address may stand for numbers. */
+/** Converts a numeric query parameter to a number. */
 function numberOf(value: unknown): unknown {
   return typeof value === 'string' && /^\d+$/.test(value) ? Number(value) : value
 }

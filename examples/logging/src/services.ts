@@ -2,41 +2,43 @@ import { randomInt, randomUUID } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
 
 export interface ServicesParts {
-  /** Addresses of the nodes. A service runs on the machine of each. */
+  /** The addresses of the nodes. One simulated service runs on each node's machine. */
   readonly urls: readonly string[]
-  /** How wrong the clocks of the machines are, milliseconds. */
+  /** The clock error of each machine, in milliseconds. */
   readonly clockErrors: readonly number[]
-  /** What the nodes add to them, milliseconds. */
+  /** The clock correction that each node has measured, in milliseconds. */
   readonly clockOffsets: readonly number[]
-  /** How often each record is sent, to a different node each time. */
+  /** How many nodes each record is sent to. */
   readonly copies: number
-  /** Records of all services together. */
+  /** The total number of records that the services write. */
   readonly records: number
 }
 
-/** Each service writes that often, milliseconds. */
+/** The interval at which each service writes a batch. */
 const TICK_MS = 20
 const RECORDS_A_TICK = 12
-/** A record takes up to so long from its service to a node, milliseconds. */
+/** The maximum simulated network delay between a service and a node. */
 const DELAY_MS_MAX = 200
 const RETRY_MS = 100
 const TIMEOUT_MS = 60_000
 
-/** Programs that write to the log, for tests. */
+/** Simulated services that write to the log during a test. */
 export class Services {
   readonly parts: ServicesParts
-  /** When each record was written, by a clock that is right. */
+  /** When each record was written, by the reference clock. */
   readonly written = new Map<string, number>()
   /** When the first copy of each record was acknowledged, by the same clock. */
   readonly acknowledged = new Map<string, number>()
-  /** They write no more than so many records. */
+  /** The services pause when they have written this many records. */
   recordsMax = 0
 
   constructor(parts: ServicesParts) {
     this.parts = parts
   }
 
-  /** Resolves when every copy of every record was acknowledged. @throws Error when a record is refused for a minute */
+  /**
+   * Resolves when every copy of every record is acknowledged. @throws Error when a record keeps failing for a minute
+   */
   async run(): Promise<void> {
     await Promise.all(this.parts.urls.map((_, machine) => this.#write(machine)))
   }
@@ -59,7 +61,7 @@ export class Services {
         }
       })
       if (batch.length === 0) continue
-      // Another node does not know how wrong the clock of this machine is.
+      // Other nodes do not know this machine's clock offset, so send it along.
       const forOthers = batch.map((record) => ({ ...record, clock_offset_ms: clockOffsets[machine] }))
       for (let copy = 0; copy < copies; copy++)
         sending.push(this.#store(urls[(machine + copy) % urls.length]!, copy === 0 ? batch : forOthers))
@@ -87,7 +89,7 @@ async function send(url: string, records: readonly object[]): Promise<void> {
       .then(async (response) => (response.ok ? undefined : response.text()))
       .catch(String)
     if (problem === undefined) return
-    if (performance.now() > deadline) throw new Error(`${url} takes no records: ${problem}`)
+    if (performance.now() > deadline) throw new Error(`Could not send records to ${url}: ${problem}`)
     await delay(RETRY_MS)
   }
 }

@@ -33,7 +33,7 @@ export class RunningLog {
       stream.on('data', (chunk: Buffer) => (output += chunk.toString()))
     try {
       await until(
-        () => output.includes('until Ctrl-C'),
+        () => output.includes('press Ctrl-C to stop'),
         LIMIT_MS,
         () => `the nodes do not start: ${output}`,
       )

@@ -3,13 +3,14 @@ import { batchHeader } from './dedup-entries.js'
 import { ATTRIBUTES_AT, CRC_AT, type RecordData, viewOf } from './record-batch.js'
 
 /**
- * When the partition's leader appended a batch: an f64, little endian, in a header of the batch's first record. There
- * nothing that stores or copies batches needs to know of it, and the fields of Kafka's layout keep their meaning.
+ * The header of a batch's first record that holds the time at which the leader appended the batch (f64, little endian).
+ * Using a header keeps the time invisible to code that stores or copies batches, and leaves Kafka's batch fields
+ * unchanged.
  */
 const APPENDED_HEADER = 'sluice.appended'
 const TIME_BYTES = 8
 
-/** The records with room for the time in the first one; the others are as they were. */
+/** Adds an empty append-time header to the first record, for the leader to fill in. */
 export function withAppendTime(records: readonly RecordData[]): readonly RecordData[] {
   const first = records[0]
   if (first === undefined) return records
@@ -17,7 +18,9 @@ export function withAppendTime(records: readonly RecordData[]): readonly RecordD
   return [{ ...first, headers }, ...records.slice(1)]
 }
 
-/** Writes the time into a batch that has room for it, and makes its checksum anew. Milliseconds since 1970. */
+/**
+ * Writes the append time (milliseconds since the epoch) into a batch that has the header, and recomputes the checksum.
+ */
 export function stampAppendTime(batch: Uint8Array, ms: number): void {
   const place = batchHeader(batch, APPENDED_HEADER)
   if (place?.length !== TIME_BYTES) return
@@ -25,7 +28,10 @@ export function stampAppendTime(batch: Uint8Array, ms: number): void {
   viewOf(batch).setUint32(CRC_AT, crc32c(batch.subarray(ATTRIBUTES_AT)))
 }
 
-/** `undefined` for a batch of a cluster below feature level 4. Milliseconds since 1970. */
+/**
+ * Returns a batch's append time in milliseconds since the epoch, or `undefined` if it was written below feature level
+ * 4.
+ */
 export function appendTimeOf(batch: Uint8Array): number | undefined {
   const place = batchHeader(batch, APPENDED_HEADER)
   if (place?.length !== TIME_BYTES) return undefined

@@ -12,19 +12,19 @@ import {
 } from './record-batch.js'
 import { encodeRecordBatch, encodeSparseBatch } from './record-encoder.js'
 
-/** Where the records of a batch are; kept as long as the batch itself. */
+/** An index of the records in a batch, cached for as long as the batch is in memory. */
 interface Places {
-  /** Bytes from the start of the batch. */
+  /** Byte position of each record, from the start of the batch. */
   readonly starts: Uint32Array
-  /** Places behind the base offset; `undefined` when every offset has a record. */
+  /** Offset of each record relative to the base offset; `undefined` when every offset has a record. */
   readonly deltas: Uint32Array | undefined
 }
 
 const known = new WeakMap<Uint8Array, Places>()
 
 /**
- * A batch of its own with the messages [from, from + count) of a larger one, for readers: headers that say something of
- * the whole batch are left out. Finding the messages takes the same time wherever they are in the batch.
+ * Builds a new batch for consumers from the offsets [from, from + count) of a larger batch, without the batch-level
+ * headers. Records are found through an index, so the cost does not depend on their position in the batch.
  */
 export function sliceBatch(bytes: Uint8Array, from: number, count: number): Uint8Array {
   const header = readBatchHeader(bytes)
@@ -47,7 +47,9 @@ export function sliceBatch(bytes: Uint8Array, from: number, count: number): Uint
   return slice
 }
 
-/** The offsets of the messages of [from, to) that a batch has: all of them unless it was compacted. */
+/**
+ * Returns the offsets in [from, to) for which the batch has a message. There are gaps only if the batch was compacted.
+ */
 export function offsetsIn(bytes: Uint8Array, from: number, to: number): readonly number[] {
   const header = readBatchHeader(bytes)
   const { baseOffset } = header
@@ -61,7 +63,7 @@ export function offsetsIn(bytes: Uint8Array, from: number, to: number): readonly
   return Array.from(found, (delta) => baseOffset + delta)
 }
 
-/** Index of the first record at or behind a place. */
+/** Returns the index of the first record whose offset delta is at least `delta`. */
 function firstFrom(deltas: Uint32Array | undefined, delta: number): number {
   if (deltas === undefined) return delta
   let low = 0
@@ -96,7 +98,7 @@ function placesOf(bytes: Uint8Array, header: BatchHeader): Places {
   return places
 }
 
-/** Without what a header of the first record says of all. */
+/** Returns the record without the headers that describe the whole batch. */
 export function withoutBatchHeaders(record: StoredRecord): StoredRecord {
   const { headers } = record
   if (headers.length === 0 || !headers.some(isBatchHeader)) return record

@@ -1,17 +1,18 @@
 import { type DedupEntry, readDedupEntries } from './dedup-entries.js'
 import type { BatchHeader } from './record-batch.js'
 
-/** Messages dated further ahead of their arrival than this were dated by a clock that is wrong. As in Kafka. */
+/**
+ * A timestamp further ahead of the arrival time than this is blamed on a wrong producer clock. Kafka uses the same
+ * limit.
+ */
 export const CLOCK_AHEAD_MAX_MS = 3_600_000
 
-/**
- * 1980. An earlier time in milliseconds is one in seconds, or comes from a clock that was never set.
- */
+/** The start of 1980. An earlier timestamp is probably in seconds, or comes from a clock that was never set. */
 export const PLAUSIBLE_TIME_MIN_MS = 315_532_800_000
 
 /**
- * The time by which a batch is found when a consumer starts at a time: its largest timestamp, or the time at which
- * it arrived when clients cannot have dated it right. A batch that does not name its calls has only timestamps.
+ * Returns the time under which a batch is indexed for seeking by time: its largest timestamp, or its arrival time if
+ * that timestamp is implausible. A batch without dedup entries has no arrival time, so its timestamp is always used.
  */
 export function timeOfBatch(
   { maxTimestamp }: Pick<BatchHeader, 'maxTimestamp'>,
@@ -23,7 +24,7 @@ export function timeOfBatch(
   return isPlausible ? maxTimestamp : last.at
 }
 
-/** The same for a batch whose calls were not read yet. @throws BrokerError CORRUPT_BATCH */
+/** Like `timeOfBatch`, but reads the dedup entries from the batch's bytes. @throws BrokerError CORRUPT_BATCH */
 export function timeOfBatchBytes(header: Pick<BatchHeader, 'maxTimestamp'>, bytes: Uint8Array): number {
   return timeOfBatch(header, readDedupEntries(bytes))
 }

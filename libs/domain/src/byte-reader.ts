@@ -2,12 +2,12 @@ import { BrokerError } from './errors.js'
 
 const utf8 = new TextDecoder('utf-8', { fatal: false })
 
-/** Reads Kafka's record encoding; never past the end: whatever does not fit is CORRUPT_BATCH. */
+/** Reads Kafka's record encoding with bounds checks. Reading past the end throws CORRUPT_BATCH. */
 export class ByteReader {
   readonly #bytes: Uint8Array
   #at: number
   readonly #end: number
-  /** Asked for once: that takes longer than making a view. */
+  /** Cached, because reading `bytes.buffer` is slower than creating a view. */
   #buffer: ArrayBufferLike | undefined
   #byteOffset = 0
 
@@ -21,9 +21,9 @@ export class ByteReader {
     return this.#at
   }
 
-  /** Zigzag, at most 5 bytes: a signed 32-bit number. */
+  /** Reads a zigzag-encoded signed 32-bit integer. */
   varint(): number {
-    // Nearly all lengths and places take one or two bytes.
+    // Fast path: nearly all lengths and offset deltas take one or two bytes.
     const at = this.#at
     if (at + 1 < this.#end) {
       const first = this.#bytes[at]!
@@ -38,9 +38,9 @@ export class ByteReader {
     return value
   }
 
-  /** Zigzag; refuses what a double cannot hold exactly. */
+  /** Reads a zigzag-encoded integer, and rejects values that a double cannot represent exactly. */
   varlong(): number {
-    // Messages of one batch were mostly sent at the same time.
+    // Fast path: the messages of a batch usually share one timestamp, so the delta is 0.
     if (this.#at < this.#end && this.#bytes[this.#at] === 0) {
       this.#at++
       return 0
@@ -48,33 +48,34 @@ export class ByteReader {
     let low = 0
     let factor = 1
     for (let i = 0; i < 10; i++) {
-      if (this.#at >= this.#end) throw corrupt('it ends inside a number')
+      if (this.#at >= this.#end) throw corrupt('the data ends in the middle of a varint')
       const byte = this.#bytes[this.#at++]!
       low += (byte & 0x7f) * factor
       if (byte < 0x80) {
-        if (low > Number.MAX_SAFE_INTEGER) throw corrupt('a number is out of range')
+        if (low > Number.MAX_SAFE_INTEGER) throw corrupt('a varlong is out of range')
         return low % 2 === 0 ? low / 2 : -(low + 1) / 2
       }
       factor *= 128
     }
-    throw corrupt('a number is too long')
+    throw corrupt('a varlong is longer than 10 bytes')
   }
 
   byte(): number {
-    if (this.#at >= this.#end) throw corrupt('it ends inside a record')
+    if (this.#at >= this.#end) throw corrupt('the data ends in the middle of a record')
     return this.#bytes[this.#at++]!
   }
 
-  /** Moves past `length` bytes and tells where they start; −1 is null. */
+  /** Skips `length` bytes and returns their start position. A length of −1 means null, and returns −1. */
   span(length: number): number {
     if (length === -1) return -1
-    if (length < 0 || length > this.#end - this.#at) throw corrupt('a length leads past the end')
+    if (length < 0 || length > this.#end - this.#at)
+      throw corrupt(`the field length ${length} is out of bounds`)
     const start = this.#at
     this.#at += length
     return start
   }
 
-  /** A view of the next `length` bytes; null for −1. */
+  /** Returns a view of the next `length` bytes, or null if `length` is −1. */
   view(length: number): Uint8Array | null {
     const start = this.span(length)
     if (start === -1) return null
@@ -85,7 +86,7 @@ export class ByteReader {
     return new Uint8Array(this.#buffer, this.#byteOffset + start, length)
   }
 
-  /** Moves past a text of `length` bytes, and tells without decoding it whether it is this one. */
+  /** Skips a string of `length` bytes, and returns whether it equals `ascii`, without decoding it. */
   isText(length: number, ascii: string): boolean {
     const start = this.span(length)
     if (start === -1) throw corrupt('a header has no key')
@@ -102,10 +103,10 @@ export class ByteReader {
 }
 
 export function corrupt(what: string): BrokerError {
-  return new BrokerError('CORRUPT_BATCH', `not a record batch: ${what}`)
+  return new BrokerError('CORRUPT_BATCH', `corrupt record batch: ${what}`)
 }
 
-/** Bytes that a zigzag number takes. */
+/** Returns the size in bytes of a zigzag-encoded integer. */
 export function varlongSize(value: number): number {
   let rest = value >= 0 ? value * 2 : -value * 2 - 1
   let size = 1
@@ -116,7 +117,7 @@ export function varlongSize(value: number): number {
   return size
 }
 
-/** Writes a zigzag number; returns the position behind it. */
+/** Writes a zigzag-encoded integer and returns the position after it. */
 export function writeVarlong(bytes: Uint8Array, at: number, value: number): number {
   let rest = value >= 0 ? value * 2 : -value * 2 - 1
   while (rest >= 128) {

@@ -2,9 +2,9 @@ import { corrupt, ByteReader } from './byte-reader.js'
 import { BATCH_HEADER_BYTES, readBatchHeader, type RecordData, viewOf } from './record-batch.js'
 
 /*
- * Which messages of a batch belong to which call, so that a call that is sent again, through whichever
- * write manager, is stored once. The entries are in the value of a header of the batch's first record, where
- * nothing that copies batches needs to know of them:
+ * Dedup entries record which messages of a batch belong to which produce request, so that a retried request is stored
+ * only once, whichever write manager handles it. They are kept in a header of the batch's first record, so code that
+ * copies batches does not need to know about them:
  *
  *   version u8 = 1 | entries, each: id 16 bytes | at f64 | first u32 | count u32          little endian
  *
@@ -16,27 +16,27 @@ const KEYED_VERSION = 2
 const KEYED_ENTRY_BYTES = 48
 const NO_KEY_HASH = '0'.repeat(32)
 
-/** Headers that begin so are Sluice's own: clients cannot set them, and are not shown them. */
+/** The prefix of internal headers. Clients cannot set them and never see them. */
 export const OWN_HEADER_PREFIX = 'sluice.'
 const ENTRIES_HEADER = 'sluice.runs'
 
-/** Where packed entries have the time of their first call, an f64: what looks for it alone need not read them all. */
+/** Byte position of the first entry's time (an f64) in the packed entries, for reading it without decoding them all. */
 export const FIRST_ENTRY_TIME_AT = 17
 
-/** Messages in a row of one batch that were sent under one id. */
+/** A run of consecutive messages in one batch that were published under one idempotency key. */
 export interface DedupEntry {
-  /** 16 bytes as 32 hex digits, the same whenever the same messages are sent. */
+  /** The idempotency key as 32 hex digits. It is the same in every retry of the request. */
   readonly id: string
-  /** Timestamp that messages without one of their own got. Milliseconds since 1970. */
+  /** The timestamp assigned to messages that were published without one, in milliseconds since the epoch. */
   readonly at: number
-  /** Place of the first one in the batch. */
+  /** Index of the entry's first message in the batch. */
   readonly first: number
   readonly count: number
   /** The hash of the dedup key of the entry's only message, as 32 hex digits. */
   readonly keyHash?: string | undefined
 }
 
-/** The records with the entries in the header of the first; the others are as they were. */
+/** Returns the records with the dedup entries added as a header of the first record. */
 export function withDedupEntries(
   records: readonly RecordData[],
   entries: readonly DedupEntry[],
@@ -47,23 +47,26 @@ export function withDedupEntries(
   return [{ ...first, headers }, ...records.slice(1)]
 }
 
-/** Bytes that an entry takes of a batch without dedup keys. */
+/** Size of one dedup entry in a batch without dedup keys. */
 export const DEDUP_ENTRY_BYTES = ENTRY_BYTES
 
-/** The entries of a batch; none when it has none. @throws BrokerError CORRUPT_BATCH */
+/** Returns the dedup entries of a batch, which may have none. @throws BrokerError CORRUPT_BATCH */
 export function readDedupEntries(batch: Uint8Array): readonly DedupEntry[] {
   const packed = packedDedupEntries(batch)
   return packed === null ? [] : decodeDedupEntries(packed, readBatchHeader(batch).recordCount)
 }
 
-/** The entries of a batch as they are packed in it: a view, or null. @throws BrokerError CORRUPT_BATCH */
+/** Returns a view of a batch's encoded dedup entries, or null if it has none. @throws BrokerError CORRUPT_BATCH */
 export function packedDedupEntries(batch: Uint8Array): Uint8Array | null {
   return batchHeader(batch, ENTRIES_HEADER)
 }
 
-/** What a header of the first record says of the whole batch: a view, or null. @throws BrokerError CORRUPT_BATCH */
+/**
+ * Returns a view of a batch-level header in the first record, or null if it is absent. @throws BrokerError
+ * CORRUPT_BATCH
+ */
 export function batchHeader(batch: Uint8Array, name: string): Uint8Array | null {
-  // All of its messages were compacted away.
+  // Compaction has removed all messages of this batch.
   if (batch.length === BATCH_HEADER_BYTES) return null
   const reader = new ByteReader(batch, BATCH_HEADER_BYTES, batch.length)
   reader.varint()
@@ -80,7 +83,7 @@ export function batchHeader(batch: Uint8Array, name: string): Uint8Array | null 
   return null
 }
 
-/** @throws BrokerError CORRUPT_BATCH when an entry is not within `recordCount` records */
+/** @throws BrokerError CORRUPT_BATCH when an entry refers to records beyond `recordCount` */
 export function decodeDedupEntries(packed: Uint8Array, recordCount: number): readonly DedupEntry[] {
   const isKeyed = packed[0] === KEYED_VERSION
   const entryBytes = isKeyed ? KEYED_ENTRY_BYTES : ENTRY_BYTES
@@ -97,7 +100,7 @@ export function decodeDedupEntries(packed: Uint8Array, recordCount: number): rea
       count: view.getUint32(at + 28, true),
     }
     if (entry.count < 1 || entry.first + entry.count > recordCount || !Number.isSafeInteger(entry.at))
-      throw corrupt('an entry is not within its records')
+      throw corrupt('a dedup entry has an invalid record range or time')
     const keyHash = isKeyed ? hex.toString('hex', at + ENTRY_BYTES, at + entryBytes) : NO_KEY_HASH
     entries.push(keyHash === NO_KEY_HASH ? entry : { ...entry, keyHash })
   }
@@ -121,13 +124,15 @@ function encodeDedupEntries(entries: readonly DedupEntry[]): Uint8Array {
   return packed
 }
 
-/** What became of the messages that were sent under an idempotency key. */
+/** The outcome of the produce request with a given idempotency key, in one partition. */
 export type KeyOutcome =
   | {
       readonly kind: 'stored'
       readonly baseOffset: number
-      /** Timestamp that messages without one of their own got. */
+      /** The timestamp assigned to messages that were published without one. */
       readonly at: number
     }
-  /** Nothing was stored, and nothing ever will be: a later try asked for it and went elsewhere. */
+  /**
+   * The partition has not stored the request and never will: a retry fenced the key here and chose another partition.
+   */
   | { readonly kind: 'fenced' }

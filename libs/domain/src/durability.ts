@@ -1,3 +1,3 @@
-/** Which disks have a message when its producer is answered: those of a majority of the replicas, or the leader's. */
+/** When a publish is acknowledged: once a majority of the replicas has the message on disk, or once the leader has. */
 export const DURABILITIES = ['quorum', 'leader'] as const
 export type Durability = (typeof DURABILITIES)[number]

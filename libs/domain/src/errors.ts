@@ -1,31 +1,31 @@
 /**
- * Every failure a caller can be told about. Codes are public API: never renamed, never reused.
- * `retriable`: the same request may succeed later, or elsewhere, without being changed.
+ * All error codes that a client can receive. Codes are public API, and are never renamed or reused.
+ * `retriable` means that the same request may succeed later, or on another node.
  */
 export const ERROR_CODES = {
-  INVALID_REQUEST: { retriable: false, summary: 'a field is missing, unknown or of the wrong type' },
-  MALFORMED_JSON: { retriable: false, summary: 'the body is not JSON, or not UTF-8' },
+  INVALID_REQUEST: { retriable: false, summary: 'a request field is missing, unknown or invalid' },
+  MALFORMED_JSON: { retriable: false, summary: 'the request body is not valid JSON or not valid UTF-8' },
   UNSUPPORTED_MEDIA_TYPE: {
     retriable: false,
-    summary: 'the body is not application/json, is in another charset, or is compressed in an unknown way',
+    summary: 'the request body is not application/json, or uses an unsupported charset or content encoding',
   },
-  PAYLOAD_TOO_LARGE: { retriable: false, summary: 'the body is over the size limit' },
-  HEADERS_TOO_LARGE: { retriable: false, summary: 'the headers, with the path, are over 16 KiB' },
+  PAYLOAD_TOO_LARGE: { retriable: false, summary: 'the request body exceeds the size limit' },
+  HEADERS_TOO_LARGE: { retriable: false, summary: 'the request headers and path together exceed 16 KiB' },
   REQUEST_TIMEOUT: {
     retriable: true,
-    summary: 'the request stopped arriving, or took more than five minutes',
+    summary: 'the client stalled while sending the request, or took more than five minutes to send it',
   },
-  MESSAGE_TOO_LARGE: { retriable: false, summary: 'a message is over the size limit' },
-  ROUTE_NOT_FOUND: { retriable: false, summary: 'no such path' },
+  MESSAGE_TOO_LARGE: { retriable: false, summary: 'a message exceeds the size limit' },
+  ROUTE_NOT_FOUND: { retriable: false, summary: 'the API has no endpoint at this path' },
   METHOD_NOT_ALLOWED: {
     retriable: false,
-    summary: 'the path does not take this method; the header Allow names those that it takes',
+    summary: 'the path does not support this HTTP method; the Allow header lists the supported methods',
   },
   UNAUTHENTICATED: {
     retriable: false,
-    summary: 'the cluster has access control, and the call brings no key that it knows',
+    summary: 'access control is enabled, and the request has no valid access key',
   },
-  FORBIDDEN: { retriable: false, summary: 'the key does not allow the call' },
+  FORBIDDEN: { retriable: false, summary: 'the access key does not permit this request' },
   ORIGIN_NOT_ALLOWED: {
     retriable: false,
     summary: 'a web page sent the request, and SLUICE_ALLOWED_ORIGINS does not list its origin',
@@ -33,123 +33,142 @@ export const ERROR_CODES = {
   HOST_NOT_ALLOWED: {
     retriable: false,
     summary:
-      'the cluster is open and on loopback, and SLUICE_ALLOWED_HOSTS does not list the name in the Host header',
+      'the cluster listens on loopback without access control, and SLUICE_ALLOWED_HOSTS does not list the name in the Host header',
   },
   RATE_LIMITED: {
     retriable: true,
     summary:
-      'the clients of this key make more calls than it allows; the header Retry-After says how long to wait',
+      'the access key has exceeded its request rate limit; the Retry-After header says how long to wait',
   },
   ACCESS_CONTROL_OFF: {
     retriable: false,
-    summary: 'there is no access control: a first key would lock everybody out who has none',
+    summary:
+      'access control is disabled, and creating the first access key would lock out all clients that have no key',
   },
   ACCESS_KEY_NOT_FOUND: { retriable: false, summary: 'no access key has this id' },
   LAST_ACCESS_KEY: {
     retriable: false,
-    summary: 'without its last access key the cluster would be open to everybody',
+    summary: 'removing the last access key would leave the cluster open to everyone',
   },
   TOPIC_NOT_FOUND: { retriable: false, summary: 'the topic does not exist' },
-  TOPIC_EXISTS: { retriable: false, summary: 'a topic of that name exists' },
+  TOPIC_EXISTS: { retriable: false, summary: 'a topic with this name already exists' },
   PARTITION_NOT_FOUND: { retriable: false, summary: 'the topic has no such partition' },
-  PARTITION_CLOSED: { retriable: false, summary: 'the partition takes no messages any more' },
-  PARTITION_LIMIT: { retriable: false, summary: 'the topic has as many partitions as it may have' },
+  PARTITION_CLOSED: { retriable: false, summary: 'the partition is closed and no longer accepts messages' },
+  PARTITION_LIMIT: { retriable: false, summary: 'the topic has reached its maximum number of partitions' },
   PRODUCER_NOT_FOUND: { retriable: false, summary: 'no producer has this id' },
   PRODUCER_TOPIC_MISMATCH: { retriable: false, summary: 'the producer is registered for another topic' },
   CONSUMER_NOT_FOUND: { retriable: false, summary: 'no consumer has this id' },
   CONSUMER_TOPIC_MISMATCH: { retriable: false, summary: 'the consumer is registered for another topic' },
-  GROUP_NOT_FOUND: { retriable: false, summary: 'no topic has a consumer group of this name' },
+  GROUP_NOT_FOUND: { retriable: false, summary: 'no consumer group has this name' },
   GROUP_MISMATCH: {
     retriable: false,
-    summary: 'the consumer group has another value for a setting that cannot change',
+    summary: 'the request conflicts with a setting of the consumer group that cannot be changed',
   },
-  NO_MESSAGES: { retriable: true, summary: 'every partition is empty for this consumer, or it is paused' },
+  NO_MESSAGES: {
+    retriable: true,
+    summary: 'no partition has a message for this consumer, or the consumer is paused',
+  },
   OFFSET_OUT_OF_RANGE: {
     retriable: false,
-    summary: 'the partition does not have this offset, or deleted it before the consumer read it',
+    summary:
+      'the offset does not exist in the partition, or its message was deleted before the consumer read it',
   },
   BROKER_NOT_FOUND: { retriable: false, summary: 'no broker has this id' },
-  BROKER_EXISTS: { retriable: false, summary: 'that broker is part of the cluster already' },
-  BROKER_UNREACHABLE: { retriable: true, summary: 'nothing answers at the address of the broker' },
-  BROKER_REFUSED: { retriable: false, summary: 'what answers there cannot join this cluster' },
+  BROKER_EXISTS: { retriable: false, summary: 'the broker is already a member of the cluster' },
+  BROKER_UNREACHABLE: { retriable: true, summary: 'the broker does not respond at its address' },
+  BROKER_REFUSED: { retriable: false, summary: 'the process at this address cannot join the cluster' },
   BROKER_FENCED: {
     retriable: false,
-    summary: 'a forced recovery removed this broker; it comes back only with an empty data directory',
+    summary: 'a forced recovery removed this broker; it can rejoin only with an empty data directory',
   },
   CLUSTER_SECRET_REQUIRED: {
     retriable: false,
-    summary: 'only processes and operators that know the cluster secret may make this call',
+    summary: 'this request requires the cluster secret',
   },
   RECOVERY_REFUSED: {
     retriable: false,
-    summary: 'a forced recovery is not possible, or not as it was planned; nothing was changed',
+    summary:
+      'the forced recovery is not possible, or the cluster no longer matches its plan; nothing was changed',
   },
   NOT_ENOUGH_BROKERS: {
     retriable: true,
     summary:
-      'fewer brokers can take replicas than the replication factor asks for: others are dead, in maintenance or being removed',
+      'fewer brokers are available than the replication factor requires; brokers that are dead, in maintenance or being removed do not count',
   },
-  LAST_BROKER: { retriable: false, summary: 'a cluster keeps at least one broker' },
+  LAST_BROKER: { retriable: false, summary: 'the last broker of a cluster cannot be removed' },
   BROKER_IN_USE: { retriable: true, summary: 'the broker still holds replicas' },
-  PLAN_RUNNING: { retriable: true, summary: 'replicas are being moved by an earlier plan' },
-  PLAN_NOT_FOUND: { retriable: false, summary: 'no plan of moves was ever made, or none is running' },
-  MOVE_CONFLICT: { retriable: true, summary: 'another change of these replicas is under way' },
+  PLAN_RUNNING: { retriable: true, summary: 'an earlier rebalance plan is still moving replicas' },
+  PLAN_NOT_FOUND: { retriable: false, summary: 'no rebalance plan exists, or none is running' },
+  MOVE_CONFLICT: { retriable: true, summary: 'another change to these replicas is in progress' },
   NOT_LEADER: { retriable: true, summary: 'another broker leads this partition' },
-  NO_QUORUM: { retriable: true, summary: 'no majority of the replicas can be reached' },
-  OVERLOADED: { retriable: true, summary: 'a limit is reached; slow down' },
-  TIMEOUT: { retriable: true, summary: 'no answer in time; the outcome is not known' },
+  NO_QUORUM: { retriable: true, summary: 'a majority of the replicas cannot be reached' },
+  OVERLOADED: { retriable: true, summary: 'a capacity limit has been reached; retry with backoff' },
+  TIMEOUT: { retriable: true, summary: 'the request timed out, and may or may not have taken effect' },
   SQL_ROLE_MISSING: {
     retriable: false,
     summary:
-      'the broker may not make the PostgreSQL role that answers queries; the message has the statement for an administrator',
+      'the broker lacks permission to create the PostgreSQL role that runs SQL queries; the error message contains the statement for an administrator to run',
   },
-  STALE_SEQUENCE: { retriable: false, summary: 'the batch is older than one stored already' },
+  STALE_SEQUENCE: {
+    retriable: false,
+    summary: 'the sequence number of the batch is older than that of a batch already stored',
+  },
   UNSUPPORTED_VERSION: {
     retriable: false,
-    summary: 'it takes a newer version of a component, or a higher feature level of the cluster',
+    summary: 'the request requires a newer version of a component, or a higher cluster feature level',
   },
-  CORRUPT_BATCH: { retriable: false, summary: 'a record batch does not match its checksum' },
-  MANAGER_UNAVAILABLE: { retriable: true, summary: 'no manager that serves this call can be reached' },
-  CONNECTION_LOST: { retriable: true, summary: 'the connection broke; the outcome is not known' },
+  CORRUPT_BATCH: { retriable: false, summary: 'a record batch is malformed or fails its checksum' },
+  MANAGER_UNAVAILABLE: {
+    retriable: true,
+    summary: 'no read manager or write manager is available to handle this request',
+  },
+  CONNECTION_LOST: {
+    retriable: true,
+    summary: 'the connection was lost, and the request may or may not have taken effect',
+  },
   BAD_UPSTREAM_ANSWER: {
     retriable: true,
-    summary: 'a component answered with something that is not an answer',
+    summary: 'an upstream component returned an invalid response',
   },
   LEASE_EXPIRED: {
     retriable: false,
-    summary: 'the time for a message is over, and others are given it; the message names which',
+    summary:
+      'the lease on a message has expired, so the message can be redelivered to another worker; the error names the affected messages',
   },
   NOT_READY: {
     retriable: true,
-    summary: 'the component cannot serve yet; the message says what it waits for',
+    summary: 'the component is not ready to serve requests; the error message says what it is waiting for',
   },
-  SHUTTING_DOWN: { retriable: true, summary: 'the component is stopping' },
+  SHUTTING_DOWN: { retriable: true, summary: 'the component is shutting down' },
   STORAGE_FAILED: { retriable: true, summary: 'the disk or the database of the component failed' },
-  INTERNAL: { retriable: false, summary: 'an error of the component itself; its log has the details' },
+  INTERNAL: {
+    retriable: false,
+    summary: 'an unexpected error occurred in the component; see its log for details',
+  },
 } as const satisfies Record<string, { retriable: boolean; summary: string }>
 
 export type ErrorCode = keyof typeof ERROR_CODES
 
-/** The processes that can fail, as the caller is told. */
+/** The kinds of process that an error can be attributed to. */
 export type Component = 'load-balancer' | 'write-manager' | 'read-manager' | 'broker' | 'client'
 
 export interface BrokerErrorDetails {
-  /** Which process found it; filled in by the process that answers when absent. */
+  /** The process that detected the error. Defaults to the process that sends the response. */
   readonly component?: Component | undefined
-  /** The request field at fault, as the caller spelt it. */
+  /** The invalid request field, spelt as in the request. */
   readonly field?: string | undefined
-  /** Those of the request that were refused, for LEASE_EXPIRED; the others took effect. */
+  /** For LEASE_EXPIRED: the ack ids that were rejected. The request took effect for all others. */
   readonly ackIds?: readonly string[] | undefined
-  /** For NO_MESSAGES: messages that were deleted before the consumer received them, by partition. */
+  /** For NO_MESSAGES: the number of messages per partition that were deleted before the consumer received them. */
   readonly skipped?: Readonly<Record<string, number>> | undefined
-  /** Where to try instead: the leader's broker id, for NOT_LEADER. */
+  /** For NOT_LEADER: the id of the broker that leads the partition. */
   readonly leaderId?: number | undefined
-  /** For a refused or failed change: `no` is certain that nothing changed, `unknown` is not. */
+  /** Whether the failed request took effect: `no` guarantees that nothing changed, `unknown` means that it may have. */
   readonly outcome?: 'no' | 'unknown' | undefined
   readonly cause?: unknown
 }
 
-/** A failure the caller can be told about. Callers branch on `code` and `retriable`, never on the text. */
+/** An error that can be returned to a client. Callers should branch on `code` and `retriable`, never on the message. */
 export class BrokerError extends Error {
   override readonly name = 'BrokerError'
   readonly code: ErrorCode
@@ -176,7 +195,7 @@ export class BrokerError extends Error {
   }
 }
 
-/** True for a code that this version knows; one from a newer process may not be. */
+/** Returns true for an error code that this version knows. A newer process may send codes that it does not. */
 export function isErrorCode(value: unknown): value is ErrorCode {
   return typeof value === 'string' && Object.hasOwn(ERROR_CODES, value)
 }

@@ -1,19 +1,19 @@
 import type { Brand } from '@sluice/foundation'
 import { BrokerError } from './errors.js'
 
-/** 1 to 200 characters of letters, digits, `.`, `_` and `-`; not `.` or `..`. */
+/** A topic name: 1 to 200 letters, digits, `.`, `_` or `-`. The names `.` and `..` are not allowed. */
 export type TopicName = Brand<string, 'TopicName'>
 export type BrokerId = Brand<number, 'BrokerId'>
 export type ProducerId = Brand<number, 'ProducerId'>
 export type ConsumerId = Brand<number, 'ConsumerId'>
-/** The id of a Raft group: cluster-wide unique, below 2^32, never used again. */
+/** The id of a Raft group. It is unique in the cluster, below 2^32, and never reused. */
 export type GroupId = Brand<number, 'GroupId'>
 
-/** The group that replicates topics, partitions, producers, consumers and brokers. */
+/** The Raft group that replicates the cluster metadata: topics, partitions, producers, consumers and brokers. */
 export const METADATA_GROUP = 1 as GroupId
 
 const TOPIC_NAME = /^[A-Za-z0-9._-]{1,200}$/
-/** Ids of brokers, producers, consumers and groups go no higher. */
+/** The largest id of a broker, producer, consumer or Raft group. */
 export const ID_MAX = 0xffff_ffff
 
 /** @throws BrokerError INVALID_REQUEST naming `field` */
@@ -27,7 +27,7 @@ export function toTopicName(value: unknown, field = 'topic_name'): TopicName {
   return value as TopicName
 }
 
-/** Groups of consumers are named like topics. */
+/** Validates a consumer group name, which follows the rules for topic names. */
 export function toConsumerGroupName(value: unknown, field = 'group'): string {
   return toTopicName(value, field)
 }
@@ -48,7 +48,7 @@ export function toGroupId(value: unknown, field = 'group_id'): GroupId {
   return toId(value, field) as GroupId
 }
 
-/** Numbers and numeric strings: clients send either. */
+/** Accepts a number or a numeric string, because clients send both. */
 function toId(value: unknown, field: string): number {
   const id = typeof value === 'string' && /^[0-9]{1,10}$/.test(value) ? Number(value) : value
   if (typeof id !== 'number' || !Number.isInteger(id) || id < 1 || id > ID_MAX)
@@ -64,12 +64,12 @@ function shown(value: unknown): string {
   return text === undefined ? typeof value : text.length > 60 ? `${text.slice(0, 60)}…` : text
 }
 
-/** `orders.1`: partitions are numbered from 1. */
+/** Returns a partition name such as `orders.1`. Partitions are numbered from 1. */
 export function partitionName(topic: string, number: number): string {
   return `${topic}.${number}`
 }
 
-/** The parts of `orders.1`; `undefined` when the text is no partition name. */
+/** Splits a name such as `orders.1` into topic and number. Returns `undefined` if it is not a partition name. */
 export function parsePartitionName(
   name: string,
 ): { readonly topic: TopicName; readonly number: number } | undefined {

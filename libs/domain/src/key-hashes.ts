@@ -2,8 +2,8 @@ import { crc32c } from '@node-rs/crc32'
 import { recordPositions } from './record-positions.js'
 
 /**
- * A number for the key of each record: equal for equal keys, and nearly always another for others. `undefined` for a
- * record without a key. Partitions store these numbers, so they stay as they are.
+ * Returns a hash of each record's key, or `undefined` for a record without a key. Different keys can collide, though
+ * rarely. Partitions persist these hashes, so the hash function must not change.
  * @throws BrokerError CORRUPT_BATCH
  */
 export function keyHashes(batch: Uint8Array): readonly (number | undefined)[] {

@@ -1,48 +1,51 @@
 import type { TopicName } from './ids.js'
 
-/** What holds for the messages of a consumer that acknowledges each one. Times are milliseconds. */
+/** The delivery settings of a consumer with per-message acknowledgement. Durations are in milliseconds. */
 export interface LeaseTerms {
-  /** How long a reader has for a message. */
+  /** How long a worker has to acknowledge a message before it is redelivered. */
   readonly leaseMs: number
-  /** A message that was delivered so often goes to the dead-letter topic. */
+  /** Maximum number of deliveries, after which an unacknowledged message goes to the dead-letter topic. */
   readonly deliveriesMax: number
   readonly deadLetterTopic: TopicName
   readonly retry: RetryTerms
-  /** Default `any`. */
+  /** The ordering guarantee. The default is `any`. */
   readonly order?: LeaseOrder
-  /** With `time`: messages that arrive within this time are delivered in the order of their times. */
+  /** With order `time`: the reordering window. Messages that arrive within it are delivered in timestamp order. */
   readonly windowMs?: number
-  /** With `key` or `partition`: a dead letter blocks its key or partition until it is redriven or discarded. */
+  /** With order `key` or `partition`: a dead letter blocks its key or partition until it is redriven or discarded. */
   readonly parksDead?: true
 }
 
 /**
- * Which messages wait for others that are not done. `any`: none does. `key`: those with the same key. `partition`: all of a
- * partition, so that it has one reader at a time. `time`: those of all partitions, until earlier ones may have arrived.
+ * The ordering guarantees for leased messages.
+ * - `any`: messages never wait for each other.
+ * - `key`: a message waits until earlier messages with the same key are finished.
+ * - `partition`: a message waits for earlier messages of its partition, so a partition has one worker at a time.
+ * - `time`: messages of all partitions wait until those with earlier timestamps have had time to arrive.
  */
 export const LEASE_ORDERS = ['any', 'key', 'partition', 'time'] as const
 export type LeaseOrder = (typeof LEASE_ORDERS)[number]
 
 /**
- * True for a message that failed before and is not delivered again after this time. Its reader gets no others with it: if the
- * message makes its reader fail, it uses up the last delivery of none.
- * @param deliveries this one included
+ * Returns true if this is the final attempt of a message that has failed before. Such a message is delivered alone, so
+ * that a message that crashes its worker cannot use up the final attempt of another message.
+ * @param deliveries the delivery count, including this delivery
  */
 export function isLastDelivery(deliveries: number, deliveriesMax: number): boolean {
   return deliveries > 1 && deliveries === deliveriesMax
 }
 
-/** How long a message rests that a reader gave back without saying for how long. */
+/** The backoff before a nacked message is redelivered, unless the nack specifies its own delay. */
 export interface RetryTerms {
   readonly delayMs: number
-  /** `exponential`: twice as long after each delivery. */
+  /** With `exponential`, the delay doubles after each delivery. */
   readonly growth: 'fixed' | 'exponential'
   readonly delayMsMax: number
-  /** At random between half of it and all of it. */
+  /** Randomises each delay to between 50% and 100% of its value. */
   readonly jitter: boolean
 }
 
-/** The rest after so many deliveries. */
+/** Returns the retry delay for a message that has been delivered `deliveries` times. */
 export function retryDelayMs(
   { delayMs, growth, delayMsMax, jitter }: RetryTerms,
   deliveries: number,

@@ -1,10 +1,10 @@
 import type { Brand } from '@sluice/foundation'
 import { BrokerError } from './errors.js'
 
-/** Position of a message in one partition: starts at 0, has no gaps, is never reused. */
+/** The position of a message in its partition. Offsets start at 0, are assigned consecutively, and are never reused. */
 export type Offset = Brand<number, 'Offset'>
 
-/** The only gate from `number` to `Offset`. @throws BrokerError INVALID_REQUEST */
+/** Validates a number and converts it to an `Offset`. @throws BrokerError INVALID_REQUEST */
 export function toOffset(value: number, field = 'offset'): Offset {
   if (!Number.isSafeInteger(value) || value < 0)
     throw new BrokerError('INVALID_REQUEST', `${field} must be a non-negative integer, not ${value}`, {

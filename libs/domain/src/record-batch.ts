@@ -13,7 +13,7 @@ import { type Offset, toOffset } from './offset.js'
  *      key length varint, key | value length varint, value | header count varint | headers
  *      header: key length varint, key | value length varint, value           length −1 is null
  *
- * A batch that was compacted has fewer records than offsets, perhaps none: it is sparse, as in Kafka.
+ * As in Kafka, a compacted batch is sparse: it has fewer records than offsets, and may have none.
  */
 export const BATCH_HEADER_BYTES = 61
 export const BASE_OFFSET_AT = 0
@@ -31,7 +31,7 @@ export const BASE_SEQUENCE_AT = 53
 export const RECORD_COUNT_AT = 57
 export const MAGIC = 2
 
-/** `batch length` counts what follows it. */
+/** The bytes that the `batch length` field does not count: the base offset and the field itself. */
 export const LENGTH_OVERHEAD_BYTES = 12
 
 export interface RecordHeader {
@@ -40,14 +40,14 @@ export interface RecordHeader {
 }
 
 export interface RecordData {
-  /** Milliseconds since 1970. */
+  /** Milliseconds since the epoch. */
   readonly timestamp: number
   readonly key: Uint8Array | null
   readonly value: Uint8Array | null
   readonly headers: readonly RecordHeader[]
 }
 
-/** A record in its place. Key, value and header values are views of the batch's bytes. */
+/** A record with its offset. The key, value and header values are views of the batch's bytes. */
 export interface StoredRecord extends RecordData {
   readonly offset: Offset
 }
@@ -59,15 +59,15 @@ export interface BatchHeader {
   readonly attributes: number
   readonly crc: number
   readonly lastOffsetDelta: number
-  /** Milliseconds since 1970. */
+  /** Milliseconds since the epoch. */
   readonly baseTimestamp: number
   readonly maxTimestamp: number
-  /** −1 when the batch asks for no duplicate suppression. */
+  /** −1 when the batch is not deduplicated by producer sequence. */
   readonly producerId: bigint
   readonly producerEpoch: number
   readonly baseSequence: number
   readonly recordCount: number
-  /** Of the whole batch. */
+  /** Size of the whole batch, including this header. */
   readonly sizeBytes: number
 }
 
@@ -76,23 +76,26 @@ export function viewOf(bytes: Uint8Array): DataView {
 }
 
 /**
- * The header of a batch that takes all of `bytes`. Structure only; the checksum is not looked at.
+ * Parses the header of the batch that fills `bytes`. Validates the header's structure, but not the checksum.
  * @throws BrokerError CORRUPT_BATCH
  */
 export function readBatchHeader(bytes: Uint8Array): BatchHeader {
-  if (bytes.length < BATCH_HEADER_BYTES) throw corrupt(`${bytes.length} bytes are less than a header`)
+  if (bytes.length < BATCH_HEADER_BYTES) throw corrupt(`${bytes.length} bytes are too few for a batch header`)
   const view = viewOf(bytes)
   const batchLength = view.getInt32(BATCH_LENGTH_AT)
   if (batchLength !== bytes.length - LENGTH_OVERHEAD_BYTES)
-    throw corrupt(`its length field says ${batchLength}, there are ${bytes.length - LENGTH_OVERHEAD_BYTES}`)
-  if (view.getInt8(MAGIC_AT) !== MAGIC) throw corrupt(`magic ${view.getInt8(MAGIC_AT)} is not 2`)
+    throw corrupt(
+      `its length field is ${batchLength}, but ${bytes.length - LENGTH_OVERHEAD_BYTES} bytes follow`,
+    )
+  if (view.getInt8(MAGIC_AT) !== MAGIC)
+    throw corrupt(`its magic byte is ${view.getInt8(MAGIC_AT)}, expected 2`)
   const attributes = view.getInt16(ATTRIBUTES_AT)
   if (attributes !== 0)
-    throw corrupt(`attributes ${attributes}: neither compressed nor control batches are taken`)
+    throw corrupt(`its attributes are ${attributes}, but compressed and control batches are not supported`)
   const recordCount = view.getInt32(RECORD_COUNT_AT)
   const lastOffsetDelta = view.getInt32(LAST_OFFSET_DELTA_AT)
   if (recordCount < 0 || lastOffsetDelta < 0 || lastOffsetDelta < recordCount - 1)
-    throw corrupt(`${recordCount} records do not end at offset delta ${lastOffsetDelta}`)
+    throw corrupt(`the record count ${recordCount} does not match the last offset delta ${lastOffsetDelta}`)
   return {
     baseOffset: toOffset(safe(view.getBigInt64(BASE_OFFSET_AT), 'base offset')),
     batchLength,
@@ -111,23 +114,25 @@ export function readBatchHeader(bytes: Uint8Array): BatchHeader {
 }
 
 /**
- * Header, checksum and every record's bounds: what passes can be stored and read.
+ * Validates the header, the checksum and the bounds of every record. A batch that passes is safe to store and decode.
  * @throws BrokerError CORRUPT_BATCH
  */
 export function verifyRecordBatch(bytes: Uint8Array): BatchHeader {
   const header = readBatchHeader(bytes)
   const crc = crc32c(bytes.subarray(ATTRIBUTES_AT))
-  if (crc !== header.crc) throw corrupt(`its CRC-32C is ${crc}, its header says ${header.crc}`)
+  if (crc !== header.crc) throw corrupt(`its CRC-32C is ${crc}, but its header says ${header.crc}`)
   checkRecords(bytes, header)
   return header
 }
 
-/** True for a batch of which messages were compacted away. */
+/** Returns true if compaction has removed messages from the batch. */
 export function isSparse({ recordCount, lastOffsetDelta }: BatchHeader): boolean {
   return recordCount <= lastOffsetDelta
 }
 
-/** Refuses what `decodeRecords` would, without making a record: a checksum vouches for bytes, not for sense. */
+/**
+ * Runs the checks of `decodeRecords` without allocating records. A valid checksum does not imply well-formed records.
+ */
 function checkRecords(bytes: Uint8Array, header: BatchHeader): void {
   const reader = new ByteReader(bytes, BATCH_HEADER_BYTES, bytes.length)
   for (let i = 0, next = 0; i < header.recordCount; i++) {
@@ -143,12 +148,12 @@ function checkRecords(bytes: Uint8Array, header: BatchHeader): void {
       if (reader.span(reader.varint()) === -1) throw corrupt('a header has no key')
       reader.span(reader.varint())
     }
-    if (reader.position !== end) throw corrupt(`record ${i} is not as long as it says`)
+    if (reader.position !== end) throw corrupt(`record ${i} does not match its length field`)
   }
-  if (reader.position !== bytes.length) throw corrupt('bytes follow the last record')
+  if (reader.position !== bytes.length) throw corrupt('unexpected bytes follow the last record')
 }
 
-/** Writes offset and epoch in place; the checksum does not cover them. */
+/** Writes the base offset and leader epoch in place. The checksum does not cover these fields. */
 export function stampBatch(bytes: Uint8Array, baseOffset: Offset, leaderEpoch: number): void {
   const view = viewOf(bytes)
   view.setBigInt64(BASE_OFFSET_AT, BigInt(baseOffset))
@@ -156,7 +161,7 @@ export function stampBatch(bytes: Uint8Array, baseOffset: Offset, leaderEpoch: n
 }
 
 /**
- * The records of `countMax` offsets from `from` on. Nothing is copied.
+ * Decodes the records of up to `countMax` offsets, starting at `from`, without copying their bytes.
  * @throws BrokerError CORRUPT_BATCH
  */
 export function decodeRecords(
@@ -177,11 +182,11 @@ export function decodeRecords(
     const length = boundedLength(reader.varint())
     const end = reader.position + length
     const record = decodeRecord(reader, header, i)
-    if (reader.position !== end) throw corrupt(`record ${i} is not as long as it says`)
+    if (reader.position !== end) throw corrupt(`record ${i} does not match its length field`)
     records.push(record)
   }
   if (skip + records.length >= header.recordCount && reader.position !== bytes.length)
-    throw corrupt('bytes follow the last record')
+    throw corrupt('unexpected bytes follow the last record')
   return records
 }
 
@@ -196,17 +201,17 @@ function decodeSparse(
     const length = boundedLength(reader.varint())
     const end = reader.position + length
     const record = decodeRecord(reader, header, next)
-    if (reader.position !== end) throw corrupt(`record ${i} is not as long as it says`)
+    if (reader.position !== end) throw corrupt(`record ${i} does not match its length field`)
     const place = record.offset - header.baseOffset
     next = place + 1
     if (place >= skip && place - skip < countMax) records.push(record)
   }
-  if (reader.position !== bytes.length) throw corrupt('bytes follow the last record')
+  if (reader.position !== bytes.length) throw corrupt('unexpected bytes follow the last record')
   return records
 }
 
 /**
- * `count` records from the one with the place `index` on, which begins at byte `at`. Nothing is copied.
+ * Decodes `count` records without copying their bytes. The first is record number `index`, which starts at byte `at`.
  * @throws BrokerError CORRUPT_BATCH
  */
 export function decodeRecordsAt(
@@ -219,17 +224,17 @@ export function decodeRecordsAt(
   for (let i = index; i < index + count; i++) {
     const end = boundedLength(reader.varint()) + reader.position
     records.push(decodeRecord(reader, header, i))
-    if (reader.position !== end) throw corrupt(`record ${i} is not as long as it says`)
+    if (reader.position !== end) throw corrupt(`record ${i} does not match its length field`)
   }
   return records
 }
 
-/** Whether the bytes are those that the checksum was made of. */
+/** Returns true if the batch matches its checksum. */
 export function isIntact(bytes: Uint8Array): boolean {
   return crc32c(bytes.subarray(ATTRIBUTES_AT)) === viewOf(bytes).getUint32(CRC_AT)
 }
 
-/** @param next the offset delta that follows that of the record before */
+/** @param next the lowest offset delta that this record may have */
 function decodeRecord(reader: ByteReader, header: BatchHeader, next: number): StoredRecord {
   reader.byte()
   const timestamp = timestampOf(header, reader.varlong())
@@ -246,7 +251,7 @@ function decodeRecord(reader: ByteReader, header: BatchHeader, next: number): St
 function checkedDelta(delta: number, header: BatchHeader, next: number): number {
   const isInPlace = delta === next || (delta > next && isSparse(header))
   if (!isInPlace || delta > header.lastOffsetDelta)
-    throw corrupt(`a record has offset delta ${delta}, not ${next}`)
+    throw corrupt(`a record has offset delta ${delta}, expected ${next}`)
   return delta
 }
 

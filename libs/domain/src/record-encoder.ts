@@ -21,26 +21,26 @@ import {
   viewOf,
 } from './record-batch.js'
 
-/** Zigzag doubles a number: past this a double no longer holds the result, and no reader takes it. */
+/** Zigzag encoding doubles a number. Above this limit the result is not exact in a double, and decoders reject it. */
 const TIMESTAMP_DELTA_MAX = 2 ** 52 - 1
 
 export interface BatchInput {
-  /** At least one. */
+  /** Must contain at least one record. */
   readonly records: readonly RecordData[]
-  /** With epoch and sequence: the batch is stored once, however often it is sent. */
+  /** Together with the epoch and sequence, lets the leader store a resent batch only once. */
   readonly producerId?: bigint
   readonly producerEpoch?: number
-  /** Sequence of the first record; the others follow. */
+  /** Sequence number of the first record. The other records are numbered consecutively. */
   readonly baseSequence?: number
 }
 
 /** A batch with fewer records than offsets. */
 export interface SparseBatchInput {
-  /** In the order of their deltas; perhaps none. */
+  /** The records in offset order. May be empty. */
   readonly records: readonly { readonly delta: number; readonly record: RecordData }[]
-  /** How many offsets the batch has. */
+  /** Number of offsets that the batch spans. */
   readonly offsetCount: number
-  /** Milliseconds since 1970. */
+  /** Milliseconds since the epoch. */
   readonly maxTimestamp: number
 }
 
@@ -49,7 +49,7 @@ interface SizedRecord {
   readonly headerKeys: readonly Uint8Array[]
 }
 
-/** A batch with base offset and leader epoch 0, in one buffer of its exact size. */
+/** Encodes a batch into one buffer of exactly its size. The base offset and leader epoch are left at 0. */
 export function encodeRecordBatch(input: BatchInput): Uint8Array {
   const { records } = input
   invariant(records.length > 0, 'a batch holds at least one record')
@@ -60,7 +60,7 @@ export function encodeRecordBatch(input: BatchInput): Uint8Array {
   })
 }
 
-/** The same for what compaction leaves. Its checksum, like that of any batch, leaves out base offset and leader epoch. */
+/** Encodes the records that remain of a batch after compaction. The base offset and leader epoch are left at 0. */
 export function encodeSparseBatch({ records, offsetCount, maxTimestamp }: SparseBatchInput): Uint8Array {
   invariant(records.length <= offsetCount, 'a batch has an offset for every record')
   return encode(
@@ -74,7 +74,7 @@ function encode(
   places: {
     readonly lastOffsetDelta: number
     readonly offsetDeltaOf: (index: number) => number
-    /** At least. */
+    /** Lower bound for the batch's maximum timestamp. */
     readonly maxTimestamp: number
   },
 ): Uint8Array {
@@ -87,7 +87,10 @@ function encode(
     const record = records[i]!
     invariant(Number.isSafeInteger(record.timestamp), 'a timestamp is a whole number of milliseconds')
     const delta = record.timestamp - baseTimestamp
-    invariant(Math.abs(delta) <= TIMESTAMP_DELTA_MAX, 'the timestamps of a batch lie close enough to be read')
+    invariant(
+      Math.abs(delta) <= TIMESTAMP_DELTA_MAX,
+      'the timestamp deltas of a batch are small enough to decode',
+    )
     const sized = sizeOf(record, delta, places.offsetDeltaOf(i))
     sizes.push(sized)
     size += varlongSize(sized.bodyBytes) + sized.bodyBytes
@@ -116,7 +119,7 @@ function encode(
       headerKeys: sizes[i]!.headerKeys,
     })
   }
-  invariant(at === size, 'a batch takes the bytes that were counted')
+  invariant(at === size, 'the encoded batch has the computed size')
   view.setUint32(CRC_AT, crc32c(bytes.subarray(ATTRIBUTES_AT)))
   return bytes
 }

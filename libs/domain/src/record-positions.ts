@@ -1,21 +1,21 @@
 import { BATCH_HEADER_BYTES, isSparse, readBatchHeader } from './record-batch.js'
 import { ByteReader, corrupt } from './byte-reader.js'
 
-/** Where each record's parts lie, in bytes from the start of the batch, one element a record. */
+/** Byte positions of the keys and values in a batch. Each array has one element per record. */
 export interface RecordPositions {
   /** Milliseconds from the batch's base timestamp. */
   readonly timestampDeltas: readonly number[]
   readonly keyStarts: readonly number[]
-  /** −1: the key is null. */
+  /** A length of −1 means that the key is null. */
   readonly keyLengths: readonly number[]
   readonly valueStarts: readonly number[]
-  /** −1: the value is null. */
+  /** A length of −1 means that the value is null. */
   readonly valueLengths: readonly number[]
-  /** Places behind the base offset; absent when every offset of the batch has a record. */
+  /** Offsets relative to the base offset. Absent when every offset of the batch has a record. */
   readonly offsetDeltas?: readonly number[]
 }
 
-/** What plain SQL needs to cut records out of a batch. @throws BrokerError CORRUPT_BATCH */
+/** Computes the positions that SQL needs to extract records from a stored batch. @throws BrokerError CORRUPT_BATCH */
 export function recordPositions(bytes: Uint8Array): RecordPositions {
   const header = readBatchHeader(bytes)
   const { recordCount } = header
@@ -39,7 +39,7 @@ export function recordPositions(bytes: Uint8Array): RecordPositions {
     const valueLength = reader.varint()
     valueLengths.push(valueLength)
     valueStarts.push(Math.max(0, reader.span(valueLength)))
-    if (end < reader.position) throw corrupt(`record ${i} is longer than it says`)
+    if (end < reader.position) throw corrupt(`record ${i} is longer than its length field`)
     reader.span(end - reader.position)
   }
   const positions = { timestampDeltas, keyStarts, keyLengths, valueStarts, valueLengths }

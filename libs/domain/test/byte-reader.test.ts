@@ -15,5 +15,7 @@ test('every varint of up to three bytes is read as it was written, whatever foll
 })
 
 test('a varint is not read past the end', () => {
-  expect(() => new ByteReader(Uint8Array.of(0x80, 1), 0, 1).varint()).toThrow('it ends inside a number')
+  expect(() => new ByteReader(Uint8Array.of(0x80, 1), 0, 1).varint()).toThrow(
+    'the data ends in the middle of a varint',
+  )
 })

@@ -39,7 +39,7 @@ test('dedup entries travel in a batch that is valid, and leave its records as th
 test('dedup entries that are damaged, or not within the records, are a typed error', () => {
   const entries = [{ id: id(1), at: 5, first: 1, count: 2 }]
   const packed = packedDedupEntries(encodeRecordBatch({ records: withDedupEntries([record('a')], entries) }))!
-  expect(() => decodeDedupEntries(packed, 1)).toThrow('not within its records')
+  expect(() => decodeDedupEntries(packed, 1)).toThrow('invalid record range')
   expect(decodeDedupEntries(packed, 3)).toEqual(entries)
   const noise = fc.sample(fc.uint8Array({ maxLength: 80, size: 'max' }), { seed: 1, numRuns: 100 })
   const errors = thrownErrors(noise, (bytes) => decodeDedupEntries(bytes, 10))

@@ -32,7 +32,7 @@ export interface ServerSetup {
  * Writes the authentication rules and the superuser's password into a data directory, where they are missing or differ.
  * `pg_hba.conf` is left alone, so that the release that created the directory can still start on it.
  *
- * @param wanted the password to use; by default the stored one, or a new one
+ * @param wanted the password to use; defaults to the stored password, or a new one if none is stored
  * @returns the password, which the server may not know yet
  */
 export async function writeAuthenticationFiles(

@@ -10,18 +10,18 @@ import { PostgresStartError } from './start-error.js'
 export interface Binaries {
   readonly initdb: string
   readonly postgres: string
-  /** Major version, 18 for example. */
+  /** The major version, such as 18. */
   readonly major: number
 }
 
 export interface BinariesNeeded {
-  /** Whom the server runs as, when it is another user than this process. */
+  /** The user that the server runs as, if it differs from the user of this process. */
   readonly user: ServerUser | undefined
-  /** Of the data that are there already: another version cannot read them. */
+  /** The major version of the existing data, which no other version can read. */
   readonly major: number | undefined
-  /** Whether the server reaches the data by their path, which versions before 16 need. */
+  /** Whether the server's user can reach the data directory by its path. Versions before 16 require this. */
   readonly reachable: boolean
-  /** Holds `initdb` and `postgres`; overrides the search. */
+  /** A directory that contains `initdb` and `postgres`. If set, no search is made. */
   readonly directory: string | undefined
   readonly onLog: (line: string) => void
 }
@@ -30,8 +30,8 @@ const OLDEST_MAJOR = 15
 const OLDEST_WITHOUT_PATH = 16
 
 /**
- * The machine's own PostgreSQL, because its distribution keeps it mended; else the one of the platform's npm package,
- * with which a machine without PostgreSQL can do.
+ * Finds the PostgreSQL binaries. Prefers the system installation, because its distribution supplies security fixes, and
+ * falls back to the embedded build from the platform's npm package.
  *
  * @throws PostgresStartError NO_BINARIES
  */
@@ -48,18 +48,18 @@ export async function findBinaries(needed: BinariesNeeded): Promise<Binaries> {
   if (embedded !== undefined) return openBinaries(reachableCopy(embedded, user, onLog), user)
   throw new PostgresStartError(
     'NO_BINARIES',
-    `there is no embedded PostgreSQL for ${process.platform}-${process.arch}, and PostgreSQL ${major ?? `${oldest} or newer`} is not installed: install it, or give the address of a server that runs`,
+    `there is no embedded PostgreSQL for ${process.platform}-${process.arch}, and PostgreSQL ${major ?? `${oldest} or newer`} is not installed: install it, or configure the URL of an existing server`,
   )
 }
 
 function openBinaries(directory: string, user: ServerUser | undefined): Binaries {
   const binaries = tryBinaries(directory, user)
   if (typeof binaries === 'string')
-    throw new PostgresStartError('NO_BINARIES', `${join(directory, 'postgres')} does not run: ${binaries}`)
+    throw new PostgresStartError('NO_BINARIES', `cannot run ${join(directory, 'postgres')}: ${binaries}`)
   return binaries
 }
 
-/** @returns why it does not run, when it does not */
+/** Returns the installation in a directory, or a string that says why it is unusable. */
 function tryBinaries(directory: string, user: ServerUser | undefined): Binaries | string {
   const postgres = join(directory, 'postgres')
   const initdb = join(directory, 'initdb')
@@ -71,10 +71,10 @@ function tryBinaries(directory: string, user: ServerUser | undefined): Binaries 
   })
   const major = Number(/(\d+)(?:\.|beta|rc|devel)/.exec(stdout)?.[1])
   if (status !== 0 || !Number.isInteger(major)) return error?.message ?? stderr.trim()
-  return existsSync(initdb) ? { postgres, initdb, major } : `there is no ${initdb}`
+  return existsSync(initdb) ? { postgres, initdb, major } : `${initdb} is missing`
 }
 
-/** What the shell would find, then Debian's folders with the newest version first. */
+/** Lists the directories that contain `postgres`: those on PATH first, then Debian's, newest version first. */
 function installedDirectories(): string[] {
   const debian = '/usr/lib/postgresql'
   const majors = existsSync(debian) ? readdirSync(debian).sort((a, b) => Number(b) - Number(a)) : []

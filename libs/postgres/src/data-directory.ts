@@ -35,8 +35,8 @@ import { canEnter, type ServerUser } from './server-user.js'
 import { PostgresStartError } from './start-error.js'
 
 /**
- * Where the data really is: the path asked for, or what its link names. For a user that cannot reach
- * the path on a system without /proc, a new directory elsewhere, with a link to it in the path's place.
+ * Returns the real location of the data directory, following a symlink. On a system without /proc, if the server's user
+ * cannot reach the path, creates the directory elsewhere and leaves a symlink at the path.
  *
  * @throws PostgresStartError DATA_DIRECTORY
  */
@@ -49,7 +49,7 @@ export function resolveDataDirectory(
   if (link?.isSymbolicLink() === true && !existsSync(path))
     throw new PostgresStartError(
       'DATA_DIRECTORY',
-      `the data of ${path} was kept in ${readlinkSync(path)}, which is gone: bring it back, or remove the link to begin with nothing`,
+      `${path} links to ${readlinkSync(path)}, which is missing: restore that directory, or remove the link to start with an empty database`,
     )
   const parent = dirname(path)
   mkdirSync(parent, { recursive: true })
@@ -59,25 +59,25 @@ export function resolveDataDirectory(
   if (link !== undefined && !isEmptyDirectory(place))
     throw new PostgresStartError(
       'DATA_DIRECTORY',
-      `the user that PostgreSQL runs as, ${user.uid}, cannot reach ${place}: make every directory above it passable (chmod o+x)`,
+      `PostgreSQL runs as user ${user.uid}, which cannot reach ${place}: run chmod o+x on every parent directory`,
     )
   if (link !== undefined) rmSync(place, { recursive: true })
   const home = mkdtempSync(join(storeOutsideHome(), 'data-'))
   chmodSync(home, 0o755)
   const elsewhere = join(home, basename(path))
-  // A directory of its user's, empty for now, so that the link is good from the start.
+  // Create the empty target now, owned by the server's user, so that the symlink never dangles.
   mkdirSync(elsewhere, { mode: 0o700 })
   chownSync(elsewhere, user.uid, user.gid)
   symlinkSync(elsewhere, place)
   onLog(
-    `the database's files are in ${elsewhere}, because the user PostgreSQL runs as cannot reach ${parent}`,
+    `the database files are stored in ${elsewhere}, because the user that PostgreSQL runs as cannot reach ${parent}`,
   )
   return elsewhere
 }
 
 /**
- * Makes the data directory unless it is there, whole or not at all: a half-made one carries a version
- * file, and the server would even start on it. So it is made beside and then renamed.
+ * Creates the data directory if it does not exist. It is built under a temporary name and then renamed, because a
+ * partly initialised directory already has a version file, and the server would start on it.
  *
  * @param fill runs `initdb`, or copies a template
  * @throws PostgresStartError DATA_DIRECTORY
@@ -107,7 +107,7 @@ async function create(
     await fill(unfinished)
     await setSuperuserPassword(unfinished, await writeAuthenticationFiles(unfinished, user), setup)
     try {
-      // An empty directory gives way; a filled one is another starter's, who was quicker.
+      // The rename replaces an empty directory. It fails if another process has created the data directory first.
       renameSync(unfinished, directory)
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException
@@ -142,10 +142,13 @@ export async function runInitdb(directory: string, { binaries, user, durable }: 
   child.stderr.setEncoding('utf8').on('data', (text: string) => (complaint = (complaint + text).slice(-4000)))
   const [code] = (await once(child, 'close')) as [number | null]
   if (code !== 0)
-    throw new PostgresStartError('DATA_DIRECTORY', `initdb could not make ${directory}: ${complaint.trim()}`)
+    throw new PostgresStartError(
+      'DATA_DIRECTORY',
+      `initdb could not create ${directory}: ${complaint.trim()}`,
+    )
 }
 
-/** Major version of the data in a directory; `undefined` when it holds none. */
+/** Returns the major version of the PostgreSQL data in a directory, or `undefined` if it contains none. */
 export function storedMajor(directory: string): number | undefined {
   const versionFile = join(directory, 'PG_VERSION')
   return existsSync(versionFile) ? Number.parseInt(readFileSync(versionFile, 'utf8'), 10) : undefined
@@ -161,17 +164,17 @@ function checkWhole(directory: string, binaries: Binaries, user: ServerUser | un
   if (major !== binaries.major)
     throw new PostgresStartError(
       'DATA_DIRECTORY',
-      `${directory} holds data of PostgreSQL ${major}, and the server here (${binaries.postgres}) is ${binaries.major}: install PostgreSQL ${major}, or choose another data directory`,
+      `${directory} holds data of PostgreSQL ${major}, but ${binaries.postgres} is version ${binaries.major}: install PostgreSQL ${major}, or choose another data directory`,
     )
   if (!existsSync(join(directory, 'global/pg_control')) || !existsSync(join(directory, 'postgresql.conf')))
     throw new PostgresStartError(
       'DATA_DIRECTORY',
-      `${directory} is only half made, by an initdb that was interrupted: remove it, then start again`,
+      `${directory} is incomplete, because initdb was interrupted: remove it, then start again`,
     )
   if (user !== undefined && statSync(directory).uid === 0)
     throw new PostgresStartError(
       'DATA_DIRECTORY',
-      `${directory} belongs to root, as whom PostgreSQL does not run: chown -R ${user.uid}:${user.gid} ${directory}`,
+      `${directory} is owned by root, but PostgreSQL cannot run as root: run chown -R ${user.uid}:${user.gid} ${directory}`,
     )
 }
 

@@ -1,15 +1,15 @@
 import { dirname } from 'node:path'
 import { canEnter, type ServerUser } from './server-user.js'
 
-/** How a server process finds its data: its working directory, and the `-D` argument. */
+/** The working directory and `-D` argument with which a server process finds its data directory. */
 export interface DataPlace {
   readonly cwd: string
   readonly argument: string
 }
 
 /**
- * A directory above that is closed to the user does not matter on Linux: the process is born inside the
- * data directory, and `/proc/self/cwd` leads there without a walk from the root.
+ * On Linux, this works even if the server's user cannot traverse a parent directory: the process starts inside the data
+ * directory, and `/proc/self/cwd` refers to it without a path lookup from the root.
  */
 export function dataPlace(directory: string, user: ServerUser | undefined): DataPlace {
   const direct = process.platform !== 'linux' || user === undefined || canEnter(user, dirname(directory))

@@ -4,10 +4,10 @@ import { messageOf } from '@sluice/foundation'
 import { PASSWORD_FILE, type ServerSetup } from './authentication.js'
 import { TemplateCache } from './template-cache.js'
 
-/** What a new data directory is to contain. It is built once and copied from a cache afterwards. */
+/** The initial content of a new data directory. It is built once, and then copied from a cache. */
 export interface PostgresTemplate {
   readonly cacheDirectory: string
-  /** Must differ whenever `fill` gives another result. */
+  /** The cache key. It must change whenever `fill` would produce different content. */
   readonly key: string
   fill(server: { createDatabase(name: string): Promise<string> }): Promise<void>
 }

@@ -7,8 +7,8 @@ const SETPRIV = '/usr/bin/setpriv'
 let dyingWithParent: boolean | undefined
 
 /**
- * Starts a program as the user, in a session of its own: an interrupt typed at the terminal reaches us
- * alone. Where the system can (util-linux), the program is interrupted when we die, however we die.
+ * Starts a program as the given user in a new session, so that Ctrl-C in the terminal reaches only this process. If
+ * util-linux is available, the program receives SIGINT when this process dies, even if it is killed.
  */
 export function launch(
   program: string,
@@ -21,7 +21,7 @@ export function launch(
 ): ChildProcess {
   const common = { cwd, env: CHILD_ENVIRONMENT, stdio, detached: true }
   if (!canDieWithParent()) return spawn(program, args, { ...common, ...user })
-  // The signal is asked for after the change of user, which would forget it.
+  // setpriv sets the parent-death signal after it changes the user, because changing the user clears that signal.
   const identity = user === undefined ? [] : [`--reuid=${user.uid}`, `--regid=${user.gid}`, '--clear-groups']
   return spawn(SETPRIV, [...identity, '--pdeathsig', 'INT', '--', program, ...args], common)
 }

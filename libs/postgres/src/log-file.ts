@@ -1,10 +1,10 @@
 import { closeSync, fstatSync, openSync, readSync, renameSync, statSync } from 'node:fs'
 
-/** A log that was larger than this at the start becomes `<name>.1`. */
+/** A log file that exceeds this size at startup is rotated to `<name>.1`. */
 const LOG_BYTES_MAX = 16 * 1024 * 1024
 const TAIL_BYTES = 4000
 
-/** The server's own log, which it writes to directly: it neither waits for us nor needs us. */
+/** The PostgreSQL log file. The server writes to it directly, so logging never depends on this process. */
 export class ServerLog {
   readonly path: string
   readonly descriptor: number
@@ -19,12 +19,12 @@ export class ServerLog {
     this.#start = fstatSync(this.descriptor).size
   }
 
-  /** Grows while the server says something. */
+  /** The current file size, which grows whenever the server logs. */
   get size(): number {
     return fstatSync(this.descriptor).size
   }
 
-  /** The end of what was written since this was opened. */
+  /** Returns the last part of the output that was written since the file was opened. */
   tail(): string {
     const { size } = this
     const from = Math.max(this.#start, size - TAIL_BYTES)

@@ -2,10 +2,12 @@ import { accessSync, chmodSync, constants, existsSync, mkdirSync } from 'node:fs
 import { dirname } from 'node:path'
 import { PostgresStartError } from './start-error.js'
 
-/** /var/tmp is the second choice: systems that tidy it up forget files that were not used for a month. */
+/** /var/tmp is only a fallback, because some systems delete files there that have been unused for a month. */
 const CANDIDATES = ['/var/lib/sluice-postgres', '/var/tmp/sluice-postgres']
 
-/** A directory that every user can enter and only root can change, for what the server's user must reach. */
+/**
+ * Returns a directory that every user can enter and only root can modify, for files that the server's user must reach.
+ */
 export function storeOutsideHome(): string {
   for (const directory of CANDIDATES) {
     if (!existsSync(directory) && !writable(dirname(directory))) continue
@@ -16,7 +18,7 @@ export function storeOutsideHome(): string {
   }
   throw new PostgresStartError(
     'DATA_DIRECTORY',
-    `PostgreSQL does not run as root, the user it runs as cannot reach the data directory, and ${CANDIDATES.join(' and ')} cannot be written: choose a data directory that every user can reach`,
+    `PostgreSQL cannot run as root, the unprivileged user cannot reach the data directory, and ${CANDIDATES.join(' and ')} are not writable: choose a data directory that every user can reach`,
   )
 }
 

@@ -3,12 +3,12 @@ import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { processToken, tokenIsAlive } from './process-token.js'
 
-/** A unique file name that says which process uses it. */
+/** Returns a unique file name that identifies this process as its owner. */
 export function ownedName(prefix: string): string {
   return `${prefix}${processToken(process.pid)}.${randomBytes(4).toString('hex')}`
 }
 
-/** Removes what processes that have ended left in a directory under such names. */
+/** Removes the entries with `ownedName` names whose owner process has exited. */
 export function sweepAbandoned(directory: string, prefix: string): void {
   for (const name of readdirSync(directory)) {
     if (!name.startsWith(prefix) || tokenIsAlive(name.slice(prefix.length).split('.')[0]!)) continue

@@ -2,29 +2,29 @@ import { readFileSync, readlinkSync, realpathSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { processState } from '@sluice/foundation'
 
-/** What postmaster.pid says about the server that wrote it. */
+/** The fields of postmaster.pid that describe the server. */
 interface PidFile {
   readonly pid: number
   readonly port: number
-  /** Id of the shared memory that every process of the server keeps attached; −1 when unknown. */
+  /** Id of the shared memory segment that all of the server's processes attach to; −1 when unknown. */
   readonly sharedMemoryId: number
   readonly ready: boolean
 }
 
-/** Who holds a data directory. */
+/** The processes that are using a data directory, if any. */
 export type DirectoryHolder =
   | { readonly kind: 'nobody' }
-  /** A server runs on it. */
+  /** A server is running on the directory. */
   | {
       readonly kind: 'server'
       readonly pid: number
       readonly port: number
       readonly starter: string | undefined
     }
-  /** The server ended, processes of it are still about to. */
+  /** The postmaster has exited, but some of its child processes are still running. */
   | { readonly kind: 'remains'; readonly pid: number }
 
-/** A setting that PostgreSQL ignores, and by which a server tells who started it. */
+/** A custom setting that PostgreSQL ignores. It records which process started the server. */
 export const STARTER_SETTING = 'sluice.starter'
 
 export function directoryHolder(dataDirectory: string): DirectoryHolder {
@@ -38,7 +38,7 @@ export function directoryHolder(dataDirectory: string): DirectoryHolder {
   return attachedProcesses(file.sharedMemoryId) > 0 ? { kind: 'remains', pid: file.pid } : { kind: 'nobody' }
 }
 
-/** A server works in its data directory; where the system does not tell, the command line has to do. */
+/** Checks that the process's working directory is the data directory. If that is unknown, checks its command line. */
 function isServerOn(dataDirectory: string, pid: number, commandLine: string): boolean {
   if (process.platform === 'linux') {
     try {
@@ -50,15 +50,15 @@ function isServerOn(dataDirectory: string, pid: number, commandLine: string): bo
   return /postgres|postmaster/.test(commandLine)
 }
 
-/** True once the server takes connections. */
+/** Returns true once the server accepts connections. */
 export function serverIsReady(dataDirectory: string, pid: number): boolean {
   const file = readPidFile(dataDirectory)
   return file?.pid === pid && file.ready
 }
 
 /**
- * Removes the file that a dead server left. PostgreSQL does so itself, except when the process id
- * answers still: as a zombie, which in a container may stay for good, or as an unrelated process.
+ * Removes the postmaster.pid of a dead server. PostgreSQL does this itself unless the pid still exists: as a zombie,
+ * which may never be reaped in a container, or because an unrelated process has reused it.
  */
 export function removeStalePidFile(dataDirectory: string): void {
   if (directoryHolder(dataDirectory).kind === 'nobody')
@@ -86,8 +86,9 @@ function readPidFile(dataDirectory: string): PidFile | undefined {
 }
 
 /**
- * PostgreSQL's own interlock: a backend that outlives its server is attached to this segment, and a
- * second server beside it would ruin the data. Columns: key, shmid, perms, size, cpid, lpid, nattch.
+ * Counts the processes attached to a shared memory segment, as PostgreSQL's own interlock does. A backend that outlives
+ * its postmaster stays attached, and starting a second server next to it would corrupt the data.
+ * Columns of /proc/sysvipc/shm: key, shmid, perms, size, cpid, lpid, nattch.
  */
 function attachedProcesses(sharedMemoryId: number): number {
   if (sharedMemoryId < 0 || process.platform !== 'linux') return 0

@@ -22,37 +22,37 @@ import { serverUser } from './server-user.js'
 import { PostgresStartError } from './start-error.js'
 
 export interface PostgresOptions {
-  /** Made when it is absent; holds the data of one major version. */
+  /** The data directory. It is created if it does not exist. */
   readonly dataDirectory: string
-  /** On 127.0.0.1; a free one when left out. */
+  /** The port on 127.0.0.1. Defaults to a free port. */
   readonly port?: number
-  /** The `password` of an earlier run, which clients still use. By default the one in the data directory, or a new one. */
+  /** The `password` of an earlier run, which clients still use. Defaults to the stored password, or a new one. */
   readonly password?: string
-  /** False gives up safety after a crash for speed: for data that is thrown away. */
+  /** Set to false to trade crash safety for speed. Use that only for throwaway data. */
   readonly durable: boolean
-  /** The content of a new data directory. It has no effect on one that exists. */
+  /** The initial content of a new data directory. Ignored if the directory already exists. */
   readonly template?: PostgresTemplate | undefined
-  /** What the server says; `<dataDirectory>.log` when left out. */
+  /** The server's log file. Defaults to `<dataDirectory>.log`. */
   readonly logFile?: string
-  /** Told what the person at the terminal should know, in sentences. */
+  /** Receives notices to show to the user. */
   readonly onLog?: (line: string) => void
-  /** Holds `initdb` and `postgres`; an installed server, else the embedded one, when left out. */
+  /** A directory that contains `initdb` and `postgres`. Defaults to the system installation, then the embedded one. */
   readonly binaryDirectory?: string
 }
 
-/** How long a server of a starter that died may take to end: it writes what it has in memory first. */
+/** How long to wait for an orphaned server to exit. It has to write a checkpoint first. */
 const LEFTOVER_LIMIT_MS = 60_000
 const LEFTOVER_POLL_MS = 50
 const PORT_ATTEMPTS = 10
 const FAST_STOP_MS = 60_000
 const IMMEDIATE_STOP_MS = 10_000
 const CONNECT_TIMEOUT_MS = 15_000
-/** A new database is a copy of a template, which takes a slow disk a while. */
+/** Creating a database copies a template, which takes a while on a slow disk. */
 const CREATE_TIMEOUT_MS = 120_000
 
 /**
- * Starts a PostgreSQL server that listens on the loopback address and requires a password (SCRAM). It
- * ends with this process, however that ends, where the system can see to it; else the next start ends it.
+ * Starts a PostgreSQL server that listens on loopback and requires a password (SCRAM). If the OS supports it, the
+ * server exits when this process dies. Otherwise the next start stops the orphaned server.
  *
  * @throws PostgresStartError
  */
@@ -67,16 +67,16 @@ export async function startPostgres(options: PostgresOptions): Promise<PostgresS
   }
 }
 
-/** A server that runs, and is ours to stop. */
+/** A running PostgreSQL server that this process started and must stop. */
 export class PostgresServer {
   readonly host = HOST
   readonly port: number
   readonly pid: number
   /** The superuser's password. */
   readonly password: string
-  /** Where the data really is. */
+  /** The real location of the data directory, with symlinks resolved. */
   readonly dataDirectory: string
-  /** Resolves when the process ended, by `stop` or by itself. */
+  /** Resolves when the server process exits for any reason. */
   readonly exited: Promise<ServerExit>
   readonly #running: RunningServer
   #stopping: Promise<void> | undefined
@@ -95,14 +95,14 @@ export class PostgresServer {
     return `postgres://${SUPERUSER}:${this.password}@${this.host}:${this.port}/${encodeURIComponent(database)}`
   }
 
-  /** Creates the database unless it exists. @returns its address */
+  /** Creates the database unless it exists, and returns its connection string. */
   async createDatabase(name: string): Promise<string> {
     const client = new pg.Client({
       connectionString: this.url('postgres'),
       connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
       query_timeout: CREATE_TIMEOUT_MS,
     })
-    // A connection that breaks while idle says so here; the query that needs it fails as well.
+    // An idle connection reports errors here. They can be ignored, because the next query fails too.
     client.on('error', () => undefined)
     try {
       await client.connect()
@@ -116,7 +116,9 @@ export class PostgresServer {
     return this.url(name)
   }
 
-  /** Ends connections and the server; everything is on disk when this resolves. May be called twice. */
+  /**
+   * Closes all connections and stops the server. All data is on disk when this resolves. Safe to call more than once.
+   */
   stop(): Promise<void> {
     this.#stopping ??= stopServer(this.#running)
     return this.#stopping
@@ -124,7 +126,7 @@ export class PostgresServer {
 }
 
 async function stopServer({ child, exited }: RunningServer): Promise<void> {
-  // Fast, then immediate (recovers at the next start), then whatever ends it.
+  // Escalate: fast shutdown, then immediate shutdown (which needs recovery at the next start), then SIGKILL.
   for (const [signal, limitMs] of [
     ['SIGINT', FAST_STOP_MS],
     ['SIGQUIT', IMMEDIATE_STOP_MS],
@@ -201,7 +203,7 @@ async function launchOn(
     const outcome = await launchServer(launched)
     if (outcome.kind === 'running') {
       if (outcome.acceptsPassword) return new PostgresServer(outcome, launched)
-      // The file is the truth, and the server follows it. So a start that crashes at any step is completed by the next one.
+      // The password file is the source of truth, so the next start can complete a start that crashed at any step.
       await stopServer(outcome)
       const passwordFile = join(dataDirectory, PASSWORD_FILE)
       if (isPasswordSet)
@@ -219,12 +221,12 @@ async function launchOn(
       if (wantedPort !== undefined)
         throw new PostgresStartError(
           'PORT_TAKEN',
-          `PostgreSQL cannot listen on ${HOST}:${wantedPort}: another program has that port`,
+          `PostgreSQL cannot listen on ${HOST}:${wantedPort}: the port is in use by another program`,
         )
       portAttempts += 1
       if (portAttempts < PORT_ATTEMPTS) continue
     }
-    // Somebody was quicker, or ended in between: look again.
+    // Another server took the directory first, or is still exiting. Check the directory again.
     const held = /lock file "postmaster\.pid" already exists|pre-existing shared memory/.test(complaint)
     if (held && performance.now() < deadline) {
       await delay(LEFTOVER_POLL_MS)
@@ -232,14 +234,14 @@ async function launchOn(
     }
     throw new PostgresStartError(
       'FAILED',
-      `PostgreSQL does not start: ${reasonOf(complaint)} (log: ${logFile})`,
+      `PostgreSQL failed to start: ${reasonOf(complaint)} (log: ${logFile})`,
     )
   }
 }
 
 /**
- * Waits until no server holds the directory. One whose starter died is on its way out, or is told to go;
- * one whose starter lives is not ours to stop.
+ * Waits until no server is using the directory. Stops an orphaned server, whose parent process has died. Throws if the
+ * server's parent is still alive.
  */
 async function awaitFree(dataDirectory: string, deadline: number): Promise<void> {
   let interrupted: number | undefined
@@ -258,7 +260,7 @@ async function awaitFree(dataDirectory: string, deadline: number): Promise<void>
     } else if (performance.now() > deadline)
       throw new PostgresStartError(
         'ALREADY_RUNNING',
-        `the server that used ${dataDirectory} (process ${holder.pid}) is gone, but processes of it are still at work: end them first`,
+        `the PostgreSQL server on ${dataDirectory} (process ${holder.pid}) has exited, but its child processes are still running: stop them first`,
       )
     await delay(LEFTOVER_POLL_MS)
   }
@@ -275,6 +277,6 @@ function alreadyRunning(
   const by = starter === undefined ? '' : `, started by process ${Number.parseInt(starter, 10)}`
   return new PostgresStartError(
     'ALREADY_RUNNING',
-    `a PostgreSQL server runs on ${dataDirectory} already: process ${pid}, port ${port}${by}`,
+    `a PostgreSQL server is already running on ${dataDirectory}: process ${pid}, port ${port}${by}`,
   )
 }

@@ -1,14 +1,14 @@
 import { processStat, processState } from '@sluice/foundation'
 
 /**
- * Names a process across the reuse of its id: `pid-start`, where start is in clock ticks since boot.
- * Without /proc it is the id alone.
+ * Returns `<pid>-<start>`, which identifies a process even if its pid is reused. The start time is in clock ticks since
+ * boot, and is empty on systems without /proc.
  */
 export function processToken(pid: number): string {
   return `${pid}-${processStat(pid)?.startTicks ?? ''}`
 }
 
-/** True while the very process lives that the token was made for. */
+/** Returns true if the process that the token identifies is still running. */
 export function tokenIsAlive(token: string): boolean {
   const pid = Number.parseInt(token, 10)
   return processState(pid).kind === 'running' && processToken(pid) === token

@@ -2,8 +2,8 @@ import { readFileSync } from 'node:fs'
 import { parseCertificates } from '@sluice/foundation'
 
 /**
- * Checks the CA file that a connection string names in `sslrootcert`. The driver would trust the public roots in place of an
- * empty one.
+ * Validates the CA file that a connection string names in `sslrootcert`. If the file were empty, the driver would
+ * silently trust the public root CAs instead.
  *
  * @throws Error when the file cannot be read or holds no usable certificate
  */

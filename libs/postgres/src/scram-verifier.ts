@@ -5,9 +5,9 @@ const SALT_BYTES = 16
 const KEY_BYTES = 32
 
 /**
- * What PostgreSQL keeps of a password (RFC 5803). A statement with it in place of the password tells nothing to those who read logs or
- * the list of sessions.
- * @param password ASCII
+ * Returns the SCRAM verifier that PostgreSQL stores for a password (RFC 5803). Using it in SQL statements keeps the
+ * password out of logs and `pg_stat_activity`.
+ * @param password must be ASCII
  */
 export function scramVerifier(password: string): string {
   const salt = randomBytes(SALT_BYTES)

@@ -13,7 +13,9 @@ import { serverSettings } from './settings.js'
 export const HOST = '127.0.0.1'
 const READY_POLL_MS = 15
 const INVALID_PASSWORD = '28P01'
-/** A server that recovers after a crash reports every 10 s how far it is; one that is silent for so long hangs. */
+/**
+ * A server in crash recovery logs its progress every 10 s. A server that logs nothing for this long is considered hung.
+ */
 const SILENCE_LIMIT_MS = 120_000
 
 /** How a server's process ended. */
@@ -29,10 +31,10 @@ export interface Launch extends ServerSetup {
   readonly password: string
 }
 
-/** A launch that ended before the server took connections. */
+/** A launch that failed before the server accepted connections. */
 export interface FailedLaunch {
   readonly kind: 'failed'
-  /** The end of what the server said. */
+  /** The tail of the server's log. */
   readonly complaint: string
 }
 
@@ -45,7 +47,7 @@ export interface RunningServer {
   readonly acceptsPassword: boolean
 }
 
-/** Starts the server once and waits until it takes connections, or ends. */
+/** Starts the server once, and waits until it accepts connections or exits. */
 export async function launchServer(launched: Launch): Promise<RunningServer | FailedLaunch> {
   const log = new ServerLog(launched.logFile)
   const token = processToken(process.pid)
@@ -73,7 +75,7 @@ export async function launchServer(launched: Launch): Promise<RunningServer | Fa
       if (log.size !== heard.size) heard = { size: log.size, at: performance.now() }
     }
     if (exit !== undefined) return { kind: 'failed', complaint: log.tail() }
-    const complaint = `${log.tail()}\nit could not take connections, and was silent for ${SILENCE_LIMIT_MS / 1000} s`
+    const complaint = `${log.tail()}\nthe server did not accept connections, and logged nothing for ${SILENCE_LIMIT_MS / 1000} s`
     child.kill('SIGQUIT')
     await exited
     return { kind: 'failed', complaint }
@@ -104,7 +106,7 @@ async function tryLogin(
   token: string,
   pid: number,
 ): Promise<'accepted' | 'rejected' | 'not-ready'> {
-  // Before that another program may have the port, and leave a client waiting.
+  // Until the server is ready, another program may hold the port and leave the client waiting.
   if (!serverIsReady(dataDirectory, pid)) return 'not-ready'
   const client = new pg.Client({
     host: HOST,
@@ -131,10 +133,10 @@ async function tryLogin(
 }
 
 function ignore(): void {
-  // Not ready yet: the next look will tell.
+  // The server is not ready yet. The next poll checks again.
 }
 
-/** The line that says why, without time and process. */
+/** Extracts the cause of a failure from the server's log, without timestamps and process ids. */
 export function reasonOf(complaint: string): string {
   const lines = complaint.split('\n')
   const fatal = lines.filter((line) => /FATAL|PANIC|error while loading|could not/.test(line))

@@ -2,14 +2,15 @@ import { spawnSync } from 'node:child_process'
 import { readFileSync, statSync } from 'node:fs'
 import { PostgresStartError } from './start-error.js'
 
-/** Whom the server runs as: PostgreSQL refuses to run as root, and needs a user that has a name. */
+/** The OS user that the server runs as. PostgreSQL cannot run as root, and needs a user with a name. */
 export interface ServerUser {
   readonly uid: number
   readonly gid: number
 }
 
 /**
- * `undefined`: as we do. For root it is who owns the data already, else `nobody`.
+ * Chooses the user to run the server as, or returns `undefined` to use the current user. When this process runs as
+ * root, the choice is the owner of the existing data, or else `nobody`.
  * @throws PostgresStartError NO_USER, DATA_DIRECTORY
  */
 export function serverUser(dataDirectory: string): ServerUser | undefined {
@@ -20,7 +21,7 @@ export function serverUser(dataDirectory: string): ServerUser | undefined {
     if (owner !== undefined && owner.uid !== uid)
       throw new PostgresStartError(
         'DATA_DIRECTORY',
-        `${dataDirectory} belongs to user ${owner.uid}, and this is user ${uid}: start as its owner, or choose another data directory`,
+        `${dataDirectory} belongs to user ${owner.uid}, but this process runs as user ${uid}: start as its owner, or choose another data directory`,
       )
     return undefined
   }
@@ -37,12 +38,12 @@ export function serverUser(dataDirectory: string): ServerUser | undefined {
   if (user === undefined)
     throw new PostgresStartError(
       'NO_USER',
-      'PostgreSQL does not run as root, and there is no user nobody or postgres to run it as: start as an ordinary user',
+      'PostgreSQL cannot run as root, and neither of the users `nobody` and `postgres` exists: start as an ordinary user',
     )
   return { uid: user.uid, gid: user.gid }
 }
 
-/** True when the user can enter the directory, whatever modes and lists of rights say on the way. */
+/** Returns true if the user can enter and read the directory. It tries, so that permissions and ACLs all count. */
 export function canEnter(user: ServerUser | undefined, directory: string): boolean {
   const { status } = spawnSync('/bin/sh', ['-c', 'cd -- "$1" && test -r .', 'sh', directory], {
     cwd: '/',

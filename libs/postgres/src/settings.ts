@@ -1,16 +1,16 @@
 import { STARTER_SETTING } from './pid-file.js'
 
-/** Name of the file in the data directory that says how clients authenticate. */
+/** The client authentication file in the data directory. */
 export const HBA_FILE = 'sluice_hba.conf'
 
-/** Without these a crash may lose or ruin data: for tests. */
+/** Faster settings for tests. With them, a crash can lose or corrupt data. */
 const CARELESS = { fsync: 'off', synchronous_commit: 'off', full_page_writes: 'off' }
-/** Keeps shared memory in the data directory: a temporary server that is killed never starts again to free it. */
+/** Keeps shared memory in the data directory, because a killed temporary server never restarts to free it. */
 const TEMPORARY = { dynamic_shared_memory_type: 'mmap' }
 
 /**
- * Command line settings. The log tells of warnings and of what ends the server; statements and values
- * stay out of it, since they hold messages.
+ * Returns the server's command-line settings. The log records warnings and fatal errors, but no statements or values,
+ * because those contain users' messages.
  */
 export function serverSettings({
   durable,
@@ -19,7 +19,7 @@ export function serverSettings({
 }: {
   readonly durable: boolean
   readonly starter: string
-  /** The data directory, as the server process finds it. */
+  /** The path under which the server process reaches its data directory. */
   readonly directory: string
 }): string[] {
   const settings: Readonly<Record<string, string>> = {
@@ -28,14 +28,14 @@ export function serverSettings({
     hba_file: `${directory}/${HBA_FILE}`,
     [STARTER_SETTING]: starter,
     max_connections: '100',
-    // A query of the view of all messages locks every table of batches, of 256 MiB each: enough for 2 TiB.
+    // A query of the `messages` view locks every batch table, each of 256 MiB. This is enough for 2 TiB.
     max_locks_per_transaction: '256',
     shared_buffers: '128MB',
     wal_compression: 'off',
     max_wal_size: '1GB',
     wal_level: 'minimal',
     max_wal_senders: '0',
-    // Compiling a query takes longer than ours run; only some builds can do it.
+    // JIT compilation takes longer than Sluice's queries run, and not all builds support it.
     jit: 'off',
     log_destination: 'stderr',
     logging_collector: 'off',

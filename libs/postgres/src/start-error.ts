@@ -1,8 +1,8 @@
-/** Why a server could not be started, for callers that can do something about it. */
+/** The reason why a server could not be started. */
 export type PostgresStartReason =
   'NO_BINARIES' | 'NO_USER' | 'PORT_TAKEN' | 'ALREADY_RUNNING' | 'DATA_DIRECTORY' | 'FAILED'
 
-/** The server was not started; the message is a sentence for the person at the terminal. */
+/** Thrown when the server cannot be started. The message is written to be shown to the user. */
 export class PostgresStartError extends Error {
   override readonly name = 'PostgresStartError'
   readonly reason: PostgresStartReason

@@ -19,7 +19,7 @@ import type { ServerSetup } from './authentication.js'
 import type { Binaries } from './binaries.js'
 import { ownedName, sweepAbandoned } from './owned-names.js'
 
-/** How many templates a cache keeps. Those that were used longest ago are removed. */
+/** Maximum number of cached templates. The least recently used ones are evicted. */
 const TEMPLATES_MAX = 8
 const TEMPLATE_PREFIX = 'postgres-'
 const DRAFT_PREFIX = 'draft.'
@@ -29,7 +29,7 @@ const SYNCS_IN_FLIGHT = 8
 /** The paths in a data directory, parents first, each with its size in bytes; `null` for a directory. */
 type Manifest = readonly (readonly [path: string, size: number | null])[]
 
-/** Stopped data directories of one PostgreSQL installation, to be copied. Any number of processes may share a cache. */
+/** A cache of data directory templates for one PostgreSQL installation. Several processes can share it. */
 export class TemplateCache {
   readonly #directory: string
   readonly #template: string
@@ -60,13 +60,13 @@ export class TemplateCache {
       utimesSync(this.#template, now, now)
       return true
     } catch (error) {
-      // Programs that clean caches remove single files.
+      // The template is damaged, probably because a cache cleaner has deleted some of its files.
       this.#remove(this.#template)
       throw error
     }
   }
 
-  /** Keeps a copy of a stopped data directory, whole or not at all, unless another process was quicker. */
+  /** Atomically stores a copy of a stopped data directory, unless another process has stored one first. */
   async store(source: string, leftOut: readonly string[]): Promise<void> {
     sweepAbandoned(this.#directory, DRAFT_PREFIX)
     const draft = join(this.#directory, ownedName(DRAFT_PREFIX))
@@ -93,7 +93,7 @@ export class TemplateCache {
     for (const template of templates.slice(TEMPLATES_MAX)) this.#remove(template)
   }
 
-  /** Renames it first, so that no other process finds half of it. */
+  /** Renames the template before deleting it, so that other processes never see a partial template. */
   #remove(template: string): void {
     const aside = join(this.#directory, ownedName(DRAFT_PREFIX))
     try {
@@ -114,7 +114,7 @@ function manifestOf(directory: string): Manifest {
     })
 }
 
-/** Returns or throws only when no copy is in flight any more. */
+/** Copies the files of a manifest. Even on failure, it waits until all copies in flight have finished. */
 async function copyTree(
   from: string,
   to: string,
@@ -130,7 +130,8 @@ async function copyTree(
     files.map(async ([path, size]) => {
       const target = join(to, path)
       await copyFile(join(from, path), target, constants.COPYFILE_FICLONE)
-      if (statSync(target).size !== size) throw new Error(`${join(from, path)} has changed its size`)
+      if (statSync(target).size !== size)
+        throw new Error(`${join(from, path)} does not have the expected size of ${size} bytes`)
       if (user !== undefined) await chown(target, user.uid, user.gid)
     }),
   )

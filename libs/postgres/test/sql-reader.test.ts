@@ -105,7 +105,7 @@ test('where the owner may not make roles, an administrator runs a statement that
     )
   const { message, statement } = await missing()
   expect(message).toContain(
-    'an administrator of PostgreSQL has to run this once: CREATE ROLE "sluice_reader_two"',
+    'a PostgreSQL administrator must run this statement once: CREATE ROLE "sluice_reader_two"',
   )
   expect(message).not.toContain(PASSWORD)
   await asAdministrator('two', statement)
@@ -114,5 +114,5 @@ test('where the owner may not make roles, an administrator runs a statement that
   await asAdministrator('two', (await missing()).statement)
   expect(await reader.read('SELECT count(*) FROM topics', LIMITS)).toMatchObject({ rows: [['5']] })
   await asAdministrator('two', 'GRANT owner TO sluice_reader_two')
-  await expect(reader.read('SELECT 1', LIMITS)).rejects.toThrow(/may do more than read/)
+  await expect(reader.read('SELECT 1', LIMITS)).rejects.toThrow(/has more than read access/)
 })

@@ -5,13 +5,13 @@ export interface CallOptions {
   readonly port: number
   readonly path: string
   readonly body?: Uint8Array
-  /** Nothing heard for so long ends the call. Milliseconds; 0 waits for ever. */
+  /** Idle timeout in milliseconds; 0 disables it. */
   readonly silentMs: number
 }
 
 /**
- * One call on a connection of its own, as the log's clients make it. True when a complete answer came,
- * whatever its status; false when there was none, or it was cut off, or nothing was heard.
+ * Sends one request on a new connection, as the log's clients do. Returns true if a complete response arrived, whatever
+ * its status, and false if the response was missing, truncated or timed out.
  */
 export function call(options: CallOptions): Promise<boolean> {
   const { method, port, path, body = new Uint8Array(0), silentMs } = options

@@ -3,21 +3,19 @@ import { call } from './http-call.js'
 import { type Scenario, type Seconds, SETTLE_SECONDS } from './scenario.js'
 import type { LoggedEntry } from './verdict.js'
 
-const WORDS = 'lorem ipsum dolor sit amet consectetur adipiscing elit sed do eiusmod tempor incididunt'.split(
-  ' ',
-)
-/** A client gives up on an entry when it hears nothing for so long. Milliseconds. */
+const WORDS = 'dolor sit amet consectetur adipiscing elit sed do eiusmod tempor incididunt'.split(' ')
+/** The client abandons a request after this long without receiving a byte. */
 const SILENT_MS = 5000
 
 export interface ClientReport {
   readonly logged: readonly LoggedEntry[]
   readonly refusedCount: number
-  /** By server: when it crashed for good, or `undefined`. */
+  /** For each server, the time of the crash from which it never recovered, or `undefined`. */
   readonly crashedAtMs: readonly (number | undefined)[]
   readonly answerMs: readonly number[]
 }
 
-/** The client of the log: sends entries to nodes at random, and has nodes crash and recover meanwhile. */
+/** The demo client. It sends entries to random nodes, while it makes nodes crash and recover. */
 export class LogClient {
   readonly #ports: readonly number[]
   readonly #scenario: Scenario
@@ -27,10 +25,10 @@ export class LogClient {
   readonly #answerMs: number[] = []
   readonly #crashedAtMs: (number | undefined)[]
   #refusedCount = 0
-  /** Crashes end with the last entry. */
+  /** Stops the crash loops at the end of the run. */
   readonly #over = new AbortController()
 
-  /** @param speed divides every wait */
+  /** @param parts.speed the factor by which every wait is shortened */
   constructor(parts: {
     readonly ports: readonly number[]
     readonly scenario: Scenario
@@ -54,7 +52,7 @@ export class LogClient {
       await this.#wait(this.#scenario.pause)
     }
     await this.#wait([SETTLE_SECONDS, SETTLE_SECONDS])
-    // What is crashed now stays so: the threads end with the client.
+    // Nodes that are crashed now stay crashed, because the crash loops end with the client.
     this.#over.abort()
     await Promise.all(threads)
     for (const port of this.#ports) await call({ method: 'POST', port, path: '/exit', silentMs: 0 })
@@ -68,7 +66,7 @@ export class LogClient {
 
   async #put(): Promise<void> {
     const text = `${WORDS[this.#random.below(WORDS.length)]!}${this.#random.below(10_000_000)}`
-    // The texts are compared as a set: the same word twice would hide a loss.
+    // Entries are compared as a set, so a repeated word could hide a lost entry.
     if (this.#logged.some((entry) => entry.text === text)) return
     const port = this.#ports[this.#random.below(this.#ports.length)]!
     const sentAtMs = systemClock.monotonic()
@@ -97,7 +95,7 @@ export class LogClient {
       this.#crashedAtMs[server] ??= systemClock.monotonic()
       await this.#wait(this.#scenario.crashLasts, signal)
       if (hasEnded(signal)) return
-      // Before the call: an entry that comes meanwhile is one that the server may well have.
+      // Clear this before the request, because the server may already receive entries while the request is in flight.
       this.#crashedAtMs[server] = undefined
       await call({ method: 'POST', port, path: '/recover', silentMs: 0 })
       await this.#wait(this.#scenario.crashPause, signal)
@@ -111,7 +109,7 @@ export class LogClient {
   }
 }
 
-/** A signal changes while one waits. */
+/** Reads `aborted` through a function, because TypeScript assumes that it cannot change across an `await`. */
 function hasEnded(signal: AbortSignal): boolean {
   return signal.aborted
 }

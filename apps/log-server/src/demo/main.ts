@@ -12,12 +12,12 @@ import { judge, type Verdict } from './verdict.js'
 
 const USAGE = `usage: npm run log-server:demo -- [--scenario 0..4|fast] [--servers N] [--speed K] [--runs R]
 
-Starts servers on free ports, sends them entries while some of them crash and recover, and compares what
-the client was told with what every server wrote.
-  --scenario  what the client does (default 0); fast: 10,000 entries without a pause
-  --servers   1 to ${NODES_MAX} (default 5)
-  --speed     divides the client's waits (default 1)
-  --runs      one after the other (default 1)`
+Starts servers on free ports, sends them entries while some of them crash and recover, and compares the
+acknowledged entries with every server's log file.
+  --scenario  workload and crash schedule (default 0); fast sends 10,000 entries without a pause
+  --servers   number of servers, 1 to ${NODES_MAX} (default 5)
+  --speed     factor by which the client's pauses are shortened (default 1)
+  --runs      number of consecutive runs (default 1)`
 
 const OUTPUT_ID = 'demo'
 const PROGRAM = fileURLToPath(new URL('../main.js', import.meta.url))
@@ -31,7 +31,7 @@ interface Outcome extends Verdict {
 function integer(text: string, name: string, max: number): number {
   const value = Number(text)
   if (!Number.isInteger(value) || value < 1 || value > max)
-    throw new Error(`--${name} is a whole number from 1 to ${max}, not ${text}`)
+    throw new Error(`--${name} must be an integer from 1 to ${max}, not ${text}`)
   return value
 }
 
@@ -88,7 +88,8 @@ async function main(): Promise<number> {
     return 0
   }
   const scenario = SCENARIOS[values.scenario]
-  if (scenario === undefined) throw new Error(`--scenario is one of ${Object.keys(SCENARIOS).join(', ')}`)
+  if (scenario === undefined)
+    throw new Error(`--scenario must be one of ${Object.keys(SCENARIOS).join(', ')}`)
   const servers = integer(values.servers, 'servers', NODES_MAX)
   const speed = integer(values.speed, 'speed', 1000)
   const runs = integer(values.runs, 'runs', 1000)
@@ -105,7 +106,7 @@ async function main(): Promise<number> {
     const verdict =
       faults.length > 0 ? 'FAULT' : unavoidableMisses.length > 0 ? 'unavoidable miss' : 'success'
     console.log(
-      `run ${run}/${runs}: ${verdict}; ${loggedCount} of ${sentCount} entries logged, median answer ${medianMs.toFixed(1)} ms`,
+      `run ${run}/${runs}: ${verdict}; ${loggedCount} of ${sentCount} entries logged, median latency ${medianMs.toFixed(1)} ms`,
     )
     for (const line of [...faults, ...unavoidableMisses].slice(0, 20)) console.log(`  ${line}`)
   }

@@ -3,7 +3,7 @@ import { createServer } from 'node:net'
 
 const START_MS_MAX = 20_000
 
-/** Servers as they are started from a shell: one process each, in one folder. */
+/** A set of log servers, each in its own process, with a shared working directory. */
 export class ServerProcesses {
   readonly ports: readonly number[]
   readonly #children: ChildProcess[]
@@ -13,7 +13,7 @@ export class ServerProcesses {
     this.#children = children
   }
 
-  /** @throws when one of them does not come up, with what it said */
+  /** @throws Error with the server's output if a server fails to start */
   static async start(options: {
     readonly count: number
     readonly outputId: string
@@ -40,7 +40,7 @@ export class ServerProcesses {
     return servers
   }
 
-  /** Resolves once all have ended. */
+  /** Resolves once all servers have exited. */
   async ended(): Promise<void> {
     const running = this.#children.filter((child) => child.exitCode === null)
     await Promise.all(
@@ -56,7 +56,10 @@ export class ServerProcesses {
 function listening(child: ChildProcess): Promise<void> {
   return new Promise((resolve, reject) => {
     let said = ''
-    const timer = setTimeout(() => reject(new Error(`a server does not listen: ${said}`)), START_MS_MAX)
+    const timer = setTimeout(
+      () => reject(new Error(`timed out waiting for a server to listen: ${said}`)),
+      START_MS_MAX,
+    )
     const take = (chunk: Buffer): void => {
       said += chunk.toString()
       if (!said.includes('listens on')) return
@@ -67,7 +70,7 @@ function listening(child: ChildProcess): Promise<void> {
     child.stderr?.on('data', take)
     child.once('exit', (code) => {
       clearTimeout(timer)
-      reject(new Error(`a server ended with ${String(code)}: ${said}`))
+      reject(new Error(`a server exited with code ${String(code)}: ${said}`))
     })
   })
 }

@@ -1,28 +1,28 @@
-/** When a server stopped hearing anything for good. */
+/** The crash from which a server never recovered. */
 export interface LastCrash {
-  /** The `/crash` call was answered then; `undefined` when the server was up at the end. Milliseconds. */
+  /** When the response to `/crash` arrived, in milliseconds; `undefined` if the server was up at the end. */
   readonly crashedAtMs: number | undefined
 }
 
-/** An entry that the client was told is stored. */
+/** An entry that was acknowledged to the client. */
 export interface LoggedEntry {
   readonly text: string
-  /** When it was sent and when the answer came, milliseconds. */
+  /** When the request was sent, in milliseconds. */
   readonly sentAtMs: number
   readonly answeredAtMs: number
 }
 
 export interface Verdict {
-  /** What must never be: lost, invented, doubled or reordered entries. */
+  /** Safety violations: lost, invented, duplicated or reordered entries. */
   readonly faults: readonly string[]
   /**
-   * What no log could avoid: a server that crashed before an entry and never came back lacks it, since it
-   * may not talk to anybody.
+   * Entries missing from a server that crashed before they were written and never recovered. These are not faults,
+   * because a crashed server is not allowed to contact its peers.
    */
   readonly unavoidableMisses: readonly string[]
 }
 
-/** Compares what the client was told with what every server wrote. */
+/** Compares the acknowledged entries with the log file of every server. */
 export function judge(
   logged: readonly LoggedEntry[],
   servers: readonly ({ readonly name: string; readonly lines: readonly string[] } & LastCrash)[],
@@ -36,9 +36,9 @@ export function judge(
   )
   for (const { name, lines, crashedAtMs } of servers) {
     const held = new Set(lines)
-    if (held.size !== lines.length) faults.push(`${name} holds ${lines.length - held.size} entries twice`)
+    if (held.size !== lines.length) faults.push(`${name} has ${lines.length - held.size} duplicate entries`)
     for (const line of held)
-      if (!told.has(line)) faults.push(`${name} holds ${line}, which the client was not told`)
+      if (!told.has(line)) faults.push(`${name} has the entry ${line}, which was never acknowledged`)
     const differs = lines.findIndex((line, i) => line !== longest[i])
     if (differs >= 0) faults.push(`${name} differs from the longest log at entry ${differs}`)
     for (const entry of logged) {

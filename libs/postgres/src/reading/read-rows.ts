@@ -1,28 +1,28 @@
 import type pg from 'pg'
 
-/** The first rows of the answer to a query, each value as PostgreSQL writes it. */
+/** The first rows of a query result, with each value in PostgreSQL's text format. */
 export interface SqlRows {
   readonly columns: readonly string[]
   readonly rows: readonly (readonly (string | null)[])[]
-  /** There are more rows. */
+  /** True if the result has more rows than were returned. */
   readonly isCut: boolean
 }
 
 export interface ReadLimits {
-  /** At least 1. */
+  /** Maximum number of rows to return; at least 1. */
   readonly rowsMax: number
-  /** Of all values together. Absent: they come whole. */
+  /** Maximum total length of all values. If absent, values are not truncated. */
   readonly charactersMax?: number
 }
 
-/** Longer values say little more on a page. */
+/** Maximum length of one value when values are truncated for display. */
 const VALUE_CHARACTERS_MAX = 2000
 
 /**
- * Runs one query in a transaction of its own that can change nothing, and is left open.
- * @param client gives values as text
- * @param query SELECT, VALUES, TABLE or WITH
- * @throws Error of PostgreSQL
+ * Runs one query in a read-only transaction, and leaves the transaction open.
+ * @param client must return all values as text
+ * @param query a SELECT, VALUES, TABLE or WITH statement
+ * @throws Error from PostgreSQL
  */
 export async function readRows(
   client: pg.Client,
@@ -30,16 +30,16 @@ export async function readRows(
   { rowsMax, charactersMax }: ReadLimits,
 ): Promise<SqlRows> {
   await client.query('BEGIN READ ONLY')
-  // From the first snapshot on, no function can make the transaction one that writes.
+  // Take the first snapshot. After that, no function can switch the transaction to read-write.
   await client.query('SELECT')
-  await declare(client, 'answer', query)
-  if (charactersMax === undefined) return fetch(client, 'answer', rowsMax)
-  const { fields } = await client.query('FETCH 0 FROM answer')
+  await declare(client, 'result', query)
+  if (charactersMax === undefined) return fetch(client, 'result', rowsMax)
+  const { fields } = await client.query('FETCH 0 FROM result')
   const share = Math.floor(charactersMax / ((rowsMax + 1) * Math.max(1, fields.length)))
   const valueMax = Math.max(1, Math.min(VALUE_CHARACTERS_MAX, share))
   const names = fields.map((_, i) => `c${i}`)
-  // What can be declared by itself ends where it ends: no bracket and no comment in it reaches beyond its line.
-  const shortened = `SELECT ${names.map((name) => `left(${name}::text, ${valueMax + 1})`).join()} FROM (\n${withoutEnd(query)}\n) AS answer${names.length === 0 ? '' : `(${names.join()})`}`
+  // The query was valid on its own, so it has no open bracket or comment that could escape from the subquery.
+  const shortened = `SELECT ${names.map((name) => `left(${name}::text, ${valueMax + 1})`).join()} FROM (\n${withoutEnd(query)}\n) AS result${names.length === 0 ? '' : `(${names.join()})`}`
   await declare(client, 'shortened', shortened)
   const { rows, isCut } = await fetch(client, 'shortened', rowsMax)
   return {
@@ -49,7 +49,7 @@ export async function readRows(
   }
 }
 
-/** One statement and no more: the extended protocol takes no others. */
+/** Declares a cursor through the extended protocol, which rejects multiple statements. */
 async function declare(client: pg.Client, name: string, query: string): Promise<void> {
   const statement = { text: `DECLARE ${name} NO SCROLL CURSOR FOR ${query}`, queryMode: 'extended' }
   await client.query(statement)
@@ -67,7 +67,7 @@ async function fetch(client: pg.Client, cursor: string, rowsMax: number): Promis
   }
 }
 
-/** A statement may end with a semicolon, a part of one may not. */
+/** Strips trailing semicolons, which are not allowed in a subquery. */
 function withoutEnd(query: string): string {
   return query.replace(/[;\s]+$/, '')
 }

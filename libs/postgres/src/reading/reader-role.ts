@@ -2,25 +2,25 @@ import { createHash } from 'node:crypto'
 import pg from 'pg'
 import { scramVerifier } from '../scram-verifier.js'
 
-/** Of the names of PostgreSQL. */
+/** PostgreSQL's limit on the length of an identifier. */
 const NAME_BYTES_MAX = 63
-/** Sessions at once. */
+/** Maximum number of concurrent sessions of the reader role. */
 const SESSIONS_MAX = 3
 const INSUFFICIENT_PRIVILEGE = '42501'
 
-/** An administrator has to make the role, or to change it. */
+/** Thrown when a PostgreSQL administrator has to create or alter the reader role. */
 export class ReaderRoleError extends Error {
   override readonly name = 'ReaderRoleError'
-  /** What has to be run; it has no secret. */
+  /** The SQL statement for the administrator to run. It does not contain the plain-text password. */
   readonly statement: string
 
   constructor(statement: string, cause?: unknown) {
-    super(`an administrator of PostgreSQL has to run this once: ${statement}`, { cause })
+    super(`a PostgreSQL administrator must run this statement once: ${statement}`, { cause })
     this.statement = statement
   }
 }
 
-/** The login role that reads the database for users. Roles belong to the server, so each database has its own. */
+/** Returns the name of the role that runs users' queries. Roles are server-wide, so the name includes the database. */
 function readerRoleOf(database: string): string {
   const name = `sluice_reader_${database}`
   if (Buffer.byteLength(name) <= NAME_BYTES_MAX) return name
@@ -28,10 +28,10 @@ function readerRoleOf(database: string): string {
 }
 
 /**
- * Makes the role that reads, unless it is there, and gives it this password.
- * @param client of the role that owns the tables
+ * Creates the reader role if it does not exist, sets its password, and grants it SELECT on the tables.
+ * @param client connected as the role that owns the tables
  * @returns the name of the role
- * @throws ReaderRoleError when the owner may not make roles
+ * @throws ReaderRoleError when the owner lacks permission to create roles
  */
 export async function prepareReaderRole(
   client: pg.Client,
@@ -45,7 +45,7 @@ export async function prepareReaderRole(
     await client.query(change)
   } catch (error) {
     if ((error as { readonly code?: unknown }).code !== INSUFFICIENT_PRIVILEGE) throw error
-    // One that an administrator has made may have the password already: the login tells.
+    // A role that an administrator created may already have this password. Logging in will show whether it does.
     if (rowCount === 0) throw new ReaderRoleError(change, error)
   }
   const name = pg.escapeIdentifier(role)
@@ -60,8 +60,9 @@ export function roleStatement(role: string, password: string, verb: 'CREATE' | '
 }
 
 /**
- * @param client of the role that reads; gives values as text
- * @throws Error when the role may do more than read, as one may that somebody else has made or changed
+ * Checks that the reader role has no privileges beyond reading.
+ * @param client connected as the reader role; must return all values as text
+ * @throws Error when the role has extra attributes or memberships, or owns objects
  */
 export async function checkReaderRole(client: pg.Client): Promise<void> {
   const { rows } = await client.query<{ readonly name: string; readonly is_plain: string }>(`
@@ -76,6 +77,6 @@ export async function checkReaderRole(client: pg.Client): Promise<void> {
   const [role] = rows
   if (role?.is_plain === 't' && role.name.startsWith('sluice_reader_')) return
   throw new Error(
-    `the role ${role?.name ?? ''} may do more than read: take its other rights, roles and possessions from it`,
+    `the role ${role?.name ?? ''} has more than read access: revoke its other privileges and role memberships, and reassign the objects that it owns`,
   )
 }

@@ -6,27 +6,27 @@ const CONNECT_TIMEOUT_MS = 5000
 const INVALID_PASSWORD = '28P01'
 
 export interface SqlReaderOptions {
-  /** The database, as the role that owns its tables uses it. */
+  /** The connection string of the role that owns the tables. */
   readonly url: string
-  /** Of the role that reads: random letters and digits. */
+  /** The password for the reader role: random letters and digits. */
   readonly password: string
   /** Tables and views that users may read. */
   readonly tables: readonly string[]
-  /** A query is given up after so long. */
+  /** The query timeout. */
   readonly timeoutMs: number
 }
 
-/** Answers queries of users under a role of its own, which owns nothing and may read certain tables only. */
+/** Runs users' SQL queries under a dedicated role, which owns nothing and can read only the listed tables. */
 export class SqlReader {
   readonly #options: SqlReaderOptions
-  /** The role that reads. */
+  /** The name of the reader role, once it has been prepared. */
   #role: Promise<string> | undefined
 
   constructor(options: SqlReaderOptions) {
     this.#options = options
   }
 
-  /** @throws ReaderRoleError; Error of PostgreSQL */
+  /** @throws ReaderRoleError, or an error from PostgreSQL */
   async read(query: string, limits: ReadLimits): Promise<SqlRows> {
     const client = await this.#connect()
     try {
@@ -51,7 +51,7 @@ export class SqlReader {
     const { url, password, timeoutMs } = this.#options
     this.#role ??= this.#prepare()
     const role = await this.#role.catch((error: unknown) => {
-      // An administrator may have helped by the next time.
+      // Do not cache the failure: an administrator may fix the role before the next query.
       this.#role = undefined
       throw error
     })
@@ -79,12 +79,12 @@ function clientOf(url: string, timeoutMs: number): pg.Client {
     application_name: 'sluice sql',
     connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
     statement_timeout: timeoutMs,
-    // When the server's machine is gone, nobody else ends the wait.
+    // The server cannot enforce statement_timeout if its machine is down, so the client needs a timeout too.
     query_timeout: timeoutMs + CONNECT_TIMEOUT_MS,
-    // Every value as PostgreSQL writes it.
+    // Return every value in PostgreSQL's text format.
     types: { getTypeParser: () => (text: string) => text },
   })
-  // A connection that breaks while idle says so here; the query that needs it fails as well.
+  // An idle connection reports errors here. They can be ignored, because the next query fails too.
   client.on('error', () => undefined)
   return client
 }

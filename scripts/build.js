@@ -6,8 +6,8 @@
  * (`npm prune --omit=dev`) is left as it is.
  */
 import { spawnSync } from 'node:child_process'
-import { existsSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
@@ -23,6 +23,7 @@ if (existsSync(compiler)) {
     if (process.exitCode === 0) {
       const { buildPages } = await import('./build-pages.js')
       await buildPages()
+      linkClient()
     }
   } else refuse(`Sluice runs on Node ${engines.node}. ${process.execPath} is Node ${process.versions.node}.`)
 } else if (!existsSync(join(root, 'node_modules'))) {
@@ -40,6 +41,14 @@ function compile() {
   })
   if (error !== undefined) throw error
   process.exitCode = status ?? 1
+}
+
+/** Lets a script in a checkout import `sluice`, as the README does, before `bundle.js` has built the package. */
+function linkClient() {
+  const entry = join(root, 'dist/libs/client/dist/index.js')
+  if (existsSync(entry)) return
+  mkdirSync(dirname(entry), { recursive: true })
+  writeFileSync(entry, "export * from '@sluice/client'\n")
 }
 
 function refuse(sentence) {

@@ -1,24 +1,14 @@
-import { execFile, type PromiseWithChild } from 'node:child_process'
-import {
-  chmodSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs'
+import { execFile } from 'node:child_process'
+import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import http from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { promisify } from 'node:util'
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals'
-import { databaseUrl, inDatabase } from '../src/in-database.js'
+import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals'
 import { CLI } from '../src/cli-program.js'
-import { freePort, LocalCluster } from '../src/index.js'
-import { commandsOf, type Example, examplesOf, pagesOf, ROOT, textOf } from './documented-code.js'
+import { commandsOf, type Example, examplesOf, pagesOf, ROOT, stepsOf, textOf } from './documented-code.js'
+import { ReaderSession } from './reader-session.js'
 
 /** Commands that another file runs, each with the code in that file that does it. */
 const RUN_ELSEWHERE: readonly (readonly [command: RegExp, file: string, code: string])[] = [
@@ -68,7 +58,7 @@ const COMMANDS = PAGES.flatMap(examplesOf)
   .filter(({ language }) => ['sh', 'console'].includes(language))
   .flatMap(commandsOf)
 
-/** What the page has to run here. */
+/** Returns the examples of a page that this file runs. */
 function runnableOf(page: string): readonly Example[] {
   return examplesOf(page).filter(
     (example) =>
@@ -84,103 +74,39 @@ interface Output {
   readonly code?: number | null
 }
 
-let cluster: LocalCluster
-let folder: string
+/** The other pages show output from clusters with faults, which this cluster cannot reproduce. */
+const SHOWS_REAL_OUTPUT = /^(README|docs\/(start|concepts|guides)\/)/
 
-/** Runs something as a person would who has the package in the folder. */
-function run(command: string, ...args: readonly string[]): PromiseWithChild<Output> {
-  const env = {
-    ...process.env,
-    PATH: `${folder}/bin:${process.env['PATH']}`,
-    SLUICE_DATA_DIR: cluster.dataDirectory,
-  }
-  return promisify(execFile)(command, args, {
-    cwd: folder,
-    env: { ...env, XDG_STATE_HOME: folder },
-    timeout: 60_000,
-  })
-}
-
-describe('the examples of', () => {
+// Nothing is seeded or reset between pages, so each page finds what the earlier pages have left.
+describe('in reading order on one cluster, the examples of', () => {
+  let session: ReaderSession
   beforeAll(async () => {
-    cluster = await LocalCluster.start({ single: true, brokers: 1 })
-    folder = mkdtempSync(path.join(tmpdir(), 'sluice-examples-'))
-    for (const name of ['bin', 'node_modules', 'output']) mkdirSync(path.join(folder, name))
-    symlinkSync(path.join(ROOT, 'libs/client'), path.join(folder, 'node_modules/sluice'))
-    symlinkSync(path.join(ROOT, 'node_modules/zod'), path.join(folder, 'node_modules/zod'))
-    symlinkSync(path.join(ROOT, 'apps'), path.join(folder, 'apps'))
-    for (const [name, skipped] of [
-      ['sluice', ''],
-      ['npx', 'shift; '],
-    ]) {
-      const file = path.join(folder, 'bin', name!)
-      writeFileSync(file, `#!/bin/sh\n${skipped}exec "${process.execPath}" "${CLI}" "$@"\n`)
-      chmodSync(file, 0o755)
-    }
-    writeFileSync(path.join(folder, 'orders.txt'), 'first\nsecond\nthird\n')
+    session = await ReaderSession.start()
   }, 120_000)
-  afterAll(async () => {
-    await cluster.destroy()
-    rmSync(folder, { recursive: true, force: true })
-  })
+  afterEach(() => session.stopWorkers())
+  afterAll(() => session.close())
 
   test.each(PAGES.filter((page) => runnableOf(page).length > 0))('%s do what the page says', async (page) => {
-    const { api } = cluster
-    const here = await addressesHere()
-    // Every page begins with the same topics: one with messages, and one where messages are that failed too often.
-    const producer = await api.registerProducer('orders')
-    const messages = Array.from({ length: 30 }, (_, id) => ({
-      message: JSON.stringify({ id }),
-      partition: 1,
-    }))
-    await api.must('POST', '/producer/produce', { producer_id: producer, topic: 'orders', messages })
-    await api.must('POST', '/topics', { topic: 'orders.dead' })
-    let said = `{"producer_id":${producer}}`
-    const runCommand = async (command: string): Promise<void> => {
-      said += (await run('bash', '-e', '-o', 'pipefail', '-c', command)).stdout
-      // The API says in its answer what went wrong.
-      const [, failure] = /"status":"failure".*?"message":"(.*?)"/.exec(said) ?? []
-      expect({ command, failure }).toEqual({ command, failure: undefined })
-    }
     for (const example of runnableOf(page)) {
-      const text = here(example.text)
-      if (example.language === 'js') await runProgram(text, producer)
-      else if (example.language === 'sql')
-        await inDatabase(databaseUrl(cluster, 1), (client) => client.query(`BEGIN; ${text}; ROLLBACK`))
+      if (example.language === 'js') await session.runProgram(example.text)
+      else if (example.language === 'sql') await session.runSql(example.text)
       else {
-        const commands = commandsOf({ ...example, text }).filter(isRunHere)
-        // What is started in the background ends with its shell.
-        if (/ &$/m.test(text)) await runCommand(commands.join('\n'))
-        else for (const command of commands) await runCommand(withIdsOf(said, command))
+        const steps = stepsOf(example).filter(({ command }) => isRunHere(command))
+        // Background jobs must stay in one shell with the commands that use them.
+        if (/ &$/m.test(example.text)) await session.runCommand(steps.map((step) => step.command).join('\n'))
+        else
+          for (const { command, output } of steps)
+            await session.runCommand(command, SHOWS_REAL_OUTPUT.test(page) ? output : [])
       }
     }
-    const { topics } = await api.must('GET', '/topics')
-    for (const topic of topics as readonly string[])
-      expect(await api.raw('DELETE', `/topics/${topic}`, undefined)).toMatchObject({ status: 200 })
+    expect(await session.stopWorkers()).toEqual([])
   })
 })
 
-/** The addresses of the pages, as they are here. */
-async function addressesHere(): Promise<(text: string) => string> {
-  const ports = new Map([
-    ['8080', cluster.port],
-    ['7001', cluster.process('broker').port],
-  ])
-  for (const port of ['5001', '5002', '5003']) ports.set(port, await freePort())
-  return (text) => text.replaceAll(/\b(8080|7001|500[123])\b/g, (port) => String(ports.get(port)))
-}
-
-async function runProgram(text: string, producer: number): Promise<void> {
-  writeFileSync(path.join(folder, 'example.mjs'), text)
-  const isWorker = text.includes("process.once('SIGTERM'")
-  const job = { producer_id: producer, topic: 'orders', message: '{"id":30}' }
-  if (isWorker) await cluster.api.must('POST', '/producer/produce', job)
-  const running = run(process.execPath, 'example.mjs')
-  // A worker runs until it is stopped. Its first output shows that it has handled a message.
-  if (isWorker) running.child.stdout!.once('data', () => running.child.kill('SIGTERM'))
-  const { stdout } = await running
-  if (isWorker) expect(stdout).not.toBe('')
-}
+test('a script in the root of a built checkout can import `sluice`, as the README says', async () => {
+  const script = `import('sluice').then(({ Sluice }) => console.log(typeof Sluice))`
+  expect(await outputOf(`"${process.execPath}" -e "${script}"`)).toEqual({ stdout: 'function\n', stderr: '' })
+})
 
 test.each(RUN_ELSEWHERE)('the documented command %s is run by %s', (pattern, file, code) => {
   expect(COMMANDS).toContainEqual(expect.stringMatching(pattern))
@@ -213,9 +139,11 @@ test('every command is in a block that names its language', () => {
 })
 
 test('the commands in the tables of the command line take what they are given there', async () => {
-  const commands = ['docs/guides/command-line.md', 'docs/operating/command-line-operators.md'].flatMap(
-    inlineCommandsOf,
-  )
+  const commands = [
+    ...new Set(
+      ['docs/guides/rebalancing.md', 'docs/operating/command-line-operators.md'].flatMap(inlineCommandsOf),
+    ),
+  ]
   expect(commands.length).toBeGreaterThan(10)
   const problems = await twoAtATime(commands, async (command) => {
     const { url, requestCount, close } = await rejectingCluster()
@@ -235,7 +163,7 @@ test('the commands in the tables of the command line take what they are given th
   expect(problems.flat()).toEqual([])
 })
 
-/** Commands within the text and the tables of a page. */
+/** Returns the `sluice` commands in the text and the tables of a page. */
 function inlineCommandsOf(page: string): readonly string[] {
   const text = textOf(page).replaceAll(/^```[^]*?^```$/gm, '')
   return [...text.matchAll(/`(sluice [^`]+)`/g)]
@@ -274,7 +202,7 @@ async function rejectingCluster(): Promise<{
   }
 }
 
-/** So that none waits for the processes of all others until its time is over. */
+/** Maps items with a concurrency of two, so that no process times out while it competes for the CPU. */
 async function twoAtATime<T, R>(items: readonly T[], run: (item: T) => Promise<R>): Promise<readonly R[]> {
   const results: R[] = []
   const rest = items.entries()
@@ -285,7 +213,7 @@ async function twoAtATime<T, R>(items: readonly T[], run: (item: T) => Promise<R
   return results
 }
 
-/** What a shell command prints, whatever its exit code. */
+/** Returns the output of a shell command, even if the command fails. */
 function outputOf(command: string, env = process.env): Promise<Output> {
   const ended = promisify(execFile)('sh', ['-c', command], { env, cwd: ROOT, timeout: 60_000 })
   return ended.catch((error: unknown) => error as Output)
@@ -326,23 +254,8 @@ async function usageProblemOf(command: string): Promise<string | undefined> {
   return rejected === '--no-such-option' ? undefined : `${command}: ${stderr}`
 }
 
-/** @param start of the path of a file or folder */
+/** Checks whether the path of any file or folder begins with `start`. */
 function isThere(start: string): boolean {
   const { dir, base } = path.parse(path.join(ROOT, start))
   return existsSync(dir) && readdirSync(dir).some((name) => name.startsWith(base))
-}
-
-/** The command with the ids that earlier calls were answered, in place of those of the page. */
-function withIdsOf(said: string, command: string): string {
-  const lastOf = (pattern: RegExp): string | undefined => [...said.matchAll(pattern)].at(-1)?.[1]
-  let result = command
-  for (const field of ['producer_id', 'consumer_id']) {
-    const id = lastOf(new RegExp(`"${field}":(\\d+)`, 'g'))
-    if (id !== undefined) result = result.replace(new RegExp(`(${field}(?:=|": ?))\\d+`), `$1${id}`)
-  }
-  const ackIds = [...new Set([...said.matchAll(/"ack_id":"(.*?)"/g)].map(([, id]) => id!))]
-  return result.replace(/"ack_ids":\["(\d+\.\d+)[^"]*"\]/, (whole, place: string) => {
-    const id = ackIds.find((ackId) => ackId.startsWith(place)) ?? ackIds[Number(place.split('.')[1])]
-    return id === undefined ? whole : `"ack_ids":["${id}"]`
-  })
 }

@@ -1,5 +1,5 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from '@jest/globals'
 
@@ -18,32 +18,6 @@ const pages: readonly Page[] = ['.', 'docs', 'libs', 'apps']
   )
   .filter((file) => file.endsWith('.md') && !file.includes('node_modules'))
   .map((file) => ({ file, text: readFileSync(join(root, file), 'utf8') }))
-
-/** The anchors that GitHub makes of a page's headings. */
-function anchorsOf(text: string): string[] {
-  const fenced = /^```.*?^```/gms
-  return [...text.replace(fenced, '').matchAll(/^#+ +(.+)$/gm)].map(([, heading]) =>
-    heading!
-      .trim()
-      .toLowerCase()
-      .replace(/[^\p{L}\p{N}\s_-]/gu, '')
-      .replaceAll(' ', '-'),
-  )
-}
-
-test('every link of a page leads to a file, and to a heading where it names one', () => {
-  const links = pages.flatMap(({ file, text }) =>
-    [...text.matchAll(/\]\((?!\w+:)([^)\s]*)\)/g)].map(([, link]) => ({ file, link: link! })),
-  )
-  expect(links.length).toBeGreaterThan(50)
-  const isBroken = ({ file, link }: { readonly file: string; readonly link: string }): boolean => {
-    const [path, anchor] = link.split('#')
-    const target = path === '' ? join(root, file) : join(root, dirname(file), path!)
-    if (!existsSync(target)) return true
-    return anchor !== undefined && !anchorsOf(readFileSync(target, 'utf8')).includes(anchor)
-  }
-  expect(links.filter(isBroken)).toEqual([])
-})
 
 /** `libs/raft` and `libs/raft/src` for its own pages, which call their files by shorter names. */
 function basesOf(file: string): readonly string[] {

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto'
 
 export const USAGE = `usage: log-server <output_id> <host:port> <node1> ... <nodeN>
+
 Runs one node of a replicated log. <host:port> is this node's address, and must be in the node list.
 All nodes (1 to 9) need the same list. The working directory must contain output/, where /exit writes the log.`
-are the same for all. Started in a folder that has a folder output/; the log is written there on /exit.`
 
 export const NODES_MAX = 9
 

@@ -16,7 +16,7 @@ const below = {
   access: ['foundation', 'domain', 'metadata', 'contracts', 'service'],
   persistence: ['foundation', 'domain', 'partition', 'metadata'],
   client: [],
-  'broker-client': ['foundation', 'domain', 'rpc', 'metadata', 'contracts'],
+  'broker-client': ['foundation', 'domain', 'rpc', 'metadata', 'contracts', 'service', 'access'],
   'load-balancer': [...forServices, 'relay'],
   'write-manager': forManagers,
   'read-manager': forManagers,

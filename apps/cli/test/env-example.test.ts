@@ -12,7 +12,8 @@ function settingsReadBy(app: string): string[] {
   return ['apps', 'libs']
     .map((parent) => join(root, parent, app, 'src'))
     .filter(existsSync)
-    .flatMap((folder) => settingsIn(folder, /^(config|settings)\.ts$/))
+    .concat(app.endsWith('-manager') ? [join(root, 'libs/broker-client/src/manager')] : [])
+    .flatMap((folder) => settingsIn(folder, /^(config|manager-config|settings)\.ts$/))
 }
 
 function settingsIn(folder: string, files: RegExp): string[] {

@@ -1,7 +1,7 @@
 import { mkdir, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { parseArgs } from 'node:util'
-import { toError } from '@sluice/foundation'
+import { stopSignal, toError } from '@sluice/foundation'
 import { ChaosRun } from './chaos-run.js'
 import { ALL_FAULT_KINDS, factsOf, parseFaultKinds } from './fault.js'
 import { MUTANTS, mutantById } from './mutants.js'
@@ -23,9 +23,7 @@ const USAGE = `usage: npm run test:chaos -- [--minutes N] [--seed S] [--brokers 
   --list     faults and mutants`
 
 /** A cluster, servers and perhaps a mount are to be put away first. */
-const stop = new AbortController()
-for (const signal of ['SIGINT', 'SIGTERM'] as const)
-  process.once(signal, () => stop.abort(new Error(`ended by ${signal}`)))
+const stop = stopSignal(process)
 
 async function main(): Promise<number> {
   const { values, positionals } = parseArgs({

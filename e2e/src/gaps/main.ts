@@ -2,7 +2,7 @@ import { mkdir, writeFile } from 'node:fs/promises'
 import os from 'node:os'
 import path from 'node:path'
 import { parseArgs } from 'node:util'
-import { toError } from '@sluice/foundation'
+import { stopSignal, toError } from '@sluice/foundation'
 import { drillDatabases } from './database-drill.js'
 import type { DrillContext, DrillResult } from './drill.js'
 import { drillLeader, LONGEST_GOAL_MS, MEDIAN_GOAL_MS } from './leader-drill.js'
@@ -18,9 +18,7 @@ const USAGE = `usage: npm run e2e:gaps -- [--kills N] [--pauses N] [--pause-seco
   --brokers           3 or 5 (default 3)
   --report            a Markdown file`
 
-const stop = new AbortController()
-for (const signal of ['SIGINT', 'SIGTERM'] as const)
-  process.once(signal, () => stop.abort(new Error(`ended by ${signal}`)))
+const stop = stopSignal(process)
 
 async function main(): Promise<number> {
   const { values } = parseArgs({

@@ -1,7 +1,7 @@
 import { BrokerError } from '@sluice/domain'
 import { type Clock, delay, messageOf, type Random } from '@sluice/foundation'
 import { RpcError } from '@sluice/rpc'
-import { backOffMs } from './back-off.js'
+import { retryDelayMs } from './retry-delay.js'
 import { addressText, type BrokerAddress } from './broker-address.js'
 import type { BrokerLinks } from './broker-links.js'
 import { type CallFailure, judgeFailure } from './call-failure.js'
@@ -117,7 +117,10 @@ export class GroupLeader {
       }
       hints = 0
       waits++
-      const waitMs = Math.min(backOffMs(waits, this.#random), Math.max(deadline - this.#clock.monotonic(), 0))
+      const waitMs = Math.min(
+        retryDelayMs(waits, this.#random),
+        Math.max(deadline - this.#clock.monotonic(), 0),
+      )
       await delay(waitMs, call.signal)
     }
   }

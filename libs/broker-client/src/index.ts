@@ -6,3 +6,11 @@ export { MetadataFollower, type MetadataListener } from './metadata-follower.js'
 export { noteClock } from './note-clock.js'
 export { NodeCalls, type NodeInfo } from './node-calls.js'
 export { type CallTime, PartitionClient } from './partition-client.js'
+export { type ManagerConfig, type ManagerKind, readManagerConfig } from './manager/manager-config.js'
+export {
+  type ManagerDependencies,
+  type ManagerParts,
+  type ManagerRole,
+  type RunningManager,
+  startManager,
+} from './manager/start-manager.js'

@@ -5,7 +5,7 @@ import { type Clock, delay, messageOf, type Random, toError, TurnoverList } from
 import { changesBrokers, type MetadataChanges, type MetadataCommand, MetadataState } from '@sluice/metadata'
 import { RpcError } from '@sluice/rpc'
 import type { Logger } from 'pino'
-import { backOffMs } from './back-off.js'
+import { retryDelayMs } from './retry-delay.js'
 import { addressText, type BrokerAddress } from './broker-address.js'
 import type { BrokerLinks } from './broker-links.js'
 import { GroupLeader } from './group-leader.js'
@@ -231,7 +231,7 @@ export class MetadataFollower {
           { broker: addressText(source), err: error },
           'could not fetch metadata from a broker',
         )
-        await delay(backOffMs(failures, this.#random), this.#closing.signal).catch(() => undefined)
+        await delay(retryDelayMs(failures, this.#random), this.#closing.signal).catch(() => undefined)
       }
     }
   }

@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals'
 import { SeededRandom } from '@sluice/foundation'
-import { backOffMs } from '../src/back-off.js'
+import { retryDelayMs } from '../src/retry-delay.js'
 import { LeaderRoute } from '../src/leader-route.js'
 
 const members = [1, 2, 3].map((id) => ({ id, host: '127.0.0.1', port: 7000 + id }))
@@ -42,7 +42,7 @@ describe('LeaderRoute', () => {
 
 test('the back-off grows from 20 to 200 ms and is never less than half of that', () => {
   const random = new SeededRandom(1)
-  const waits = [1, 2, 3, 4, 5, 6, 50].map((attempt) => backOffMs(attempt, random))
+  const waits = [1, 2, 3, 4, 5, 6, 50].map((attempt) => retryDelayMs(attempt, random))
   for (const [i, whole] of [20, 40, 80, 160, 200, 200, 200].entries()) {
     expect(waits[i]).toBeGreaterThanOrEqual(whole / 2)
     expect(waits[i]).toBeLessThanOrEqual(whole)

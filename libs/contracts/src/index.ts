@@ -94,7 +94,6 @@ export {
   type RelayedAnswer,
   type RelayedCall,
 } from './calls/relayed-call.js'
-export { traceparentOf, withTraceparent } from './calls/relayed-trace.js'
 export { decodeTracedBatch, encodeTracedBatch, type TracedBatch } from './calls/traced-batch.js'
 export {
   decodeReleaseCall,

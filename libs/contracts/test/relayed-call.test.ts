@@ -10,6 +10,7 @@ import {
 import { BrokerError } from '@sluice/domain'
 import fc from 'fast-check'
 
+const TRACE = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01'
 const id = fc.stringMatching(/^[0-9a-f]{32}$/)
 const bytes = fc.uint8Array({ maxLength: 50 })
 const call = fc.record({
@@ -22,6 +23,7 @@ const call = fc.record({
   wantsProblem: fc.boolean(),
   isQuery: fc.boolean(),
   contentType: fc.string({ unit: 'grapheme', maxLength: 30 }),
+  traceparent: fc.constantFrom(undefined, TRACE),
   authorization: fc.string({ unit: 'grapheme', maxLength: 30 }),
   body: bytes,
 })
@@ -66,3 +68,10 @@ test.each([
     )
   },
 )
+
+test('a traced request has the layout that older managers read, with the trace as a parameter of the content type', () => {
+  const [sample] = fc.sample(call, 1)
+  const traced = { ...sample!, contentType: 'application/json', traceparent: TRACE }
+  const older = { ...traced, contentType: `application/json; sluice-trace=${TRACE}`, traceparent: undefined }
+  expect(encodeRelayedCall(traced)).toEqual(encodeRelayedCall(older))
+})

@@ -152,6 +152,7 @@ export class Call implements AttemptListener, Waiting {
         wantsProblem: call.wantsProblem,
         isQuery: call.isQuery,
         contentType: call.contentType,
+        traceparent: call.traceparent,
         authorization: call.authorization,
         body: call.body,
       },

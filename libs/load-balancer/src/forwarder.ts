@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { authorizationOf, ManagerHeader, withTraceparent } from '@sluice/contracts'
+import { authorizationOf, ManagerHeader } from '@sluice/contracts'
 import { arrivalsSeen, type Clock } from '@sluice/foundation'
 import { BrokerError } from '@sluice/domain'
 import { type CallCounts, type Tracing, wantsProblem } from '@sluice/service'
@@ -224,7 +224,8 @@ function relayedRequest(
       isClientsId: isClients,
       wantsProblem: wantsProblem(headers.accept),
       isQuery: body === null,
-      contentType: traceparent === undefined ? contentType : withTraceparent(contentType, traceparent),
+      contentType,
+      traceparent,
       authorization: authorizationOf(headers) ?? '',
       body: input,
     },

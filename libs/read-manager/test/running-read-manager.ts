@@ -1,10 +1,11 @@
+import type { RunningManager } from '@sluice/broker-client'
 import { type TestCluster, type ManagerAnswer, runManager, type RunningManager } from '@sluice/broker/testing'
 import { encodeRecordBatch, type RecordData } from '@sluice/domain'
 import { eventually } from '@sluice/foundation/testing'
-import { type ReadManager, startReadManager } from '../src/app.js'
+import { startReadManager } from '../src/app.js'
 import { readReadManagerConfig } from '../src/config.js'
 
-export interface Running extends RunningManager<ReadManager> {
+export interface Running extends RunningManager<RunningManager> {
   createTopic(topic: string, partitions?: number): Promise<void>
   register(topic: string, more?: Record<string, unknown>): Promise<number>
   consume(consumerId: number, topic: string, more?: Record<string, unknown>): Promise<ManagerAnswer>

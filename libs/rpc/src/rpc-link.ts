@@ -1,7 +1,7 @@
 import http from 'node:http'
 import type { Socket } from 'node:net'
 import { connect as connectSecurely, type SecureContext } from 'node:tls'
-import { type Random, toError } from '@sluice/foundation'
+import { backoffMs, type Random, toError } from '@sluice/foundation'
 import { Connection } from './connection.js'
 import { CallerProof } from './caller-proof.js'
 import { type Frame, FrameKind, frameSizeBytes, payloadBytesMax } from './frame.js'
@@ -44,8 +44,7 @@ interface Refusal {
   readonly message: string
 }
 
-const RECONNECT_MS_MIN = 50
-const RECONNECT_MS_MAX = 1000
+const RECONNECT_BACKOFF = { firstMs: 50, maxMs: 1000 }
 const REFUSAL_BYTES_MAX = 4096
 
 /** The connection to one address; comes back by itself until it is closed. */
@@ -57,7 +56,7 @@ export class RpcLink {
   /** Requests that wait for the attempt under way, in the order they were made. */
   #unsent: Frame[] = []
   #unsentBytes = 0
-  #backOffMs = RECONNECT_MS_MIN
+  #retries = 0
   #reconnect: NodeJS.Timeout | undefined
   /** The attempt under way to connect. */
   #attempt: http.ClientRequest | undefined
@@ -278,7 +277,7 @@ export class RpcLink {
     this.#obstacle = undefined
     socket.setNoDelay(true)
     if (head.length > 0) socket.unshift(head)
-    this.#backOffMs = RECONNECT_MS_MIN
+    this.#retries = 0
     this.#connection = new Connection({
       socket,
       limits: this.#limits,
@@ -320,8 +319,7 @@ export class RpcLink {
 
   #scheduleReconnect(): void {
     if (this.#closed) return
-    const waitMs = this.#backOffMs * (0.5 + this.#options.random.next())
-    this.#backOffMs = Math.min(this.#backOffMs * 2, RECONNECT_MS_MAX)
+    const waitMs = backoffMs(this.#retries++, RECONNECT_BACKOFF) * (0.5 + this.#options.random.next())
     clearTimeout(this.#reconnect)
     this.#reconnect = setTimeout(() => {
       if (this.#attempt === undefined && this.#connection === undefined) this.#connect()

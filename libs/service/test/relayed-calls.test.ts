@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import { encodeJson, type RelayedAnswer, type RelayedCall, withTraceparent } from '@sluice/contracts'
+import { encodeJson, type RelayedAnswer, type RelayedCall } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { createLogger, Metrics, relayedCalls } from '@sluice/service'
 
@@ -58,7 +58,7 @@ test.each([
   ],
   [
     'a body of a call that is traced, where this process traces nothing',
-    { body: Buffer.from('[1]'), contentType: withTraceparent('application/json; charset=utf-8', TRACE) },
+    { body: Buffer.from('[1]'), contentType: 'application/json; charset=utf-8', traceparent: TRACE },
     [1],
   ],
   ['no body', {}, null],

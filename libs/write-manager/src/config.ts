@@ -1,26 +1,13 @@
-import { type AccessSettings, readAccessSettings } from '@sluice/access'
-import {
-  type PublicAccess,
-  checkLogLevel,
-  type Credentials,
-  EnvReader,
-  type HostPort,
-  readPublicAccess,
-  readCredentials,
-  readTimeSettings,
-  type TimeSettings,
-} from '@sluice/service'
+import { type ManagerConfig, type ManagerKind, readManagerConfig } from '@sluice/broker-client'
+import { checkLogLevel, EnvReader } from '@sluice/service'
 
-/** What a write manager is told when it starts. */
-export interface WriteManagerConfig {
-  readonly host: string
-  /** 0 lets the system choose. */
-  readonly port: number
-  /** How this process calls itself to the brokers. */
-  readonly id: string
-  readonly clusterId: string
-  /** Some brokers to start from; the others are learnt. */
-  readonly brokers: readonly HostPort[]
+export const WRITE_MANAGER: ManagerKind = {
+  component: 'write-manager',
+  settings: { host: 'WRITE_MANAGER_HOST', port: 'WRITE_MANAGER_PORT', id: 'WRITE_MANAGER_ID' },
+  defaultPort: 7101,
+}
+
+export interface WriteManagerConfig extends ManagerConfig {
   /** Of one message with key and headers, bytes. */
   readonly messageBytesMax: number
   /** Of one request, bytes: many messages, or one in base64. */
@@ -36,10 +23,6 @@ export interface WriteManagerConfig {
   /** What may wait for one partition, and in this process, bytes; more is refused with OVERLOADED. */
   readonly partitionQueueBytesMax: number
   readonly queueBytesMax: number
-  readonly time: TimeSettings
-  readonly credentials: Credentials
-  readonly access: AccessSettings
-  readonly publicAccess: PublicAccess
 }
 
 const MIB = 1024 * 1024
@@ -48,11 +31,7 @@ export function readWriteManagerConfig(env: NodeJS.ProcessEnv): WriteManagerConf
   const reader = new EnvReader(env)
   const messageBytesMax = reader.integer('SLUICE_MESSAGE_BYTES_MAX', { min: 1, max: 8 * MIB, fallback: MIB })
   const config: WriteManagerConfig = {
-    host: reader.string('WRITE_MANAGER_HOST', { fallback: '127.0.0.1' }),
-    port: reader.integer('WRITE_MANAGER_PORT', { min: 0, max: 65_535, fallback: 7101 }),
-    id: reader.string('WRITE_MANAGER_ID', { fallback: 'write-manager-1' }),
-    clusterId: reader.string('SLUICE_CLUSTER_ID'),
-    brokers: reader.addresses('SLUICE_BROKERS'),
+    ...readManagerConfig(reader, WRITE_MANAGER),
     messageBytesMax,
     bodyBytesMax: reader.integer('SLUICE_BODY_BYTES_MAX', {
       min: 1024,
@@ -83,10 +62,6 @@ export function readWriteManagerConfig(env: NodeJS.ProcessEnv): WriteManagerConf
       max: 4096 * MIB,
       fallback: 128 * MIB,
     }),
-    time: readTimeSettings(reader),
-    credentials: readCredentials(reader),
-    access: readAccessSettings(reader),
-    publicAccess: readPublicAccess(reader),
   }
   checkLogLevel(reader)
   reader.finish()

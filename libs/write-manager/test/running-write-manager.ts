@@ -1,8 +1,9 @@
+import type { RunningManager } from '@sluice/broker-client'
 import { type TestCluster, runManager, type RunningManager } from '@sluice/broker/testing'
-import { startWriteManager, type WriteManager } from '../src/app.js'
+import { startWriteManager } from '../src/app.js'
 import { readWriteManagerConfig } from '../src/config.js'
 
-export interface Running extends RunningManager<WriteManager> {
+export interface Running extends RunningManager<RunningManager> {
   /** A producer's id, registered for the topic. */
   register(topic: string): Promise<number>
 }

@@ -1,8 +1,5 @@
-import type { Clock } from '@sluice/foundation'
+import { type Clock, stopSignal } from '@sluice/foundation'
 import type { Terminal } from '../terminal/terminal.js'
-
-/** Ctrl-C under npm arrives twice, from the terminal and from npm; only a later one means "now". */
-const secondAfterMs = 500
 
 export interface StopSignals {
   /** Aborts at the first SIGINT or SIGTERM, or SIGHUP from a terminal. */
@@ -11,7 +8,7 @@ export interface StopSignals {
   onSecond(kill: () => void): void
 }
 
-type SignalSource = Pick<NodeJS.Process, 'on' | 'exit'>
+type SignalSource = Pick<NodeJS.Process, 'on' | 'off' | 'exit'>
 
 /**
  * @param hasTerminal whether this process reads from or writes to a terminal; the end of any other is no reason to stop. Node
@@ -23,26 +20,14 @@ export function stopSignals(
   terminal: Terminal,
   hasTerminal = true,
 ): StopSignals {
-  const controller = new AbortController()
   let kill = (): void => undefined
-  let firstAt = 0
-  const stop = (): void => {
-    if (!controller.signal.aborted) {
-      firstAt = clock.monotonic()
-      controller.abort(new Error('asked to stop'))
-      return
-    }
-    if (clock.monotonic() - firstAt < secondAfterMs) return
+  const onRepeat = (): void => {
     terminal.notice('killing everything; what was acknowledged is kept')
     kill()
     source.exit(130)
   }
-  for (const name of ['SIGINT', 'SIGTERM'] as const) source.on(name, stop)
-  source.on('SIGHUP', () => {
-    if (hasTerminal) stop()
-  })
   return {
-    signal: controller.signal,
+    signal: stopSignal(source, { onHangUp: hasTerminal ? 'stop' : 'ignore', onRepeat, clock }).signal,
     onSecond: (action) => {
       kill = action
     },

@@ -1,5 +1,5 @@
 import type { FlushStall } from '@sluice/contracts'
-import { type Clock, delay } from '@sluice/foundation'
+import { backoffMs, type Clock, delay } from '@sluice/foundation'
 import type { MetadataChanges, Removal } from '@sluice/metadata'
 import { type MetadataDelta, MetadataLostError } from '@sluice/persistence'
 import type { Logger } from 'pino'
@@ -166,7 +166,7 @@ export class MetadataFlusher {
         this.#progress?.failed(err)
         if (attempt === 0)
           this.#logger.error({ err }, 'the database does not take the metadata; trying again')
-        const waitMs = Math.min(RETRY_MS_MAX, 50 * 2 ** Math.min(attempt, 10))
+        const waitMs = backoffMs(attempt, { firstMs: 50, maxMs: RETRY_MS_MAX })
         await delay(waitMs, this.#stopped.signal).catch(() => undefined)
       }
     }

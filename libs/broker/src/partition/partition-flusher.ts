@@ -1,5 +1,5 @@
 import type { FlushStall } from '@sluice/contracts'
-import { type Clock, delay, invariant } from '@sluice/foundation'
+import { backoffMs, type Clock, delay, invariant } from '@sluice/foundation'
 import type { PartitionDelta } from '@sluice/partition'
 import { isRowFailure, type LoadBatches, StaleDeltaError } from '@sluice/persistence'
 import type { Logger } from 'pino'
@@ -234,7 +234,7 @@ export class PartitionFlusher {
         if (!this.#failing) this.#logger.error({ err }, 'the database does not take messages; trying again')
         this.#failing = true
         progress.failed(err)
-        await delay(Math.min(RETRY_MS_MAX, 50 * 2 ** Math.min(attempt, 10)), this.#stopped.signal).catch(
+        await delay(backoffMs(attempt, { firstMs: 50, maxMs: RETRY_MS_MAX }), this.#stopped.signal).catch(
           () => undefined,
         )
         if (this.#isStopped()) return

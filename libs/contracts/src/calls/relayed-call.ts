@@ -20,6 +20,8 @@ export interface RelayedCall {
   readonly isQuery: boolean
   /** As the client sent it; empty when it did not. */
   readonly contentType: string
+  /** The W3C `traceparent` of the load balancer's span. Absent if the request is not traced. */
+  readonly traceparent?: string | undefined
   /** The header of the same name; empty when the client sent none. */
   readonly authorization: string
   /** A view of the received memory when decoded. */
@@ -50,9 +52,16 @@ const OWN_LOG_ID = 16
 const PROBLEM = 1
 const HEADERS = 2
 const NO_HEADERS: readonly string[] = []
+/**
+ * On the wire, `traceparent` is a parameter of the content type, which every version of the managers accepts. A separate field
+ * would shift the body, which older managers read as the rest of the frame.
+ */
+const TRACE_PARAMETER = /; sluice-trace=(00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2})$/
 
 export function encodeRelayedCall(call: RelayedCall): Uint8Array {
-  const { path, contentType, authorization } = call
+  const { path, traceparent, authorization } = call
+  const contentType =
+    traceparent === undefined ? call.contentType : `${call.contentType}; sluice-trace=${traceparent}`
   const hasOwnLogId = call.logId !== call.requestId
   const flags =
     (call.isRetry ? RETRY : 0) |
@@ -76,16 +85,21 @@ export function decodeRelayedCall(bytes: Uint8Array): RelayedCall {
   const requestId = reader.requestId()
   const tryNumber = reader.natural()
   const flags = reader.u8()
+  const logId = (flags & OWN_LOG_ID) === 0 ? requestId : reader.requestId()
+  const path = reader.text()
+  const contentType = reader.text()
+  const trace = TRACE_PARAMETER.exec(contentType)
   return {
     requestId,
-    logId: (flags & OWN_LOG_ID) === 0 ? requestId : reader.requestId(),
+    logId,
     tryNumber,
     isRetry: (flags & RETRY) !== 0,
     isClientsId: (flags & CLIENTS_ID) !== 0,
     wantsProblem: (flags & WANTS_PROBLEM) !== 0,
     isQuery: (flags & QUERY) !== 0,
-    path: reader.text(),
-    contentType: reader.text(),
+    path,
+    contentType: trace === null ? contentType : contentType.slice(0, trace.index),
+    traceparent: trace?.[1],
     authorization: reader.text(),
     body: reader.rest(),
   }

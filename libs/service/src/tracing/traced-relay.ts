@@ -1,4 +1,3 @@
-import { traceparentOf } from '@sluice/contracts'
 import type { RelayHandler } from '@sluice/relay'
 import { tracesOfMessages } from './message-traces.js'
 import type { Tracing } from './tracing.js'
@@ -11,7 +10,7 @@ const NAMES: Readonly<Record<string, string>> = {
 /** Records a span for each relayed request that the load balancer marked as traced. */
 export function tracedRelay(handle: RelayHandler, tracing: Tracing): RelayHandler {
   return async (call, caller) => {
-    const parent = traceparentOf(call.contentType)
+    const parent = call.traceparent
     const step = parent === undefined ? undefined : tracing.begin(NAMES[call.path] ?? call.path, { parent })
     if (step === undefined) return handle(call, caller)
     const answer = await tracing.within(step, () => handle(call, caller))

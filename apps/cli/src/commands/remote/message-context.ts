@@ -1,5 +1,5 @@
 import { isatty } from 'node:tty'
-import type { Clock } from '@sluice/foundation'
+import { type Clock, stopSignal } from '@sluice/foundation'
 import type { Terminal } from '../../terminal/terminal.js'
 import type { RemoteContext } from './remote-command.js'
 
@@ -11,24 +11,8 @@ export interface MessageContext extends RemoteContext {
   readonly clock: Clock
 }
 
-/** Ctrl-C under npm arrives twice, from the terminal and from npm. Milliseconds. */
-const SAME_MS = 500
-
-/** Aborts when the process is asked to stop. Asked once more, it ends at once. */
-export function stopSignal({ process }: Pick<MessageContext, 'process'>): AbortSignal {
-  const controller = new AbortController()
+/** Returns a signal that aborts at Ctrl-C or SIGTERM, or when the terminal closes. A second signal kills the process. */
+export function interruption({ process }: Pick<MessageContext, 'process'>): AbortSignal {
   const hasTerminal = [0, 1, 2].some((descriptor) => isatty(descriptor))
-  const stop = (): void => {
-    if (controller.signal.aborted) return
-    controller.abort()
-    setTimeout(() => {
-      for (const name of ['SIGINT', 'SIGTERM'] as const) process.off(name, stop)
-    }, SAME_MS).unref()
-  }
-  for (const name of ['SIGINT', 'SIGTERM'] as const) process.on(name, stop)
-  // Node takes back that `nohup` had it ignored, and `nohup` leaves no terminal connected.
-  process.on('SIGHUP', () => {
-    if (hasTerminal) stop()
-  })
-  return controller.signal
+  return stopSignal(process, { onHangUp: hasTerminal ? 'stop' : 'ignore' }).signal
 }

@@ -1,4 +1,4 @@
-import type { Clock } from '@sluice/foundation'
+import { type Clock, stopSignal } from '@sluice/foundation'
 import type { BrokerFetch } from '../broker-fetch.js'
 import type { RemoteContext } from './remote-command.js'
 import type { Screen } from '../../terminal/screen.js'
@@ -28,20 +28,14 @@ export async function interruptible<T>(
   { signals, output }: Pick<OperatorContext, 'signals' | 'output'>,
   action: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  const controller = new AbortController()
-  const stopListening = (): void => {
-    for (const name of ['SIGINT', 'SIGTERM']) signals.off(name, interrupt)
-    output.off('error', interrupt)
-  }
-  const interrupt = (): void => {
-    stopListening()
-    controller.abort(new Error('interrupted'))
-  }
-  for (const name of ['SIGINT', 'SIGTERM']) signals.on(name, interrupt)
-  output.on('error', interrupt)
+  const { signal, dispose } = stopSignal(signals)
+  const outputClosed = new AbortController()
+  const onError = (): void => outputClosed.abort(new Error('standard output was closed'))
+  output.on('error', onError)
   try {
-    return await action(controller.signal)
+    return await action(AbortSignal.any([signal, outputClosed.signal]))
   } finally {
-    stopListening()
+    dispose()
+    output.off('error', onError)
   }
 }

@@ -1,6 +1,6 @@
 import type { Message, Sluice } from '@sluice/client'
 import { type Command, InvalidArgumentError, Option } from 'commander'
-import { type MessageContext, stopSignal } from '../message-context.js'
+import { interruption, type MessageContext } from '../message-context.js'
 import { parsePosition, parseTime, type Position } from '../position.js'
 import { remoteCommand, type RemoteFlags } from '../remote-command.js'
 import { jsonFormat, type MessageFormat, parseFormat } from './message-format.js'
@@ -85,7 +85,7 @@ async function consume({ sluice, flags, topic, context }: ConsumeCall): Promise<
     order,
     from: startOf(from),
     follow,
-    signal: AbortSignal.any([stopSignal(context), output.closed, silence.signal]),
+    signal: AbortSignal.any([interruption(context), output.closed, silence.signal]),
     onSkipped: (partition, skipped) =>
       notes.notice(`${skipped} messages of ${partition} were deleted before they could be read`),
     onLost: (error) => notes.notice(`messages may be redelivered: ${error.message}`),

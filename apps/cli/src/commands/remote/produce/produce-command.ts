@@ -1,7 +1,7 @@
 import type { Sluice } from '@sluice/client'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { unescapeText } from '../escapes.js'
-import { type MessageContext, stopSignal } from '../message-context.js'
+import { interruption, type MessageContext } from '../message-context.js'
 import { clusterAddress, remoteCommand, type RemoteFlags } from '../remote-command.js'
 import type { LineFormat } from './message-fields.js'
 import { MessageSender } from './message-sender.js'
@@ -69,7 +69,7 @@ async function produce({ sluice, flags, topic, texts, context }: ProduceCall): P
   const stateFile = stateFileOf(input, [clusterAddress(flags, env), topic], context)
   const known = stateFile?.read()
   const start = startPoint(known, flags, clock.now())
-  const signal = stopSignal(context)
+  const signal = interruption(context)
   const total = input.isFile ? await checkLines(input.blocks(signal), format) : undefined
   if (known !== undefined && start === undefined)
     notes.notice(`everything is sent anew; --resume would have gone on behind ${known.storedCount} messages`)

@@ -1,0 +1,178 @@
+import type { AddressInfo } from 'node:net'
+import { AccessControl, guardHttp, opennessOf } from '@sluice/access'
+import { type Clock, Closers, type Random } from '@sluice/foundation'
+import {
+  BrowserGuard,
+  ClockSync,
+  countRequests,
+  createHttpService,
+  describeClock,
+  type HttpServiceOptions,
+  Metrics,
+  openAddressProblem,
+  type Openness,
+  reasonToEnd,
+  secureService,
+  type Tracing,
+} from '@sluice/service'
+import type { FastifyInstance } from 'fastify'
+import type { Logger } from 'pino'
+import { ClusterClient } from '../cluster-client.js'
+import { noteClock } from '../note-clock.js'
+import type { ManagerConfig, ManagerKind } from './manager-config.js'
+
+/** The timeout for recording clock skew in the audit trail, in milliseconds. */
+const NOTE_TIMEOUT_MS = 10_000
+
+export interface ManagerDependencies {
+  readonly clock: Clock
+  readonly random: Random
+  readonly logger: Logger
+  /** If absent, requests are not traced. */
+  readonly tracing?: Tracing | undefined
+}
+
+/** The components that every manager has. `clock` is the NTP-corrected clock. */
+export interface ManagerParts extends ManagerDependencies {
+  /** Closes in reverse order of registration, when the manager stops or fails to start. */
+  readonly closers: Closers
+  readonly time: ClockSync
+  readonly metrics: Metrics
+  readonly cluster: ClusterClient
+  readonly access: AccessControl
+}
+
+/** The behaviour that is specific to one kind of manager. */
+export interface ManagerRole {
+  readonly bodyLimitBytes: number
+  /** An additional readiness check, which runs once the metadata has arrived. */
+  readonly ready?: HttpServiceOptions['ready']
+  /** Adds routes and protocols to the server. Closers that it registers run before the server closes. */
+  serve(server: ManagerServer): void
+  /** Starts background work, just before the server listens. */
+  start(): void
+}
+
+interface ManagerServer {
+  readonly app: FastifyInstance
+  readonly service: HttpServiceOptions
+  readonly browsers: BrowserGuard
+}
+
+export interface RunningManager {
+  readonly app: FastifyInstance
+  readonly port: number
+  /** Resolves with the error if the manager must not keep running. */
+  readonly failed: Promise<Error>
+  stop(): Promise<void>
+}
+
+interface ManagerPlan {
+  readonly kind: ManagerKind
+  readonly config: ManagerConfig
+  /** Builds the manager's own components. Closers that it registers run after the server has closed. */
+  readonly createRole: (parts: ManagerParts) => ManagerRole
+}
+
+/** Starts a read or write manager. If the start fails, everything that was opened is closed again. */
+export async function startManager(
+  plan: ManagerPlan,
+  dependencies: ManagerDependencies,
+  signal: AbortSignal | undefined,
+): Promise<RunningManager> {
+  const { kind, config } = plan
+  const closers = new Closers()
+  try {
+    signal?.throwIfAborted()
+    const parts = createParts(plan, dependencies, closers)
+    const { cluster, access, time, clock, logger } = parts
+    const { metadata } = cluster
+    const role = plan.createRole(parts)
+    const server = await createServer(plan, parts, role)
+    const { app } = server
+    role.serve(server)
+    // Load balancers ask whether the cluster requires access keys.
+    const askCluster = (): Promise<Openness> =>
+      opennessOf({ access, metadata, predatesCredentials: () => cluster.predatesCredentials() })
+    app.get('/access', async () => ({ openness: await askCluster() }))
+    const accessProblem = await openAddressProblem(kind.settings.host, config.host, config.publicAccess)
+    cluster.start()
+    role.start()
+    time.start((change) =>
+      noteClock(change, {
+        state: metadata.state,
+        propose: (command) => metadata.propose(command, { timeoutMs: NOTE_TIMEOUT_MS }),
+        now: clock.now(),
+        process: `${kind.component}/${config.id}`,
+      }),
+    )
+    await app.listen({ host: config.host, port: config.port })
+    const { port } = app.server.address() as AddressInfo
+    logger.info({ host: config.host, port }, `${nameOf(kind)} is listening`)
+    const failed = reasonToEnd(accessProblem, askCluster, logger)
+    return { app, port, failed, stop: () => closers.closeAll() }
+  } catch (error) {
+    await closers.closeAll()
+    throw error
+  }
+}
+
+function createParts(
+  { kind, config }: ManagerPlan,
+  { clock: machineClock, random, logger, tracing }: ManagerDependencies,
+  closers: Closers,
+): ManagerParts {
+  if (tracing !== undefined) closers.add('tracing', () => tracing.close())
+  const time = new ClockSync({ source: machineClock, settings: config.time, logger })
+  closers.add('clock synchronisation', () => time.close())
+  const { clock } = time
+  const metrics = new Metrics({ component: kind.component, logger })
+  describeClock(metrics, time)
+  const cluster = new ClusterClient({
+    clusterId: config.clusterId,
+    nodeId: config.id,
+    credentials: config.credentials,
+    seeds: config.brokers,
+    clock,
+    random,
+    logger,
+  })
+  closers.add('cluster client', () => cluster.close())
+  const access = new AccessControl({ settings: config.access, metadata: cluster.metadata, clock })
+  return { clock, random, logger, tracing, closers, time, metrics, cluster, access }
+}
+
+async function createServer(
+  { kind, config }: ManagerPlan,
+  { logger, metrics, tracing, cluster, access, closers }: ManagerParts,
+  { bodyLimitBytes, ready = () => true }: ManagerRole,
+): Promise<ManagerServer> {
+  const service: HttpServiceOptions = {
+    component: kind.component,
+    logger,
+    metrics,
+    tracing,
+    bodyLimitBytes,
+    ready: (request) =>
+      cluster.metadata.ready
+        ? ready(request)
+        : `this ${nameOf(kind)} has not received the metadata from any broker yet`,
+  }
+  const app = createHttpService(service)
+  countRequests(app, metrics)
+  const browsers = await BrowserGuard.create({
+    settings: config.publicAccess.browsers,
+    hosts: [config.host],
+    isProtected: () => access.requiresKey,
+  })
+  browsers.attach(app)
+  guardHttp(app, access)
+  // Closing waits for every request in flight, so the role's components are idle when they close.
+  closers.add('HTTP server', () => app.close())
+  secureService(app, config.credentials.tls, logger)
+  return { app, service, browsers }
+}
+
+function nameOf({ component }: ManagerKind): string {
+  return component.replace('-', ' ')
+}

@@ -1,0 +1,16 @@
+/** An exponential backoff, in milliseconds. */
+interface Backoff {
+  readonly firstMs: number
+  readonly maxMs: number
+}
+
+/** More doublings than this would exceed any delay of a timer. */
+const DOUBLINGS_MAX = 31
+
+/**
+ * Returns the delay before a retry, without jitter: `firstMs`, doubled for each earlier retry, up to `maxMs`.
+ * @param retries the number of retries so far, starting at 0
+ */
+export function backoffMs(retries: number, { firstMs, maxMs }: Backoff): number {
+  return Math.min(firstMs * 2 ** Math.min(retries, DOUBLINGS_MAX), maxMs)
+}

@@ -8,11 +8,11 @@ export const READ_MANAGER: ManagerKind = {
 }
 
 export interface ReadManagerConfig extends ManagerConfig {
-  /** From a consume call to its answer, beside the time it asks to wait. Milliseconds. */
+  /** The timeout of a consume request, in addition to its `wait_ms`, in milliseconds. */
   readonly consumeTimeoutMs: number
-  /** How long a partition whose leader is silent may hold up those that have messages. Milliseconds. */
+  /** How long an unresponsive partition may delay the messages of other partitions, in milliseconds. */
   readonly partitionTimeoutMs: number
-  /** Of the messages in one answer, bytes, about. */
+  /** The approximate maximum size of the messages in one response, in bytes. */
   readonly answerBytesMax: number
 }
 

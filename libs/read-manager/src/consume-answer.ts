@@ -3,8 +3,8 @@ import { BrokerError } from '@sluice/domain'
 import type { Consumed } from './consume-service.js'
 
 /**
- * The body of an answer with messages: a list when the call named how many it wants at most, else one message.
- * @throws BrokerError NO_MESSAGES when one message was asked for and there is none
+ * Builds the body of a consume response: a list if the request has `max_messages`, and otherwise a single message.
+ * @throws BrokerError NO_MESSAGES if a single message was requested and there is none
  */
 export function consumeAnswer(
   request: ConsumeRequest,
@@ -27,9 +27,9 @@ export function consumeAnswer(
         ? `consumer ${request.consumerId} is paused`
         : heldMs === undefined
           ? `nothing left in topic ${request.topic} for consumer ${request.consumerId}`
-          : `the next message for consumer ${request.consumerId} waits ${heldMs} ms for earlier ones: ask with wait_ms`,
+          : `the next message for consumer ${request.consumerId} is held for ${heldMs} ms in case earlier ones arrive: retry with wait_ms`,
       skipped.size === 0 ? {} : { skipped: Object.fromEntries(skipped) },
     )
-  // The fields of the message stand beside the status.
+  // The message's fields are at the top level of the response, next to `status`.
   return messages.finishFields('{"status":"success",', `${lease}${lost}}`)
 }

@@ -17,7 +17,7 @@ import { timeOrdered } from './modes/time-ordered.js'
 
 /** The result of a consume request. */
 export interface Consumed extends Omit<Delivery, 'watch'> {
-  /** The consumer as it was when the messages were taken. */
+  /** The consumer's metadata at the time of the delivery. */
   readonly consumer: ConsumerInfo
   readonly messages: MessageJson
   /** Messages that were deleted before the consumer read them, by partition. */
@@ -31,7 +31,7 @@ interface ConsumeParts extends ModeParts {
   readonly random: Random
 }
 
-/** Tries that begin in the same millisecond get different numbers, by chance. */
+/** The range of the random suffix that distinguishes attempts which start in the same millisecond. */
 const TRIES_PER_MS = 1024
 
 /** Serves consume requests: a pass over the partitions in the consumer's mode, and a long poll between passes. */
@@ -43,11 +43,11 @@ export class ConsumeService {
   }
 
   /**
-   * Returns the next messages. There are none only when every partition is empty for the consumer, or it is paused. A retry
-   * still receives what its earlier try received before the pause.
-   * @throws BrokerError TOPIC_NOT_FOUND, CONSUMER_NOT_FOUND, CONSUMER_TOPIC_MISMATCH; OFFSET_OUT_OF_RANGE; NO_QUORUM,
-   * TIMEOUT and others when a partition could not be asked and no other had messages; MANAGER_UNAVAILABLE when the
-   * caller had left before the request was started
+   * Returns the next messages. The result is empty only if every partition is empty for the consumer, or the consumer
+   * is paused. A retry still receives the messages that its earlier attempt received before the pause.
+   * @throws BrokerError TOPIC_NOT_FOUND, CONSUMER_NOT_FOUND, CONSUMER_TOPIC_MISMATCH, OFFSET_OUT_OF_RANGE; NO_QUORUM,
+   * TIMEOUT and others if a partition was unavailable and no other had messages; MANAGER_UNAVAILABLE if the client
+   * disconnected before the request started
    */
   async consume(call: ConsumeCall): Promise<Consumed> {
     const { directory, activity, longPoll, counts, clock, random } = this.#parts
@@ -55,7 +55,7 @@ export class ConsumeService {
     const startedMs = clock.monotonic()
     const tryNumber = call.tryNumber ?? clock.now() * TRIES_PER_MS + random.below(TRIES_PER_MS)
     const caller = new CallerWatch(call.caller, clock)
-    // A caller that has left may have received its messages through another read manager by now.
+    // A client that has disconnected may already have received its messages through another read manager.
     if (!(await caller.isThere())) throw hasLeft()
     for (let { isRetry } = call; ; isRetry = false) {
       // The consumer may have been paused, changed or deregistered during a wait.
@@ -78,7 +78,7 @@ export class ConsumeService {
       const { messages, skipped, failure } = pass
       if (messages.count === 0) {
         if (failure !== undefined) {
-          // The other partitions take their skipped counts back, and report them to a later request.
+          // The skipped counts of the other partitions are requeued, so that a later request reports them.
           if (skipped.size > 0) this.undelivered(delivery.receipt)
           throw failure
         }
@@ -86,10 +86,10 @@ export class ConsumeService {
         await directory.consumer(call)
       }
       const leftMs = startedMs + call.waitMs - clock.monotonic()
-      // Partitions report deleted messages only once, so that report does not wait for messages.
+      // Partitions report deleted messages only once, so that report is returned without waiting for messages.
       const hasNews = messages.count > 0 || skipped.size > 0 || delivery.leased?.lastWaits === true
       if (hasNews || leftMs <= 0 || caller.gone || longPoll.isStopped) {
-        // The sender of the response checks whether the caller has left, so that must be known by now.
+        // The code that sends the response checks whether the client has disconnected, so that state must be current.
         await caller.isThere()
         counts.delivered(messages.count, messages.sizeBytes)
         return { consumer, messages, skipped, ...delivery }
@@ -110,7 +110,7 @@ function modeOf({ ack, leases }: ConsumerInfo): Mode {
 }
 
 function hasLeft(): BrokerError {
-  return new BrokerError('MANAGER_UNAVAILABLE', 'the caller left before the call was begun', {
+  return new BrokerError('MANAGER_UNAVAILABLE', 'the client disconnected before the request started', {
     component: 'read-manager',
     outcome: 'no',
   })

@@ -2,17 +2,17 @@ import type { MetadataFollower } from '@sluice/broker-client'
 import { BrokerError, type ConsumerId, type TopicName } from '@sluice/domain'
 import type { ConsumerInfo, PartitionInfo, TopicInfo } from '@sluice/metadata'
 
-/** Who calls, as the request says. */
+/** The consumer that a request names. */
 export interface ConsumerIdentity {
   readonly consumerId: ConsumerId
   readonly topic: TopicName
-  /** How the caller spelt the topic's field, for errors. */
+  /** The name of the topic field as the client spelt it, for error responses. */
   readonly topicField: string
 }
 
 /**
- * Finds consumers, topics and partitions in the metadata. What is not there is looked for once more in
- * metadata as new as the call, so that a registration that was just answered is never denied.
+ * Looks up consumers, topics and partitions in the metadata. After a miss it refreshes the metadata and looks again, so
+ * that a registration which has just been confirmed is always found.
  */
 export class ConsumerDirectory {
   readonly #metadata: Pick<MetadataFollower, 'state' | 'refresh'>
@@ -43,8 +43,9 @@ export class ConsumerDirectory {
   }
 
   /**
-   * The consumer of a call that takes messages: never one that was resumed before the call, and still counts as paused here.
-   * @throws BrokerError as `consumer`
+   * Like `consumer`, but refreshes the metadata if the consumer appears to be paused, because it may just have been
+   * resumed.
+   * @throws BrokerError as `consumer` does
    */
   async reader(identity: ConsumerIdentity): Promise<ConsumerInfo> {
     const known = await this.consumer(identity)
@@ -73,18 +74,18 @@ export class ConsumerDirectory {
     if (partition === undefined)
       throw new BrokerError(
         'PARTITION_NOT_FOUND',
-        `topic ${topic} has ${state.partitionsOf(topic).length} partitions, no ${topic}.${number}`,
+        `partition ${topic}.${number} does not exist; topic ${topic} has ${state.partitionsOf(topic).length} partitions`,
         { field: 'partition' },
       )
     return partition
   }
 
-  /** In order of their numbers; perhaps without one that was just added. */
+  /** Returns a topic's partitions, sorted by number. A partition that was just added may be missing. */
   partitions(topic: TopicName): readonly PartitionInfo[] {
     return this.#metadata.state.partitionsOf(topic)
   }
 
-  /** In order of their numbers, with every one that was there when this was called. */
+  /** Like `partitions`, but refreshes the metadata first, so that no existing partition is missing. */
   async partitionsOfNow(topic: TopicName): Promise<readonly PartitionInfo[]> {
     await this.#metadata.refresh()
     return this.partitions(topic)
@@ -98,7 +99,7 @@ export function topicNotFound(topic: TopicName, field: string): BrokerError {
 export function hasNoMembers({ id }: ConsumerInfo): BrokerError {
   return new BrokerError(
     'INVALID_REQUEST',
-    `consumer ${id} has no members: they are for "ack": "each" with "order": "partition"`,
+    `consumer ${id} has no members: member requires "ack": "each" with "order": "partition"`,
     { field: 'member' },
   )
 }

@@ -21,18 +21,18 @@ interface GroupRegistration extends RegisterConsumerRequest {
   readonly groupName: string
 }
 
-/** The consumer of a group in one topic, and how far it is. */
+/** A group's consumer in one topic, with its position in each partition. */
 export interface GroupPosition {
   readonly consumer: ConsumerInfo
   readonly partitions: readonly PartitionPosition[]
-  /** Only where a partition has one reader at a time. */
+  /** The members and their partitions. Only set with `order: partition`. */
   readonly readers: MembersAnswer | undefined
 }
 
 const RECREATE =
   "This setting cannot change. Use the group's value or another group name, or delete the group, which loses its position."
 
-/** Readers that find the consumer that they share by the name of their group. */
+/** Manages consumer groups. A group is a named consumer that all of its members share. */
 export class ConsumerGroups {
   readonly #offsets: Pick<ConsumerOffsets, 'register' | 'lagOf'>
   readonly #members: Pick<MemberPartitions, 'view'>
@@ -47,7 +47,7 @@ export class ConsumerGroups {
     readonly metadata: Pick<MetadataFollower, 'state' | 'refresh' | 'propose'>
     readonly activity: Pick<ActivityReporter, 'seen'>
     readonly clock: Clock
-    /** For one call. */
+    /** The timeout of one request, in milliseconds. */
     readonly timeoutMs: number
   }) {
     this.#offsets = parts.offsets
@@ -59,8 +59,8 @@ export class ConsumerGroups {
   }
 
   /**
-   * Returns the group's consumer, which the first member registers and gives its start position. A later member changes
-   * the settings that it names.
+   * Returns the id of the group's consumer. The first member registers it and sets its start position. A later member
+   * changes the settings that it specifies.
    * @param by the author of a change, for the audit trail
    * @throws BrokerError TOPIC_NOT_FOUND, GROUP_MISMATCH, INVALID_REQUEST, UNSUPPORTED_VERSION
    */
@@ -111,7 +111,7 @@ export class ConsumerGroups {
     return [...this.#metadata.state.groupConsumers()]
   }
 
-  /** One group in each topic that it reads. @throws BrokerError GROUP_NOT_FOUND */
+  /** Returns a group's position in each topic that it consumes. @throws BrokerError GROUP_NOT_FOUND */
   async positions(groupName: string): Promise<readonly GroupPosition[]> {
     const consumers = await this.#consumersOf(groupName)
     return Promise.all(
@@ -142,14 +142,16 @@ export class ConsumerGroups {
     )
   }
 
-  /** Names the consumer last, so that a member finds it only once it is at its start position. */
+  /**
+   * Creates a group's consumer. It gets its name last, so that members find it only once it is at its start position.
+   */
   async #found(registration: GroupRegistration): Promise<ConsumerInfo> {
     const { topic, groupName } = registration
     const { featureLevel } = this.#metadata.state.settings
     if (featureLevel < CONSUMER_GROUPS_LEVEL)
       throw new BrokerError(
         'UNSUPPORTED_VERSION',
-        `groups take feature level ${CONSUMER_GROUPS_LEVEL}, the cluster is at ${featureLevel}: raise it when every broker can`,
+        `consumer groups require feature level ${CONSUMER_GROUPS_LEVEL}, but the cluster is at ${featureLevel}: raise the level once every broker supports it`,
         { outcome: 'no' },
       )
     const id = await this.#offsets.register(registration)

@@ -7,8 +7,8 @@ import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
 import { type ConsumerDirectory, type ConsumerIdentity, topicNotFound } from './consumer-directory.js'
 
 /**
- * By then the other read managers know, as a rule, what this one knows. Until they do, they give messages to a consumer that
- * was paused. Milliseconds.
+ * How long a pause request waits for the other read managers to learn of it, in milliseconds. Until they do, they keep
+ * delivering messages to the paused consumer. The wait is usually enough, but it is no guarantee.
  */
 const OTHERS_HEAR_MS = 50
 
@@ -17,19 +17,19 @@ const LEASE_COUNT_FIELDS = ['undelivered', 'leased', 'backing_off', 'blocked', '
 /** The unfinished messages of a consumer with `ack: each`, by state, in the field names of the API. */
 type LeaseCountFields = Readonly<Partial<Record<(typeof LEASE_COUNT_FIELDS)[number], number>>>
 
-/** Where a consumer is in one partition. */
+/** A consumer's position in one partition. */
 export interface PartitionPosition extends LeaseCountFields {
   /** Name of the partition. */
   readonly partition: string
-  /** Next message to deliver. */
+  /** The offset of the next message to deliver. */
   readonly cursor: number
-  /** One past the newest message. */
+  /** The offset after the newest message. */
   readonly end: number
-  /** Messages that the consumer was not given. */
+  /** The number of messages that the consumer has not received. */
   readonly lag: number
 }
 
-/** Sums over all partitions. A count that one of them lacks is left out. */
+/** Sums the counts over all partitions. A count that any partition lacks is omitted. */
 export function totalsOf(
   partitions: readonly PartitionPosition[],
 ): LeaseCountFields & { readonly lag: number } {
@@ -54,7 +54,7 @@ export class ConsumerOffsets {
     readonly partitions: Pick<PartitionClient, 'seek' | 'position' | 'leaseCounts'>
     readonly activity: Pick<ActivityReporter, 'seen'>
     readonly clock: Clock
-    /** For one call. */
+    /** The timeout of one request, in milliseconds. */
     readonly timeoutMs: number
   }) {
     this.#directory = parts.directory
@@ -66,8 +66,8 @@ export class ConsumerOffsets {
   }
 
   /**
-   * Registers a consumer that starts where it asked to in every partition there is. Should moving it
-   * there fail, the caller gets the error and the consumer's id is lost: nobody reads from a wrong place.
+   * Registers a consumer and moves it to its start position in every existing partition. If that seek fails, the client
+   * gets the error and never learns the consumer's id, so it cannot consume from a wrong position.
    * @throws BrokerError TOPIC_NOT_FOUND
    */
   async register(registration: RegisterConsumerRequest): Promise<ConsumerId> {
@@ -87,12 +87,12 @@ export class ConsumerOffsets {
         ...(leases === undefined ? {} : { leases }),
         autoOffsetReset: settings.autoOffsetReset ?? 'earliest',
       },
-      // A second try leaves at worst an id that nobody uses.
+      // At worst, a retry leaves an unused consumer id.
       { timeoutMs: this.#timeoutMs, repeatable: true },
     )
     const consumerId = toConsumerId(result['consumerId'])
-    // The proposal was awaited here, so these are all the partitions from before the registration. Who has
-    // no position is at offset 0, which is not where a partition begins that messages were deleted from.
+    // The local metadata has applied the registration, so it has every partition that existed before it. A consumer
+    // without a stored position is at offset 0, which is not the start of a partition that retention has trimmed.
     if (start.kind !== 'earliest' || this.#metadata.state.topic(topic)?.trimmed === true)
       await Promise.all(
         this.#directory.partitions(topic).map((partition) => this.#seek(partition, consumerId, start)),
@@ -128,7 +128,10 @@ export class ConsumerOffsets {
     if (isPaused) await delay(OTHERS_HEAR_MS)
   }
 
-  /** Moves the cursor behind `offset`, never back; returns where it is then. @throws BrokerError OFFSET_OUT_OF_RANGE */
+  /**
+   * Moves the cursor past `offset`, never backwards, and returns the new cursor. @throws BrokerError
+   * OFFSET_OUT_OF_RANGE
+   */
   async acknowledge(
     call: ConsumerIdentity & { readonly partition: number; readonly offset: number },
   ): Promise<{ readonly partition: string; readonly cursor: number }> {
@@ -136,7 +139,7 @@ export class ConsumerOffsets {
     if (consumer.ack === 'each')
       throw new BrokerError(
         'INVALID_REQUEST',
-        `consumer ${consumer.id} acknowledges each message: name them in ack_ids`,
+        `consumer ${consumer.id} uses per-message acknowledgement: send ack_ids instead of an offset`,
         { field: 'offset' },
       )
     const partition = await this.#directory.partition(consumer.topic, call.partition)
@@ -161,12 +164,15 @@ export class ConsumerOffsets {
     )
   }
 
-  /** Where the consumer is in every partition. Every one must answer: a sum over some would be wrong. */
+  /**
+   * Returns the consumer's position in every partition. It fails unless all respond, because a partial sum would be
+   * wrong.
+   */
   async lag(call: ConsumerIdentity): Promise<readonly PartitionPosition[]> {
     return this.lagOf(await this.#consumer(call))
   }
 
-  /** The same for a consumer that is not heard of by that. */
+  /** Like `lag`, but does not count as activity of the consumer. */
   async lagOf({ id, topic, ack }: ConsumerInfo): Promise<readonly PartitionPosition[]> {
     const partitions = await this.#directory.partitionsOfNow(topic)
     return Promise.all(
@@ -199,7 +205,8 @@ export class ConsumerOffsets {
   }
 
   async #seek(partition: PartitionInfo, consumerId: ConsumerId, target: SeekTarget): Promise<number> {
-    // An id of its own: a cursor movement and a fetch under one id would be taken for each other.
+    // The seek gets its own request id. A broker would mistake a seek and a fetch with the same id for retries of each
+    // other.
     const requestId = randomBytes(16).toString('hex')
     try {
       return await this.#partitions.seek(

@@ -5,7 +5,7 @@ import { type HttpServiceOptions, relayedCalls, strangerLog } from '@sluice/serv
 import { consumeAnswer } from './consume-answer.js'
 import type { ConsumeService } from './consume-service.js'
 
-/** Consume calls that load balancers relay, with the same answers as over HTTP. */
+/** Serves the consume requests that load balancers relay, with the same responses as over HTTP. */
 export function relayedConsume(
   parts: Pick<RelayServerOptions, 'nodeId' | 'credentials'> & {
     readonly consumeService: ConsumeService

@@ -5,8 +5,8 @@ import type { Caller } from './consume/caller.js'
 import type { StreamClient } from './stream/stream-client.js'
 
 /**
- * What the load balancer says of the call. The request id is the one under which brokers know it; a call that came
- * without one gets a new id.
+ * Reads the request id and retry information that the load balancer adds to a request. Brokers identify the request by
+ * that id. A request without one gets a new id.
  */
 export function callFactsOf({
   headers,
@@ -15,7 +15,7 @@ export function callFactsOf({
   return { requestId, isRetry, tryNumber }
 }
 
-/** The fields of a GET: its JSON body, else its query. */
+/** Returns the fields of a GET request: its JSON body, or else its query. */
 export function inputOf(request: FastifyRequest): unknown {
   return request.body ?? request.query
 }
@@ -23,17 +23,17 @@ export function inputOf(request: FastifyRequest): unknown {
 const EVENT_STREAM = {
   'content-type': 'text/event-stream; charset=utf-8',
   'cache-control': 'no-cache, no-transform',
-  // Some proxies gather what they pass on unless they are told not to.
+  // Some proxies buffer responses unless they are told not to.
   'x-accel-buffering': 'no',
   connection: 'close',
 }
 
-/** Begins an answer of server-sent events. */
+/** Starts a Server-Sent Events response. */
 export function streamClientOf(reply: FastifyReply): StreamClient {
   const caller = callerOf(reply)
   const headers = reply.getHeaders()
   const { raw } = reply.hijack()
-  // The end of the connection is the end of the stream: chunks would cost three writes each in place of one.
+  // Closing the connection ends the stream. Chunked encoding would cost three writes per chunk instead of one.
   raw.removeHeader('transfer-encoding')
   for (const [name, value] of Object.entries(headers)) if (value !== undefined) raw.setHeader(name, value)
   raw.writeHead(200, EVENT_STREAM)
@@ -59,12 +59,12 @@ export function streamClientOf(reply: FastifyReply): StreamClient {
   }
 }
 
-/** The HTTP client, which may disconnect before it is answered. */
+/** Wraps the HTTP client, which may disconnect before it receives its response. */
 export function callerOf(reply: FastifyReply): Caller {
   const { raw } = reply
   return {
     get gone() {
-      // The caller's end of the connection closes first.
+      // The client's side of the connection closes first.
       return raw.destroyed || raw.socket?.destroyed === true || raw.socket?.readableEnded === true
     },
     onGone: (listener) => raw.once('close', listener),

@@ -52,6 +52,6 @@ test('a cluster of an earlier version goes on with a warning; another one is a r
   )
   await new Promise((resolve) => setImmediate(resolve))
   expect(lines).toHaveLength(1)
-  expect(lines[0]).toContain('there is a problem. This cluster was made by an earlier version')
+  expect(lines[0]).toContain('there is a problem. This cluster was created by an earlier version')
   expect(settled).toEqual([])
 })

@@ -8,19 +8,21 @@ export const WRITE_MANAGER: ManagerKind = {
 }
 
 export interface WriteManagerConfig extends ManagerConfig {
-  /** Of one message with key and headers, bytes. */
+  /** The maximum size of one message with its key and headers, in bytes. */
   readonly messageBytesMax: number
-  /** Of one request, bytes: many messages, or one in base64. */
+  /**
+   * The maximum size of a request body, in bytes. It has to fit a batch of messages, or the largest message in base64.
+   */
   readonly bodyBytesMax: number
   /** A topic gets another partition when it holds this many messages per partition. */
   readonly partitionMessagesMax: number
   readonly topicPartitionsMax: number
-  /** From a produce call to its answer, milliseconds. Longer rides out slower elections. */
+  /** The timeout of a produce request, in milliseconds. A longer timeout outlasts slower leader elections. */
   readonly produceTimeoutMs: number
-  /** Of the records in one batch, bytes. */
+  /** The maximum size of the records in one batch, in bytes. */
   readonly batchBytesMax: number
   readonly batchRecordsMax: number
-  /** What may wait for one partition, and in this process, bytes; more is refused with OVERLOADED. */
+  /** The maximum bytes queued for one partition, and for the whole process. More is rejected with OVERLOADED. */
   readonly partitionQueueBytesMax: number
   readonly queueBytesMax: number
 }
@@ -36,7 +38,7 @@ export function readWriteManagerConfig(env: NodeJS.ProcessEnv): WriteManagerConf
     bodyBytesMax: reader.integer('SLUICE_BODY_BYTES_MAX', {
       min: 1024,
       max: 64 * MIB,
-      // A byte takes up to six in JSON (\u0000).
+      // One byte takes up to six bytes in JSON (\u0000).
       fallback: Math.max(16 * MIB, messageBytesMax * 6 + 64 * 1024),
     }),
     partitionMessagesMax: reader.integer('SLUICE_PARTITION_MESSAGES_MAX', {

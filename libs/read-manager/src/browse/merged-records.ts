@@ -1,6 +1,6 @@
 import type { StoredRecord } from '@sluice/domain'
 
-/** Messages of one partition, in its order. */
+/** The messages of one partition, in offset order. */
 export interface PartitionRecords {
   readonly partition: string
   readonly records: readonly StoredRecord[]
@@ -9,14 +9,13 @@ export interface PartitionRecords {
 interface Placed {
   readonly partition: string
   readonly record: StoredRecord
-  /** What counts when it is compared with messages of other partitions. */
+  /** The time by which the message is sorted among the messages of other partitions. */
   readonly time: number
 }
 
 /**
- * The messages of several partitions in the order of their times, of which each partition keeps its own order: a message
- * counts as no earlier than the ones before it.
- * @param keep with more than `max` messages, which ones are kept
+ * Merges the messages of several partitions by timestamp, while keeping the offset order within each partition.
+ * @param keep which messages to keep if there are more than `max`
  */
 export function mergeRecords(
   parts: readonly PartitionRecords[],
@@ -27,18 +26,18 @@ export function mergeRecords(
     const times = keep === 'first' ? risingTimes(records) : timesBeforeLater(records)
     return records.map((record, i) => ({ partition, record, time: times[i]! }))
   })
-  // A stable sort: messages of a partition with the same time stay in order.
+  // The sort is stable, so messages of one partition with the same time stay in offset order.
   placed.sort((a, b) => a.time - b.time)
   return keep === 'first' ? placed.slice(0, max) : placed.slice(-max)
 }
 
-/** Each as late as the latest before it: the first ones of the merged list are the first ones of each partition. */
+/** Returns the running maximum of the timestamps, so that a prefix of the merged list is a prefix of each partition. */
 function risingTimes(records: readonly StoredRecord[]): readonly number[] {
   let latest = -Infinity
   return records.map(({ timestamp }) => (latest = Math.max(latest, timestamp)))
 }
 
-/** Each as early as the earliest behind it: the last ones of the merged list are the last ones of each partition. */
+/** Returns the running minimum from the end, so that a suffix of the merged list is a suffix of each partition. */
 function timesBeforeLater(records: readonly StoredRecord[]): readonly number[] {
   let earliest = Infinity
   return records

@@ -12,11 +12,11 @@ interface BrowserParts {
   readonly directory: ConsumerDirectory
   readonly partitions: Pick<PartitionClient, 'read' | 'offsets' | 'timeOffset' | 'likelyLeader'>
   readonly clock: Clock
-  /** For one call to a partition, milliseconds. */
+  /** The timeout of one request to a partition, in milliseconds. */
   readonly timeoutMs: number
 }
 
-/** How far a partition was looked through: [from, to). */
+/** The range [from, to) of a partition that was scanned. */
 interface LookedAt {
   readonly partition: string
   readonly start: number
@@ -37,15 +37,15 @@ export interface PartitionPlace {
   readonly end: number | null
 }
 
-/** A search for a key stops after this long, and says how far it came. */
+/** A search for a key stops after this long, and reports the range that it scanned. */
 const SEARCH_MS = 5000
-/** Of all partitions together, about. */
+/** The approximate maximum size of a response, for all partitions together. */
 const ANSWER_BYTES = 8 * 1024 * 1024
-/** Messages in one step of a search. */
+/** The number of messages that one step of a search reads. */
 const SEARCHED_AT_ONCE = 1000
 const SEARCHED_BYTES_AT_ONCE = 1024 * 1024
 
-/** Shows people what a topic holds. It moves no consumer, and no consumer needs it. */
+/** Reads a topic's messages for inspection, without a consumer and without moving any cursor. */
 export class TopicBrowser {
   readonly #parts: BrowserParts
 
@@ -59,8 +59,8 @@ export class TopicBrowser {
   }
 
   /**
-   * @returns messages as JSON objects with commas between them
-   * @throws BrokerError TOPIC_NOT_FOUND, PARTITION_NOT_FOUND, OFFSET_OUT_OF_RANGE behind the end
+   * @returns the messages as comma-separated JSON objects, and the scanned range of each partition
+   * @throws BrokerError TOPIC_NOT_FOUND, PARTITION_NOT_FOUND; OFFSET_OUT_OF_RANGE for an offset past the end
    */
   async browse(
     request: BrowseRequest,
@@ -101,7 +101,8 @@ export class TopicBrowser {
       const { logStart: start, end } = await partitions.offsets(groupId, 0, this.#parts)
       return { ...place, leader: partitions.likelyLeader(groupId) ?? null, start, end }
     } catch (error) {
-      // People look at a topic most when something is wrong with it.
+      // An unavailable partition is still listed, because operators inspect a topic most when something is wrong with
+      // it.
       if (error instanceof BrokerError) return place
       throw error
     }
@@ -116,9 +117,13 @@ export class TopicBrowser {
     const { logStart: start, end } = await this.#parts.partitions.offsets(groupId, 0, this.#parts)
     const at = Math.max(await this.#positionOf(groupId, place, end), start)
     if (at > end)
-      throw new BrokerError('OFFSET_OUT_OF_RANGE', `${name} ends at offset ${end}, before ${at}`, {
-        field: place.kind === 'before' ? 'before' : 'offset',
-      })
+      throw new BrokerError(
+        'OFFSET_OUT_OF_RANGE',
+        `offset ${at} is out of range: ${name} ends at offset ${end}`,
+        {
+          field: place.kind === 'before' ? 'before' : 'offset',
+        },
+      )
     const isForward = place.kind === 'offset' || place.kind === 'time'
     const wanted = (record: StoredRecord): boolean =>
       key === undefined || (record.key !== null && Buffer.compare(record.key, key) === 0)
@@ -147,8 +152,8 @@ export class TopicBrowser {
   }
 
   /**
-   * Some messages of [first, last): from its beginning, or, for who goes backwards, all of the newest part that is small
-   * enough for one answer.
+   * Reads part of the range [first, last). Going forwards it reads a prefix. Going backwards it halves the range until
+   * the suffix fits into one response.
    */
   async #read(
     groupId: PartitionInfo['groupId'],
@@ -180,7 +185,10 @@ export class TopicBrowser {
   }
 }
 
-/** What another call goes on from: messages that were found and had no room in the answer come again. */
+/**
+ * Returns the range from which the next page continues. It excludes messages that were found but did not fit the
+ * response.
+ */
 function lookedAt(
   { partition, start, from, to, end, records }: Found,
   shownCount: number,

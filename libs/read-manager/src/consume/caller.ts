@@ -1,16 +1,16 @@
 import { arrivalsSeen, type Clock } from '@sluice/foundation'
 
-/** The client, or load balancer, that waits for the answer of a consume call. It may disconnect meanwhile. */
+/** The client or load balancer that waits for the response to a consume request. It may disconnect at any time. */
 export interface Caller {
   readonly gone: boolean
-  /** Calls `listener` once when the caller goes away. */
+  /** Calls `listener` once when the caller disconnects. */
   onGone(listener: () => void): void
 }
 
-/** After a longer gap this process may have been paused: it first reads which callers have left meanwhile. */
+/** After a longer gap this process may have been paused, so it first processes pending disconnects. */
 const HELD_UP_MS = 500
 
-/** Notices that a caller has left also when this process was paused and has not read of it yet. */
+/** Detects that a caller has disconnected, even if this process was paused and has not processed the disconnect yet. */
 export class CallerWatch {
   readonly #caller: Caller
   readonly #clock: Clock
@@ -21,12 +21,12 @@ export class CallerWatch {
     this.#clock = clock
   }
 
-  /** As far as this process has read. */
+  /** Whether a disconnect has been processed. It may be stale; see `isThere`. */
   get gone(): boolean {
     return this.#caller.gone
   }
 
-  /** True when the caller was there a moment ago, not only before this process was paused. */
+  /** Returns whether the caller is still connected, after processing any I/O that arrived during a pause. */
   async isThere(): Promise<boolean> {
     const now = this.#clock.monotonic()
     if (this.#lookedMs === undefined || now - this.#lookedMs > HELD_UP_MS) {

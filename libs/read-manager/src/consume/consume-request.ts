@@ -8,15 +8,18 @@ export interface ConsumeCall extends ConsumerIdentity {
   readonly waitMs: number
   /** The worker holds other messages, so it must not receive a last attempt. */
   readonly hasOthers?: true | undefined
-  /** Later messages overtake a last attempt. */
+  /** A last attempt is held back, and later messages are delivered ahead of it. */
   readonly defersLast?: true | undefined
-  /** Name of the group member, where each partition has one member at a time. */
+  /** The name of the group member, with `order: partition`. */
   readonly member: string | undefined
-  /** 32 hex digits that are the same for all tries of a request. A broker recognises a retry by them. */
+  /** 32 hex digits that are the same for all attempts of a request. A broker uses them to recognise a retry. */
   readonly requestId: string
   /** True when another read manager may have executed this request. */
   readonly isRetry: boolean
-  /** Larger than the numbers of all earlier tries; `undefined` when the caller counts no tries. */
+  /**
+   * The attempt number, larger than those of all earlier attempts. Undefined if the caller does not number its
+   * attempts.
+   */
   readonly tryNumber: number | undefined
   readonly caller: Caller
 }

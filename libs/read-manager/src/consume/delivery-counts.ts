@@ -1,13 +1,13 @@
 import type { Settlement } from '@sluice/contracts'
 import type { Metrics } from '@sluice/service'
 
-/** What became of the messages that this process gave to readers, in plain numbers. */
+/** The counters of this process for delivered, settled and dead-lettered messages. */
 export class DeliveryCounts {
-  /** What is delivered again counts again. */
+  /** Redeliveries are included. */
   deliveredMessages = 0
-  /** As JSON. */
+  /** The size of the delivered messages as JSON. */
   deliveredBytes = 0
-  /** By what their readers said. */
+  /** Leased messages by kind of settlement. */
   readonly settled: Record<Settlement['kind'], number> = {
     acknowledge: 0,
     return: 0,
@@ -16,11 +16,11 @@ export class DeliveryCounts {
     reject: 0,
     park: 0,
   }
-  /** Messages that were delivered after later ones, in timestamp order. */
+  /** Messages that a timestamp-ordered consumer received after messages with later timestamps. */
   lateMessages = 0
   /** Messages that were moved to a dead-letter topic. */
   deadLetters = 0
-  /** Tries to move one that failed, and are repeated. */
+  /** Failed attempts to move a message to a dead-letter topic. They are retried. */
   deadLetterFailures = 0
 
   delivered(messages: number, bytes: number): void {
@@ -31,12 +31,12 @@ export class DeliveryCounts {
   describe(metrics: Metrics): void {
     metrics.counter(
       'sluice_delivered_messages_total',
-      'Messages that readers were given; what is delivered again counts again',
+      'Messages delivered to consumers, including redeliveries',
       () => this.deliveredMessages,
     )
     metrics.counter(
       'sluice_delivered_bytes_total',
-      'Messages that readers were given, as JSON',
+      'Size of the messages delivered to consumers, as JSON',
       () => this.deliveredBytes,
     )
     metrics.counter(
@@ -46,17 +46,17 @@ export class DeliveryCounts {
     )
     metrics.counter(
       'sluice_late_messages_total',
-      'Messages delivered behind later ones, to consumers that want the order of time',
+      'Messages delivered to timestamp-ordered consumers after messages with later timestamps',
       () => this.lateMessages,
     )
     metrics.counter(
       'sluice_dead_letters_total',
-      'Messages that kept failing and were moved to a dead-letter topic',
+      'Messages moved to a dead-letter topic',
       () => this.deadLetters,
     )
     metrics.counter(
       'sluice_dead_letter_failures_total',
-      'Tries to move such a message that failed, and are repeated',
+      'Failed attempts to move a message to a dead-letter topic; they are retried',
       () => this.deadLetterFailures,
     )
   }

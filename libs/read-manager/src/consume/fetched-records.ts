@@ -8,14 +8,14 @@ import {
   toOffset,
 } from '@sluice/domain'
 
-/** Messages in a row: [from, to). */
+/** A range of offsets: [from, to). */
 interface MessageRange {
   readonly from: number
   readonly to: number
 }
 
 /**
- * The records of a fetch, in order: all of [from, to) that were not compacted away.
+ * Decodes the records of a fetch response, in order: all of [from, to) that compaction has not removed.
  * @throws BrokerError CORRUPT_BATCH when a batch does not match its checksum or a record is missing
  */
 export function recordsOf(answer: FetchAnswer): readonly StoredRecord[] {
@@ -23,8 +23,8 @@ export function recordsOf(answer: FetchAnswer): readonly StoredRecord[] {
 }
 
 /**
- * The same for each range.
- * @param ranges in order, as the batches are
+ * Decodes the records of each range from a list of batches.
+ * @param ranges in offset order, like the batches
  * @throws BrokerError CORRUPT_BATCH when a batch does not match its checksum or a record is missing
  */
 export function recordsIn(
@@ -44,7 +44,7 @@ function checkedRecords(
   ranges: readonly MessageRange[],
 ): readonly (readonly StoredRecord[])[] {
   const found = ranges.map((): StoredRecord[] => [])
-  /** The first range that lacks records, and the next one of it. */
+  /** The index of the first incomplete range, and the next offset that it needs. */
   let at = 0
   let next = ranges[0]?.from ?? 0
   const skipFull = (): void => {
@@ -70,11 +70,11 @@ function checkedRecords(
   return found
 }
 
-/** What a message takes of an answer's size, about. */
+/** Returns the approximate size of a message in a response. */
 export function sizeOfRecord(record: StoredRecord): number {
   return (record.value?.length ?? 0) + (record.key?.length ?? 0) + 100
 }
 
 function gap(offset: number): BrokerError {
-  return new BrokerError('CORRUPT_BATCH', `a broker's answer lacks the message at offset ${offset}`)
+  return new BrokerError('CORRUPT_BATCH', `a broker's response lacks the message at offset ${offset}`)
 }

@@ -3,7 +3,7 @@ import { TurnoverList } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
 import type { CallerWatch } from './caller.js'
 
-/** Calls `wake` when another pass may find messages. @returns the functions that end the watching */
+/** Calls `wake` when another pass may find messages. Returns the functions that stop watching. */
 export type Watch = (wake: () => void) => readonly (() => void)[]
 
 /** Lets consume requests and streams of every mode wait for messages. */
@@ -29,8 +29,8 @@ export class LongPoll {
 
   /**
    * Resolves when there may be messages, when the consumer or the number of partitions has changed, when the caller has
-   * left, or after the timeout.
-   * @param consumer as it was during the last pass
+   * disconnected, or after the timeout.
+   * @param consumer the consumer's metadata during the last pass
    */
   wait(
     { id, topic, isPaused }: ConsumerInfo,
@@ -62,7 +62,7 @@ export class LongPoll {
       stops.push(() => stopListening())
       wakeIfChanged()
       if (isPaused !== true) stops.push(...watch(wake))
-      // It was woken before everything was set up.
+      // `wake` may have run before all watches were registered.
       if (wait.isOver) for (const stop of stops) stop()
     })
   }

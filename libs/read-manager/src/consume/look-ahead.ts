@@ -1,24 +1,26 @@
 import type { PartitionInfo } from '@sluice/metadata'
 
-/** Asks a partition's leader without taking anything. True: it has nothing for the consumer, and still leads. */
+/**
+ * Returns true if a partition's leader has no messages for the consumer and is still the leader. It consumes nothing.
+ */
 type AskEmpty = (partition: PartitionInfo, timeoutMs: number) => Promise<boolean>
 
-/** With fewer partitions left it is as quick to ask each of them for messages. */
+/** With fewer partitions left, fetching from each of them is just as fast. */
 const PARTITIONS_MIN = 3
-/** Partitions of the first look. Each further look takes this many times as many. */
+/** The number of partitions in the first look-ahead, and the factor by which each further one grows. */
 const GROWTH = 4
 const PARTITIONS_MAX = 64
-/** A partition that takes longer is asked for messages like one that has some. Milliseconds. */
+/** A partition that takes longer to respond is treated as non-empty. In milliseconds. */
 const TIMEOUT_MS = 500
 
 /**
- * Finds the empty partitions of one pass, many at a time. A pass takes messages from one partition after the other, so that
- * it takes no more than its answer holds; without this, each empty partition would cost it a round trip to a majority.
+ * Finds the empty partitions of one pass concurrently. A pass fetches from one partition at a time, so that it takes no
+ * more messages than its response can hold. Without look-ahead, each empty partition would add a quorum round trip.
  */
 export class LookAhead {
   readonly #askEmpty: AskEmpty
   readonly #timeoutMs: number
-  /** By group; made with the first look, since most passes need none. */
+  /** The results by Raft group. Created on first use, because most passes need no look-ahead. */
   #answers: Map<number, Promise<boolean>> | undefined
   #count = GROWTH
 
@@ -27,12 +29,14 @@ export class LookAhead {
     this.#timeoutMs = Math.min(TIMEOUT_MS, partitionTimeoutMs)
   }
 
-  /** Resolves with true when the partition is empty; `undefined` when it was not looked at. Never rejects. */
+  /**
+   * Resolves to true if the partition is empty, and never rejects. Returns undefined if the partition was not checked.
+   */
   isEmpty({ groupId }: PartitionInfo): Promise<boolean> | undefined {
     return this.#answers?.get(groupId)
   }
 
-  /** The partition at this place was empty, so those behind it may well be: looks at the next ones. */
+  /** Checks the partitions after index `place`. That partition was empty, so the following ones probably are too. */
   lookBehind(partitions: readonly PartitionInfo[], place: number): void {
     const next = place + 1
     if (partitions.length - next < PARTITIONS_MIN || this.isEmpty(partitions[next]!) !== undefined) return

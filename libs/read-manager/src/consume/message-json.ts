@@ -5,19 +5,19 @@ import { clockOffsetOf, dedupKeyOf, OWN_HEADER_PREFIX, type StoredRecord } from 
 const QUOTE = 0x22
 const COMMA = 0x2c
 const CLOSE = 0x7d
-/** What JSON writes in place of each byte that a string cannot hold as it is. */
+/** The JSON escape sequence for each byte that needs one. */
 const ESCAPES: readonly (Uint8Array | undefined)[] = Array.from({ length: 256 }, (_, byte) =>
   byte < 0x20 || byte === QUOTE || byte === 0x5c
     ? Buffer.from(JSON.stringify(String.fromCharCode(byte)).slice(1, -1), 'latin1')
     : undefined,
 )
-/** 1 for the bytes that have one. */
+/** 1 for each byte that needs an escape sequence. */
 const IS_ESCAPED = Uint8Array.from(ESCAPES, (escape) => (escape === undefined ? 0 : 1))
 const ESCAPE_BYTES_MAX = 6
 const FIRST_BYTES = 1024
-/** Room ahead of the first message, for what an answer begins with. */
+/** The space reserved before the first message, for the start of the response. */
 const HEAD_BYTES = 64
-/** Room that is expected behind the last one. */
+/** The space expected after the last message, for the end of the response. */
 const TAIL_BYTES = 256
 const ZERO = 0x30
 const INT32_MAX = 0x7fff_ffff
@@ -28,20 +28,20 @@ const KEY_HEAD = Buffer.from(',"key":"')
 const NOTHING: Uint8Array = new Uint8Array(0)
 
 /**
- * Writes messages as a consumer gets them, as JSON, straight from the bytes of their record batches: text is copied
- * and never decoded. Bytes that are no UTF-8 text travel as base64.
+ * Serialises messages to JSON for a consumer, directly from the bytes of their record batches. UTF-8 is copied without
+ * being decoded, and other bytes are encoded as base64.
  */
 export class MessageJson {
   #bytes = Buffer.allocUnsafe(FIRST_BYTES)
   #words: DataView | undefined
   #length = HEAD_BYTES
-  /** Where each message ends. */
+  /** The end position of each message in the buffer. */
   readonly #ends: number[] = []
   #partition = ''
-  /** How each message of that partition begins. */
+  /** The cached JSON prefix of the messages of `#partition`. */
   #head = NOTHING
   #timestamp = Number.NaN
-  /** The field with that timestamp, which the messages of one produce call have in common. */
+  /** The cached JSON field for `#timestamp`, which the messages of one produce request share. */
   #timestampField = NOTHING
 
   get count(): number {
@@ -52,39 +52,39 @@ export class MessageJson {
     return this.#length - HEAD_BYTES
   }
 
-  /** The messages as JSON objects, with commas between them. A view that is good until the next `add`. */
+  /** The messages as comma-separated JSON objects. The view is valid until the next `add`. */
   get bytes(): Buffer {
     return this.#bytes.subarray(HEAD_BYTES, this.#length)
   }
 
-  /** Each message by itself. Views that are good until the next `add`. */
+  /** The JSON of each message. The views are valid until the next `add`. */
   get each(): readonly Buffer[] {
-    // There is a comma between two.
+    // Skips the comma between two messages.
     return this.#ends.map((end, i) =>
       this.#bytes.subarray(i === 0 ? HEAD_BYTES : this.#ends[i - 1]! + 1, end),
     )
   }
 
-  /** The messages between two texts, without a copy of them. Nothing else may be asked afterwards. */
+  /** Wraps the messages in a prefix and a suffix without copying them. The object must not be used afterwards. */
   finishList(head: string, tail: string): Buffer {
     return this.#enclose(head, HEAD_BYTES, tail)
   }
 
-  /** The same for the fields of the only message, without their braces. */
+  /** Like `finishList`, but wraps the fields of a single message, without its braces. */
   finishFields(head: string, tail: string): Buffer {
     invariant(this.count === 1, 'there is one message')
     this.#length--
     return this.#enclose(head, HEAD_BYTES + 1, tail)
   }
 
-  /** Makes room for records of so many bytes at once. */
+  /** Reserves space for records of this total size. */
   expect(sizeBytes: number): void {
     this.#reserve(sizeBytes + TAIL_BYTES)
   }
 
   /**
-   * @param partition its name, such as `orders.1`
-   * @param more further fields as JSON text, each with a comma before it
+   * @param partition the partition's name, such as `orders.1`
+   * @param more additional JSON fields, each preceded by a comma
    */
   add(partition: string, record: StoredRecord, more = ''): void {
     const { key, value, headers } = record
@@ -112,7 +112,7 @@ export class MessageJson {
 
   #enclose(head: string, from: number, tail: string): Buffer {
     const start = from - Buffer.byteLength(head)
-    invariant(start >= 0, 'the head of an answer fits ahead of its messages')
+    invariant(start >= 0, 'the start of a response fits before its messages')
     this.#text(tail)
     this.#bytes.write(head, start)
     return this.#bytes.subarray(start, this.#length)
@@ -146,7 +146,10 @@ export class MessageJson {
     this.#byte(QUOTE)
   }
 
-  /** Writes UTF-8 text from a byte on, as the inside of a JSON string. There is room for it without its escapes. */
+  /**
+   * Writes UTF-8 bytes from index `from` as the content of a JSON string. Space for the unescaped bytes is already
+   * reserved.
+   */
   #escape(value: Uint8Array, from: number): void {
     let bytes = this.#bytes
     let end = this.#length
@@ -170,7 +173,7 @@ export class MessageJson {
     this.#length += bytes.length
   }
 
-  /** Writes the digits of a number without making a string of them. */
+  /** Writes the digits of a number without allocating a string. */
   #natural(value: number): void {
     if (value > INT32_MAX) {
       this.#text(String(value))
@@ -204,11 +207,11 @@ export class MessageJson {
   }
 }
 
-/** The first byte of [from, to) that is not ASCII or needs an escape; `to` when there is none. */
+/** Returns the index of the first byte in [from, to) that is not ASCII or needs an escape, or `to` if there is none. */
 function plainUntil(view: DataView, from: number, to: number): number {
   let at = from
   for (; at + 4 <= to; at += 4) {
-    // Four bytes at once: a byte that is less than what is subtracted from it gets its highest bit set.
+    // Tests four bytes at once: subtracting a larger value from a byte sets its highest bit.
     const word = view.getInt32(at, true)
     const control = word - 0x2020_2020
     const quote = (word ^ 0x2222_2222) - 0x0101_0101

@@ -4,7 +4,10 @@ import { toGroupId } from '@sluice/domain'
 import { delay, TurnoverList } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
 
-/** Asks a partition's leader for a number that only grows. The leader responds once it is above `mark`, or after `waitMs`. */
+/**
+ * Long-polls a partition's leader for a number that only grows. It returns once the number exceeds `mark`, or after
+ * `waitMs`.
+ */
 type Poll = (
   mark: number,
   options: { readonly waitMs: number; readonly signal: AbortSignal },
@@ -26,8 +29,8 @@ const POLL_MS = 5000
 const RETRY_MS = 200
 
 /**
- * Wakes requests that wait for messages of a partition. All that wait for the same thing share one request to the broker.
- * Each method returns a function that ends the wait.
+ * Wakes requests that wait for messages in a partition. Requests that wait for the same condition share one long poll
+ * to the broker. Each method returns a function that ends the wait.
  */
 export class PartitionWatch {
   readonly #partitions: Pick<PartitionClient, 'awaitEnd' | 'awaitLease'>
@@ -37,7 +40,7 @@ export class PartitionWatch {
 
   constructor(partitions: Pick<PartitionClient, 'awaitEnd' | 'awaitLease'>) {
     this.#partitions = partitions
-    // Every request in flight listens to it.
+    // Every request in flight listens to this signal.
     setMaxListeners(0, this.#closing.signal)
   }
 
@@ -91,7 +94,7 @@ export class PartitionWatch {
           waiter.wake()
         }
       } catch {
-        // The pass that follows the wait reports what is wrong with this partition.
+        // The pass that follows the wait reports this partition's error.
         await delay(RETRY_MS, signal).catch(() => undefined)
       }
     }

@@ -10,14 +10,14 @@ import { MessageJson } from './message-json.js'
 import type { ServedPartitions } from './served-partitions.js'
 import type { SuspectPartitions } from './suspect-partitions.js'
 
-/** What all passes of a process share. */
+/** The components that all passes of a process share. */
 export interface PassParts {
   readonly directory: Pick<ConsumerDirectory, 'partitions' | 'partitionsOfNow'>
   readonly served: ServedPartitions
   readonly suspects: SuspectPartitions
   readonly clock: Clock
   readonly limits: {
-    /** For all partitions together, in milliseconds. */
+    /** The timeout for all partitions together, in milliseconds. */
     readonly timeoutMs: number
     /** How long one partition may keep the others waiting, in milliseconds. */
     readonly partitionTimeoutMs: number
@@ -26,13 +26,13 @@ export interface PassParts {
   }
 }
 
-/** What a consume mode asks of a partition whose turn it is. */
+/** The operations through which a consume mode reads from a partition. */
 export interface PartitionSource {
   /** Adds the partition's next messages to the pass. @returns true when the broker stopped early, and may have more */
   take(partition: PartitionInfo, timeoutMs: number): Promise<boolean>
-  /** Asks without taking anything. */
+  /** Checks whether the partition is empty, without consuming anything. */
   isEmpty(partition: PartitionInfo, timeoutMs: number): Promise<boolean>
-  /** A partition is not asked while messages are being requeued in it, because those come first. */
+  /** A partition is not read while messages are being requeued in it, because those messages come first. */
   readonly requeues?: {
     isPending(partition: PartitionInfo): boolean
     /** Resolves when the requeues that are pending now have ended, or after the timeout. */
@@ -44,8 +44,8 @@ export interface PartitionSource {
 export const RETRY_MS_MIN = 500
 
 /**
- * One pass over a topic's partitions, for any consume mode. It owns the response, the deadline and what is known about failed
- * partitions. It ends with messages, with the knowledge that every partition is empty, or with a failure.
+ * One pass over a topic's partitions, for any consume mode. It owns the response, the deadline and the set of failed
+ * partitions. It ends with messages, with proof that every partition is empty, or with a failure.
  */
 export class Pass {
   readonly request: PassRequest
@@ -54,7 +54,7 @@ export class Pass {
   readonly skipped = new Map<string, number>()
   /** Raft groups that may have delivered messages in responses that were lost. */
   readonly inDoubt = new Set<number>()
-  /** Raft groups that did not say what an earlier try of the request received. */
+  /** Raft groups that did not report which messages an earlier attempt of the request received. */
   readonly notLookedUp = new Set<number>()
   readonly #parts: PassParts
   readonly #deadline: number
@@ -72,12 +72,15 @@ export class Pass {
     this.#bytesLeft = parts.limits.answerBytesMax
   }
 
-  /** Why the pass cannot say that the topic is empty; `undefined` when every partition that it asked has responded. */
+  /**
+   * The error that keeps the pass from reporting the topic as empty. Undefined if every queried partition has
+   * responded.
+   */
   get failure(): Error | undefined {
     return this.#fatal ?? this.#unfinished.values().next().value?.error
   }
 
-  /** How many more messages the response takes. */
+  /** How many more messages fit into the response. */
   get room(): number {
     return this.request.messagesMax - this.messages.count
   }
@@ -90,12 +93,12 @@ export class Pass {
     return this.#deadline - this.#parts.clock.monotonic()
   }
 
-  /** True when no further partition is to be asked. */
+  /** True when no further partition should be queried. */
   get isOver(): boolean {
     return this.#isStopped || this.request.caller.gone || this.timeLeftMs <= 0
   }
 
-  /** The fields that every request for messages has. */
+  /** The fields that every fetch or lease request to a partition has. */
   get identity(): { consumerId: number; requestId: string; holder: number; skipDeleted: boolean } {
     const { consumer, requestId, tryNumber } = this.request
     return {
@@ -106,12 +109,15 @@ export class Pass {
     }
   }
 
-  /** Options for such a request: it is not retried once the caller has left. */
+  /** Returns the options for a fetch or lease request, which is not retried once the caller has disconnected. */
   within(timeoutMs: number): { readonly timeoutMs: number; readonly isWanted: () => Promise<boolean> } {
     return { timeoutMs: Math.max(timeoutMs, 1), isWanted: () => this.request.caller.isThere() }
   }
 
-  /** Names the deliveries of some partitions, by default those in the response, so that any read manager can requeue them. */
+  /**
+   * Identifies the deliveries from some partitions, by default those in the response, so that any read manager can
+   * requeue them.
+   */
   receipt(groupIds: ReadonlySet<number> = this.#delivered): DeliveryReceipt | undefined {
     const { consumer, requestId, tryNumber } = this.request
     if (groupIds.size === 0) return undefined
@@ -130,13 +136,18 @@ export class Pass {
     this.#parts.served.served(this.request.consumer.id, number)
   }
 
-  /** Asks no further partition. @param fatal takes precedence over other failures */
+  /**
+   * Ends the pass without querying further partitions. @param fatal an error that takes precedence over other failures
+   */
   stop(fatal?: Error): void {
     this.#isStopped = true
     this.#fatal = fatal
   }
 
-  /** Asks all partitions at once about an earlier try of the request. @returns the responses, in the order of the partitions */
+  /**
+   * Queries all partitions concurrently about an earlier attempt of the request. Returns the responses in partition
+   * order.
+   */
   async lookUp<T>(
     ask: (partition: PartitionInfo) => Promise<T>,
   ): Promise<readonly (readonly [PartitionInfo, T])[]> {
@@ -151,7 +162,10 @@ export class Pass {
     })
   }
 
-  /** Visits the topic's partitions, and those that were added a moment ago if the others are empty. A paused consumer has none. */
+  /**
+   * Visits the topic's partitions, and then any newly added ones if the others are empty. It does nothing for a paused
+   * consumer.
+   */
   async visitAll(visit: (partitions: readonly PartitionInfo[]) => Promise<void>): Promise<void> {
     const { directory } = this.#parts
     const { consumer, caller } = this.request
@@ -167,14 +181,18 @@ export class Pass {
     }
   }
 
-  /** Takes messages from one partition after the other until the response is full. If none has any, failed ones are retried. */
+  /**
+   * Takes messages from one partition at a time until the response is full. If none has any, failed partitions are
+   * retried.
+   */
   async takeInTurn(partitions: readonly PartitionInfo[], source: PartitionSource): Promise<void> {
     const { served, suspects } = this.#parts
     let turn = served.order(this.request.consumer.id, partitions, ({ groupId }) => suspects.has(groupId))
     for (;;) {
       await this.#takeOnce(turn, source)
       if (this.messages.count > 0 || this.isOver) return
-      // The empty partitions are asked again too, so that a long scan in one partition does not hold up their new messages.
+      // The empty partitions are queried again too, so that a long scan in one partition does not delay their new
+      // messages.
       turn = turn.filter((one) => !this.#unfinished.has(one) || this.#unfinished.get(one)!.hasMore)
       if (!turn.some((one) => this.#unfinished.has(one))) break
     }
@@ -209,7 +227,8 @@ export class Pass {
 
   async #takeOnce(partitions: readonly PartitionInfo[], source: PartitionSource): Promise<void> {
     const { suspects, limits } = this.#parts
-    // An empty partition proves nothing while it requeues messages, or may hold some for an earlier try.
+    // An empty result proves nothing while the partition is requeuing messages, or may hold some for an earlier
+    // attempt.
     const ahead = new LookAhead(async (partition, timeoutMs) => {
       if (suspects.has(partition.groupId) || this.notLookedUp.has(partition.groupId)) return false
       return source.requeues?.isPending(partition) !== true && source.isEmpty(partition, timeoutMs)
@@ -233,7 +252,7 @@ export class Pass {
     }
   }
 
-  /** The failed partitions share the time that is left. */
+  /** Retries the failed partitions, which share the remaining time. */
   async #retryFailed(source: PartitionSource): Promise<void> {
     const { requeues } = source
     const failed = [...this.#unfinished.keys()]
@@ -269,7 +288,7 @@ export class Pass {
   }
 }
 
-/** True when the partition was removed or the consumer was deregistered. The metadata says which. */
+/** Returns whether the error means that the partition was removed or the consumer was deregistered. */
 export function isGone(error: unknown): boolean {
   return (
     error instanceof BrokerError && (error.code === 'TOPIC_NOT_FOUND' || error.code === 'CONSUMER_NOT_FOUND')
@@ -282,7 +301,9 @@ export function isInDoubt(error: unknown): boolean {
 }
 
 function tooLate({ name }: PartitionInfo): BrokerError {
-  return new BrokerError('TIMEOUT', `No time was left to read ${name}. Retry the request.`, { outcome: 'no' })
+  return new BrokerError('TIMEOUT', `Timed out before ${name} could be read. Retry the request.`, {
+    outcome: 'no',
+  })
 }
 
 function stillRequeuing({ name }: PartitionInfo): BrokerError {

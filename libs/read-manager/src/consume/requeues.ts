@@ -13,22 +13,22 @@ interface Pending {
 const PENDING_MAX = 10_000
 const TRY_MS = 5000
 const RETRY_MS = 200
-/** A partition that is gone for so long is gone for good, or in the hands of an operator. */
+/** A partition that is unavailable for this long is lost permanently, or needs an operator. */
 const GIVE_UP_MS = 10 * 60_000
-/** How long a stop waits for what is pending. */
+/** How long `close` waits for pending requeues. */
 const CLOSE_MS = 2000
 
 /**
- * Requeues messages that partitions delivered to calls whose clients did not get them, so that the next reader gets
- * them, here or at another read manager. It goes on behind the calls until the partitions have taken the messages back;
- * a broker refuses what another try of the same call has by then.
+ * Requeues messages whose responses did not reach their clients, so that the next request receives them through any
+ * read manager. It retries in the background until the partition confirms. A broker ignores the requeue if another
+ * attempt of the same request holds the messages by then.
  */
 export class Requeues {
   readonly #partitions: Pick<PartitionClient, 'release'>
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #closing = new AbortController()
-  /** By consumer. */
+  /** The pending requeues, by consumer id. */
   readonly #pending = new Map<number, Set<Pending>>()
   #count = 0
   #closed = false
@@ -45,7 +45,7 @@ export class Requeues {
 
   add(call: ReleaseCall): void {
     if (this.#count >= PENDING_MAX || this.#closed) {
-      this.#lost(call, 'too many wait to be requeued')
+      this.#lost(call, 'too many requeues are pending')
       return
     }
     const pending: Pending = { call, since: this.#clock.monotonic(), done: Promise.resolve() }
@@ -62,13 +62,13 @@ export class Requeues {
       this.add({ consumerId, groupId, requestId, from: 0, holder: tryNumber, orEarlier: false })
   }
 
-  /** True while messages of this consumer and partition are on their way back: what follows them has to wait. */
+  /** Returns whether this consumer has a pending requeue in this partition. Later messages have to wait for it. */
   isPending(consumerId: number, groupId: number): boolean {
     for (const { call } of this.#pending.get(consumerId) ?? []) if (call.groupId === groupId) return true
     return false
   }
 
-  /** Resolves when nothing of this consumer and partition is pending that was a moment ago; at the latest after `timeoutMs`. */
+  /** Resolves when the requeues now pending for this consumer and partition have ended, or after `timeoutMs`. */
   async returned(consumerId: number, groupId: number, timeoutMs: number): Promise<void> {
     const pending = [...(this.#pending.get(consumerId) ?? [])].filter(({ call }) => call.groupId === groupId)
     await endedWithin(
@@ -77,11 +77,11 @@ export class Requeues {
     )
   }
 
-  /** Resolves when nothing of the consumer is pending that came in the last `ageMs` milliseconds. */
+  /** Waits for the consumer's pending requeues, until the newest of them is `ageMs` milliseconds old. */
   async settled(consumerId: number, ageMs: number): Promise<void> {
     const pending = this.#pending.get(consumerId)
     if (pending === undefined) return
-    // What takes longer holds up its own partition, and not every call of the consumer.
+    // A slower requeue then delays only its own partition, and not every request of the consumer.
     const newestMs = Math.max(...Array.from(pending, ({ since }) => since))
     const leftMs = newestMs + ageMs - this.#clock.monotonic()
     if (leftMs > 0)
@@ -118,7 +118,7 @@ export class Requeues {
         }
         await delay(RETRY_MS, this.#closing.signal).catch(() => undefined)
       }
-      this.#lost(call, 'this process stops')
+      this.#lost(call, 'this process is stopping')
     } finally {
       this.#count--
       const ofConsumer = this.#pending.get(call.consumerId)
@@ -127,7 +127,7 @@ export class Requeues {
     }
   }
 
-  /** A client that repeats the call under its id still gets the messages; nobody else does. */
+  /** Logs a failed requeue. Only a retry with the same request id can still receive the messages. */
   #lost({ consumerId, groupId, requestId }: ReleaseCall, reason: string): void {
     this.#logger.warn({ consumerId, groupId, requestId, reason }, 'messages could not be requeued')
   }

@@ -1,7 +1,7 @@
-/** Consumers remembered; one that is forgotten merely starts its next pass at the first partition. */
+/** The maximum number of consumers to remember. An evicted consumer starts its next pass at the first partition. */
 const CONSUMERS_MAX = 50_000
 
-/** Which partition each consumer was served from last, so that its partitions take turns. */
+/** Remembers the partition that last served each consumer, so that its partitions are read in round-robin order. */
 export class ServedPartitions {
   readonly #numbers = new Map<number, number>()
 
@@ -12,10 +12,10 @@ export class ServedPartitions {
   }
 
   /**
-   * The partitions in the order of the consumer's next pass: from the one behind the last served on,
-   * those that `isLast` names at the end, because they did not answer lately.
+   * Returns the partitions in the order for the consumer's next pass. It starts after the last served partition, and
+   * moves those for which `isLast` is true to the end, because they have failed recently.
    *
-   * @param partitions in order of their numbers
+   * @param partitions sorted by number
    */
   order<T extends { readonly number: number }>(
     consumerId: number,

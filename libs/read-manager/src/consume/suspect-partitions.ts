@@ -1,9 +1,9 @@
 import type { Clock } from '@sluice/foundation'
 
-/** How long a partition that failed is asked after the others. Milliseconds. */
+/** How long a failed partition is queried after all others, in milliseconds. */
 const SUSPECT_MS = 2000
 
-/** Partitions whose leaders did not answer lately. */
+/** The partitions whose leaders have recently failed to respond. */
 export class SuspectPartitions {
   readonly #clock: Clock
   readonly #until = new Map<number, number>()

@@ -7,7 +7,10 @@ import {
   type TopicName,
 } from '@sluice/domain'
 
-/** Headers that describe a dead letter to its consumers. Producers can set them too, so they do not decide its route. */
+/**
+ * Headers that describe a dead letter to its consumers. Producers can set them too, so a redrive does not trust them
+ * alone.
+ */
 export const DEAD_LETTER_HEADERS = {
   topic: 'dead-letter-topic',
   partition: 'dead-letter-partition',
@@ -22,7 +25,7 @@ export const DEAD_LETTER_HEADERS = {
 
 const NAMES: ReadonlySet<string> = new Set([...Object.values(DEAD_LETTER_HEADERS), ORIGIN_HEADER])
 
-/** The headers of the message itself, without those of its batch and those of a dead letter. */
+/** Returns the message's own headers, without those of its batch and those of a dead letter. */
 export function messageHeaders({ headers }: RecordData): readonly RecordHeader[] {
   return headers.filter((header) => !isBatchHeader(header) && !NAMES.has(header.key))
 }
@@ -42,8 +45,9 @@ export interface Origin {
 }
 
 /**
- * Returns `undefined` unless a read manager wrote the dead letter. It replaces every public header that the message had,
- * so those can be trusted then. Version 0.3.0 wrote no origin header, and the batch proves who wrote its dead letters.
+ * Returns the origin of a dead letter, or undefined unless a read manager wrote it. A read manager replaces every
+ * public dead-letter header of the message, so those headers can then be trusted. Version 0.3.0 wrote no origin header;
+ * for its dead letters, the batch proves who wrote them.
  */
 export function originOf({ headers }: RecordData, isInMovedBatch: boolean): Origin | undefined {
   const textOf = (name: string): string | undefined => {

@@ -6,14 +6,16 @@ import type { Move } from './message-mover.js'
 const NO_ERROR =
   'No error was reported: the lease expired, or the worker nacked the message without an error.'
 
-/** The move of a message to the dead-letter topic, with headers that say where it came from and how it failed. */
+/**
+ * Builds the move of a message to the dead-letter topic, with headers that say where it came from and how it failed.
+ */
 export function deadLetterMove(
   consumer: ConsumerInfo,
   { partition, part, record }: LeasedMessage,
   topic: TopicInfo,
 ): Move {
   const { deliveriesMax } = consumer.leases!
-  // The deliveries beyond the limit were leases for this move, and no attempts.
+  // Deliveries beyond the limit were leases for this move, and do not count as attempts.
   const attemptTimes = part.deliveredAt.slice(0, deliveriesMax - part.deliveries)
   const { attempts, stack } = part.death ?? { attempts: deliveriesMax, stack: '' }
   const about = {
@@ -35,7 +37,7 @@ export function deadLetterMove(
   const open = openPartitions(topic)
   return {
     source: { groupId: partition.groupId, offset: record.offset },
-    // A redriven message can fail again. The time of its last attempt tells that move from a retry of this one.
+    // A redriven message can fail again. The time of its last attempt distinguishes that move from a retry of this one.
     mover: `${consumer.id}/${attemptTimes.at(-1) ?? 0}`,
     target: open[(partition.number - 1) % open.length]!.groupId,
     record: { timestamp: record.timestamp, key: record.key, value: record.value, headers },

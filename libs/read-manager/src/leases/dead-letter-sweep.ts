@@ -19,16 +19,16 @@ interface SweepParts {
 
 /** Mean time between two sweeps, and the timeout for the brokers' responses, in milliseconds. */
 const SWEEP_MS = 1000
-/** Backlogs that are moved at once. A later sweep finds the others. */
+/** The maximum number of backlogs that are moved concurrently. A later sweep finds the others. */
 const BACKLOGS_MAX = 32
-/** Messages of one lease, and their size. */
+/** The maximum number and size of the messages in one lease request. */
 const MESSAGES_MAX = 100
 const BYTES_MAX = 1024 * 1024
-/** Leases in a row for one backlog, after which the others get their turn. */
+/** The maximum number of consecutive lease requests for one backlog, so that other backlogs are not starved. */
 const LEASES_MAX = 100
 /** A move may take longer than a group's own short lease. If this process dies, another one takes over after this time. */
 const LEASE_MS = 10_000
-/** How long a stop waits for the moves in flight, in milliseconds. */
+/** How long `close` waits for the moves in flight, in milliseconds. */
 const CLOSE_MS = 2000
 
 /**
@@ -38,7 +38,10 @@ const CLOSE_MS = 2000
 export class DeadLetterSweep {
   readonly #parts: SweepParts
   readonly #closing = new AbortController()
-  /** The moves in flight, by partition and consumer. `isStale`: more messages may have died since the last lease. */
+  /**
+   * The moves in flight, by partition and consumer. `isStale`: more messages may have used up their attempts since the
+   * lease.
+   */
   readonly #moves = new Map<string, { isStale: boolean; done: Promise<void> }>()
 
   constructor(parts: SweepParts) {
@@ -46,7 +49,7 @@ export class DeadLetterSweep {
   }
 
   start(): void {
-    // It ends when a delay is aborted.
+    // The sweep ends when `close` aborts its delay.
     this.#sweep().catch(() => undefined)
   }
 
@@ -85,7 +88,7 @@ export class DeadLetterSweep {
       await delay(SWEEP_MS * (0.5 + random.next()), this.#closing.signal)
       if (metadata.state.settings.featureLevel < DELIVERY_STATES_LEVEL) continue
       const backlogs = await partitions.findDead({ timeoutMs: SWEEP_MS })
-      // A random start keeps backlogs that cannot be moved from taking every turn.
+      // A random start keeps backlogs that cannot be moved from starving the others.
       const start = backlogs.length > BACKLOGS_MAX ? random.below(backlogs.length) : 0
       for (const backlog of [...backlogs.slice(start), ...backlogs.slice(0, start)]) this.collect(backlog)
     }

@@ -18,14 +18,14 @@ interface DeadLettersParts {
   readonly logger: Logger
 }
 
-/** After a failure a message rests so long before it is tried again. */
+/** The delay before a failed move is retried, in milliseconds. */
 const RETRY_MS = 5000
-/** How long a stop waits for messages that are being moved. */
+/** How long `close` waits for the moves in flight, in milliseconds. */
 const CLOSE_MS = 2000
 
 /**
- * Moves messages to the dead-letter topic of their consumer. A message is stored there before it is done with here, and
- * under an id of its own, so that one that is moved again after a failure is there once.
+ * Moves messages to their consumer's dead-letter topic. A message is stored there before it is settled in its source
+ * partition. Each move has an idempotency key, so a retry after a failure does not store the message twice.
  */
 export class DeadLetters {
   readonly #parts: DeadLettersParts
@@ -37,7 +37,7 @@ export class DeadLetters {
 
   /**
    * Moves messages of one partition, in order. Moves of different partitions run concurrently. Never rejects.
-   * @param requestId of the request that holds the leases
+   * @param requestId the id of the request that holds the leases
    */
   async move(consumer: ConsumerInfo, requestId: string, letters: readonly LeasedMessage[]): Promise<void> {
     if (letters.length === 0) return
@@ -71,10 +71,13 @@ export class DeadLetters {
           const topic = await stored
           await settle({ kind: consumer.leases!.parksDead === true ? 'park' : 'acknowledge' })
           counts.deadLetters++
-          logger.info({ ...facts, topic }, 'moved a message that kept failing')
+          logger.info({ ...facts, topic }, 'moved a message to the dead-letter topic')
         } catch (error) {
           counts.deadLetterFailures++
-          logger.warn({ ...facts, reason: messageOf(error) }, 'a dead letter was not moved yet')
+          logger.warn(
+            { ...facts, reason: messageOf(error) },
+            'could not move a message to the dead-letter topic; it will be retried',
+          )
           // If this fails too, the move is retried when the lease expires.
           await settle({ kind: 'return', afterMs: RETRY_MS, error: letter.part.error }).catch(() => undefined)
         }
@@ -107,7 +110,11 @@ export class DeadLetters {
       if (!(error instanceof BrokerError) || error.code !== 'TOPIC_EXISTS') throw error
     }
     const made = metadata.state.topic(name)
-    if (made === undefined) throw new BrokerError('TOPIC_NOT_FOUND', `topic ${name} is not here yet`)
+    if (made === undefined)
+      throw new BrokerError(
+        'TOPIC_NOT_FOUND',
+        `the dead-letter topic ${name} is not in this manager's metadata yet`,
+      )
     return made
   }
 }

@@ -4,18 +4,20 @@ import { type Clock, delay } from '@sluice/foundation'
 import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
 import { type ConsumerDirectory, hasNoMembers } from '../consumer-directory.js'
 
-/** How long a member reads the same partitions before the cluster is asked again, milliseconds. */
+/** How long a member's partition assignment is cached, in milliseconds. */
 const FRESH_MS = 1000
-/** Members remembered; one that is forgotten is asked for anew. */
+/** The maximum number of cached assignments. An evicted one is fetched again. */
 const MEMBERS_MAX = 50_000
 
 interface Share {
   readonly numbers: ReadonlySet<number>
-  /** Monotonic, milliseconds. */
+  /** The monotonic time at which the assignment was requested, in milliseconds. */
   readonly askedAt: number
 }
 
-/** Which partitions the members of groups read that read each partition in order. */
+/**
+ * Tracks the partitions that are assigned to the members of groups with `order: partition`, and sends their heartbeats.
+ */
 export class MemberPartitions {
   readonly #directory: Pick<ConsumerDirectory, 'partitions'>
   readonly #partitions: Pick<PartitionClient, 'showMember' | 'members'>
@@ -28,7 +30,7 @@ export class MemberPartitions {
     readonly directory: Pick<ConsumerDirectory, 'partitions'>
     readonly partitions: Pick<PartitionClient, 'showMember' | 'members'>
     readonly clock: Clock
-    /** For one question. */
+    /** The timeout of one request, in milliseconds. */
     readonly timeoutMs: number
   }) {
     this.#directory = parts.directory
@@ -38,9 +40,9 @@ export class MemberPartitions {
   }
 
   /**
-   * Shows that the member is there.
-   * @returns whether it reads a partition
-   * @throws BrokerError INVALID_REQUEST when the consumer is not one whose partitions have one reader at a time
+   * Sends the member's heartbeat if one is due.
+   * @returns a function that says whether a partition is assigned to the member
+   * @throws BrokerError INVALID_REQUEST unless the consumer has `order: partition`
    */
   async readBy(consumer: ConsumerInfo, member: string): Promise<(partition: PartitionInfo) => boolean> {
     if (consumer.leases?.order !== 'partition') throw hasNoMembers(consumer)
@@ -48,20 +50,20 @@ export class MemberPartitions {
     return ({ number }) => numbers.has(number)
   }
 
-  /** As `readBy`, as far as it is known without asking. */
+  /** Like `readBy`, but uses only the cached assignment. */
   lastReadBy(consumer: ConsumerInfo, member: string): (partition: PartitionInfo) => boolean {
     const numbers = this.#shares.get(keyOf(consumer, member))?.numbers
     return ({ number }) => numbers?.has(number) === true
   }
 
-  /** Calls `wake` when the member is to read other partitions than now; the result ends the watching. */
+  /** Calls `wake` when the member's assignment changes. Returns a function that stops watching. */
   watch(consumer: ConsumerInfo, member: string, wake: () => void): () => void {
     const stop = new AbortController()
     const before = this.#shares.get(keyOf(consumer, member))?.numbers
     const follow = async (): Promise<void> => {
       for (;;) {
         await delay(FRESH_MS, stop.signal)
-        // A question that fails is asked again: meanwhile the member reads what it did.
+        // A failed request is retried. Meanwhile the member keeps its assignment.
         const now = await this.#share(consumer, member).catch(() => undefined)
         if (now === undefined || isSame(now.numbers, before)) continue
         wake()
@@ -72,13 +74,13 @@ export class MemberPartitions {
     return () => stop.abort()
   }
 
-  /** Gives its partitions to others at once. */
+  /** Removes a member from its group, so that its partitions are reassigned at once. */
   async leave(consumer: ConsumerInfo, member: string): Promise<void> {
     this.#shares.delete(keyOf(consumer, member))
     await this.#ask(consumer, member, { had: [], silenceMs: 0 })
   }
 
-  /** Who reads what, and why that changed lately. */
+  /** Returns the group's members, their assignments, and the reasons for recent rebalances. */
   view(consumer: ConsumerInfo): Promise<MembersAnswer> {
     const [first] = this.#directory.partitions(consumer.topic)
     const timeoutMs = this.#timeoutMs
@@ -90,7 +92,7 @@ export class MemberPartitions {
     const known = this.#shares.get(key)
     if (known !== undefined && this.#clock.monotonic() - known.askedAt < FRESH_MS) return known
     const asking = this.#asking.get(key) ?? this.#renew(key, consumer, member)
-    // What the member read before goes on being its own while the cluster cannot say.
+    // The member keeps its previous assignment while the coordinator is unavailable.
     return known === undefined ? asking : asking.catch(() => known)
   }
 
@@ -115,7 +117,7 @@ export class MemberPartitions {
     member: string,
     sign: { readonly had: readonly number[]; readonly silenceMs: number },
   ): Promise<readonly number[]> {
-    // One broker knows all members of the group: the leader of the first partition.
+    // The leader of the topic's first partition is the group coordinator.
     const [first] = this.#directory.partitions(topic)
     const call = { consumerId: id, member, ...sign }
     return this.#partitions.showMember(first!.groupId, call, { timeoutMs: this.#timeoutMs })

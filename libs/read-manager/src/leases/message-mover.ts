@@ -57,7 +57,9 @@ export function isMovedBatch(batch: Uint8Array): boolean {
   return readBatchHeader(batch).producerId === NO_PRODUCER && appendTimeOf(batch) !== undefined
 }
 
-/** @returns the earlier use of the idempotency key, or `undefined` when the message was appended */
+/**
+ * Appends the moved message. Returns the earlier use of the idempotency key, or undefined if the message was appended.
+ */
 async function append(
   parts: MoverParts,
   { target, record }: Move,

@@ -46,7 +46,7 @@ export class MessageSettlement {
     await this.#settle(consumer, call.messages, () => ({ kind: 'acknowledge' }))
   }
 
-  /** The final attempt has no backoff: its message goes to the dead-letter topic at once. */
+  /** Nacks messages. The final attempt has no backoff: its message goes to the dead-letter topic at once. */
   async nack(call: NackRequest): Promise<void> {
     const { consumer, terms } = await this.#leased(call)
     const { delayMs, error, stack, isDeadLetter } = call
@@ -71,7 +71,7 @@ export class MessageSettlement {
 
   async extend(call: ExtendRequest): Promise<void> {
     const { consumer, terms } = await this.#leased(call)
-    // It is at work, and keeps its partitions.
+    // An extension also counts as the member's heartbeat, so a busy member keeps its partitions.
     if (call.member !== undefined) await this.#parts.members.readBy(consumer, call.member)
     await this.#settle(consumer, call.messages, () => ({
       kind: 'extend',
@@ -90,7 +90,7 @@ export class MessageSettlement {
     if (this.#featureLevel < DELIVERY_STATES_LEVEL)
       throw new BrokerError(
         'UNSUPPORTED_VERSION',
-        `${subject} needs feature level ${DELIVERY_STATES_LEVEL}, and the cluster is at ${this.#featureLevel}. Raise the level, or send a plain nack.`,
+        `${subject} requires feature level ${DELIVERY_STATES_LEVEL}, but the cluster is at ${this.#featureLevel}. Raise the level, or send a plain nack.`,
         { outcome: 'no' },
       )
   }
@@ -103,13 +103,13 @@ export class MessageSettlement {
     if (consumer.leases === undefined)
       throw new BrokerError(
         'INVALID_REQUEST',
-        `consumer ${consumer.id} is registered with "ack": "${consumer.ack}"; ack_ids are for "ack": "each"`,
+        `consumer ${consumer.id} is registered with "ack": "${consumer.ack}"; ack_ids requires "ack": "each"`,
         { field: 'ack_ids' },
       )
     return { consumer, terms: consumer.leases }
   }
 
-  /** @param settlementOf what becomes of messages that were delivered so often */
+  /** @param settlementOf returns the settlement for messages with this delivery count */
   async #settle(
     consumer: ConsumerInfo,
     messages: readonly DeliveredMessage[],
@@ -136,12 +136,12 @@ export class MessageSettlement {
     const [first] = ackIds
     throw new BrokerError(
       'LEASE_EXPIRED',
-      `${ackIds.length} of ${messages.length} messages are no longer this reader's, the first is ${first}`,
+      `the leases of ${ackIds.length} of ${messages.length} messages are no longer held by this worker; the first is ${first}`,
       { field: 'ack_ids', ackIds, outcome: ackIds.length === messages.length ? 'no' : 'unknown' },
     )
   }
 
-  /** @returns the messages that were refused */
+  /** @returns the messages whose settlement the partition rejected */
   async #settleShare(
     { id }: ConsumerInfo,
     { partition, settlement, messages }: Share,
@@ -164,14 +164,14 @@ export class MessageSettlement {
   }
 }
 
-/** Messages of one partition that are settled alike. */
+/** Messages of one partition that get the same settlement. */
 interface Share {
   readonly partition: PartitionInfo
   readonly settlement: Settlement
   readonly messages: DeliveredMessage[]
 }
 
-/** Messages in a row that one call was given, together. */
+/** Merges consecutive offsets that were leased by the same request into ranges. */
 function rangesOf(messages: readonly DeliveredMessage[]): readonly LeasedRange[] {
   const ranges: LeasedRange[] = []
   for (const { offset, requestId } of messages.toSorted((a, b) => a.offset - b.offset)) {

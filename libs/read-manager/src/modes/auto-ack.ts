@@ -7,10 +7,10 @@ import type { Mode } from './mode.js'
  * consumer's requests reach:
  *
  * 1. Wait for the messages that earlier requests are requeuing, because they come before all others.
- * 2. A retry receives what its earlier try received.
- * 3. If that was nothing, or the request is new, fetch new messages.
- * 4. Requeue what partitions delivered, or may have delivered, and the response does not hold.
- * 5. Wait for that too, before the consumer receives the response and asks for more.
+ * 2. For a retry, look up the messages that the earlier attempt received.
+ * 3. If there were none, or the request is new, fetch new messages.
+ * 4. Requeue messages that partitions delivered, or may have delivered, but that are not in the response.
+ * 5. Wait for those requeues too, before the consumer receives the response and requests more.
  */
 export const autoAck: Mode = async (parts, pass) => {
   const { requeues, limits, clock } = parts
@@ -31,7 +31,7 @@ export const autoAck: Mode = async (parts, pass) => {
   if (!undelivered.some(({ groupId }) => requeues.isPending(consumer.id, groupId))) return { receipt, watch }
   requeues.addDelivery(receipt)
   await requeues.settled(consumer.id, limits.partitionTimeoutMs)
-  throw new BrokerError('NO_QUORUM', 'Cannot tell what the previous try received. Retry the request.', {
+  throw new BrokerError('NO_QUORUM', 'Cannot tell what the previous attempt received. Retry the request.', {
     component: 'broker',
     outcome: 'no',
   })

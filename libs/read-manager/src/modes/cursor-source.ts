@@ -32,7 +32,7 @@ export class CursorSource implements PartitionSource {
     this.#autoAck = pass.request.consumer.ack === 'auto'
   }
 
-  /** What partitions delivered, or may have delivered, and the response does not hold. */
+  /** The releases for messages that partitions delivered, or may have delivered, but that are not in the response. */
   get undelivered(): readonly ReleaseCall[] {
     const lost = new Set([...this.#pass.inDoubt, ...this.#pass.notLookedUp])
     return [...this.#surplus, ...Array.from(lost, (groupId) => this.#releaseOf(groupId))]
@@ -47,7 +47,9 @@ export class CursorSource implements PartitionSource {
   readonly watch: Watch = (wake) =>
     Array.from(this.#cursors, ([groupId, cursor]) => this.#parts.watch.onMessage(groupId, cursor, wake))
 
-  /** Receives again what an earlier try of the request received, perhaps through another read manager. */
+  /**
+   * Fetches again the messages that an earlier attempt of the request received, possibly through another read manager.
+   */
   async lookUp(): Promise<void> {
     const { suspects, limits } = this.#parts
     const found = await this.#pass.lookUp((partition) => {
@@ -62,7 +64,8 @@ export class CursorSource implements PartitionSource {
     try {
       const fetched = await this.#fetch(partition, timeoutMs).catch((error: unknown) => {
         if (!this.#autoAck || !isInDoubt(error)) throw error
-        // It is asked again before the others, or the messages that it may have delivered would be late.
+        // This partition is retried before the others are read, or the messages that it may have delivered would be
+        // late.
         pass.inDoubt.add(partition.groupId)
         return this.#fetch(partition, Math.min(IN_DOUBT_MS, Math.max(pass.timeLeftMs, RETRY_MS_MIN)))
       })

@@ -5,11 +5,11 @@ import type { Pass } from '../consume/pass.js'
 import { type LeasedMessage, messagesOf } from '../leases/leased-message.js'
 import type { Delivery, ModeParts } from './mode.js'
 
-/** The messages that one pass has leased, in any order of delivery. */
+/** The messages that one pass has leased, for any ordering mode. */
 export class LeasedMessages {
   /** The number of messages in the response, by Raft group. */
   readonly counts = new Map<number, number>()
-  /** True when a message is on its last attempt: its worker is to have no others. */
+  /** True when a message is on its last attempt, so its worker must not receive other messages. */
   hasLast = false
   /** True when a last attempt was left out, because the worker has other messages. */
   lastWaits = false
@@ -26,8 +26,8 @@ export class LeasedMessages {
   }
 
   /**
-   * Takes a partition's response apart, and starts to move the messages whose attempts are used up.
-   * @returns the other messages, and the move
+   * Splits a partition's response, and starts to dead-letter the messages whose attempts are used up.
+   * @returns the other messages, and the promise of the move
    */
   receive(
     partition: PartitionInfo,
@@ -56,7 +56,7 @@ export class LeasedMessages {
     this.hasLast ||= isLast
   }
 
-  /** Releases what partitions may have leased in responses that were lost. */
+  /** Releases messages that partitions may have leased in responses that were lost, and returns the delivery. */
   finish(): Delivery {
     const { requeues, directory, members, watch } = this.#parts
     const { consumer, member } = this.#pass.request

@@ -11,7 +11,7 @@ export const leased: Mode = async (parts, pass) => {
   const { consumer, member, isRetry, hasOthers = false, defersLast = false } = pass.request
   const { leaseMs, deliveriesMax, order = 'any', parksDead = false } = consumer.leases!
   const messages = new LeasedMessages(parts, pass)
-  /** Moves of dead letters that are in flight in partitions that are to be asked again, by Raft group. */
+  /** The dead-letter moves in flight in partitions that have to be queried again, by Raft group. */
   const moves = new Map<number, Promise<void>>()
 
   const lease = ({ groupId }: PartitionInfo, timeoutMs: number, lookupOnly: boolean): Promise<LeaseAnswer> =>
@@ -35,7 +35,7 @@ export const leased: Mode = async (parts, pass) => {
   const source: PartitionSource = {
     take: async (partition, timeoutMs) => {
       const { groupId } = partition
-      // Another lease under the same request id would take back the dead letters that are being moved.
+      // Another lease request with the same request id would release the dead letters that are being moved.
       const move = moves.get(groupId)
       if (move !== undefined) await endedWithin([move], timeoutMs)
       if (moves.has(groupId)) return true
@@ -43,7 +43,8 @@ export const leased: Mode = async (parts, pass) => {
       const { live, moved } = messages.receive(partition, response)
       for (const message of live) messages.add(message)
       messages.lastWaits ||= response.lastWaits
-      // The next request starts nearer to a message that waits for a worker without others, so that it does not wait forever.
+      // Stopping makes the next request start closer to a last attempt that waits for an idle worker, so it is not
+      // starved.
       if ((response.lastWaits && !defersLast) || messages.hasLast) pass.stop()
       if (response.hasMore === true)
         moves.set(
@@ -57,7 +58,7 @@ export const leased: Mode = async (parts, pass) => {
   }
 
   const isRead = member === undefined ? () => true : await members.readBy(consumer, member)
-  // The partitions release what an earlier try leased, so that other workers need not wait for those leases to expire.
+  // The partitions release the leases of an earlier attempt, so that other workers need not wait for them to expire.
   if (isRetry) await pass.lookUp((partition) => lease(partition, limits.partitionTimeoutMs, true))
   await pass.visitAll((all) => pass.takeInTurn(all.filter(isRead), source))
   return messages.finish()

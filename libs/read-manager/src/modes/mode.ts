@@ -17,11 +17,14 @@ export interface ModeParts extends PassParts {
   readonly counts: DeliveryCounts
 }
 
-/** What a mode knows about the messages that it has added to a pass. */
+/** A mode's description of the messages that it has added to a pass. */
 export interface Delivery {
-  /** Requeues the messages if the client does not receive the response; `undefined` when that changes nothing. */
+  /**
+   * Identifies the messages to requeue if the client does not receive the response. Undefined if there is nothing to
+   * requeue.
+   */
   readonly receipt?: DeliveryReceipt | undefined
-  /** In timestamp order: how long the next message waits for earlier ones, in milliseconds. */
+  /** In timestamp order: how long the next message is held in case earlier ones arrive, in milliseconds. */
   readonly heldMs?: number | undefined
   /** With `ack: each`: the number of messages by Raft group, whether one of them is on its last attempt, and whether a last attempt was left out. */
   readonly leased?: {
@@ -29,9 +32,9 @@ export interface Delivery {
     readonly hasLast: boolean
     readonly lastWaits: boolean
   }
-  /** What to wait for when there were no messages. */
+  /** The condition for the long poll if there were no messages. */
   readonly watch: Watch
 }
 
-/** A way of consuming. It says what a pass asks the partitions for, and what it keeps of their responses. */
+/** A consume mode. It decides which requests a pass sends to the partitions, and which messages it keeps. */
 export type Mode = (parts: ModeParts, pass: Pass) => Promise<Delivery>

@@ -1,25 +1,25 @@
 import { PriorityQueue } from '@datastructures-js/priority-queue'
 
-/** When a message came, and its own time. Milliseconds since 1970. */
+/** A message's arrival time and its own timestamp, in milliseconds since the epoch. */
 interface Timed {
   readonly appendedAt: number
   readonly time: number
 }
 
 /**
- * Gives messages in the order of their times, as far as they came within the window of each other: a message is held until
- * the window after its arrival is over, and leaves with all that came until then and are dated earlier. The order follows from
- * what is stored alone, so it is the same whenever the messages are read, and whichever process reads them.
+ * Sorts messages by timestamp if they arrived within one window of each other. A message is held until the window after
+ * its arrival has passed, and is then released after all messages with earlier timestamps that arrived by then. The
+ * order depends only on stored data, so it is the same whenever and by whichever process the messages are read.
  */
 export class ReorderingWindow<T extends Timed> {
   readonly #windowMs: number
-  /** In the order of their arrival. */
+  /** The messages, sorted by arrival time. */
   readonly #arrived: readonly T[]
-  /** Everything that arrived before is among them. */
+  /** Every message that arrived before this time is in `#arrived`. */
   readonly #completeTo: number
   readonly #heap = new PriorityQueue<T>((a, b) => a.time - b.time || a.appendedAt - b.appendedAt)
   readonly #taken = new Set<T>()
-  /** The oldest that may still be held, and the first that is not in the heap. */
+  /** The indexes of the oldest message that may still be held, and of the first message that is not in the heap yet. */
   #oldest = 0
   #entered = 0
 
@@ -33,7 +33,7 @@ export class ReorderingWindow<T extends Timed> {
     this.#completeTo = parts.completeTo
   }
 
-  /** The next message; `undefined` when all that are left have to wait. */
+  /** Returns the next message, or undefined if all remaining messages have to wait. */
   next(): T | undefined {
     const waitMs = this.waitMs
     if (waitMs === undefined || waitMs > 0) return undefined
@@ -45,7 +45,10 @@ export class ReorderingWindow<T extends Timed> {
     return next
   }
 
-  /** How long the next message has to wait, 0 when it need not; `undefined` when there is none. */
+  /**
+   * How long the next message has to wait, in milliseconds. It is 0 if the message is ready, and undefined if there is
+   * none.
+   */
   get waitMs(): number | undefined {
     while (this.#oldest < this.#arrived.length && this.#taken.has(this.#arrived[this.#oldest]!))
       this.#oldest++

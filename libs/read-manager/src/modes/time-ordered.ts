@@ -18,20 +18,21 @@ const SUSPECT_MS = 200
 const SKEW_MS = 100
 /** The approximate size of a message in a response, without its own bytes. */
 const OVERHEAD_BYTES = 100
-/** Dead letters that one pass leases. */
+/** The maximum number of dead letters that one pass leases. */
 const DEAD_MAX = 100
 /** While messages are held, the partitions are asked again after this time, because a redelivery may be due. In milliseconds. */
 const HELD_MS_MAX = 1000
 
 /**
- * `ack: each` with `order: time`: asks every partition what it has, chooses in timestamp order, and leases what it chose.
- * A partition that does not respond in time is left out, and its messages are late.
+ * `ack: each` with `order: time`: lists the available messages of every partition, chooses among them in timestamp
+ * order, and leases the chosen ones. A partition that does not respond in time is skipped, and its messages are
+ * delivered late.
  */
 export const timeOrdered: Mode = async (parts, pass) => {
   const messages = new LeasedMessages(parts, pass)
   const merge = new Merge(parts, pass, messages)
   await pass.visitAll(async (partitions) => {
-    // When other workers leased everything that was chosen, there may be more after it.
+    // If other workers leased all the chosen messages first, there may be more after them.
     while ((await merge.takeNext(partitions)) === 'taken' && pass.failure === undefined && !pass.isOver);
   })
   const delivery = messages.finish()
@@ -45,7 +46,10 @@ export const timeOrdered: Mode = async (parts, pass) => {
 }
 
 class Merge {
-  /** How long the next message has to wait for earlier ones, 0 when it need not; `undefined` when there is none. */
+  /**
+   * How long the next message is held in case earlier ones arrive. It is 0 if it is ready, and undefined if there is
+   * none.
+   */
   waitMs: number | undefined
   readonly #parts: ModeParts
   readonly #pass: Pass
@@ -96,7 +100,7 @@ class Merge {
     const pass = this.#pass
     const { messagesMax, isRetry } = pass.request
     const { windowMs } = this.#terms
-    // Messages are held for the window anyway.
+    // Waiting for up to one window costs nothing, because messages are held for that long anyway.
     const timeoutMs = suspects.has(groupId) ? SUSPECT_MS : Math.max(limits.partitionTimeoutMs, windowMs)
     const sentAt = clock.now()
     const began = clock.monotonic()
@@ -138,8 +142,9 @@ class Merge {
   }
 
   /**
-   * @param skipping partitions that have deleted messages to report, whether or not any of theirs was chosen
-   * @returns the messages for the worker by Raft group and offset, and the number of leased ranges, dead letters included
+   * @param skipping partitions that have deleted messages to report, even if none of their messages was chosen
+   * @returns the messages for the worker by Raft group and offset, and the number of leased ranges, including dead
+   * letters
    */
   async #lease(
     chosen: readonly Candidate[],
@@ -176,7 +181,10 @@ class Merge {
   }
 }
 
-/** Converts a response to the clock of this process, or a leader whose clock is behind would hold back all other partitions. */
+/**
+ * Converts a response to this process's clock. Otherwise a leader with a slow clock would hold back all other
+ * partitions.
+ */
 function shifted(response: ArrivalsAnswer, skewMs: number): ArrivalsAnswer {
   const arrivals = response.arrivals.map((one) => ({ ...one, appendedAt: one.appendedAt - skewMs }))
   return { ...response, arrivals, completeTo: response.completeTo - skewMs }

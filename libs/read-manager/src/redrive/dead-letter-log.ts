@@ -83,7 +83,8 @@ export class DeadLetterLog {
   /** Appends a message to the dead-letter topic again, so that it survives a trim. */
   async requeue({ partition, record, origin }: Letter): Promise<void> {
     const { timestamp, key, value, offset } = record
-    // The copy is in a batch of a read manager. Its origin header keeps that from making a forged message trusted.
+    // The copy is written in a read manager's batch. The origin header prevents that from making a forged message
+    // trusted.
     const headers = [
       ...record.headers.filter((header) => !isBatchHeader(header) && header.key !== ORIGIN_HEADER),
       originHeader(origin === undefined ? '' : partitionName(origin.topic, origin.number)),
@@ -107,7 +108,7 @@ export class DeadLetterLog {
     if (letter?.record.offset !== offset)
       throw new BrokerError(
         'OFFSET_OUT_OF_RANGE',
-        `${name} has no message at offset ${offset}. It may already be redriven or discarded.`,
+        `${name} has no message at offset ${offset}. It may already have been redriven or discarded.`,
         { field: 'offset' },
       )
     const [oldest] = (await this.read(this.from, 1)).letters
@@ -122,7 +123,7 @@ export class DeadLetterLog {
     if (this.#erased.length >= ERASED_MESSAGES_MAX)
       throw new BrokerError(
         'INVALID_REQUEST',
-        `${problem}, because ${ERASED_MESSAGES_MAX} later ones already are. Redrive or discard the oldest first.`,
+        `${problem}, because ${ERASED_MESSAGES_MAX} later messages have already been removed individually. Redrive or discard the oldest first.`,
         { field: 'offset' },
       )
     return { letter, remove: () => this.#erase(offset) }
@@ -142,7 +143,7 @@ export class DeadLetterLog {
   }
 }
 
-/** The partition with this number, or a substitute when it no longer accepts messages. */
+/** Returns the partition with this number, or a substitute if it no longer accepts messages. */
 export function openPartition(topic: TopicInfo, number: number): PartitionInfo {
   const open = openPartitions(topic)
   return open.find((partition) => partition.number === number) ?? open[(number - 1) % open.length]!

@@ -5,8 +5,9 @@ import type { RedriveParts } from './redrive-parts.js'
 import { type Original, type RedriveRouter, type Route, skip } from './redrive-router.js'
 
 /**
- * Reopens or republishes dead letters. When this resolves, those that are not skipped may be removed from their topic.
- * @returns the routes that were taken, which differ where a partition could not reopen a message
+ * Reopens or republishes dead letters. Afterwards, the dead letters that were not skipped may be removed from their
+ * topic.
+ * @returns the routes that were taken, which differ from the plan where a partition could not reopen a message
  */
 export async function redeliver(
   parts: RedriveParts,
@@ -22,7 +23,7 @@ export async function redeliver(
     return skip(
       route.letter,
       'OVERLOADED',
-      'belongs to a group with too many unfinished messages. Retry when it has caught up.',
+      'belongs to a group with too many unfinished messages. Retry when the group has caught up.',
     )
   })
   const replaced: Original[] = []
@@ -44,7 +45,7 @@ export async function redeliver(
   return routes
 }
 
-/** Sends one request for each consumer and partition. */
+/** Redrives or discards the originals of dead letters, with one request for each consumer and partition. */
 export async function resolveOriginals(
   parts: RedriveParts,
   action: ResolveDeadRequest['action'],

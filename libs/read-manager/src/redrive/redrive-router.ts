@@ -11,7 +11,7 @@ export interface Original extends Origin {
   readonly groupId: GroupId
 }
 
-/** What a redrive does with a message. */
+/** The action that a redrive takes for a dead letter. */
 export type Route = { readonly letter: Letter } & (
   | { readonly kind: 'reopen'; readonly original: Original }
   | { readonly kind: 'republish'; readonly target: PartitionInfo }
@@ -40,7 +40,7 @@ export class RedriveRouter {
     if (to === 'group' && !this.#canResolve)
       throw new BrokerError(
         'UNSUPPORTED_VERSION',
-        `A redrive to one group needs feature level ${DELIVERY_STATES_LEVEL}. Raise the level.`,
+        `A redrive to one group requires feature level ${DELIVERY_STATES_LEVEL}. Raise the level.`,
         { field: 'to', outcome: 'no' },
       )
   }
@@ -56,7 +56,7 @@ export class RedriveRouter {
     return this.routeWithoutOriginal(letter)
   }
 
-  /** Why the caller may neither redrive nor discard the message. */
+  /** Returns the reason why the caller may neither redrive nor discard the message, if there is one. */
   rejectionOf(letter: Letter): (() => BrokerError) | undefined {
     const { origin, partition } = letter
     if (origin === undefined)
@@ -74,8 +74,9 @@ export class RedriveRouter {
   }
 
   /**
-   * Consumer ids are never reused, and consumers are deleted with their topic. So a consumer that still exists proves that
-   * the offset belongs to this topic, and not to an earlier one of the same name.
+   * Returns the original of a dead letter if its consumer still exists. Consumer ids are never reused, and consumers
+   * are deleted with their topic, so this proves that the offset belongs to this topic and not to an earlier one of the
+   * same name.
    */
   originalOf({ origin }: Letter): Original | undefined {
     const { state } = this.#parts.metadata

@@ -16,11 +16,11 @@ export interface RedriveCounts {
   skipReason: BrokerError | undefined
 }
 
-/** A request ends after this long, and reports what is left. */
+/** A redrive request stops after this long, and reports how many messages remain. */
 const REQUEST_MS = 10_000
-/** Messages that are moved between two deletions from the dead-letter topic. */
+/** The number of messages that are moved between two deletions from the dead-letter topic. */
 const MOVED_AT_ONCE = 100
-/** Messages in one read when nothing is moved. */
+/** The number of messages in one read when nothing is moved. */
 const SCANNED_AT_ONCE = 10_000
 
 /** One redrive request. A message is removed from the dead-letter topic only after it is reopened or stored elsewhere. */
@@ -56,9 +56,9 @@ export class RedriveRun {
   }
 
   /**
-   * Deletes each partition from its start, and appends the messages that cannot be moved to it again. A partition in which
-   * no message can be moved is not changed.
-   * @throws BrokerError with the reason of the first message when that is true of all partitions
+   * Redrives each partition from its start, and appends the messages that cannot be moved to it again. A partition in
+   * which no message can be moved is not changed.
+   * @throws BrokerError with the reason for the first message, if no partition has a message that can be moved
    */
   async moveAll(logs: readonly DeadLetterLog[]): Promise<void> {
     let hasDrained = false
@@ -74,7 +74,7 @@ export class RedriveRun {
     return this.#request.messagesMax - this.counts.moved
   }
 
-  /** Counts the messages as skipped when none of them can be moved. */
+  /** Returns whether any message can be moved. If none can, it counts them all as skipped. */
   async #hasMovable(log: DeadLetterLog): Promise<boolean> {
     let first: Route | undefined
     let count = 0

@@ -35,7 +35,7 @@ export class Redrive {
     return { ...run.counts, left: await this.#count(topic) }
   }
 
-  /** Removes one dead letter, after it has unblocked the key or partition that the letter blocks. */
+  /** Unblocks the key or partition that a dead letter blocks, and then removes the dead letter. */
   async discard(request: DiscardRequest, checkOrigin: CheckOrigin): Promise<Left> {
     const log = await this.#logAt(await this.#currentPartitions(request.topic), request)
     const { letter, remove } = await log.find(request.offset)
@@ -48,7 +48,7 @@ export class Redrive {
     return { left: await this.#count(request.topic) }
   }
 
-  /** Also refreshes the metadata, by which the router decides. */
+  /** Returns a topic's partitions. It also refreshes the metadata, which the router relies on. */
   async #currentPartitions(topic: TopicName): Promise<readonly PartitionInfo[]> {
     const partitions = await this.#parts.directory.partitionsOfNow(topic)
     if (partitions.length === 0) throw topicNotFound(topic, 'topic')

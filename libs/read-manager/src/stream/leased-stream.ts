@@ -21,25 +21,25 @@ export interface LeasedStreamParts {
   readonly members: Pick<MemberPartitions, 'readBy'>
   readonly activity: Pick<ActivityReporter, 'seen'>
   readonly clock: Clock
-  /** For one question to a partition. */
+  /** The timeout of one request to a partition, in milliseconds. */
   readonly timeoutMs: number
 }
 
 export interface LeasedStreamRequest {
   readonly identity: ConsumerIdentity
-  /** Messages that the client may have unsettled. */
+  /** The maximum number of unsettled messages that the client may hold. */
   readonly messagesMax: number
-  /** Name of the reader, in a group whose partitions have one reader at a time. */
+  /** The name of the group member, with `order: partition`. */
   readonly member: string | undefined
 }
 
-/** How often a member whose client has enough shows that it is there. Milliseconds. */
+/** The heartbeat interval of a member whose client has no room for more messages, in milliseconds. */
 const SHOW_MS = 1000
 
 /**
- * Sends a client messages under lease, as consume calls would give them, as long as it has room for more. When the client
- * leaves, others are given at once what was not sent to it, and all it had when it says that it leaves. Otherwise it may still
- * be at work with them, and they come back when their leases end.
+ * Streams leased messages to a client for as long as it has room for more. When the client disconnects, messages that
+ * were not sent yet are requeued at once. After a clean close its unsettled messages are released too. Otherwise it may
+ * still be processing them, so they are redelivered when their leases expire.
  */
 export class LeasedStream {
   readonly #parts: LeasedStreamParts
@@ -47,7 +47,7 @@ export class LeasedStream {
   readonly #client: StreamClient
   readonly #caller: StreamCaller
   readonly #unsettled: UnsettledMessages
-  /** The client has a message that is not delivered again, or is about to get one. It gets no others beside that. */
+  /** The client holds a last attempt, or is about to receive one, so it receives no other messages. */
   #isAlone = false
   #lastWriteMs: number
 
@@ -60,12 +60,12 @@ export class LeasedStream {
     this.#lastWriteMs = parts.clock.monotonic()
   }
 
-  /** How many more messages the client may be given. */
+  /** How many more messages the client may receive. */
   get #room(): number {
     return (this.#isAlone ? 1 : this.#request.messagesMax) - this.#unsettled.count
   }
 
-  /** @throws BrokerError when the consumer can be given no more messages */
+  /** @throws BrokerError when the consumer can no longer receive messages */
   async run(): Promise<void> {
     const { longPoll, metadata } = this.#parts
     try {
@@ -128,7 +128,7 @@ export class LeasedStream {
     const { identity, member } = this.#request
     const consumer: ConsumerInfo = await directory.reader(identity)
     activity.seen('consumer', consumer.id)
-    // A partition that cannot tell who its readers are keeps them.
+    // Transient errors are ignored: the member keeps its partitions while the coordinator is unavailable.
     if (member !== undefined) await members.readBy(consumer, member).catch(checkPasses)
     const caller = new CallerWatch(this.#caller, clock)
     const timeoutMs = member === undefined ? SILENCE_MS : SHOW_MS
@@ -155,5 +155,6 @@ export class LeasedStream {
 const END = Buffer.from('\n')
 const EXPIRED = {
   code: 'LEASE_EXPIRED',
-  message: 'the time for a message is over, and others are given it: connect again for more',
+  message:
+    'the lease of a message expired, so it is redelivered to other workers: reconnect to receive more messages',
 }

@@ -15,9 +15,9 @@ import { StreamCaller } from './stream-caller.js'
 import { checkPasses, RETRY_MS, SILENCE_MS, type StreamClient } from './stream-client.js'
 import { formatPosition, parsePosition } from './stream-position.js'
 
-/** A stream that is about to begin. */
+/** A validated stream that has not started yet. */
 export interface Stream {
-  /** Sends messages until the client leaves, this process stops, or the consumer is gone. Never throws. */
+  /** Sends messages until the client disconnects, this process stops, or the consumer is deleted. Never throws. */
   run(client: StreamClient): Promise<void>
 }
 
@@ -30,24 +30,24 @@ export interface MessageStreamsParts extends LeasedStreamParts {
 }
 
 export interface StreamCall extends StreamRequest {
-  /** Of the newest event that the client has of an earlier stream. */
+  /** The id of the last event that the client received on an earlier stream. */
   readonly lastEventId: string | undefined
-  /** By which logs name the call. */
+  /** The id of the request in the logs. */
   readonly requestId: string
 }
 
 /**
- * Messages that come closer together travel together, since each write costs more than the messages in it. The more streams
- * there are, the longer they gather, up to this.
+ * The maximum time for which a stream batches messages, because a write costs more than the messages in it. The
+ * batching delay grows with the number of open streams.
  */
 const GATHER_MS_MAX = 100
 const GATHER_MS_PER_STREAM = 0.2
-/** Before a partition is asked again that had nothing, although there should be something. */
+/** The delay before a partition is read again that unexpectedly returned no messages. */
 const EMPTY_MS = 10
 
 /**
- * Sends consumers their messages as they come, as server-sent events. With `ack: manual` a stream moves no position: it begins
- * where the consumer has acknowledged to, or behind the event whose id its client has.
+ * Pushes messages to consumers as Server-Sent Events. With `ack: manual`, a stream moves no cursor: it starts at the
+ * consumer's acknowledged position, or after the event that Last-Event-ID names.
  */
 export class MessageStreams {
   readonly #parts: MessageStreamsParts
@@ -58,15 +58,15 @@ export class MessageStreams {
   }
 
   /**
-   * @throws BrokerError CONSUMER_NOT_FOUND and others of a consume call; INVALID_REQUEST for a consumer that does not
-   * acknowledge, and for fields that are not for it
+   * @throws BrokerError CONSUMER_NOT_FOUND and the other errors of a consume request; INVALID_REQUEST for a consumer
+   * with `ack: auto`, and for fields that do not apply to the consumer's mode
    */
   async open(call: StreamCall): Promise<Stream> {
     const { featureLevel } = this.#parts.metadata.state.settings
     if (featureLevel < STREAMS_LEVEL)
       throw new BrokerError(
         'UNSUPPORTED_VERSION',
-        `streams take feature level ${STREAMS_LEVEL}, the cluster is at ${featureLevel}: raise it when every broker can`,
+        `streams require feature level ${STREAMS_LEVEL}, but the cluster is at ${featureLevel}: raise the level once every broker supports it`,
         { outcome: 'no' },
       )
     const consumer = await this.#parts.directory.consumer(call)
@@ -78,7 +78,7 @@ export class MessageStreams {
       case 'auto':
         throw new BrokerError(
           'INVALID_REQUEST',
-          `consumer ${consumer.id} has "ack": "auto"; a stream is for one with "ack": "manual" or "each"`,
+          `consumer ${consumer.id} has "ack": "auto"; a stream requires "ack": "manual" or "each"`,
           { field: 'consumer_id' },
         )
     }
@@ -90,7 +90,7 @@ export class MessageStreams {
     if (messagesMax !== undefined)
       throw new BrokerError(
         'INVALID_REQUEST',
-        `consumer ${consumer.id} has "ack": "manual"; max_messages is for one with "ack": "each"`,
+        `consumer ${consumer.id} has "ack": "manual"; max_messages on a stream requires "ack": "each"`,
         { field: 'max_messages' },
       )
     const position = hasId(lastEventId) ? parsePosition(lastEventId) : await this.#acknowledged(consumer)
@@ -109,7 +109,7 @@ export class MessageStreams {
     if (hasId(lastEventId))
       throw new BrokerError(
         'INVALID_REQUEST',
-        `consumer ${consumer.id} has "ack": "each", whose events have no ids: what was not settled comes again`,
+        `consumer ${consumer.id} has "ack": "each", so its events have no ids: omit Last-Event-ID; unsettled messages are redelivered`,
         { field: 'Last-Event-ID' },
       )
     if (member !== undefined) await this.#parts.members.readBy(consumer, member)
@@ -123,7 +123,6 @@ export class MessageStreams {
     }
   }
 
-  /** Streams that are open. */
   get openCount(): number {
     return this.#openCount
   }
@@ -187,7 +186,7 @@ export class MessageStreams {
     }
   }
 
-  /** The next messages of these partitions. What has nothing left is not due any more. */
+  /** Reads the next messages of these partitions as events, and removes exhausted partitions from `due`. */
   async #read(
     wanted: readonly PartitionInfo[],
     position: Map<number, number>,
@@ -239,7 +238,10 @@ interface OpenStream {
   readonly position: Map<number, number>
 }
 
-/** The messages, with the news of those that were deleted before them. The last event says where the stream is then. */
+/**
+ * Returns the events for some messages, after a `skipped` event if retention deleted any. The last event has the
+ * position as its id.
+ */
 function eventsOf(
   name: string,
   { events, skipped }: Piece,

@@ -5,42 +5,42 @@ import { recordsOf } from '../consume/fetched-records.js'
 import { MessageJson } from '../consume/message-json.js'
 import { joinOpenEvents, openEvents } from './server-events.js'
 
-/** Messages of one partition in a row, as events. */
+/** Consecutive messages of one partition, formatted as events. */
 export interface Piece {
-  /** The last event is still open: its id follows, which is another one for each stream. Empty when there is no message. */
+  /** The last event is not terminated, because each stream appends its own id. Empty if there are no messages. */
   readonly events: Buffer
   readonly count: number
-  /** Offset behind the last message. */
+  /** The offset after the last message. */
   readonly to: number
-  /** Offset that the next message of the partition gets. */
+  /** The end offset of the partition. */
   readonly end: number
-  /** Messages that were deleted before these. */
+  /** The number of messages that were deleted before these. */
   readonly skipped: number
 }
 
 interface KeptPiece extends Piece {
-  /** When it came, by the monotonic clock. */
+  /** The monotonic time at which the piece was loaded. */
   readonly loadedMs: number
 }
 
 const MESSAGES_MAX = 1000
 const BYTES_MAX = 256 * 1024
-/** Of pieces for streams that come a moment later. */
+/** The size limit of the cache of pieces, which serves streams that are slightly behind. */
 const KEPT_BYTES_MAX = 32 * 1024 * 1024
-/** A piece takes about this beside its events. */
+/** The approximate memory of a cached piece in addition to its events. */
 const PIECE_OVERHEAD_BYTES = 1024
-/** Behind an older piece the partition is asked for what has come since. */
+/** If a cached piece is older than this, the messages that have arrived since are read too. */
 const FRESH_MS = 20
 
 /**
- * Reads for streams. Those that follow a topic want the same messages at the same time: one of them has the messages read and
- * written as events, and all others share that.
+ * A read cache for streams. Streams that follow a topic need the same messages at the same time, so each range is read
+ * and formatted once, and shared among them.
  */
 export class SharedReads {
   readonly #partitions: Pick<PartitionClient, 'read'>
   readonly #timeoutMs: number
   readonly #clock: Clock
-  /** By partition and offset, the oldest first. */
+  /** The cached pieces by partition and offset, oldest first. */
   readonly #pieces = new Map<string, Promise<KeptPiece>>()
   readonly #sizes = new Map<string, number>()
   #keptBytes = 0
@@ -56,8 +56,8 @@ export class SharedReads {
   }
 
   /**
-   * The next messages from `offset` on; none when the partition has none yet. A stream that is behind gets the pieces of the
-   * streams ahead of it together: with one at a time it would go at their pace, and never catch up.
+   * Returns the next messages from `offset`, or none at the end of the partition. A lagging stream gets several cached
+   * pieces at once. With one at a time, it would move at the pace of the streams ahead of it and never catch up.
    */
   async read(partition: PartitionInfo, offset: number): Promise<Piece> {
     const freshFromMs = this.#clock.monotonic() - FRESH_MS
@@ -67,7 +67,7 @@ export class SharedReads {
     let { count } = first
     let sizeBytes = first.events.length
     while (count > 0 && count < MESSAGES_MAX && sizeBytes < BYTES_MAX && last.loadedMs < freshFromMs) {
-      // The next read meets the failure again, or tells of the deleted messages.
+      // The next read reports the failure or the deleted messages.
       const next = await this.#pieceAt(partition, last.to).catch(() => undefined)
       if (next === undefined || next.count === 0 || next.skipped > 0) break
       runs.push(next.events)

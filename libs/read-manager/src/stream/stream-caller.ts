@@ -1,6 +1,6 @@
 import type { Caller } from '../consume/caller.js'
 
-/** The client of a stream, which waits many times: its connection has one listener for all of them. */
+/** Wraps the client of a stream, so that its many consecutive waits share one listener on the connection. */
 export class StreamCaller implements Caller {
   readonly #client: Caller
   #listeners: (() => void)[] = []
@@ -20,7 +20,7 @@ export class StreamCaller implements Caller {
     this.#listeners.push(listener)
   }
 
-  /** The waits until now are over. */
+  /** Drops the listeners of the waits that have ended. */
   forget(): void {
     this.#listeners = []
   }

@@ -2,23 +2,23 @@ import { BrokerError } from '@sluice/domain'
 import { messageOf } from '@sluice/foundation'
 import type { Caller } from '../consume/caller.js'
 
-/** Where the events of a stream go. */
+/** The receiver of a stream's events. */
 export interface StreamClient extends Caller {
   /**
-   * For a client that has left: whether it closed the stream in an orderly way, and so is not at work with what it was given.
-   * Absent where that cannot be known.
+   * After a disconnect: whether the client closed the stream cleanly, and so is no longer processing its messages.
+   * Absent if the transport cannot tell.
    */
   saidGoodbye?(): Promise<boolean>
-  /** Resolves when the client has room for more, or has left. */
+  /** Resolves when the connection can take more data, or the client has disconnected. */
   write(events: Buffer | string): Promise<void>
 }
 
-/** A comment is sent when there was nothing else for so long, so that nobody takes the connection for dead. */
+/** A keep-alive comment is sent after this long without events, so that the connection is not closed as idle. */
 export const SILENCE_MS = 10_000
-/** Before a partition is asked again that could not be read. */
+/** The delay before a failed read of a partition is retried. */
 export const RETRY_MS = 500
 
-/** @throws what is no passing failure of one partition */
+/** Rethrows an error unless it is a transient failure of one partition. */
 export function checkPasses(reason: unknown): void {
   const isGone = reason instanceof BrokerError && reason.code === 'TOPIC_NOT_FOUND'
   if (!(reason instanceof BrokerError && (reason.retriable || isGone)))

@@ -12,7 +12,7 @@ interface StreamCommandsParts {
   readonly logger: Logger
 }
 
-/** The fields of each command beside its own, which names the messages. */
+/** The fields that each command accepts in addition to the one that names its messages. */
 const COMMANDS: Readonly<Record<string, readonly string[]>> = {
   ack: [],
   nack: ['delay_ms', 'error', 'stack', 'dead_letter'],
@@ -22,7 +22,7 @@ const COMMANDS: Readonly<Record<string, readonly string[]>> = {
 
 type Fields = Readonly<Record<string, unknown>>
 
-/** Carries out what clients of streams say about their messages on the connection that they get them from. */
+/** Executes the ack, nack, release and extend commands that clients send on their WebSocket stream. */
 export class StreamCommands {
   readonly #parts: StreamCommandsParts
 
@@ -31,9 +31,9 @@ export class StreamCommands {
   }
 
   /**
-   * @param requestId by which logs name the stream
-   * @param text such as `{"ack":["…"]}`
-   * @returns the answer, which names the same messages; of those that failed in part, only these
+   * @param requestId the id of the stream in the logs
+   * @param text a command, such as `{"ack":["…"]}`
+   * @returns the response, which names the same messages. After a partial failure it names only those that failed.
    */
   async answer({ consumerId, topic }: ConsumerIdentity, requestId: string, text: string): Promise<string> {
     let command: Fields = {}
@@ -67,10 +67,7 @@ export class StreamCommands {
   }
 
   #internal(error: unknown, requestId: string): BrokerError {
-    this.#parts.logger.error(
-      { err: error, requestId },
-      'a command on a stream failed for a reason of our own',
-    )
+    this.#parts.logger.error({ err: error, requestId }, 'a stream command failed with an internal error')
     return new BrokerError('INTERNAL', 'internal error; the log of this component has the details', {
       outcome: 'unknown',
     })
@@ -84,16 +81,18 @@ function parseCommand(text: string): Fields {
   try {
     command = JSON.parse(text)
   } catch (cause) {
-    throw new BrokerError('MALFORMED_JSON', 'a command must be a JSON text', { cause })
+    throw new BrokerError('MALFORMED_JSON', 'a command must be valid JSON', { cause })
   }
   const fields = typeof command === 'object' && command !== null && !Array.isArray(command) ? command : {}
   const names = Object.keys(fields)
   const name = Object.keys(COMMANDS).find((known) => names.includes(known))
   if (name === undefined)
-    throw new BrokerError('INVALID_REQUEST', 'a command is an object with ack, nack, release or extend')
+    throw new BrokerError('INVALID_REQUEST', 'a command must be an object with ack, nack, release or extend')
   const unknown = names.find((one) => one !== name && !COMMANDS[name]!.includes(one))
   if (unknown !== undefined)
-    throw new BrokerError('INVALID_REQUEST', `${unknown} is not for ${name}`, { field: unknown })
+    throw new BrokerError('INVALID_REQUEST', `${unknown} is not a field of the ${name} command`, {
+      field: unknown,
+    })
   return fields as Fields
 }
 

@@ -5,7 +5,7 @@ export type StreamPosition = ReadonlyMap<number, number>
 
 const FORM = /^\d{1,10}\.\d{1,16}(,\d{1,10}\.\d{1,16})*$/
 
-/** The id of an event: where the stream goes on behind it, such as `1.42,2.17`. */
+/** Formats a position as an event id, such as `1.42,2.17`, from which a stream can resume. */
 export function formatPosition(position: StreamPosition): string {
   return Array.from(position, ([number, offset]) => `${number}.${offset}`).join(',')
 }
@@ -14,8 +14,12 @@ export function formatPosition(position: StreamPosition): string {
 export function parsePosition(text: string): Map<number, number> {
   const pairs = FORM.test(text) ? text.split(',').map((pair) => pair.split('.').map(Number)) : []
   if (pairs.length === 0 || !pairs.flat().every(Number.isSafeInteger))
-    throw new BrokerError('INVALID_REQUEST', 'Last-Event-ID must be the id of an event of a stream', {
-      field: 'Last-Event-ID',
-    })
+    throw new BrokerError(
+      'INVALID_REQUEST',
+      'Last-Event-ID must be an event id from an earlier stream, such as 1.42,2.17',
+      {
+        field: 'Last-Event-ID',
+      },
+    )
   return new Map(pairs as [number, number][])
 }

@@ -4,23 +4,23 @@ import { toGroupId } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
 import { isGone } from '../consume/pass.js'
 
-/** What the client of a stream has of one partition. */
+/** The unsettled messages that a stream's client holds in one partition. */
 interface Held {
-  /** How many messages, by the request id under which the stream took them. */
+  /** The number of messages, by the id of the request that leased them. */
   readonly calls: Map<string, number>
-  /** Ends the question that is open. */
+  /** Aborts the long poll in flight. */
   asking: AbortController
 }
 
-/** One question to a broker waits at most this long; then it is asked again. */
+/** The duration of one long poll to a broker, after which it is repeated. */
 const QUESTION_MS = 5000
 const RETRY_MS = 200
-/** Stays with messages as the reason why they are delivered again. */
+/** The error that is recorded when the messages are nacked. */
 const LEFT = 'the reader closed its stream'
 
 /**
- * The messages that the client of one stream has and has not settled. Clients settle them through any read manager, so the
- * leaders of the partitions are asked.
+ * Tracks the messages that the client of one stream holds and has not settled. Clients may settle them through any read
+ * manager, so this polls the partition leaders.
  */
 export class UnsettledMessages {
   readonly #partitions: Pick<PartitionClient, 'held' | 'settle'>
@@ -34,7 +34,7 @@ export class UnsettledMessages {
   constructor(parts: {
     readonly partitions: Pick<PartitionClient, 'held' | 'settle'>
     readonly consumerId: number
-    /** For one question. */
+    /** The timeout of one request, in milliseconds. */
     readonly timeoutMs: number
   }) {
     this.#partitions = parts.partitions
@@ -42,19 +42,19 @@ export class UnsettledMessages {
     this.#timeoutMs = parts.timeoutMs
   }
 
-  /** Never too small: what was settled a moment ago may still count. */
+  /** An upper bound: messages that were settled a moment ago may still be counted. */
   get count(): number {
     let count = 0
     for (const held of this.#groups.values()) count += countOf(held)
     return count
   }
 
-  /** True when the client let the time for a message pass. */
+  /** True once the lease of one of the client's messages has expired. */
   get hasExpired(): boolean {
     return this.#hasExpired
   }
 
-  /** @param counts how many messages the client is given of each partition, by its group */
+  /** @param counts the number of messages that the client receives, by Raft group */
   add(requestId: string, counts: ReadonlyMap<number, number>): void {
     for (const [groupId, count] of counts) {
       const held = this.#groups.get(groupId) ?? {
@@ -63,7 +63,7 @@ export class UnsettledMessages {
       }
       held.calls.set(requestId, count)
       this.#groups.set(groupId, held)
-      // The open question does not know of these messages.
+      // The long poll in flight does not cover these messages, so it is restarted.
       held.asking.abort()
       held.asking = new AbortController()
       const running = this.#follow(groupId, held, held.asking.signal).finally(() =>
@@ -73,14 +73,15 @@ export class UnsettledMessages {
     }
   }
 
-  /** Calls `wake` when there are fewer; the result ends that. */
+  /** Calls `wake` when the count may have decreased. Returns a function that stops watching. */
   watch(wake: () => void): () => void {
     this.#listeners.add(wake)
     return () => this.#listeners.delete(wake)
   }
 
   /**
-   * Makes the messages available to other workers at once. What the client settled meanwhile stays as it is.
+   * Makes the messages available to other workers at once. Messages that the client has settled meanwhile are not
+   * affected.
    * @param canRelease false below the feature level for releases, where the messages are nacked instead
    */
   async release(canRelease: boolean): Promise<void> {
@@ -93,7 +94,7 @@ export class UnsettledMessages {
         { consumerId, requestIds: [...calls.keys()], whileCount: 0, waitMs: 0 },
         time,
       )
-      // A lease that has expired was an attempt.
+      // An expired lease counts as an attempt, so it is not released.
       const messages = held.filter(({ leftMs }) => leftMs > 0)
       if (messages.length === 0) return
       const settlement: Settlement = canRelease
@@ -101,7 +102,7 @@ export class UnsettledMessages {
         : { kind: 'return', afterMs: 0, error: LEFT }
       await this.#partitions.settle(groupId, { consumerId, settlement, messages }, time)
     })
-    // Those of partitions that do not answer come back when their leases end.
+    // Messages in partitions that do not respond are redelivered when their leases expire.
     await Promise.allSettled(releasing)
   }
 

@@ -2,21 +2,21 @@ import { once } from 'node:events'
 import type { WebSocket } from 'ws'
 import type { StreamClient } from './stream-client.js'
 
-/** Time between two pings. A client that answered none by the next one is gone. Milliseconds. */
+/** The ping interval in milliseconds. A client that has not sent a pong by the next ping is disconnected. */
 const PING_MS = 15_000
-/** Commands of one client that are carried out at once; others wait in the network. */
+/** The maximum number of concurrent commands per client. At this limit the socket is paused. */
 const COMMANDS_MAX = 100
-/** How long a client may take to confirm the end of its stream. Milliseconds. */
+/** How long a client may take to complete the closing handshake, in milliseconds. */
 const CLOSE_MS = 1000
-/** With them a client says that it is done, or that its page or process ends (RFC 6455 §7.4.1). */
+/** The close codes of a clean close: the client is done, or its page or process is ending (RFC 6455 §7.4.1). */
 const GOODBYES: ReadonlySet<number> = new Set([1000, 1001, 1005])
 const GOING_AWAY = 1001
 const REFUSED = 1008
 
-/** Answers one text of a client with another. Never throws. */
+/** Returns the response to a client's text frame. Never throws. */
 export type CommandHandler = (text: string) => Promise<string>
 
-/** The client of a stream over a WebSocket, which gets each event as a text, and sends commands. */
+/** The client of a WebSocket stream. It receives each event as a text frame, and sends commands. */
 export class WebSocketClient implements StreamClient {
   readonly #socket: WebSocket
   readonly #commands = new Set<Promise<void>>()
@@ -33,7 +33,7 @@ export class WebSocketClient implements StreamClient {
         resolve(GOODBYES.has(code))
       })
     })
-    // Of broken frames and connections; the end of the connection follows.
+    // Errors of frames and connections are ignored, because a `close` event follows.
     socket.on('error', () => undefined)
     socket.on('pong', () => (this.#answersPings = true))
     socket.on('message', (data: Buffer, isBinary: boolean) => {
@@ -66,7 +66,7 @@ export class WebSocketClient implements StreamClient {
     if (texts.some((text) => text.startsWith('{"event":"failure"'))) this.#endCode = REFUSED
   }
 
-  /** Ends the connection, whether the client answers or not. */
+  /** Closes the connection, forcibly if the client does not complete the closing handshake. */
   async end(): Promise<void> {
     if (this.#socket.readyState === this.#socket.CLOSED) return
     const timer = setTimeout(() => this.#socket.terminate(), CLOSE_MS)
@@ -81,13 +81,13 @@ export class WebSocketClient implements StreamClient {
     await this.#send(await handle(text))
   }
 
-  /** Resolves when the text has left this process, or the client has. */
+  /** Resolves when the frame has been written, or the client has disconnected. */
   #send(text: string): Promise<void> {
     return new Promise((resolve) => this.#socket.send(text, () => resolve()))
   }
 
   #ping(): void {
-    // While it is not read from, its answers are not either.
+    // Pongs are not read while the socket is paused.
     if (!this.#answersPings && !this.#socket.isPaused) {
       this.#socket.terminate()
       return
@@ -97,7 +97,10 @@ export class WebSocketClient implements StreamClient {
   }
 }
 
-/** A message as it is, and other events with their names. Comments, which keep connections open, are left out. */
+/**
+ * Converts Server-Sent Events to text frames. Messages stay unchanged, other events get their type, and comments are
+ * dropped.
+ */
 function textsOf(events: string): readonly string[] {
   const texts: string[] = []
   for (const event of events.split('\n\n')) {

@@ -22,10 +22,10 @@ interface WebSocketStreamsParts {
 }
 
 const PATH = '/consumer/stream'
-/** Names more messages than a client can have unsettled. */
+/** The size limit of a command. It fits more ack ids than a client can have unsettled messages. */
 const COMMAND_BYTES_MAX = 256 * 1024
 
-/** Streams whose clients come with a WebSocket, over which they settle their messages as well. */
+/** Serves streams over WebSocket, on which clients also settle their messages. */
 export class WebSocketStreams {
   readonly #parts: WebSocketStreamsParts
   readonly #server = new WebSocketServer({
@@ -34,7 +34,7 @@ export class WebSocketStreams {
     perMessageDeflate: false,
     clientTracking: false,
   })
-  /** What the answer to a request says of the limit of its key; names and values in turn. */
+  /** The rate limit headers for the response to each upgrade request, as alternating names and values. */
   readonly #limitHeaders = new WeakMap<IncomingMessage, readonly string[]>()
   readonly #open = new Set<Promise<void>>()
   #isClosing = false
@@ -45,18 +45,18 @@ export class WebSocketStreams {
       const headers = this.#limitHeaders.get(request) ?? []
       for (let i = 0; i < headers.length; i += 2) lines.push(`${headers[i]!}: ${headers[i + 1]!}`)
     })
-    // Such a request is refused as all others are.
+    // An invalid handshake gets the same error format as any other request.
     this.#server.on('wsClientError', (error, socket, request) => {
       if (socket instanceof Socket)
         refuse(
           request,
           socket,
-          new BrokerError('INVALID_REQUEST', `no WebSocket can begin: ${error.message}`),
+          new BrokerError('INVALID_REQUEST', `the WebSocket handshake is invalid: ${error.message}`),
         )
     })
   }
 
-  /** Takes the requests at the path of streams; those at others stay with the listeners that the server has. */
+  /** Handles upgrade requests for the stream path, and passes all others to the server's existing listeners. */
   attach(server: Server): void {
     const others = server.listeners('upgrade')
     server.removeAllListeners('upgrade')
@@ -67,7 +67,7 @@ export class WebSocketStreams {
     })
   }
 
-  /** Resolves when all streams have ended, which end because messages are no longer waited for. */
+  /** Resolves when all streams have ended. They end once the long polls have been stopped. */
   async close(): Promise<void> {
     this.#isClosing = true
     await Promise.all(this.#open)
@@ -101,7 +101,7 @@ export class WebSocketStreams {
       })
     } catch (error) {
       if (!(error instanceof BrokerError))
-        this.#parts.logger.error({ err: error, requestId }, 'a stream did not begin')
+        this.#parts.logger.error({ err: error, requestId }, 'could not open a stream')
       refuse(
         request,
         socket,

@@ -22,13 +22,13 @@ import { brokerStatuses } from './broker-statuses.js'
 export interface ProposedPlan {
   readonly moves: readonly MoveOrder[]
   readonly movesAtOnce: number
-  /** Absent when it was only asked for. */
+  /** Absent for a dry run. */
   readonly planId?: number
 }
 
 /**
- * Who holds and leads what: what an operator changes about brokers that are in the cluster. `by` says in the audit
- * trail who asked for it.
+ * Rebalances, removes and drains the brokers of the cluster. The `by` parameters name the author of a change for the
+ * audit trail.
  */
 export class BrokerAdministration {
   readonly #metadata: ClusterClient['metadata']
@@ -45,13 +45,16 @@ export class BrokerAdministration {
     this.#timeoutMs = parts.timeoutMs
   }
 
-  /** Makes everything even, or shows how. @throws BrokerError PLAN_RUNNING */
+  /** Starts a rebalance, or only plans it for a dry run. @throws BrokerError PLAN_RUNNING */
   async rebalance(request: RebalanceRequest, by: string): Promise<ProposedPlan> {
     const statuses = await brokerStatuses(this.#metadata)
     await this.#metadata.refresh()
     const { state } = this.#metadata
     if (!request.dryRun && isRunning(state.plan))
-      throw new BrokerError('PLAN_RUNNING', `plan ${state.plan.id} is running`)
+      throw new BrokerError(
+        'PLAN_RUNNING',
+        `plan ${state.plan.id} is running; wait for it to finish, or cancel it`,
+      )
     const moves = ordersFor(state, 'even', partitionSizes(statuses.values()))
     const movesAtOnce = request.movesAtOnce ?? MOVES_AT_ONCE
     if (request.dryRun) return { moves, movesAtOnce }
@@ -70,15 +73,17 @@ export class BrokerAdministration {
     return { moves, movesAtOnce, planId: Number(result['planId']) }
   }
 
-  /** The newest plan. @throws BrokerError PLAN_NOT_FOUND */
+  /** Returns the most recent rebalance plan. @throws BrokerError PLAN_NOT_FOUND */
   async plan(): Promise<BalancePlan> {
     await this.#metadata.refresh()
     const { plan } = this.#metadata.state
-    if (plan === undefined) throw new BrokerError('PLAN_NOT_FOUND', 'no plan of moves was ever made')
+    if (plan === undefined) throw new BrokerError('PLAN_NOT_FOUND', 'no rebalance has been started yet')
     return plan
   }
 
-  /** Calls the running plan off; a broker that was to leave stays. @throws BrokerError PLAN_NOT_FOUND */
+  /**
+   * Cancels the running plan. A broker that it was removing becomes active again. @throws BrokerError PLAN_NOT_FOUND
+   */
   async cancel(by: string): Promise<BalancePlan> {
     const plan = await this.plan()
     if (!isRunning(plan)) throw new BrokerError('PLAN_NOT_FOUND', 'no plan is running')
@@ -91,7 +96,7 @@ export class BrokerAdministration {
     return this.plan()
   }
 
-  /** Begins to take everything off the broker. @throws BrokerError BROKER_NOT_FOUND, LAST_BROKER, NOT_ENOUGH_BROKERS */
+  /** Starts moving all replicas off a broker. @throws BrokerError BROKER_NOT_FOUND, LAST_BROKER, NOT_ENOUGH_BROKERS */
   async remove({ brokerId, force }: RemoveBrokerRequest, by: string): Promise<void> {
     await this.#setState(brokerId, force ? 'evicted' : 'removing', by)
   }

@@ -7,7 +7,7 @@ import { type BrokerInfo, type FeatureRange, supports } from '@sluice/metadata'
 const JOIN_TRIES_MAX = 5
 const JOIN_RETRY_MS = 100
 
-/** Brings broker processes into the cluster. */
+/** Adds broker processes to the cluster. */
 export class BrokerAdmission {
   readonly #cluster: Pick<ClusterClient, 'metadata' | 'node'>
   readonly #clock: Clock
@@ -24,8 +24,8 @@ export class BrokerAdmission {
   }
 
   /**
-   * Adds the process that waits at the address. Asked again after a failure half-way, it goes on there.
-   * @throws BrokerError BROKER_UNREACHABLE, BROKER_REFUSED, BROKER_EXISTS: nothing changed
+   * Adds the broker process that is waiting at an address. A retry after a partial failure resumes where it stopped.
+   * @throws BrokerError BROKER_UNREACHABLE, BROKER_REFUSED or BROKER_EXISTS if nothing was changed
    */
   async add(address: { readonly host: string; readonly port: number }, by: string): Promise<BrokerId> {
     const node = this.#cluster.node(address)
@@ -55,26 +55,26 @@ export class BrokerAdmission {
     if (protocol !== CLUSTER_PROTOCOL)
       throw new BrokerError(
         'BROKER_REFUSED',
-        `${addressText(address)} speaks version ${protocol} of the brokers' protocol, this cluster version ${CLUSTER_PROTOCOL}`,
+        `${addressText(address)} uses version ${protocol} of the broker protocol, but this cluster uses version ${CLUSTER_PROTOCOL}`,
         { component: 'broker', outcome: 'no' },
       )
     const member = this.#member(nodeUuid) ?? this.#founder(knownAs, clusterId)
-    // Its log and votes are of a place that it has lost for good.
+    // A removed broker cannot rejoin, because its log and votes belong to a membership that has ended permanently.
     if (member === undefined && clusterId !== '')
       throw new BrokerError(
         'BROKER_REFUSED',
-        `${addressText(address)} was broker ${knownAs} of this cluster and was removed: it needs an empty data directory`,
+        `${addressText(address)} was broker ${knownAs} of this cluster and was removed: restart it with an empty data directory`,
         { component: 'broker', outcome: 'no' },
       )
     if (member !== undefined && state === 'serving')
-      throw new BrokerError('BROKER_EXISTS', `${addressText(address)} is broker ${member.id} already`, {
+      throw new BrokerError('BROKER_EXISTS', `${addressText(address)} is already broker ${member.id}`, {
         outcome: 'no',
       })
     const { featureLevel } = metadata.state.settings
     if (!supports(features, featureLevel))
       throw new BrokerError(
         'UNSUPPORTED_VERSION',
-        `${addressText(address)} runs in feature levels ${features.min} to ${features.max}, the cluster is at ${featureLevel}: start a version of it that runs in that`,
+        `${addressText(address)} supports feature levels ${features.min} to ${features.max}, but the cluster is at ${featureLevel}: run a version that supports that level`,
         { component: 'broker', field: 'port', outcome: 'no' },
       )
     const brokerId = member?.id ?? (await this.#propose({ ...address, uuid: nodeUuid, features, by }))
@@ -97,7 +97,7 @@ export class BrokerAdmission {
       )
       return toBrokerId(result['brokerId'])
     } catch (error) {
-      // Added by an earlier try, or by somebody else at the same time.
+      // The broker was added by an earlier attempt, or by a concurrent request.
       if (!(error instanceof BrokerError) || error.code !== 'BROKER_EXISTS') throw error
       await metadata.refresh()
       const member = this.#member(broker.uuid)
@@ -127,7 +127,7 @@ export class BrokerAdmission {
     }
   }
 
-  /** One that has not said yet which directory it has. */
+  /** Finds a bootstrap member that has not registered the id of its data directory yet. */
   #founder(brokerId: number | null, clusterId: string): BrokerInfo | undefined {
     const broker =
       brokerId === null || clusterId === '' ? undefined : this.#cluster.metadata.state.broker(brokerId)
@@ -140,12 +140,14 @@ export class BrokerAdmission {
   }
 }
 
-/** The cluster counts on the broker already: the caller must know that it is half-way in. */
+/**
+ * Returns the error for a broker that is already in the metadata but has not joined, so that the caller knows to retry.
+ */
 function notJoined(error: unknown, brokerId: BrokerId): unknown {
   if (!(error instanceof BrokerError)) return error
   return new BrokerError(
     error.code,
-    `broker ${brokerId} was added but did not take its place yet; the same call again goes on: ${error.message}`,
+    `broker ${brokerId} was added but has not joined yet; retry the request to finish: ${error.message}`,
     { component: error.component, outcome: 'unknown', cause: error },
   )
 }

@@ -5,7 +5,7 @@ import { compareClocks } from '@sluice/service'
 
 const TIMEOUT_MS = 1500
 
-/** The clocks of all brokers beside that of this process, by broker; `null` for one that does not answer. */
+/** Compares every broker's clock with that of this process. The result is `null` for a broker that does not respond. */
 export async function brokerClocks(
   metadata: Pick<ClusterClient['metadata'], 'state' | 'callBroker'>,
   clock: Clock,
@@ -18,7 +18,7 @@ export async function brokerClocks(
         ),
       )
     } catch {
-      // Dead, or of a version that does not know the call.
+      // The broker is down, or its version does not support the request.
       return null
     }
   }

@@ -3,7 +3,7 @@ import { type BrokerStatus, decodeJson, parseBrokerStatus, RpcMethod } from '@sl
 
 const STATUS_TIMEOUT_MS = 1500
 
-/** What every broker says of itself now; one that does not answer in time is left out. */
+/** Fetches the current status of every broker. A broker that does not respond in time is omitted. */
 export async function brokerStatuses(
   metadata: Pick<ClusterClient['metadata'], 'state' | 'callBroker'>,
 ): Promise<ReadonlyMap<number, BrokerStatus>> {
@@ -19,7 +19,7 @@ export async function brokerStatuses(
         )
         statuses.set(id, parseBrokerStatus(decodeJson(answer)))
       } catch {
-        // Dead, or too slow to count: what is known of it without its word is shown.
+        // The broker is down or too slow. Callers show only its metadata.
       }
     }),
   )

@@ -2,7 +2,7 @@ import type { BrokerStatus } from '@sluice/contracts'
 import type { BrokerState, MetadataState } from '@sluice/metadata'
 import { type FlushStallView, flushStallView } from './flush-stall-view.js'
 
-/** A broker as operators see it; `null` is what only the broker itself could tell, when it does not answer. */
+/** A broker in API responses. The fields that only the broker itself can report are `null` when it does not respond. */
 export interface BrokerView extends FlushStallView {
   readonly broker_id: number
   readonly host: string
@@ -11,15 +11,15 @@ export interface BrokerView extends FlushStallView {
   readonly status: 'alive' | 'dead'
   readonly last_seen: string
   readonly state: BrokerState
-  /** Replicas that it holds. */
+  /** The number of replicas on the broker. */
   readonly replicas: number
-  /** Partitions that it is to lead. */
+  /** The number of partitions whose preferred leader is this broker. */
   readonly preferred: number
-  /** Partitions that it leads. */
+  /** The number of partitions that the broker leads. */
   readonly leads: number | null
-  /** Messages that those have ever taken. */
+  /** The total number of messages ever appended to the partitions that the broker leads. */
   readonly appended: number | null
-  /** Entries that leaders have committed and it does not have yet. */
+  /** The replication lag: committed log entries that the broker does not have yet. */
   readonly lag: number
   readonly version: string | null
   readonly disk: { readonly free_bytes: number; readonly total_bytes: number } | null

@@ -1,32 +1,32 @@
 import type { Durability } from '@sluice/domain'
 import { isClosing, openPartitions, type TopicInfo, type TopicSettings } from '@sluice/metadata'
 
-/** The answers about topics and brokers, as clients see them. */
+/** A topic in API responses. */
 
 export interface TopicView {
   readonly name: string
-  /** Names of those that take messages, in order. */
+  /** The names of the partitions that accept messages, in order. */
   readonly partitions: readonly string[]
-  /** Names of those that take none any more, and go once they are read or expired. */
+  /** The names of the partitions that no longer accept messages. They are removed once they are consumed or expired. */
   readonly closing: readonly string[]
-  /** Messages with a key go to so many partitions, the first ones. */
+  /** The number of partitions, counted from the first, to which keys are hashed. */
   readonly key_partitions: number
-  /** Absent: what the cluster does. */
+  /** If absent, the cluster's growth rule applies. */
   readonly growth?: string
   readonly growth_limit?: number
   readonly partitions_max?: number
   readonly replication_factor: number
-  /** Absent: no limit. */
+  /** An absent retention limit means no limit. */
   readonly retention_ms?: number
   readonly retention_bytes?: number
   readonly retention_messages?: number
-  /** Absent: all messages of a key are kept. */
+  /** If absent, the topic is not compacted. */
   readonly retention_by_key?: true
-  /** Absent: what the cluster allows. */
+  /** If absent, the cluster's limit applies. */
   readonly message_bytes_max?: number
-  /** Absent: ten minutes. */
+  /** If absent, the window is ten minutes. */
   readonly dedup_window_ms?: number
-  /** Absent: quorum. */
+  /** If absent, `quorum` applies. */
   readonly acks?: Durability
   readonly created_at: string
 }

@@ -2,14 +2,14 @@ import type { AuditQuery, BrokerStatus, HealthQuery } from '@sluice/contracts'
 import type { ActorType, AuditEvent, HealthCheck, MetadataState } from '@sluice/metadata'
 import { type FlushStallView, flushStallView } from './flush-stall-view.js'
 
-/** The health table and the audit trail, as clients see them: what the tables in PostgreSQL say. */
+/** A row of the health table in API responses. It matches the `health_checks` table in PostgreSQL. */
 
 export interface HealthCheckView extends FlushStallView {
   readonly type: ActorType
   readonly id: number
   readonly last_seen_at: string
   readonly status: 'alive' | 'dead'
-  /** When the status became what it is. */
+  /** The time of the last status change. */
   readonly since: string
   readonly reason: string
 }
@@ -20,11 +20,11 @@ export interface AuditEventView {
   readonly kind: string
   readonly subject: string
   readonly reason: string
-  /** Who asked for it; null where nobody did. */
+  /** The author of the change, or null if the cluster made it automatically. */
   readonly by: string | null
 }
 
-/** One page of a list; `next` is where the one after it begins, null at the end. */
+/** One page of a list. `next` is the cursor for the following page, or null on the last page. */
 export interface Page<T, Next> {
   readonly rows: readonly T[]
   readonly next: Next | null
@@ -42,7 +42,7 @@ export function healthPage(state: MetadataState, query: HealthQuery): Page<Healt
   return { rows, next: null }
 }
 
-/** Adds stalled flushes to the rows of brokers. The brokers are asked only when the page has one that is alive. */
+/** Adds stalled flushes to the rows of brokers. The brokers are queried only if the page includes a live broker. */
 export async function withFlushStalls(
   rows: readonly HealthCheckView[],
   askBrokers: () => Promise<ReadonlyMap<number, BrokerStatus>>,

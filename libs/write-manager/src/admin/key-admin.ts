@@ -5,7 +5,7 @@ import { BrokerError } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import type { AccessKey } from '@sluice/metadata'
 
-/** The keys with which clients show what they may do. */
+/** Creates, lists and revokes access keys. */
 export class KeyAdministration {
   readonly #metadata: Pick<ClusterClient['metadata'], 'state' | 'refresh' | 'propose'>
   readonly #access: Pick<AccessControl, 'isOn' | 'isOnBySettings'>
@@ -25,7 +25,7 @@ export class KeyAdministration {
   }
 
   /**
-   * Makes a key. Nobody but the caller ever gets to know it.
+   * Creates an access key. Only its hash is stored, so the caller is the only one who ever sees the key.
    * @throws BrokerError ACCESS_CONTROL_OFF
    */
   async create(
@@ -35,12 +35,12 @@ export class KeyAdministration {
     if (!this.#access.isOn)
       throw new BrokerError(
         'ACCESS_CONTROL_OFF',
-        'access control is off, and a first key would lock everybody out who has none: start the write and read managers with SLUICE_ADMIN_KEY, or a local cluster with `sluice start --access-control`, and call again with that key',
+        'access control is off, and creating the first key would lock out every client without one: start the write and read managers with SLUICE_ADMIN_KEY, or a local cluster with `sluice start --access-control`, and retry with that key',
         { outcome: 'no' },
       )
     const at = this.#clock.now()
     if (expiresAt !== undefined && expiresAt <= at)
-      throw new BrokerError('INVALID_REQUEST', 'expires_at is over already', { field: 'expires_at' })
+      throw new BrokerError('INVALID_REQUEST', 'expires_at must be in the future', { field: 'expires_at' })
     const { id, key } = newKey()
     const stored = {
       id,
@@ -57,7 +57,7 @@ export class KeyAdministration {
     return { key, stored: { ...stored, createdAt: at } }
   }
 
-  /** In the order they were made. */
+  /** Returns all access keys, oldest first. */
   async all(): Promise<readonly AccessKey[]> {
     await this.#metadata.refresh()
     return this.#metadata.state.accessKeys()

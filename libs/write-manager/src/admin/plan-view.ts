@@ -1,11 +1,11 @@
 import type { BalancePlan, MetadataState, MoveOrder, PlannedMove } from '@sluice/metadata'
 import type { ProposedPlan } from './broker-admin.js'
 
-/** What one broker copies, about: measured on two cores with everything on one machine. */
+/** The approximate copy throughput of one broker, measured on two cores with the whole cluster on one machine. */
 const BYTES_PER_SECOND = 20_000_000
-/** What a move takes beside copying. */
+/** The duration of a move in addition to copying. */
 const MOVE_MS = 2000
-/** Moves that are shown one by one. */
+/** The maximum number of moves that a response lists. */
 const MOVES_SHOWN_MAX = 1000
 
 interface MoveView {
@@ -15,7 +15,7 @@ interface MoveView {
   readonly bytes: number
 }
 
-/** What a plan would do, or begins to do. */
+/** Describes a plan that was just started, or would be started without the dry run. */
 export function proposedView({ moves, movesAtOnce, planId }: ProposedPlan, state: MetadataState): object {
   return {
     ...(planId === undefined ? {} : { rebalance_id: planId }),
@@ -27,7 +27,7 @@ export function proposedView({ moves, movesAtOnce, planId }: ProposedPlan, state
   }
 }
 
-/** How far a plan is. */
+/** Describes the progress of a plan. */
 export function planView(plan: BalancePlan, state: MetadataState): object {
   const counts: Record<PlannedMove['state'], number> = {
     waiting: 0,
@@ -69,7 +69,7 @@ function bytesOf(moves: readonly MoveOrder[]): number {
   return moves.reduce((sum, { bytes }) => sum + bytes, 0)
 }
 
-/** A change of the preferred leader alone takes no time to speak of. */
+/** Estimates the duration of some moves. A move that only changes the preferred leader counts as instant. */
 function expectedMs(moves: readonly MoveOrder[], movesAtOnce: number): number {
   const copying = moves.filter(({ from, to }) => to.some((id) => !from.includes(id)))
   const copyMs = (bytesOf(copying) / BYTES_PER_SECOND) * 1000

@@ -16,7 +16,7 @@ import {
   type TopicInfo,
 } from '@sluice/metadata'
 
-/** Topics, partitions and producers: what an operator changes in the metadata. */
+/** Manages topics, partitions, producers and cluster settings in the metadata. */
 export class Administration {
   readonly #metadata: ClusterClient['metadata']
   readonly #clock: Clock
@@ -39,15 +39,20 @@ export class Administration {
   }
 
   /**
-   * Repeated when an answer is lost, where the audit trail can tell whose the topic is that there is then.
+   * Creates a topic. A lost response is retried only if the audit trail can show whether this request created the
+   * topic.
    * @throws BrokerError TOPIC_EXISTS, NOT_ENOUGH_BROKERS, PARTITION_LIMIT
    */
   async createTopic(request: CreateTopicRequest, by: string): Promise<TopicInfo> {
     const { topic, topicField, partitions, replicationFactor, change } = request
     if (partitions > this.#topicPartitionsMax)
-      throw new BrokerError('PARTITION_LIMIT', `a topic has at most ${this.#topicPartitionsMax} partitions`, {
-        field: 'partitions',
-      })
+      throw new BrokerError(
+        'PARTITION_LIMIT',
+        `a topic can have at most ${this.#topicPartitionsMax} partitions`,
+        {
+          field: 'partitions',
+        },
+      )
     this.#checkMessageSize(change)
     const at = this.#clock.now()
     const repeatable = this.#metadata.state.settings.featureLevel >= DETAILED_AUDIT_LEVEL
@@ -64,11 +69,15 @@ export class Administration {
       if (!mayBeOurs || !(await this.#wasMadeBy(topic, at, by))) throw error
     }
     const created = this.#metadata.state.topic(topic)
-    if (created === undefined) throw new BrokerError('INTERNAL', 'a topic that was created is not there')
+    if (created === undefined)
+      throw new BrokerError('INTERNAL', `topic ${topic} was created but is missing from the metadata`)
     return created
   }
 
-  /** @throws BrokerError TIMEOUT when the audit trail has forgotten who made it, and it may have been this call */
+  /**
+   * Returns whether this request created the topic. @throws BrokerError TIMEOUT if the audit trail no longer has the
+   * event
+   */
   async #wasMadeBy(topic: TopicName, at: number, by: string): Promise<boolean> {
     await this.#metadata.refresh()
     const { state } = this.#metadata
@@ -79,7 +88,7 @@ export class Administration {
     if (made?.at === at) return made.by === by
     throw new BrokerError(
       'TIMEOUT',
-      `topic ${topic} exists, and whether this call has made it cannot be told any more`,
+      `topic ${topic} exists, but it is no longer known whether this request created it`,
       { outcome: 'unknown' },
     )
   }
@@ -98,8 +107,8 @@ export class Administration {
   }
 
   /**
-   * Changes what is given of a topic, first what it does, then how many of its partitions take messages.
-   * @throws BrokerError TOPIC_NOT_FOUND; PARTITION_LIMIT when it cannot have that many, or so few
+   * Changes a topic: first its settings, then its number of open partitions.
+   * @throws BrokerError TOPIC_NOT_FOUND; PARTITION_LIMIT if the number of partitions is too high or too low
    */
   async alterTopic({ topic, change, partitions }: AlterTopicRequest, by: string): Promise<TopicInfo> {
     this.#checkMessageSize(change)
@@ -114,7 +123,10 @@ export class Administration {
     return this.topic({ topic, topicField: 'topic_name' })
   }
 
-  /** Step by step, each from a count that is known: with several managers at it, none goes too far. */
+  /**
+   * Adds or closes one partition at a time. Each step names the expected count, so concurrent managers cannot
+   * overshoot.
+   */
   async #bringTo(topic: TopicName, wanted: number, by: string): Promise<void> {
     for (;;) {
       const count = openPartitions(await this.topic({ topic, topicField: 'topic_name' })).length
@@ -129,13 +141,17 @@ export class Administration {
 
   #checkCount({ name, keyPartitions }: TopicInfo, wanted: number): void {
     if (wanted > this.#topicPartitionsMax)
-      throw new BrokerError('PARTITION_LIMIT', `a topic has at most ${this.#topicPartitionsMax} partitions`, {
-        field: 'partitions',
-      })
+      throw new BrokerError(
+        'PARTITION_LIMIT',
+        `a topic can have at most ${this.#topicPartitionsMax} partitions`,
+        {
+          field: 'partitions',
+        },
+      )
     if (wanted < keyPartitions)
       throw new BrokerError(
         'PARTITION_LIMIT',
-        `topic ${name} keeps the ${keyPartitions} partitions that it was made with, to which its keys belong`,
+        `topic ${name} cannot have fewer than the ${keyPartitions} partitions that it was created with, because its keys are hashed to them`,
         { field: 'partitions' },
       )
   }
@@ -144,19 +160,19 @@ export class Administration {
     if ((settings?.messageBytesMax ?? 0) > this.#messageBytesMax)
       throw new BrokerError(
         'INVALID_REQUEST',
-        `message_bytes_max is at most ${this.#messageBytesMax}, which the cluster allows with SLUICE_MESSAGE_BYTES_MAX`,
+        `message_bytes_max must be at most ${this.#messageBytesMax}, the cluster's limit (SLUICE_MESSAGE_BYTES_MAX)`,
         { field: 'message_bytes_max' },
       )
   }
 
   /**
-   * Deletes the topic that has the name now, with its messages, producers and consumers. Repeated when an answer is
-   * lost, since the command says which topic it means; below the feature level for that, another try could take a
-   * new one of the same name.
+   * Deletes a topic with its messages, producers and consumers. A lost response is retried, because the command
+   * identifies the topic by its Raft group. Below the feature level for that, there is no retry, because it could
+   * delete a new topic of the same name.
    * @throws BrokerError TOPIC_NOT_FOUND
    */
   async deleteTopic(request: TopicRequest, by: string): Promise<void> {
-    // What is known here may be a topic that was deleted and made anew since.
+    // The local metadata may still show a topic that has since been deleted and created again.
     await this.#metadata.refresh()
     const { partitions } = await this.topic(request)
     const repeatable = this.#metadata.state.settings.featureLevel >= REPEATED_DELETION_LEVEL
@@ -174,7 +190,7 @@ export class Administration {
     )
   }
 
-  /** @throws BrokerError UNSUPPORTED_VERSION when a broker cannot run in the feature level */
+  /** @throws BrokerError UNSUPPORTED_VERSION if a broker does not support the requested feature level */
   async changeSettings(
     { deadAfterMs, rebuildAfterMs, featureLevel }: SettingsChange,
     by: string,
@@ -194,7 +210,7 @@ export class Administration {
     return this.#metadata.state.settings
   }
 
-  /** Gives the topic one more partition; returns its name. @throws BrokerError TOPIC_NOT_FOUND, PARTITION_LIMIT */
+  /** Adds a partition to a topic, and returns its name. @throws BrokerError TOPIC_NOT_FOUND, PARTITION_LIMIT */
   async addPartition(request: TopicRequest, by: string): Promise<string> {
     const count = openPartitions(await this.topic(request)).length
     if (count >= this.#topicPartitionsMax)
@@ -212,7 +228,7 @@ export class Administration {
     return partitionName(request.topic, Number(result['partition']))
   }
 
-  /** One more partition, unless the topic has other than `expectedCount` by now. */
+  /** Adds a partition, unless the topic's partition count is no longer `expectedCount`. */
   async grow(topic: string, expectedCount: number): Promise<void> {
     await this.#metadata.propose(
       { kind: 'add-partition', at: this.#clock.now(), topic, expectedCount },
@@ -220,12 +236,12 @@ export class Administration {
     )
   }
 
-  /** Registers a producer, and creates its topic when there is none. */
+  /** Registers a producer, and creates its topic if it does not exist. */
   async registerProducer(request: TopicRequest, by: string): Promise<ProducerId> {
     const result = await spelt(request.topicField, () =>
       this.#metadata.propose(
         { kind: 'register-producer', at: this.#clock.now(), topic: request.topic, by },
-        // A second try leaves at worst an id that nobody uses.
+        // At worst, a retry leaves an unused producer id.
         { timeoutMs: this.#timeoutMs, repeatable: true },
       ),
     )
@@ -245,7 +261,7 @@ export class Administration {
   }
 }
 
-/** Names the topic's field as the caller spelt it. */
+/** Rewrites the `field` of an error about the topic name to the spelling that the client used. */
 async function spelt<T>(topicField: string, run: () => Promise<T>): Promise<T> {
   try {
     return await run()

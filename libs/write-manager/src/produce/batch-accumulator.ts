@@ -13,18 +13,18 @@ import { BatchSequence } from './batch-sequence.js'
 import type { ByteBudget } from './byte-budget.js'
 
 export interface AccumulatorLimits {
-  /** Of the records in one batch; a single record that is larger travels alone. */
+  /** The maximum size of the records in one batch. A larger single record is sent alone. */
   readonly batchBytesMax: number
   readonly batchRecordsMax: number
-  /** Of what waits for one partition, on its way included. */
+  /** The maximum bytes queued for one partition, including the batch in flight. */
   readonly queueBytesMax: number
-  /** From the call to its answer, milliseconds. */
+  /** The timeout of a produce request, in milliseconds. */
   readonly timeoutMs: number
 }
 
 /**
- * Sends one batch to the partition's leader and waits until it is stored as `acks` says, or until it is known that nothing
- * of it is, because the keys at these places of its list are known.
+ * Sends one batch to the partition's leader. It resolves when the batch is stored as `acks` requires. If the batch
+ * contains known idempotency keys, nothing is stored, and `repeated` gives their outcomes by their index in the batch.
  */
 export type SendBatch = (
   batch: Uint8Array,
@@ -34,32 +34,32 @@ export type SendBatch = (
   | { readonly repeated: ReadonlyMap<number, KeyOutcome> }
 >
 
-/** What identifies records when they are sent again. */
+/** The identity by which a partition recognises records that are sent again. */
 export interface PartIdentity {
-  /** 16 bytes as 32 hex digits. */
+  /** The idempotency key: 16 bytes as 32 hex digits. */
   readonly id: string
-  /** Timestamp of those that bring none. Milliseconds since 1970. */
+  /** The timestamp for records that have none, in milliseconds since the epoch. */
   readonly at: number
   /** The hash of the only record's dedup key. `DedupKeyGuard` keeps two parts with the same one out of a batch. */
   readonly keyHash?: string | undefined
 }
 
-/** Where records are. */
+/** The position and durability of stored records. */
 export interface Stored {
   readonly baseOffset: number
   readonly durability: Durability
-  /** Set when an earlier call has stored them: the timestamp that those got which brought none. */
+  /** Set if an earlier request stored the records. It is the timestamp that records without their own received then. */
   readonly earlierAt?: number
 }
 
-/** One call's records for this partition: they stay together and in order. */
+/** One request's records for this partition. They stay in one batch and in order. */
 interface Part {
   readonly records: readonly RecordData[]
   readonly sizeBytes: number
   readonly identity: PartIdentity | undefined
-  /** What its call waits for, at least. */
+  /** The minimum durability that the request waits for. */
   readonly acks: Durability
-  /** Monotonic milliseconds. */
+  /** The monotonic time at which the request times out, in milliseconds. */
   readonly deadline: number
   answered: boolean
   readonly resolve: (stored: Stored) => void
@@ -71,16 +71,16 @@ interface Flight {
   readonly since: number
 }
 
-/** A partition whose batch is on its way for so long, or failed so recently, takes no new unkeyed messages. */
+/** A partition gets no new unkeyed messages if its batch has been in flight for this long, or failed this recently. */
 const STALL_MS = 1000
-/** A partition fails when it has stored nothing for so long of what it was sent. Milliseconds. */
+/** A partition counts as failing when it has stored none of its batches for this long, in milliseconds. */
 const FAILING_AFTER_MS = 3000
-/** After a failure so long ago nothing is known of a partition. Milliseconds. */
+/** A failure older than this no longer says anything about the partition, in milliseconds. */
 const FAILURE_COUNTS_MS = 5000
 
 /**
- * Gathers what arrives for one partition and sends it batch by batch, never two at once: what arrives
- * while one is on its way, or in the same turn of the event loop, travels together in the next.
+ * Batches the records for one partition, with at most one batch in flight. Records that arrive while a batch is in
+ * flight, or in the same turn of the event loop, are sent together in the next batch.
  */
 export class BatchAccumulator {
   readonly #name: string
@@ -96,17 +96,17 @@ export class BatchAccumulator {
   #flight: Flight | undefined
   #scheduled = false
   #failedAt = -Infinity
-  /** Since when nothing of what was sent has been stored; undefined when the newest batch was. Monotonic milliseconds. */
+  /** The monotonic time since which no batch has been stored. Undefined if the last batch was stored. */
   #unstoredSince: number | undefined
   #refusal: BrokerError | undefined
 
   constructor(parts: {
-    /** Of the partition, such as `orders.1`. */
+    /** The name of the partition, such as `orders.1`. */
     readonly name: string
     readonly send: SendBatch
-    /** True when every broker notes when it appends a batch. */
+    /** Returns true if every broker records the append time of a batch. */
     readonly datesAppends: () => boolean
-    /** Names this process to the brokers, which store each of its batches once. */
+    /** The producer id of this process, by which brokers deduplicate its batches. */
     readonly producerId: bigint
     readonly clock: Clock
     readonly budget: ByteBudget
@@ -121,7 +121,7 @@ export class BatchAccumulator {
     this.#limits = parts.limits
   }
 
-  /** True while the partition seems unable to store: other partitions are a better choice. */
+  /** True while the partition seems unable to store messages, so other partitions are a better choice. */
   get stalled(): boolean {
     const now = this.#clock.monotonic()
     return (
@@ -129,12 +129,12 @@ export class BatchAccumulator {
     )
   }
 
-  /** True while records wait or are on their way. */
+  /** True while records are queued or in flight. */
   get isBusy(): boolean {
     return this.#flight !== undefined || this.#queue.length > 0
   }
 
-  /** True when the partition has taken nothing for a while, by batches that failed lately or are still on their way. */
+  /** True if the partition has stored nothing for a while, and a batch has failed recently or is still in flight. */
   get isFailing(): boolean {
     const now = this.#clock.monotonic()
     if (this.#unstoredSince === undefined || now - this.#unstoredSince < FAILING_AFTER_MS) return false
@@ -142,12 +142,12 @@ export class BatchAccumulator {
   }
 
   /**
-   * Resolves with the offset of the first record once all are stored, in one batch.
-   * @param identity when it was sent before under its id, nothing is stored and the earlier offset is given
-   * @param records not changed afterwards by the caller; within the limits of a batch
-   * @param acks what the call waits for, at least: records that travel with more careful ones wait with them
-   * @throws BrokerError OVERLOADED, TIMEOUT (its `outcome` says whether they may have been stored), and
-   * what the partition's leader refuses with
+   * Queues records, and resolves with the offset of the first one once all are stored in one batch.
+   * @param records must fit into one batch, and must not be modified afterwards
+   * @param identity if records with this id were already stored, nothing is stored and the earlier offset is returned
+   * @param acks the minimum durability; a batch waits for the strictest setting among its records
+   * @throws BrokerError OVERLOADED; TIMEOUT, whose `outcome` says whether the records may be stored; or the leader's
+   * rejection
    */
   add(
     records: readonly RecordData[],
@@ -162,8 +162,8 @@ export class BatchAccumulator {
         new BrokerError(
           'OVERLOADED',
           isFull
-            ? `${this.#queuedBytes} bytes wait for ${this.#name} already`
-            : `${this.#budget.usedBytes} bytes wait in this process already`,
+            ? `the queue for ${this.#name} is full (${this.#queuedBytes} bytes); retry with backoff`
+            : `the write manager's queue is full (${this.#budget.usedBytes} bytes); retry with backoff`,
           { outcome: 'no' },
         ),
       )
@@ -175,7 +175,7 @@ export class BatchAccumulator {
     })
   }
 
-  /** Answers whoever waited too long. A batch on its way goes on for those who still wait. */
+  /** Fails the requests that have timed out. The batch in flight continues for the requests that are still waiting. */
   expire(): void {
     const now = this.#clock.monotonic()
     let expired = 0
@@ -185,7 +185,7 @@ export class BatchAccumulator {
       part.reject(
         new BrokerError(
           'TIMEOUT',
-          `waited ${this.#limits.timeoutMs} ms for earlier messages to ${this.#name}`,
+          `timed out after ${this.#limits.timeoutMs} ms in the queue for ${this.#name}; the messages were not sent`,
           {
             outcome: 'no',
           },
@@ -199,19 +199,19 @@ export class BatchAccumulator {
       part.reject(
         new BrokerError(
           'TIMEOUT',
-          `${this.#name} did not confirm within ${this.#limits.timeoutMs} ms; the messages may be stored yet`,
+          `${this.#name} did not confirm within ${this.#limits.timeoutMs} ms; the messages may still be stored`,
           { outcome: 'unknown' },
         ),
       )
     }
   }
 
-  /** Refuses what waits; what is on its way was given up by the caller already. */
+  /** Rejects the queued records. The callers of the batch in flight have already stopped waiting. */
   close(): void {
     this.#refuseAll(new BrokerError('SHUTTING_DOWN', 'this process is stopping', { outcome: 'no' }))
   }
 
-  /** Refuses what waits and whatever comes: the partition does not exist any more. */
+  /** Rejects the queued records and all future ones, because the partition has been deleted. */
   refuse(): void {
     this.#refuseAll(
       new BrokerError('TOPIC_NOT_FOUND', `the topic of ${this.#name} was deleted`, { outcome: 'no' }),
@@ -229,7 +229,7 @@ export class BatchAccumulator {
   #schedule(): void {
     if (this.#scheduled || this.#flight !== undefined || this.#queue.length === 0) return
     this.#scheduled = true
-    // Behind the sockets of this turn: everything they bring travels in this batch.
+    // `setImmediate` runs after this turn's socket reads, so all requests that they bring join this batch.
     setImmediate(() => {
       this.#scheduled = false
       this.#sendNext()
@@ -241,9 +241,9 @@ export class BatchAccumulator {
     if (parts.length === 0) return
     const now = this.#clock.monotonic()
     this.#flight = { parts, since: now }
-    // What failed long ago says nothing of this batch.
+    // An old failure says nothing about this batch.
     if (now - this.#failedAt >= FAILURE_COUNTS_MS) this.#unstoredSince = now
-    // Those who wait longest for an answer decide how long it is worth trying.
+    // The batch is retried until the latest deadline among its requests.
     const timeoutMs = Math.max(parts[parts.length - 1]!.deadline - now, 1)
     this.#deliver(parts, now + timeoutMs).then(
       () => {
@@ -260,7 +260,9 @@ export class BatchAccumulator {
     )
   }
 
-  /** Sends what is not stored yet until all of it is; answers each part when its fate is known. */
+  /**
+   * Sends the parts until all are stored or known as duplicates, and settles each part as soon as its outcome is known.
+   */
   async #deliver(parts: readonly Part[], deadline: number): Promise<void> {
     let open = parts
     while (open.length > 0) {
@@ -284,7 +286,7 @@ export class BatchAccumulator {
         repeated.add(part)
         settle(part, () => this.#answerRepeated(part, earlier))
       }
-      invariant(repeated.size > 0, 'an answer that stores nothing names what is stored already')
+      invariant(repeated.size > 0, 'a response that stores nothing names the keys that are already stored')
       open = open.filter((part) => !repeated.has(part))
     }
   }
@@ -314,21 +316,21 @@ export class BatchAccumulator {
   }
 
   #answerRepeated(part: Part, earlier: KeyOutcome): void {
-    // The leader names what is committed only.
+    // The leader reports only committed duplicates, so their durability is `quorum`.
     if (earlier.kind === 'stored')
       part.resolve({ baseOffset: earlier.baseOffset, durability: 'quorum', earlierAt: earlier.at })
     else
       part.reject(
         new BrokerError(
           'TIMEOUT',
-          `a later try of this call has ruled ${this.#name} out, and may have stored the messages elsewhere`,
+          `a later attempt of this request has fenced ${this.#name}, and may have stored the messages in another partition`,
           { outcome: 'unknown' },
         ),
       )
   }
 
   #landed(parts: readonly Part[]): void {
-    invariant(this.#flight?.parts === parts, 'one batch of a partition is on its way at a time')
+    invariant(this.#flight?.parts === parts, 'a partition has only one batch in flight')
     this.#flight = undefined
     for (const part of parts) this.#release(part)
     this.#schedule()
@@ -344,7 +346,7 @@ export class BatchAccumulator {
       bytes += part.sizeBytes
       records += part.records.length
       if (count > 0 && (bytes > this.#limits.batchBytesMax || records > this.#limits.batchRecordsMax)) break
-      // The same messages twice: the second time the partition knows them.
+      // A duplicate goes into the next batch, when the partition can recognise its id.
       if (part.identity !== undefined && ids.has(part.identity.id)) break
       if (part.identity !== undefined) ids.add(part.identity.id)
       count++
@@ -358,7 +360,7 @@ export class BatchAccumulator {
   }
 }
 
-/** Whoever waited too long was told so already. */
+/** Settles a part, unless it has already timed out. */
 function settle(part: Part, answer: () => void): void {
   if (part.answered) return
   part.answered = true

@@ -9,13 +9,13 @@ import type { PartitionLoad } from './partition-chooser.js'
 import type { StoredNote } from './partition-growth.js'
 
 export interface AccumulatorsLimits extends AccumulatorLimits {
-  /** Of everything that waits in this process, bytes. */
+  /** The maximum bytes queued in this process, for all partitions together. */
   readonly totalBytesMax: number
 }
 
 const EXPIRE_MS = 100
 
-/** The accumulators of this process, one per partition, made when the first message comes. */
+/** The accumulators of this process. Each partition gets one with its first message. */
 export class BatchAccumulators implements PartitionLoad {
   readonly #accumulators = new Map<number, BatchAccumulator>()
   readonly #client: Pick<PartitionClient, 'produce'>
@@ -25,7 +25,7 @@ export class BatchAccumulators implements PartitionLoad {
   readonly #budget: ByteBudget
   readonly #onStored: (partition: PartitionInfo, note: StoredNote) => void
   readonly #onFailed: () => void
-  /** Under this name the brokers know this process's batches; a restart is another producer to them. */
+  /** The producer id of this process's batches. After a restart, the brokers see a new producer. */
   readonly #producerId = randomBytes(8).readBigUInt64BE() & 0x7fff_ffff_ffff_ffffn
   #timer: NodeJS.Timeout | undefined
 
@@ -33,11 +33,11 @@ export class BatchAccumulators implements PartitionLoad {
     readonly client: Pick<PartitionClient, 'produce'>
     readonly clock: Clock
     readonly limits: AccumulatorsLimits
-    /** True when every broker notes when it appends a batch. */
+    /** Returns true if every broker records the append time of a batch. */
     readonly datesAppends: () => boolean
-    /** Told whenever a batch was stored in a partition. */
+    /** Called whenever a batch has been stored in a partition. */
     readonly onStored: (partition: PartitionInfo, note: StoredNote) => void
-    /** Told whenever a batch could not be stored. */
+    /** Called whenever a batch could not be stored. */
     readonly onFailed: () => void
   }) {
     this.#client = parts.client
@@ -49,12 +49,12 @@ export class BatchAccumulators implements PartitionLoad {
     this.#onFailed = parts.onFailed
   }
 
-  /** What waits in this process. */
+  /** The bytes queued in this process, and their limit. */
   get queue(): Pick<ByteBudget, 'usedBytes' | 'bytesMax'> {
     return this.#budget
   }
 
-  /** From now on calls are answered when their time is up. */
+  /** Starts the timer that fails requests when they time out. */
   start(): void {
     this.#timer ??= setInterval(() => {
       for (const accumulator of this.#accumulators.values()) accumulator.expire()
@@ -104,7 +104,7 @@ export class BatchAccumulators implements PartitionLoad {
     return accumulator
   }
 
-  /** Partitions for which `exists` is false are gone: what waits for them is refused. */
+  /** Drops the accumulators of deleted partitions, for which `exists` is false, and rejects their queued records. */
   retain(exists: (groupId: number) => boolean): void {
     for (const [groupId, accumulator] of this.#accumulators) {
       if (exists(groupId)) continue

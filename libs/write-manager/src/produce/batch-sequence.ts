@@ -3,15 +3,15 @@ import { invariant } from '@sluice/foundation'
 const SEQUENCE_MAX = 0x7fff_ffff
 const EPOCH_MAX = 0x7fff
 
-/** What a batch carries so that a broker stores it once, however often it is sent. */
+/** The epoch and sequence number by which a broker stores a batch only once, however often it is sent. */
 export interface BatchNumber {
   readonly producerEpoch: number
   readonly baseSequence: number
 }
 
 /**
- * Numbers the batches of one partition: sequences grow by the records sent, stored or not, so a batch is
- * never stored behind a later one. When the 32 bits are used up the next epoch starts at 0.
+ * Numbers the batches of one partition. The sequence grows with every record that is sent, whether or not it is stored,
+ * so a batch is never stored after a later one. When the 32-bit sequence is exhausted, the next epoch starts at 0.
  */
 export class BatchSequence {
   #epoch = 0

@@ -1,4 +1,4 @@
-/** Bytes that may be held in this process over all partitions. */
+/** Limits the bytes that this process queues for all partitions together. */
 export class ByteBudget {
   readonly bytesMax: number
   #usedBytes = 0
@@ -11,7 +11,7 @@ export class ByteBudget {
     return this.#usedBytes
   }
 
-  /** False when there is no room: nothing is taken then. */
+  /** Reserves bytes. Returns false, and reserves nothing, if they exceed the limit. */
   take(bytes: number): boolean {
     if (this.#usedBytes + bytes > this.bytesMax) return false
     this.#usedBytes += bytes

@@ -3,16 +3,16 @@ import { type MessageInput, readCallFacts } from '@sluice/contracts'
 import type { ProducerId, RecordData } from '@sluice/domain'
 import type { FastifyRequest } from 'fastify'
 
-/** For each message in a shared id: its position, and the lengths of its key, value and headers. */
+/** The bytes per message in the input of a shared id: its position, and the lengths of its key, value and headers. */
 const LAYOUT_BYTES = 16
 
-/** By what a produce call is known when it comes again. */
+/** The identity by which a retry of a produce request is recognised. */
 export interface CallIdentity {
   /** 32 hex digits. */
   readonly requestId: string
-  /** The client's own id: it may send the call again at any time, here or elsewhere. Else nobody knows it but us. */
+  /** The id is the client's idempotency key, so a retry may arrive at any time and at any write manager. */
   readonly isClients: boolean
-  /** The load balancer gave this call to another write manager before. */
+  /** The load balancer has already sent this request to another write manager. */
   readonly isRetry: boolean
 }
 
@@ -23,28 +23,29 @@ export function callIdentityOf({ headers }: Pick<FastifyRequest, 'headers'>): Ca
   return { requestId, isClients: isClientsId, isRetry: isRetry && !isClientsId }
 }
 
-/** The id of a message that has one of its own: the producer's, whatever call it comes with. */
+/** Returns the idempotency key of a message with a `message_id`. It is scoped to the producer, not to the request. */
 export function ownRunId(producerId: ProducerId, messageId: string): string {
   return digest(`m/${producerId}/`, messageId)
 }
 
 /**
- * The id of one message of a call that the client may send again. Its content is part of it: a client
- * that uses one request id for different calls has each of them stored.
+ * Returns the idempotency key of one message in a request that the client may retry. It covers the content, so a client
+ * that reuses a request id for different messages has all of them stored.
  */
 export function messageRunId(requestId: string, place: number, message: MessageInput): string {
   const { value, key, headers, dedupKey = '' } = message
   return digest(`c/${requestId}/${place}/`, key ?? '', '/', value, JSON.stringify(headers ?? {}), dedupKey)
 }
 
-/** What partitions store of a dedup key. */
+/** Returns the hash of a dedup key, which is what partitions store. */
 export function dedupKeyHash(dedupKey: string): string {
   return digest('d/', dedupKey)
 }
 
 /**
- * The id that messages of a retriable request share. It covers their positions and content, so a client that reuses an
- * idempotency key for other messages has them stored. Timestamps are left out, because a retry may bring new ones.
+ * Returns the idempotency key that messages of a retriable request share. It covers their positions and content, so a
+ * client that reuses its key for other messages has them stored. Timestamps are omitted, because a retry may have new
+ * ones.
  */
 export function sharedRunId(
   requestId: string,
@@ -66,7 +67,9 @@ export function sharedRunId(
   return digest(`s/${requestId}/${places.length}/`, Buffer.concat(content))
 }
 
-/** The id of the messages at these places of a call. @param places in order, at least one */
+/**
+ * Returns the idempotency key of the messages at these positions in a request. @param places ascending, at least one
+ */
 export function partRunId(requestId: string, places: readonly number[]): string {
   return digest(`p/${requestId}/${places[0]!}/${places.at(-1)!}/${places.length}`)
 }

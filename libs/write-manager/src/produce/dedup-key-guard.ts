@@ -12,8 +12,9 @@ export interface DedupKeyGuardParts {
 }
 
 /**
- * Makes a dedup key count for the whole topic. A partition rejects the keys that it has, but a duplicate with another message
- * key goes to another partition. So the other partitions are searched first, and requests that share a dedup key take turns.
+ * Enforces dedup keys across a whole topic. A partition rejects the dedup keys that it has, but a duplicate with
+ * another message key goes to another partition. So the other partitions are searched first, and requests that share a
+ * dedup key are serialised.
  */
 export class DedupKeyGuard {
   readonly #parts: DedupKeyGuardParts
@@ -25,9 +26,9 @@ export class DedupKeyGuard {
   }
 
   /**
-   * Calls `send` for every part that is no duplicate, in order and in one turn of the event loop.
+   * Calls `send` for every part that is not a duplicate, in order and in one turn of the event loop.
    * @returns once every part is stored or has failed
-   * @throws BrokerError when the search fails; nothing was sent
+   * @throws BrokerError if the search fails, in which case nothing was sent
    */
   async store(
     placing: Placing,
@@ -79,7 +80,7 @@ export class DedupKeyGuard {
     }
   }
 
-  /** Finds the keys that a partition other than their message's has. @returns by key hash */
+  /** Finds dedup keys that are stored in a partition other than their message's. Returns the originals by key hash. */
   async #findElsewhere(
     { topic, call }: Placing,
     firstOfKey: ReadonlyMap<string, PlacedPart>,

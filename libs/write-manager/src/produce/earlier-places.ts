@@ -1,19 +1,19 @@
 import type { ClusterSettings, PartitionInfo } from '@sluice/metadata'
 
-/** For so long it is known what was sent under an id, and looked for. */
+/** The deduplication window: how long partitions remember an idempotency key, and how long it is looked up. */
 const WINDOW_MS = 10 * 60_000
 /**
- * A partition takes messages that are placed by their ids so long after it was made: longer than any write
- * manager may be behind the metadata, and their clocks apart, so that none of them places by fewer.
+ * A new partition receives messages that are placed by id only after this delay. It exceeds any write manager's
+ * metadata lag plus clock skew, so that all write managers place an id among the same partitions.
  */
 const SETTLING_MS = 30_000
 
-/** A topic's partitions as a message was placed by them: all of a sudden there is one more. */
+/** A topic's partitions at some point in time, among which a message was placed. */
 type PartitionsThen = readonly PartitionInfo[]
 
 /**
- * The partitions by which messages with ids are placed: now, and before in the time for which repeated ones are
- * recognised, newest first.
+ * Returns the sets of partitions among which messages are placed by id: the current set, and the earlier ones within
+ * the deduplication window, newest first.
  */
 export function placedById(partitions: PartitionsThen, now: number): readonly PartitionsThen[] {
   return history(partitions, now - SETTLING_MS)
@@ -33,7 +33,7 @@ function history(partitions: PartitionsThen, now: number): readonly PartitionsTh
   return then
 }
 
-/** Those that were made with the topic were there from its start. */
+/** Returns how many partitions existed at a time. The topic's initial partitions always count. */
 function countAt(partitions: PartitionsThen, time: number): number {
   const start = partitions[0]!.createdAt
   let count = partitions.length

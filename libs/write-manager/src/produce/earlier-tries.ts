@@ -6,11 +6,11 @@ import type { StoredPart } from './stored-part.js'
 type Outcomes = ReadonlyMap<string, KeyOutcome>
 
 /**
- * Finds out what earlier tries of a call have stored in partitions where it would not be put now. Each of those is asked
- * once for all messages of the call.
+ * Finds messages that earlier attempts of a request stored in other partitions than this attempt would choose. Each of
+ * those partitions is queried once for all messages of the request.
  */
 export class EarlierTries {
-  /** Absent when no other partition is in question, as for most calls. */
+  /** Undefined if no other partition is a candidate, as for most requests. */
   readonly #outcomes: ReadonlyMap<number, Promise<Outcomes>> | undefined
 
   constructor(
@@ -31,13 +31,14 @@ export class EarlierTries {
       return new Map(ids.map((id, i) => [id, outcomes[i]!]))
     }
     this.#outcomes = new Map(Array.from(idsOf, ([groupId, ids]) => [groupId, ask(groupId, ids)]))
-    // Whoever wants the answer hears of the failure.
+    // The failure is reported by `find`, and must not become an unhandled rejection here.
     for (const asked of this.#outcomes.values()) asked.catch(() => undefined)
   }
 
   /**
-   * Where an earlier try has put the messages; after `undefined` it never puts them there.
-   * @throws BrokerError with outcome `unknown`, as long as one of the places cannot be asked
+   * Returns where an earlier attempt stored the messages. After a result of undefined, no earlier attempt can store
+   * them there.
+   * @throws BrokerError with outcome `unknown` if one of the partitions cannot be queried
    */
   async find({ earlier, identity }: PlacedPart): Promise<StoredPart | undefined> {
     try {
@@ -53,11 +54,15 @@ export class EarlierTries {
       return undefined
     } catch (error) {
       if (!(error instanceof BrokerError)) throw error
-      throw new BrokerError(error.code, `whether an earlier try is stored cannot be told: ${error.message}`, {
-        component: error.component,
-        outcome: 'unknown',
-        cause: error,
-      })
+      throw new BrokerError(
+        error.code,
+        `cannot tell whether an earlier attempt stored the messages: ${error.message}`,
+        {
+          component: error.component,
+          outcome: 'unknown',
+          cause: error,
+        },
+      )
     }
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Jump consistent hash (Lamping and Veach 2014): one bucket more moves only what goes into that bucket.
+ * Jump consistent hash (Lamping and Veach 2014). Adding a bucket moves only the values that go into the new bucket.
  *
  * @param seed 32 bits
  */
@@ -9,7 +9,7 @@ export function jumpHash(seed: number, buckets: number): number {
   let next = 0
   while (next < buckets) {
     bucket = next
-    // xorshift32 (Marsaglia 2003): never 0, so the division below is one.
+    // xorshift32 (Marsaglia 2003) never yields 0, so the division below is safe.
     state ^= state << 13
     state ^= state >>> 17
     state ^= state << 5

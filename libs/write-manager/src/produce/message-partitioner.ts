@@ -14,15 +14,15 @@ import { placedById } from './earlier-places.js'
 import { recordOf, sizeOfRecord } from './message-record.js'
 import { indexOfId, PartitionChooser, type PartitionLoad, type Wish } from './partition-chooser.js'
 
-/** Messages of one call that go to one partition in one batch, under one id. */
+/** Messages of one request that go to one partition in one batch, under one idempotency key. */
 export interface PlacedPart {
   readonly partition: PartitionInfo
   readonly records: readonly RecordData[]
-  /** Their places in the call. */
+  /** The positions of the messages in the request. */
   readonly places: readonly number[]
   readonly sizeBytes: number
   readonly identity: PartIdentity
-  /** Other partitions where an earlier try may have put them, by partitions that were there then. */
+  /** Other partitions in which an earlier attempt may have stored the messages. */
   readonly earlier: readonly PartitionInfo[]
 }
 
@@ -38,7 +38,7 @@ interface Gathered {
   sizeBytes: number
 }
 
-/** A request, and the moment at which it is placed. */
+/** A request, and the time at which its messages are assigned to partitions. */
 export interface Placing {
   readonly request: ProduceRequest
   readonly call: CallIdentity
@@ -54,20 +54,20 @@ interface Run extends Gathered {
 }
 
 /**
- * Messages share an id up to this many bytes of keys, values and headers. It is no setting, because every write manager
- * must cut a retried request at the same places. Changing it takes a feature level.
+ * Messages share an id up to this many bytes of keys, values and headers. It is not configurable, because every write
+ * manager must split a retried request at the same positions. Changing it requires a feature level.
  */
 const RUN_CONTENT_BYTES_MAX = 256 * 1024
 /** Stands for the partition of messages that have neither a key nor a partition number. */
 const ANY_PARTITION = 0
 
-/** A retried call that was placed by its keys is placed anew only when its topic has not just grown. */
+/** A retried request that spans partitions is placed again only if its topic has not grown within this time. */
 const GROWN_MS = 60_000
 
 /**
- * Decides where messages go and by which ids they are known there. What may come again through another write
- * manager, after its client lost the answer, is placed by its id alone, so that it comes to where it is; what
- * only the load balancer sends again is placed freely, and looked for everywhere when it does.
+ * Assigns messages to partitions and gives them idempotency keys. A request that the client may retry through another
+ * write manager is placed by its id alone, so that the retry reaches the same partition. A request that only the load
+ * balancer retries is placed freely, and a retry looks for it in every partition.
  */
 export class MessagePartitioner {
   readonly chooser = new PartitionChooser()
@@ -79,7 +79,7 @@ export class MessagePartitioner {
     this.#load = load
   }
 
-  /** True when a message of the call is placed by its id: then the metadata must not be old. */
+  /** Returns whether a message of the request is placed by its id, which requires fresh metadata. */
   placesById(request: ProduceRequest, call: CallIdentity): boolean {
     return call.isClients || request.messages.some(hasOwnEntry)
   }
@@ -90,11 +90,11 @@ export class MessagePartitioner {
   }
 
   /**
-   * Gives consecutive messages of a partition one id, so that a request takes little of the deduplication window however
-   * many messages it has. A message with a `message_id` or a `dedup_key` keeps its own. The runs depend only on the request, never on how
-   * many partitions the topic has now, so a retry forms the same ones.
-   * @param stored positions of messages to leave out
-   * @returns parts in request order for each partition
+   * Gives consecutive messages of a partition one id, so that a request takes little of the deduplication window
+   * however many messages it has. A message with a `message_id` or a `dedup_key` keeps its own. The runs depend only on
+   * the request, never on the topic's current number of partitions, so a retry forms the same runs.
+   * @param stored the positions of messages to omit
+   * @returns the parts, in request order for each partition
    */
   placeInRuns(placing: Placing, stored: ReadonlySet<number>): readonly PlacedPart[] {
     const { request, call, topic, now } = placing
@@ -151,7 +151,7 @@ export class MessagePartitioner {
       const identity = { id, at: now, keyHash }
       return { partition, records: [record], places: [place], sizeBytes, identity, earlier: [] }
     }
-    // Messages of a call stay together; one with an id of its own may come in another call next time.
+    // The messages of a request stay together. A message with its own id may be retried in another request.
     const wish = {
       partition: message.partition,
       key: record.key,
@@ -165,15 +165,15 @@ export class MessagePartitioner {
     return { partition, records: [record], places: [place], sizeBytes, identity: { id, at: now }, earlier }
   }
 
-  /** The partition that an id leads to now, and the others that it led to within the deduplication window. */
+  /** Returns the partition that an id maps to now, and the others that it mapped to within the deduplication window. */
   #chooseById(topic: TopicInfo, wish: Wish): Pick<PlacedPart, 'partition' | 'earlier'> {
     const [partition, ...before] = placesOf(topic, wish.now).map((some) => this.#choose(topic, wish, some))
     return { partition: partition!, earlier: [...new Set(before)].filter((one) => one !== partition) }
   }
 
   /**
-   * A partition that does not depend on the topic's growth. Unkeyed messages that share a request with keyed ones go to
-   * one of the topic's original partitions, so that they can share a run with them and keep their order.
+   * Chooses a partition that does not depend on the topic's growth. Unkeyed messages that share a request with keyed
+   * ones go to one of the topic's original partitions, so that they can share a run with them and keep their order.
    */
   #choosePermanently(topic: TopicInfo, wish: Wish): PartitionInfo {
     if (wish.partition !== undefined || wish.key !== null) return this.#choose(topic, wish)
@@ -186,7 +186,7 @@ export class MessagePartitioner {
     if (topic.partitions.indexOf(partition) < topic.keyPartitions) return partition
     throw new BrokerError(
       'INVALID_REQUEST',
-      `a message with a dedup_key cannot go to ${partition.name}, which was added after the topic was created. Leave out partition`,
+      `a message with a dedup_key cannot go to ${partition.name}, which was added after the topic was created; omit partition`,
       { field: 'partition', outcome: 'no' },
     )
   }
@@ -197,7 +197,7 @@ export class MessagePartitioner {
     if (call.isRetry && gathered.length > 1 && hasChanged(topic, now))
       throw new BrokerError(
         'TIMEOUT',
-        `topic ${request.topic} grew or shrank while a write manager died: what of the call is stored cannot be told`,
+        `cannot tell which messages are stored, because a write manager failed while the partitions of topic ${request.topic} were changing`,
         { outcome: 'unknown' },
       )
     return gathered.map(({ partition, records, places, sizeBytes }) => ({
@@ -213,7 +213,7 @@ export class MessagePartitioner {
     }))
   }
 
-  /** What goes to one partition stays together and in order, as far as the bounds of a batch allow. */
+  /** Groups the messages by partition, in request order, and splits a group at the batch limits. */
   #gather(request: ProduceRequest, topic: TopicInfo, now: number): readonly Gathered[] {
     const parts: Gathered[] = []
     const open = new Map<number, Gathered>()
@@ -267,14 +267,17 @@ function contentBytesOf({ headers }: MessageInput, { key, value }: RecordData): 
   )
 }
 
-/** Now, and before: with fewer partitions, and with those that are closing and took messages then. */
+/**
+ * Returns the current set of open partitions and the earlier sets: before partitions were added, and before some were
+ * closed.
+ */
 function placesOf(topic: TopicInfo, now: number): readonly (readonly PartitionInfo[])[] {
   const open = openPartitions(topic)
   const before = topic.closing.length === 0 ? [] : closedOneByOne(topic)
   return [...placedById(open, now), ...before]
 }
 
-/** As it was before each of the partitions was closed, the newest of which was closed first. */
+/** Returns the open partitions as they were before each closing. The newest partition was closed first. */
 function closedOneByOne(topic: TopicInfo): readonly (readonly PartitionInfo[])[] {
   return topic.closing.map((_number, i) => openPartitions({ ...topic, closing: topic.closing.slice(0, i) }))
 }

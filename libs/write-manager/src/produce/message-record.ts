@@ -1,16 +1,16 @@
 import type { MessageInput } from '@sluice/contracts'
 import { clockOffsetHeader, dedupKeyHeader, type RecordData, type RecordHeader } from '@sluice/domain'
 
-/** What a record takes of a batch beside its bytes, at most. */
+/** The maximum size of a record in a batch in addition to its key, value and headers. */
 const RECORD_OVERHEAD_BYTES = 32
 const HEADER_OVERHEAD_BYTES = 6
 
 const NO_HEADERS: readonly RecordHeader[] = []
 
 /**
- * A client's message as the record that is stored.
- * @param now its timestamp unless it brings one
- * @param clockOffsetMs of its producer; it says nothing of messages that were dated here
+ * Converts a client's message to the record that is stored.
+ * @param now the timestamp for a message that has none
+ * @param clockOffsetMs the producer's clock offset, which applies only to a timestamp that the producer set
  */
 export function recordOf(
   message: MessageInput,
@@ -35,10 +35,10 @@ function headersOf({ headers, dedupKey }: MessageInput): readonly RecordHeader[]
   return dedupKey === undefined ? given : [...given, dedupKeyHeader(dedupKey)]
 }
 
-/** Bytes that a record takes of a batch, never too few. */
+/** Returns an upper bound for the size of a record in a batch. */
 export function sizeOfRecord(record: RecordData): number {
   let size = RECORD_OVERHEAD_BYTES + (record.key?.length ?? 0) + (record.value?.length ?? 0)
-  // A character takes at most three bytes.
+  // A UTF-16 code unit takes at most three bytes in UTF-8.
   for (const { key, value } of record.headers)
     size += HEADER_OVERHEAD_BYTES + key.length * 3 + (value?.length ?? 0)
   return size

@@ -1,7 +1,7 @@
 const SEED = 0x9747b28c
 const M = 0x5bd1e995
 
-/** Kafka's hash of a key (32-bit murmur2, its seed): the same key goes to the same partition as there. Signed. */
+/** Returns Kafka's signed 32-bit murmur2 hash of a key, so that a key maps to the same partition as in Kafka. */
 export function murmur2(bytes: Uint8Array): number {
   let h = SEED ^ bytes.length
   const whole = bytes.length & ~3

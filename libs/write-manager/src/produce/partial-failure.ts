@@ -1,7 +1,7 @@
 import { BrokerError, type Durability } from '@sluice/domain'
 import { messageOf } from '@sluice/foundation'
 
-/** How it went with those messages of a call that travelled together. */
+/** The outcome for the messages of a request that were sent in one batch. */
 export type PartOutcome =
   | {
       readonly kind: 'stored'
@@ -19,7 +19,9 @@ export type PartOutcome =
 
 const PLACES_SHOWN_MAX = 20
 
-/** The one error of a call whose messages were not all stored: says which are, which are not, which may be. */
+/**
+ * Builds the error for a partly failed request. It lists which messages are stored, are not stored, and may be stored.
+ */
 export function partialFailure(outcomes: readonly PartOutcome[], messageCount: number): unknown {
   const failed = outcomes.filter((outcome) => outcome.kind === 'failed')
   const first = failed.find(({ error }) => isOpen(error)) ?? failed[0]!
@@ -31,7 +33,7 @@ export function partialFailure(outcomes: readonly PartOutcome[], messageCount: n
   const parts = outcomes.map((outcome) => {
     const which = `messages[${placesText(outcome.places)}]`
     if (outcome.kind === 'stored') {
-      const by = outcome.durability === 'leader' ? ', by its leader alone,' : ''
+      const by = outcome.durability === 'leader' ? ' (on the leader only)' : ''
       return `${which} stored in ${outcome.partition}${by} from offset ${outcome.baseOffset}`
     }
     const fate = isOpen(outcome.error) ? 'may be stored' : 'not stored'
@@ -50,7 +52,7 @@ export function partialFailure(outcomes: readonly PartOutcome[], messageCount: n
   )
 }
 
-/** What only a leader has may be lost yet. */
+/** A message that only the leader has may still be lost. */
 function isCertain(outcome: PartOutcome): boolean {
   return outcome.kind === 'stored' && outcome.durability === 'quorum'
 }
@@ -59,7 +61,7 @@ function isOpen(error: unknown): boolean {
   return !(error instanceof BrokerError) || error.outcome === 'unknown'
 }
 
-/** `0-4,7`: runs of places, cut short when there are many. */
+/** Formats positions as ranges, such as `0-4,7`, and truncates a long list. */
 function placesText(places: readonly number[]): string {
   const runs: string[] = []
   for (let i = 0; i < places.length;) {

@@ -3,54 +3,56 @@ import { isClosing, openPartitions, type PartitionInfo, type TopicInfo } from '@
 import { jumpHash } from './jump-hash.js'
 import { partitionIndexOfKey } from './murmur2.js'
 
-/** Where a message wants to go. */
+/** The properties of a message that decide its partition. */
 export interface Wish {
   /** Number of the partition, from 1. */
   readonly partition: number | undefined
   readonly key: Uint8Array | null
-  /** 32 hex digits, by which a message without a key is placed that may come again; else partitions take turns. */
+  /**
+   * 32 hex digits that place an unkeyed message which may be retried. Without an id, partitions are used round-robin.
+   */
   readonly id?: string | undefined
   readonly sizeBytes: number
-  /** Milliseconds since 1970. */
+  /** The current time, in milliseconds since the epoch. */
   readonly now: number
 }
 
-/** What this process knows of the messages that it sends to partitions. */
+/** The state of this process's queues for the partitions. */
 export interface PartitionLoad {
-  /** The partition seems unable to store: others are a better choice. */
+  /** Whether the partition seems unable to store messages, so that others are a better choice. */
   isStalled(partition: PartitionInfo): boolean
-  /** Messages wait for it, or are on their way. */
+  /** Whether messages for the partition are queued or in flight. */
   isBusy(partition: PartitionInfo): boolean
 }
 
 /** The partition that the last message of a topic went to. */
 interface Turn {
   readonly partition: PartitionInfo
-  /** Its place among those that take messages, and one more. */
+  /** The index of the next open partition in the rotation. */
   readonly next: number
   readonly since: number
   sizeBytes: number
 }
 
 /**
- * A partition keeps its turn while it is busy, so that messages travel in few large batches, however many partitions there
- * are; but not for longer than this, nor for more bytes.
+ * Unkeyed messages stick to a partition while it is busy, so that they form a few large batches however many partitions
+ * there are. These are the limits in time and bytes after which the next partition is used.
  */
 const TURN_MS = 20
 const TURN_BYTES = 64 * 1024
 
 /**
- * Chooses a message's partition: the named one, the key's, else one after the other, where messages that come at the same
- * time stay together. A key belongs to one of
- * the partitions that the topic was made with, whatever is added: its messages keep their order.
+ * Chooses a message's partition: the one that it names, else by key, else round-robin, where concurrent messages stay
+ * together. Keys are hashed only to the topic's original partitions, so adding partitions does not reorder their
+ * messages.
  */
 export class PartitionChooser {
   readonly #turns = new Map<string, Turn>()
-  /** Topics of which messages could go to any partition. */
+  /** The topics that have received messages which could go to any partition. */
   readonly #spreading = new Set<string>()
 
   /**
-   * @param partitions for messages without a key; those that take messages now
+   * @param partitions the candidates for a message without a key; by default, the open partitions
    * @throws BrokerError PARTITION_NOT_FOUND, PARTITION_CLOSED
    */
   choose(
@@ -60,7 +62,7 @@ export class PartitionChooser {
     partitions: readonly PartitionInfo[] = openPartitions(topic),
   ): PartitionInfo {
     if (wish.partition !== undefined) return named(topic, wish.partition)
-    // These are never closed, so they are the first ones, without gaps.
+    // The key partitions are never closed, so they are the first ones in the list, without gaps.
     if (wish.key !== null) return topic.partitions[partitionIndexOfKey(wish.key, topic.keyPartitions)]!
     if (wish.id !== undefined) {
       this.#spreading.add(topic.name)
@@ -85,19 +87,19 @@ export class PartitionChooser {
     return partition
   }
 
-  /** True once a message could go to any partition of the topic. */
+  /** Returns whether the topic has received a message that could go to any partition. */
   spreads(topic: string): boolean {
     return this.#spreading.has(topic)
   }
 
-  /** Topics for which `exists` is false are gone. */
+  /** Forgets the deleted topics, for which `exists` is false. */
   retain(exists: (topic: string) => boolean): void {
     for (const topic of this.#turns.keys()) if (!exists(topic)) this.#turns.delete(topic)
     for (const topic of this.#spreading) if (!exists(topic)) this.#spreading.delete(topic)
   }
 }
 
-/** Maps an id of 32 hex digits to one of `count` partitions. One more partition moves only the ids that it takes. */
+/** Maps an id of 32 hex digits to one of `count` partitions. Adding a partition moves only the ids that map to it. */
 export function indexOfId(id: string, count: number): number {
   return jumpHash(Number.parseInt(id.slice(0, 8), 16), count)
 }
@@ -110,7 +112,7 @@ function keepsTurn(
 ): boolean {
   // The clock may be set back.
   if (now < since || now - since > TURN_MS || sizeBytes > TURN_BYTES) return false
-  // The topic may have changed since.
+  // The topic's partitions may have changed since the turn began.
   return partitions[next - 1] === partition && load.isBusy(partition) && !load.isStalled(partition)
 }
 
@@ -119,11 +121,11 @@ function named(topic: TopicInfo, number: number): PartitionInfo {
   if (partition === undefined)
     throw new BrokerError(
       'PARTITION_NOT_FOUND',
-      `topic ${topic.name} has ${topic.partitions.length} partitions, no ${topic.name}.${number}`,
+      `partition ${topic.name}.${number} does not exist; topic ${topic.name} has ${topic.partitions.length} partitions`,
       { field: 'partition', outcome: 'no' },
     )
   if (isClosing(topic, number))
-    throw new BrokerError('PARTITION_CLOSED', `${partition.name} takes no messages any more`, {
+    throw new BrokerError('PARTITION_CLOSED', `${partition.name} is closing and no longer accepts messages`, {
       field: 'partition',
       outcome: 'no',
     })

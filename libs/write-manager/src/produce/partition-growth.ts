@@ -3,16 +3,16 @@ import { openPartitions, type TopicGrowth, type TopicInfo } from '@sluice/metada
 import type { Logger } from 'pino'
 
 interface GrowthLimits {
-  /** What topics do that say nothing themselves: grow when they hold so many messages per partition. */
+  /** A topic without its own growth rule grows when it holds this many messages per partition. */
   readonly partitionMessagesMax: number
   readonly topicPartitionsMax: number
 }
 
 interface GrowthParts {
   readonly limits: GrowthLimits
-  /** Asks for one more partition; `expectedCount` is how many there are, so that asking twice adds one. */
+  /** Adds a partition if the topic still has `expectedCount` partitions, so that a duplicate request adds only one. */
   readonly add: (topic: string, expectedCount: number) => Promise<unknown>
-  /** Messages that the partitions of the topic hold, asked of their leaders. */
+  /** Asks the partition leaders how many messages the topic holds. */
   readonly countHeld: (topic: TopicInfo) => Promise<number>
   /** True when messages of the topic may go to a partition that is added. */
   readonly spreads: (topic: string) => boolean
@@ -20,7 +20,7 @@ interface GrowthParts {
   readonly logger: Logger
 }
 
-/** A batch was stored in a partition, which ends at `end` now. */
+/** Describes a batch that was stored in a partition, whose end offset is now `end`. */
 export interface StoredNote {
   readonly groupId: number
   readonly end: number
@@ -31,26 +31,31 @@ export interface StoredNote {
 interface TopicLoad {
   readonly ends: Map<number, number>
   sum: number
-  /** Of the messages that this process stored: what one weighs on average. */
+  /** The records and bytes that this process has stored, for the average message size. */
   records: number
   bytes: number
-  /** Messages stored since `windowFrom`, by anybody, as far as ends tell. */
+  /** The messages that all write managers have stored since `windowFrom`, estimated from the end offsets. */
   stored: number
   windowFrom: number
-  /** The count at which a partition was asked for, so that it is asked for once. */
+  /** The partition count at the last growth request, so that each partition is requested only once. */
   askedAtCount: number
-  /** Monotonic milliseconds before which nothing is asked again. */
+  /** The monotonic time before which growth is not attempted again, in milliseconds. */
   notBefore: number
 }
 
 const RETRY_MS = 1000
-/** How long a stop waits for topics that are growing. */
+/** How long `close` waits for partitions that are being added. */
 const CLOSE_MS = 2000
-/** Topics that hold less than it seemed, as after their retention, are looked at again after this. */
+/**
+ * The delay before a topic is checked again that held fewer messages than estimated, for example because of retention.
+ */
 const RECHECK_MS = 10_000
 const RATE_WINDOW_MS = 5000
 
-/** Gives a topic another partition when it has grown, behind the produce calls and never in their way. */
+/**
+ * Adds a partition to a topic that exceeds its growth limit. It runs in the background and never delays produce
+ * requests.
+ */
 export class PartitionGrowth {
   readonly #topics = new Map<string, TopicLoad>()
   readonly #running = new Map<string, Promise<void>>()
@@ -61,8 +66,9 @@ export class PartitionGrowth {
   }
 
   /**
-   * Partitions that nobody produced to since this process started count as empty at first: a topic may grow
-   * late. Before it does, the leaders say what there is, so that it never grows early.
+   * Records a stored batch, and starts growth if the topic exceeds its limit. Partitions that this process has not
+   * written to count as empty, so a topic may grow late. The leaders confirm the size first, so that it never grows
+   * early.
    */
   note(topic: TopicInfo, { groupId, end, records, bytes }: StoredNote): void {
     const { clock, limits, spreads } = this.#parts
@@ -83,12 +89,12 @@ export class PartitionGrowth {
     this.#running.set(topic.name, this.#grow(topic, growth, load, count))
   }
 
-  /** Topics for which `exists` is false are gone; one of the same name is another one. */
+  /** Forgets the deleted topics, for which `exists` is false. A new topic of the same name starts afresh. */
   retain(exists: (topic: string) => boolean): void {
     for (const topic of this.#topics.keys()) if (!exists(topic)) this.#topics.delete(topic)
   }
 
-  /** Topics that are growing may finish, within a time. */
+  /** Waits a limited time for partitions that are being added. */
   async close(): Promise<void> {
     await endedWithin(this.#running.values(), CLOSE_MS)
   }
@@ -106,7 +112,7 @@ export class PartitionGrowth {
     }
   }
 
-  /** Messages a second over the window that ends now; 0 while it is too short to tell. */
+  /** Returns the messages per second in the window that ends now, or 0 while the window is too short. */
   #rate(load: TopicLoad): number {
     const now = this.#parts.clock.monotonic()
     const lengthMs = now - load.windowFrom
@@ -126,10 +132,13 @@ export class PartitionGrowth {
       }
       await add(topic.name, count)
       load.askedAtCount = count
-      logger.info({ topic: topic.name, partitions: count + 1, growth }, 'a topic has grown by a partition')
+      logger.info(
+        { topic: topic.name, partitions: count + 1, growth },
+        'added a partition to a growing topic',
+      )
     } catch (error) {
       load.notBefore = clock.monotonic() + RETRY_MS
-      logger.warn({ topic: topic.name, err: toError(error) }, 'a topic could not grow')
+      logger.warn({ topic: topic.name, err: toError(error) }, 'could not add a partition to a growing topic')
     } finally {
       this.#running.delete(topic.name)
     }

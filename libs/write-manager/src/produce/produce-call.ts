@@ -10,7 +10,7 @@ export interface ProduceParts {
   readonly messageBytesMax: number
 }
 
-/** Stores the messages of a produce call, and says where they are. */
+/** Stores the messages of a produce request, and returns the response with their offsets. */
 export async function produce(
   body: unknown,
   identity: CallIdentity,
@@ -26,7 +26,7 @@ export async function produce(
   return { status: 'success', count: messages.length, durability, messages, message }
 }
 
-/** Produce calls that load balancers relay, with the same answers as over HTTP. */
+/** Serves the produce requests that load balancers relay, with the same responses as over HTTP. */
 export function relayedProduce(
   parts: ProduceParts &
     Pick<RelayServerOptions, 'nodeId' | 'credentials'> & {
@@ -52,7 +52,7 @@ export function relayedProduce(
     nodeId,
     credentials,
     handle,
-    // What was stored stays stored, whether its producer hears of it or not.
+    // Stored messages stay stored, whether or not the producer receives the response.
     undelivered: () => undefined,
     onManagerCount: (count) => access.limits.shareAmong(count),
     onUntrusted: strangerLog(service.logger),

@@ -25,22 +25,22 @@ import { partialFailure, type PartOutcome } from './partial-failure.js'
 import type { StoredPart, Storing } from './stored-part.js'
 import type { TracedBatches } from './traced-batches.js'
 
-/** Where a message is stored. */
+/** The position at which a message is stored. */
 interface Published {
-  /** Name of its partition. */
+  /** The name of the partition. */
   readonly partition: string
   readonly offset: number
-  /** Milliseconds since 1970. */
+  /** The message's timestamp, in milliseconds since the epoch. */
   readonly timestamp: number
-  /** An earlier call has stored it. */
+  /** Set if an earlier request stored the message. */
   readonly duplicate?: true
 }
 
-/** All messages of a call. */
+/** The result of a produce request. */
 export interface PublishedCall {
-  /** In the order of the call. */
+  /** The positions of the messages, in request order. */
   readonly messages: readonly Published[]
-  /** That of the least safe message. */
+  /** The weakest durability among the messages. */
   readonly durability: Durability
 }
 
@@ -53,12 +53,12 @@ interface StoreOptions {
   readonly acks: Durability
 }
 
-/** How old the metadata may be for messages that are placed by their ids. Milliseconds; see `placedById`. */
+/** The maximum age of the metadata for messages that are placed by id, in milliseconds; see `placedById`. */
 const OLD_MS = 20_000
-/** Older than that they are renewed, while calls go on. Milliseconds. */
+/** Metadata older than this is refreshed in the background, in milliseconds. */
 const FRESH_MS = 5000
 
-/** Takes messages from producers and has them stored. */
+/** Validates produce requests, assigns their messages to partitions, and waits until they are stored. */
 export class Publishing {
   readonly #metadata: Pick<MetadataFollower, 'state' | 'refresh'>
   readonly #activity: Pick<ActivityReporter, 'seen'>
@@ -69,7 +69,7 @@ export class Publishing {
   readonly #dedupKeys: DedupKeyGuard
   readonly #timeoutMs: number
   readonly #traced: Pick<TracedBatches, 'note'> | undefined
-  /** Monotonic milliseconds. */
+  /** The monotonic time of the last metadata refresh, in milliseconds. */
   #refreshedAt = -Infinity
 
   constructor(parts: {
@@ -79,7 +79,7 @@ export class Publishing {
     readonly client: Pick<PartitionClient, 'resolveKeys' | 'findDedupKeys'>
     readonly clock: Clock
     readonly limits: PublishingLimits
-    /** Absent: calls are not traced. */
+    /** If absent, requests are not traced. */
     readonly traced?: Pick<TracedBatches, 'note'> | undefined
   }) {
     const { accumulators, limits } = parts
@@ -99,11 +99,11 @@ export class Publishing {
   }
 
   /**
-   * Resolves once every message is stored on a majority of its partition's replicas, or on its leader where call or topic
-   * are content with that; by this call or by an earlier try of it.
+   * Resolves once every message is stored, by this request or by an earlier attempt of it. That means on a quorum of
+   * its partition's replicas, or on the leader if the request or the topic has `acks: leader`.
    * @throws BrokerError TOPIC_NOT_FOUND, PRODUCER_NOT_FOUND, PRODUCER_TOPIC_MISMATCH, PARTITION_NOT_FOUND,
-   * MESSAGE_TOO_LARGE, UNSUPPORTED_VERSION, OVERLOADED, NO_QUORUM: nothing is stored; TIMEOUT with outcome `unknown`: it may be; of several
-   * messages some may be stored, which the error says
+   * MESSAGE_TOO_LARGE, UNSUPPORTED_VERSION, OVERLOADED or NO_QUORUM if nothing is stored; TIMEOUT with outcome
+   * `unknown` if messages may be stored. If only some messages are stored, the error says which.
    */
   async publish(request: ProduceRequest, call: CallIdentity): Promise<PublishedCall> {
     await this.#checkProducer(request)
@@ -114,19 +114,19 @@ export class Publishing {
       return await this.#publishTo(await this.#topicFor(request, call), request, call)
     } catch (error) {
       if (!isClosed(error) || request.messages.some(({ partition }) => partition !== undefined)) throw error
-      // The partition was closed before this process heard of it: what has no place of its own goes elsewhere.
+      // The partition was closed before this process learned of it. Messages that name no partition are placed again.
       await this.#refresh()
       await this.#checkProducer(request)
       return this.#publishTo(await this.#topicFor(request, call), request, call)
     }
   }
 
-  /** True once this process took a message that could go to any partition of the topic. */
+  /** Returns whether this process has received a message that could go to any partition of the topic. */
   spreads(topic: string): boolean {
     return this.#partitioner.chooser.spreads(topic)
   }
 
-  /** Topics for which `exists` is false are gone. */
+  /** Forgets the deleted topics, for which `exists` is false. */
   retain(exists: (topic: string) => boolean): void {
     this.#partitioner.chooser.retain(exists)
   }
@@ -153,7 +153,10 @@ export class Publishing {
     return { messages: publishedOf(request, part, stored), durability: stored.stored.durability }
   }
 
-  /** Below the feature level, a retry may reach a write manager that knows only an id for each message. */
+  /**
+   * Whether messages may share an id. Below the feature level, a retry may reach a write manager with one id per
+   * message.
+   */
   #sharesIds({ request, call }: Placing): boolean {
     return (
       request.messages.length > 1 &&
@@ -205,13 +208,19 @@ export class Publishing {
     return { messages: published, durability: isLeaders ? 'leader' : 'quorum' }
   }
 
-  /** A broker of the previous version knows only `quorum`, and there may be some below the feature level. */
+  /**
+   * Returns the `acks` to use. Below the feature level it is always `quorum`, because older brokers support nothing
+   * else.
+   */
   #acksOf({ acks }: ProduceRequest, { settings }: TopicInfo): Durability {
     const isKnown = this.#metadata.state.settings.featureLevel >= LEADER_ACKS_LEVEL
     return isKnown ? (acks ?? settings.acks ?? 'quorum') : 'quorum'
   }
 
-  /** Not async where nothing is to be looked for: what goes to one partition keeps the order of the calls. */
+  /**
+   * Sends a part synchronously unless earlier attempts have to be looked up, so that each partition keeps the request
+   * order.
+   */
   #store(part: PlacedPart, { tries, acks }: StoreOptions): Promise<StoredPart> {
     if (part.earlier.length === 0) return this.#send(part, acks)
     return tries.find(part).then((found) => found ?? this.#send(part, acks))
@@ -224,7 +233,10 @@ export class Publishing {
     return { partition, stored: await accumulator.add(records, sizeBytes, identity, acks) }
   }
 
-  /** The topic, as new as needed for the partitions that the messages name, for their sizes, and for their ids. */
+  /**
+   * Returns the topic, after a metadata refresh if the named partitions, the message sizes or placement by id require
+   * one.
+   */
   async #topicFor(request: ProduceRequest, call: CallIdentity): Promise<TopicInfo> {
     const isUnknown = (number: number | undefined): boolean =>
       number !== undefined && this.#metadata.state.partition(request.topic, number) === undefined
@@ -241,7 +253,7 @@ export class Publishing {
     return topic
   }
 
-  /** The refusal of a message that is larger than its topic allows. */
+  /** Returns the error for a message that exceeds its topic's size limit, if there is one. */
   #sizeRefusal(request: ProduceRequest): BrokerError | undefined {
     const limit = this.#metadata.state.topic(request.topic)?.settings.messageBytesMax
     return limit === undefined ? undefined : sizeRefusal(request, limit)
@@ -269,7 +281,7 @@ export class Publishing {
     if (isTooLow())
       throw new BrokerError(
         'UNSUPPORTED_VERSION',
-        `${field} takes feature level ${level}, the cluster is at ${this.#metadata.state.settings.featureLevel}: raise it when every broker can`,
+        `${field} requires feature level ${level}, but the cluster is at ${this.#metadata.state.settings.featureLevel}: raise the level once every broker supports it`,
         { field, outcome: 'no' },
       )
   }
@@ -314,7 +326,7 @@ function topicNotFound({ topic, topicField }: Pick<ProduceRequest, 'topic' | 'to
   return new BrokerError('TOPIC_NOT_FOUND', `topic ${topic} does not exist`, { field: topicField })
 }
 
-/** Nothing is stored, because a partition takes no messages any more, or is gone, perhaps with its topic. */
+/** Returns whether nothing was stored because a partition is closed or has been deleted, possibly with its topic. */
 function isClosed(error: unknown): boolean {
   if (!(error instanceof BrokerError) || error.outcome !== 'no') return false
   return error.code === 'PARTITION_CLOSED' || error.code === 'TOPIC_NOT_FOUND'

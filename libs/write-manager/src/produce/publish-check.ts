@@ -3,31 +3,31 @@ import { BrokerError } from '@sluice/domain'
 import type { Clock, Random } from '@sluice/foundation'
 import { openPartitions, type PartitionInfo } from '@sluice/metadata'
 
-/** A message that was stored so recently shows that messages can be published. Milliseconds. */
+/** A message that was stored this recently proves that publishing works. In milliseconds. */
 const FRESH_MS = 3000
-/** For the leaders of one round, milliseconds. */
+/** The timeout for the leaders' responses in one round, in milliseconds. */
 const ROUND_MS = 1000
-/** One round that fails may be a slow moment. */
+/** A single failed round may only be a brief slowdown. */
 const ROUNDS = 2
-/** Partitions asked in one round, so that no single one decides. */
+/** The number of partitions that are queried in one round, so that no single partition decides. */
 const PARTITIONS_PER_ROUND = 4
 
 export interface PublishCheckParts {
   readonly metadata: Pick<MetadataFollower, 'state' | 'refresh'>
   readonly client: Pick<PartitionClient, 'position'>
-  /** True for a partition that has stored nothing of what it was sent lately. */
+  /** Returns true for a partition that has recently stored none of its batches. */
   readonly isFailing: (partition: PartitionInfo) => boolean
   readonly clock: Clock
   readonly random: Random
 }
 
 /**
- * Tells whether messages can be published somewhere: one was just stored, or a partition that does not fail has a leader
- * with a majority and with room. In a cluster without topics the metadata must be able to take one.
+ * Checks whether publishing works for at least one partition. It does if a message was just stored, or if a healthy
+ * partition has a leader with a quorum and free space. In a cluster without topics, the metadata must be available.
  */
 export class PublishCheck {
   readonly #parts: PublishCheckParts
-  /** Monotonic milliseconds. */
+  /** The monotonic time at which a message was last stored, in milliseconds. */
   #storedAt = Number.NEGATIVE_INFINITY
   #running: Promise<boolean> | undefined
 
@@ -35,17 +35,17 @@ export class PublishCheck {
     this.#parts = parts
   }
 
-  /** A message was stored just now. */
+  /** Records that a message was stored. */
   stored(): void {
     this.#storedAt = this.#parts.clock.monotonic()
   }
 
-  /** A message could not be stored: what was stored before tells nothing any more. */
+  /** Records that a message could not be stored, so earlier successes no longer count. */
   failed(): void {
     this.#storedAt = Number.NEGATIVE_INFINITY
   }
 
-  /** Calls that come meanwhile share one check. */
+  /** Runs the check. Concurrent calls share one run. */
   run(): Promise<boolean> {
     this.#running ??= this.#check().finally(() => {
       this.#running = undefined
@@ -78,7 +78,7 @@ export class PublishCheck {
 
   async #ask({ groupId, name }: PartitionInfo): Promise<void> {
     const { takesMessages } = await this.#parts.client.position(groupId, 0, { timeoutMs: ROUND_MS })
-    if (!takesMessages) throw new BrokerError('OVERLOADED', `${name} takes no messages`)
+    if (!takesMessages) throw new BrokerError('OVERLOADED', `${name} is not accepting messages`)
   }
 
   #some(partitions: readonly PartitionInfo[]): readonly PartitionInfo[] {

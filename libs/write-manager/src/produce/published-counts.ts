@@ -4,7 +4,7 @@ import type { StoredNote } from './partition-growth.js'
 const BATCH_MESSAGES_BOUNDS = [1, 2, 5, 10, 25, 50, 100, 250, 500, 1000, 5000]
 const BATCH_BYTES_BOUNDS = [256, 1024, 4096, 16_384, 65_536, 262_144, 1_048_576, 4_194_304]
 
-/** What this process has stored, in plain numbers. */
+/** The counters of this process for published messages and batches. */
 export class PublishedCounts {
   #messages = 0
   #bytes = 0
@@ -12,7 +12,7 @@ export class PublishedCounts {
   readonly #batchMessages = new Histogram(BATCH_MESSAGES_BOUNDS)
   readonly #batchBytes = new Histogram(BATCH_BYTES_BOUNDS)
 
-  /** A batch was stored. */
+  /** Counts a stored batch. */
   stored({ records, bytes }: Pick<StoredNote, 'records' | 'bytes'>): void {
     this.#messages += records
     this.#bytes += bytes
@@ -20,23 +20,35 @@ export class PublishedCounts {
     this.#batchBytes.observe(bytes)
   }
 
-  /** A batch could not be stored, or nobody knows whether it was. */
+  /** Counts a batch that was not stored, or whose outcome is unknown. */
   failed(): void {
     this.#failedBatches++
   }
 
-  /** @param queue what waits in this process, in bytes */
+  /** Registers the metrics. @param queue the bytes queued in this process, and their limit */
   describe(metrics: Metrics, queue: { readonly usedBytes: number; readonly bytesMax: number }): void {
-    metrics.counter('sluice_published_messages_total', 'Messages that were stored', () => this.#messages)
-    metrics.counter('sluice_published_bytes_total', 'Record batches that were stored', () => this.#bytes)
+    metrics.counter('sluice_published_messages_total', 'Messages published and stored', () => this.#messages)
+    metrics.counter(
+      'sluice_published_bytes_total',
+      'Size of the record batches published and stored',
+      () => this.#bytes,
+    )
     metrics.counter(
       'sluice_failed_batches_total',
-      'Record batches that no partition confirmed in time',
+      'Record batches that their partition rejected or did not confirm in time',
       () => this.#failedBatches,
     )
-    metrics.histogram('sluice_batch_messages', 'Messages in each record batch', () => this.#batchMessages)
+    metrics.histogram('sluice_batch_messages', 'Messages per record batch', () => this.#batchMessages)
     metrics.histogram('sluice_batch_bytes', 'Size of each record batch', () => this.#batchBytes)
-    metrics.gauge('sluice_queue_bytes', 'Messages that wait for partitions', () => queue.usedBytes)
-    metrics.gauge('sluice_queue_limit_bytes', 'From here on messages are refused', () => queue.bytesMax)
+    metrics.gauge(
+      'sluice_queue_bytes',
+      'Size of the messages queued for partitions or in flight',
+      () => queue.usedBytes,
+    )
+    metrics.gauge(
+      'sluice_queue_limit_bytes',
+      'Queue size at which produce requests are rejected with OVERLOADED',
+      () => queue.bytesMax,
+    )
   }
 }

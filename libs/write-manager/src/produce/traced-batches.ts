@@ -2,10 +2,12 @@ import type { PartitionClient } from '@sluice/broker-client'
 import { type GroupId, readDedupEntries } from '@sluice/domain'
 import type { Tracing } from '@sluice/service'
 
-/** Messages that are on their way. Those of calls that failed before are forgotten when there are more. */
+/**
+ * The maximum number of traced messages in flight. Above it the oldest are evicted, such as those of failed requests.
+ */
 const MESSAGES_MAX = 10_000
 
-/** Tells the leaders of partitions which of the messages that they get are traced. */
+/** Tells partition leaders which of the messages that they receive are traced. */
 export class TracedBatches {
   readonly #tracing: Tracing
   readonly #client: Pick<PartitionClient, 'produce' | 'announceTraces'>
@@ -15,7 +17,7 @@ export class TracedBatches {
   constructor(parts: {
     readonly tracing: Tracing
     readonly client: Pick<PartitionClient, 'produce' | 'announceTraces'>
-    /** Name of the partition of a group. */
+    /** Returns the name of a Raft group's partition. */
     readonly partitionOf: (groupId: GroupId) => string | undefined
   }) {
     this.#tracing = parts.tracing
@@ -23,7 +25,7 @@ export class TracedBatches {
     this.#partitionOf = parts.partitionOf
   }
 
-  /** @param id by which the messages of the call that goes on now are known to their partition */
+  /** Associates the current span with messages. @param id the idempotency key by which their partition knows them */
   note(id: string): void {
     const step = this.#tracing.current
     if (step === undefined) return

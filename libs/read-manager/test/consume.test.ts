@@ -314,7 +314,7 @@ describe('a consumer that is paused', () => {
       await pause(consumer)
       const fetches = running.cluster.callsOf(fetched).length
       await publish(running.cluster, { topic: 'A' }, ['m'])
-      // A call that comes later is answered: the one that waits has had its chance.
+      // Once a later request has returned, the waiting request has had time to start.
       expect((await running.consume(consumer, 'A', { wait_ms: 30 })).status).toBe(404)
       expect(running.cluster.callsOf(fetched)).toHaveLength(fetches)
       await pause(consumer, 'resume')
@@ -448,7 +448,7 @@ describe('when something fails', () => {
 
     afterEach(() => other.stop())
 
-    /** Answers of these calls get lost after the broker has carried them out. */
+    /** The responses to these requests are lost after the broker has executed them. */
     const loseAnswersOf = (...methods: readonly number[]): void => {
       running.cluster.script = async (call, next) => {
         const answer = await next()
@@ -487,7 +487,7 @@ describe('when something fails', () => {
       expect(await take(other, consumer, 2, ID)).toEqual(['a', 'b'])
       heal()
       let next: unknown[] = []
-      // Refused until the messages are given back, or their return is refused.
+      // Rejected until the messages are requeued, or the requeue is rejected.
       await eventually(async () => (next = await take(running, consumer, 2)))
       expect(next).toEqual(['c', 'd'])
       expect(await take(other, consumer, 2)).toEqual([])
@@ -574,7 +574,7 @@ describe('when something fails', () => {
       running.cluster.metadata.propose({ kind: 'add-partition', at: 1, topic: 'A' })
       await publish(running.cluster, { topic: 'A', partition: 2 }, ['x'])
       const first = { 'x-request-id': 'bb'.repeat(16), 'x-sluice-retry': '1' }
-      // The first answer never reaches the client: it had a and b of A.1.
+      // The first response never reaches the client: it had a and b of A.1.
       expect(await take(running, consumer, 2, first)).toEqual(['a', 'b'])
       running.cluster.moveLeader(running.cluster.groupOf('A', 1), 99)
       const call = { consumer_id: consumer, topic_name: 'A', max_messages: 2 }

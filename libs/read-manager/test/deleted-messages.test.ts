@@ -58,7 +58,7 @@ describe('a consumer that was overtaken by deletion', () => {
 
 test('messages that were given in a lost answer and deleted before it was asked for again are told as lost', async () => {
   const consumer = await running.register('A')
-  // The broker carries the call out, and the answer never comes.
+  // The broker executes the request, and the response is lost.
   running.cluster.script = async (call, next) => {
     const answer = await next()
     if (call.method === RpcMethod.FETCH) throw new BrokerError('CONNECTION_LOST', 'the answer is lost')

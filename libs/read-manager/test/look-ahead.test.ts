@@ -52,7 +52,7 @@ describe.each(['auto', 'manual', 'each'])('a consumer of 32 partitions with "ack
   })
 
   test('asks only the first partition for messages when all are empty', async () => {
-    // A partition whose answer is late on a busy machine is asked as well.
+    // A partition whose response is late on a busy machine is queried as well.
     await eventually(async () => {
       const callsBefore = running.cluster.callsOf(TAKES).length
       expect(await consume()).toEqual([])

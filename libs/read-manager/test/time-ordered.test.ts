@@ -42,7 +42,7 @@ function batchAt(offset: number, time: number): Uint8Array {
   return batch
 }
 
-/** A round over partitions that hold messages; `undefined` is one that does not answer, `taken` has others' messages. */
+/** A round over partitions that hold messages; `undefined` is one that does not respond, `taken` has other workers' messages. */
 async function round(
   held: readonly (Held | undefined)[],
   {

@@ -85,5 +85,5 @@ test('a call that failed in part does not count what only a leader has as certai
   const { body } = await produce({ message: undefined, messages, acks: 'leader' })
   expect(body).toMatchObject({ code: expect.stringMatching(/^(NO_QUORUM|TIMEOUT)$/), outcome: 'unknown' })
   expect(body['message']).toContain('0 of 2 messages are certainly stored')
-  expect(body['message']).toContain('messages[0] stored in A.1, by its leader alone, from offset 0')
+  expect(body['message']).toContain('messages[0] stored in A.1 (on the leader only) from offset 0')
 })

@@ -5,10 +5,10 @@ import type { PartitionInfo } from '@sluice/metadata'
 import { PublishCheck, type PublishCheckParts } from '../src/produce/publish-check.js'
 
 interface World {
-  /** Groups whose leader answers. */
+  /** Raft groups whose leader responds. */
   readonly answering: Set<number>
   readonly failing: Set<number>
-  /** Groups whose leader refuses messages, because its disk is full. */
+  /** Raft groups whose leader rejects messages, because its disk is full. */
   readonly full: Set<number>
   readonly asked: number[]
   readonly clock: ManualClock

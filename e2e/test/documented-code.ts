@@ -30,8 +30,10 @@ export function pagesOf(): readonly string[] {
     readdirSync(path.join(ROOT, folder), { recursive: true, encoding: 'utf8' })
       .filter((name) => name.endsWith('.md') && !/(^|\/)(node_modules|dist)\//.test(name))
       .map((name) => path.posix.join(folder, name))
-  const others = ['docs', 'libs', 'apps', 'e2e', 'loadtest'].flatMap(under)
-  return [...new Set(['README.md', ...indexed, 'CONTRIBUTING.md', ...others])]
+  const all = ['docs', 'libs', 'apps', 'e2e', 'loadtest'].flatMap(under)
+  return [
+    ...new Set(['README.md', ...indexed.filter((page) => all.includes(page)), 'CONTRIBUTING.md', ...all]),
+  ]
 }
 
 export function textOf(page: string): string {

@@ -4,7 +4,7 @@ FROM node:24-bookworm-slim AS build
 WORKDIR /sluice
 COPY . .
 RUN npm ci --include=dev --ignore-scripts --no-audit --no-fund
-# The image needs no embedded PostgreSQL, because its servers are separate containers.
+# The image needs no embedded PostgreSQL, because the database servers run in separate containers.
 # Compose files and the Helm chart run `node apps/<name>/dist/main.js`, so `apps` is a link into the package.
 RUN npm pack --silent \
   && npm install --prefix image --ignore-scripts --no-audit --no-fund --no-save ./sluice-*.tgz \
@@ -16,7 +16,7 @@ ENV NODE_ENV=production MALLOC_MMAP_THRESHOLD_=524288 MALLOC_TRIM_THRESHOLD_=838
 ENV PATH=/sluice/node_modules/.bin:$PATH
 WORKDIR /sluice
 COPY --from=build /sluice/image/ ./
-# A volume that is mounted here takes over the owner of the directory.
+# A new volume that is mounted here inherits this directory's owner.
 RUN install --directory --owner=node --group=node /var/lib/sluice
 USER node
 VOLUME ["/var/lib/sluice"]

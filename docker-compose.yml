@@ -1,18 +1,18 @@
-# The cluster of `npm start` in containers: three brokers with a PostgreSQL server each, two write managers,
-# two read managers and the load balancer, which alone has a public port.
+# A Sluice cluster in containers: three brokers with a PostgreSQL server each, two write managers,
+# two read managers and a load balancer. Only the load balancer publishes a port.
 #
 #   docker compose up --build --wait
 #   curl http://127.0.0.1:8080/health/ready
 #
-# Settings come from the environment or from a file `.env`; .env.example lists them all.
+# Settings come from the environment or from a `.env` file. .env.example lists them all.
 
 name: sluice
 
-# Certificates and other files that settings name: the folder is the same beside this file and in the containers, so that
-# SLUICE_TLS_CERT_FILE=certificates/cert.pem means one file for both. docs/operating/network-security.md says which there are.
+# Put certificates and other files that settings refer to in ./certificates. A relative path such as
+# SLUICE_TLS_CERT_FILE=certificates/cert.pem then works on the host and in the containers. See docs/operating/network-security.md.
 x-certificates: &certificates ./certificates:/sluice/certificates:ro
 
-# Each service builds the image under its own name; all but the first build come from the cache.
+# Each service builds the image under its own name. Every build after the first uses the cache.
 x-node: &node
   build:
     context: .
@@ -25,10 +25,10 @@ x-node: &node
 x-postgres: &postgres
   image: postgres:18-bookworm
   restart: unless-stopped
-  # SIGINT is the fast shutdown: PostgreSQL does not wait for its clients to go.
+  # SIGINT requests a fast shutdown, in which PostgreSQL does not wait for clients to disconnect.
   stop_signal: SIGINT
-  # The server writes what it has in memory before it ends; killed earlier, it recovers at the next start. The image's
-  # documentation warns that even 90 s may be too short. This is a limit, not a wait.
+  # Maximum time for the shutdown checkpoint. If PostgreSQL is killed earlier, it runs crash recovery at the next start.
+  # The image's documentation warns that even 90 s may be too short.
   stop_grace_period: 5m
   environment:
     POSTGRES_USER: sluice
@@ -48,7 +48,7 @@ x-health: &health
   retries: 15
   start_period: 60s
 
-# Every setting of .env.example that a process reads reaches it. One that is empty here has its default.
+# Passes the settings of .env.example to the processes that read them. An empty value selects the setting's default.
 x-cluster: &cluster
   SLUICE_CLUSTER_ID: ${SLUICE_CLUSTER_ID:-5106ce0000000000000000000000c0de}
   SLUICE_CLUSTER_SECRET: ${SLUICE_CLUSTER_SECRET:-}
@@ -57,7 +57,7 @@ x-cluster: &cluster
   SLUICE_TLS_CA_FILE: ${SLUICE_TLS_CA_FILE:-}
   SLUICE_TLS_OPTIONAL: ${SLUICE_TLS_OPTIONAL:-}
   SLUICE_TLS_PLAIN: ${SLUICE_TLS_PLAIN:-}
-  # Only containers of this file reach the processes. What the load balancer needs depends on SLUICE_HOST: see there.
+  # Brokers and managers are reachable only from this file's containers. The load balancer overrides this setting below.
   SLUICE_ACCESS: open
   SLUICE_ALLOWED_ORIGINS: ${SLUICE_ALLOWED_ORIGINS:-}
   SLUICE_ALLOWED_HOSTS: ${SLUICE_ALLOWED_HOSTS:-}
@@ -272,7 +272,7 @@ services:
       LOAD_BALANCER_PORT: '8080'
       LOAD_BALANCER_PUBLISHED_HOST: ${SLUICE_HOST:-127.0.0.1}
       SLUICE_ACCESS: ${SLUICE_ACCESS:-}
-      # Other containers reach this one by the name of its service.
+      # Other containers connect to the load balancer by its service name.
       SLUICE_ALLOWED_HOSTS: load-balancer,${SLUICE_ALLOWED_HOSTS:-}
       LOAD_BALANCER_WRITE_MANAGERS: http://write-manager:7101,http://write-manager-2:7101
       LOAD_BALANCER_READ_MANAGERS: http://read-manager-1:7201,http://read-manager-2:7201

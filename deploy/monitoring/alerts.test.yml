@@ -4,7 +4,7 @@ rule_files:
 evaluation_interval: 15s
 
 tests:
-  - name: a process that does not answer
+  - name: an unreachable process
     interval: 1m
     input_series:
       - series: 'up{job="sluice",instance="b1:7001"}'
@@ -20,9 +20,9 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: sluice, instance: 'b1:7001' }
             exp_annotations:
-              summary: 'b1:7001 does not answer'
+              summary: 'b1:7001 is unreachable'
 
-  - name: a broker that the cluster counts as dead
+  - name: a broker that is marked as dead
     interval: 1m
     input_series:
       - series: 'sluice_brokers{job="sluice",instance="b1:7001",component="broker",status="dead"}'
@@ -38,9 +38,9 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: sluice }
             exp_annotations:
-              summary: '1 brokers are dead: their replicas are rebuilt on others'
+              summary: '1 brokers are dead, and their replicas will be rebuilt on other brokers'
 
-  - name: partitions whose leader is gone, and one that moves its leader
+  - name: leaderless partitions alert, and a leadership transfer does not
     interval: 1m
     input_series:
       - series: 'sluice_cluster_partitions{job="sluice",instance="b1:7001",component="broker"}'
@@ -61,9 +61,9 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: sluice }
             exp_annotations:
-              summary: '2 partitions have no leader: they take and give no messages'
+              summary: '2 partitions have no leader, so produce and consume requests to them fail'
 
-  - name: a replica that does not answer
+  - name: an unreachable replica
     interval: 1m
     input_series:
       - series: 'sluice_under_replicated_partitions{job="sluice",instance="b1:7001",component="broker"}'
@@ -77,9 +77,9 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: sluice }
             exp_annotations:
-              summary: '4 partitions have a replica that does not answer or is far behind'
+              summary: '4 partitions have a replica that is unreachable or needs a snapshot'
 
-  - name: a replica that does not keep up
+  - name: a lagging replica
     interval: 1m
     input_series:
       - series: 'sluice_replication_lag_entries{job="sluice",instance="b1:7001",component="broker",follower="2"}'
@@ -95,7 +95,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: sluice, follower: '2' }
             exp_annotations:
-              summary: 'Broker 2 lacks 20000 log entries'
+              summary: 'Broker 2 is lagging by 20000 log entries'
 
   - name: replicas that differ
     interval: 1m
@@ -111,7 +111,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: sluice }
             exp_annotations:
-              summary: 'Replicas of a partition had different messages'
+              summary: 'Replicas of a partition stored different messages'
 
   - name: a database that is down
     interval: 1m
@@ -127,7 +127,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: sluice, instance: 'b1:7001', component: broker }
             exp_annotations:
-              summary: 'The database of b1:7001 refuses messages or does not answer'
+              summary: 'The database of b1:7001 is unreachable or rejects writes'
 
   - name: a stalled flush alerts within a minute, and a short one does not
     interval: 15s
@@ -144,7 +144,7 @@ tests:
             exp_annotations:
               summary: 'b1:7001 has been unable to write to its database for 1m 0s'
 
-  - name: a database that is behind
+  - name: a large backlog of unflushed messages
     interval: 1m
     input_series:
       - series: 'sluice_database_pending_bytes{job="sluice",instance="b1:7001",component="broker"}'
@@ -160,9 +160,9 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: sluice, instance: 'b1:7001', component: broker }
             exp_annotations:
-              summary: 'The database of b1:7001 is behind by 60% of what the broker allows'
+              summary: 'The backlog of unflushed messages on b1:7001 is at 60% of its limit'
 
-  - name: a disk that fills
+  - name: a nearly full disk
     interval: 1m
     input_series:
       - series: 'sluice_disk_free_bytes{job="sluice",instance="b1:7001",component="broker"}'
@@ -180,7 +180,7 @@ tests:
             exp_annotations:
               summary: '5% of the disk of b1:7001 is free'
 
-  - name: a broker without room
+  - name: a broker that rejects messages because its disk is full
     interval: 1m
     input_series:
       - series: 'sluice_publishing_refused{job="sluice",instance="b1:7001",component="broker",reason="disk"}'
@@ -197,9 +197,9 @@ tests:
           - exp_labels:
               { severity: critical, job: sluice, instance: 'b1:7001', component: broker, reason: disk }
             exp_annotations:
-              summary: 'b1:7001 takes no messages because of its disk'
+              summary: 'b1:7001 is rejecting new messages (reason: disk)'
 
-  - name: produce calls that fail, and those that clients got wrong
+  - name: server errors on produce requests alert, and client errors do not
     interval: 1m
     input_series:
       - series: 'sluice_request_duration_seconds_count{job="sluice",instance="lb:8080",component="load-balancer",operation="produce",outcome="success"}'
@@ -217,9 +217,9 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: sluice }
             exp_annotations:
-              summary: '5% of the produce calls fail'
+              summary: '5% of produce requests are failing'
 
-  - name: a consumer that falls behind, on two brokers, and one that keeps its distance
+  - name: growing consumer lag across two brokers alerts, and constant lag does not
     interval: 1m
     input_series:
       - series: 'sluice_consumer_lag_messages{job="sluice",component="broker",instance="b1:7001",topic="orders",consumer="7",group="billing"}'
@@ -237,9 +237,9 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: sluice, topic: orders, consumer: '7', group: billing }
             exp_annotations:
-              summary: 'Consumer 7 of orders has 5000 messages left, and falls behind'
+              summary: 'Consumer 7 of topic orders has a growing lag of 5000 messages'
 
-  - name: messages that kept failing
+  - name: new dead letters
     interval: 1m
     input_series:
       - series: 'sluice_dead_letters_total{job="sluice",instance="r1:7201",component="read-manager"}'
@@ -253,12 +253,12 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: sluice }
             exp_annotations:
-              summary: 'Messages kept failing and were moved to dead-letter topics'
+              summary: 'Messages failed and were moved to a dead-letter topic'
       - eval_time: 15m
         alertname: SluiceDeadLetters
         exp_alerts: []
 
-  - name: clocks that are wrong, by NTP and by the clock of Prometheus
+  - name: clock skew relative to NTP and to Prometheus
     interval: 1m
     input_series:
       - series: 'sluice_clock_offset_seconds{job="sluice",instance="b1:7001",component="broker"}'
@@ -276,7 +276,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: sluice, instance: 'b1:7001', component: broker }
             exp_annotations:
-              summary: 'The clock of b1:7001 is wrong by 2s'
+              summary: 'The clock of b1:7001 is off by 2s'
           - exp_labels: { severity: warning, job: sluice, instance: 'b2:7001', component: broker }
             exp_annotations:
-              summary: 'The clock of b2:7001 is wrong by 3s'
+              summary: 'The clock of b2:7001 is off by 3s'

@@ -1,4 +1,4 @@
-# What an operator acts on. docs/operating/monitoring.md says what to do about each.
+# Prometheus alert rules for Sluice. docs/operating/monitoring.md says how to respond to each alert.
 groups:
   - name: sluice
     rules:
@@ -7,47 +7,47 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.instance }} does not answer'
+          summary: '{{ $labels.instance }} is unreachable'
 
       - alert: SluiceBrokerDead
         expr: max by (job) (sluice_brokers{status="dead"}) > 0
         labels: { severity: critical }
         annotations:
-          summary: '{{ $value }} brokers are dead: their replicas are rebuilt on others'
+          summary: '{{ $value }} brokers are dead, and their replicas will be rebuilt on other brokers'
 
       - alert: SluicePartitionWithoutLeader
         expr: max by (job) (sluice_cluster_partitions) - sum by (job) (sluice_partitions{role="leader"}) > 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $value }} partitions have no leader: they take and give no messages'
+          summary: '{{ $value }} partitions have no leader, so produce and consume requests to them fail'
 
       - alert: SluiceUnderReplicated
         expr: sum by (job) (sluice_under_replicated_partitions) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $value }} partitions have a replica that does not answer or is far behind'
+          summary: '{{ $value }} partitions have a replica that is unreachable or needs a snapshot'
 
       - alert: SluiceReplicaBehind
         expr: sum by (job, follower) (sluice_replication_lag_entries) > 10000
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'Broker {{ $labels.follower }} lacks {{ $value }} log entries'
+          summary: 'Broker {{ $labels.follower }} is lagging by {{ $value }} log entries'
 
       - alert: SluiceReplicasDiffer
         expr: sum by (job) (increase(sluice_replica_differences_total[1h])) > 0
         labels: { severity: critical }
         annotations:
-          summary: 'Replicas of a partition had different messages'
+          summary: 'Replicas of a partition stored different messages'
 
       - alert: SluiceDatabaseDown
         expr: sluice_database_up == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: 'The database of {{ $labels.instance }} refuses messages or does not answer'
+          summary: 'The database of {{ $labels.instance }} is unreachable or rejects writes'
 
       - alert: SluiceFlushStalled
         expr: sluice_database_flush_stalled_seconds > 20
@@ -60,7 +60,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: 'The database of {{ $labels.instance }} is behind by {{ $value | humanizePercentage }} of what the broker allows'
+          summary: 'The backlog of unflushed messages on {{ $labels.instance }} is at {{ $value | humanizePercentage }} of its limit'
 
       - alert: SluiceDiskNearlyFull
         expr: sluice_disk_free_bytes / sluice_disk_size_bytes < 0.1
@@ -73,7 +73,7 @@ groups:
         expr: sluice_publishing_refused == 1
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.instance }} takes no messages because of its {{ $labels.reason }}'
+          summary: '{{ $labels.instance }} is rejecting new messages (reason: {{ $labels.reason }})'
 
       - alert: SluicePublishingFails
         expr: |
@@ -82,7 +82,7 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $value | humanizePercentage }} of the produce calls fail'
+          summary: '{{ $value | humanizePercentage }} of produce requests are failing'
 
       - alert: SluiceConsumerLagGrows
         expr: |
@@ -92,13 +92,13 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: 'Consumer {{ $labels.consumer }} of {{ $labels.topic }} has {{ $value }} messages left, and falls behind'
+          summary: 'Consumer {{ $labels.consumer }} of topic {{ $labels.topic }} has a growing lag of {{ $value }} messages'
 
       - alert: SluiceDeadLetters
         expr: sum by (job) (increase(sluice_dead_letters_total[10m])) > 0
         labels: { severity: warning }
         annotations:
-          summary: 'Messages kept failing and were moved to dead-letter topics'
+          summary: 'Messages failed and were moved to a dead-letter topic'
 
       - alert: SluiceClockSkew
         expr: |
@@ -107,4 +107,4 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'The clock of {{ $labels.instance }} is wrong by {{ $value | humanizeDuration }}'
+          summary: 'The clock of {{ $labels.instance }} is off by {{ $value | humanizeDuration }}'

@@ -1,5 +1,5 @@
-# An example for Prometheus: it finds every process of a cluster through a load balancer, also brokers that are added later.
-# Use one job for each cluster; alerts and board tell clusters apart by the job.
+# Example Prometheus configuration. It discovers every process through a load balancer, including brokers that are added later.
+# Use one job per cluster, because the alerts and the dashboard identify a cluster by its job label.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -10,6 +10,6 @@ rule_files:
 scrape_configs:
   - job_name: sluice
     http_sd_configs:
-      # Name every load balancer: each tells of itself and of all that is behind it.
+      # List every load balancer. Each one reports itself, its managers and the brokers.
       - url: http://127.0.0.1:8080/metrics/targets
         refresh_interval: 30s

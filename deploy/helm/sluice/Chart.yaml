@@ -4,5 +4,5 @@ description: A Sluice cluster, with a PostgreSQL server for each broker.
 type: application
 version: 0.4.0
 appVersion: 0.4.0
-# Containers that start before the others of their pod, and end after them.
+# PostgreSQL runs as a native sidecar container, which needs Kubernetes 1.29.
 kubeVersion: '>=1.29.0-0'

@@ -1,63 +1,65 @@
-# The image that the Dockerfile of the repository makes; the tag is the version of the chart when it is empty.
+# The image built from the repository's Dockerfile. An empty tag defaults to the chart's appVersion.
 image:
   repository: sluice
   tag: ''
   pullPolicy: IfNotPresent
 
-# 32 hex digits, such as those of `openssl rand -hex 16`: one cluster has one id, for good.
+# The cluster id: 32 hex digits, for example from `openssl rand -hex 16`. It can never be changed.
 clusterId: ''
 
-# A secret with the keys `cluster-secret` and `admin-key`. docs/operating/security.md says what they are.
+# Name of a Secret with the keys `cluster-secret` (docs/operating/network-security.md) and `admin-key`
+# (docs/operating/security.md).
 secretName: sluice
 
-# A secret with `tls.crt`, `tls.key` and `ca.crt`, such as cert-manager makes: TLS for clients and between processes.
-# docs/operating/operations.md lists the names that the certificate needs.
+# Name of a Secret with `tls.crt`, `tls.key` and `ca.crt`, as cert-manager creates. Enables TLS for clients and between processes.
+# docs/operating/operations.md lists the host names that the certificate must include.
 tls:
   secretName: ''
 
 brokers:
-  # Those that make the cluster: 1, 3 or 5, and not changed later.
+  # Number of bootstrap brokers: 1, 3 or 5. Do not change it after the first install.
   count: 3
-  # Settings of .env.example for all brokers.
+  # Environment variables for all brokers; see docs/reference/settings.md.
   settings: {}
   resources:
     requests: { cpu: 500m, memory: 1Gi }
     limits: { memory: 2Gi }
-  # The log: twice BROKER_LOG_BYTES, with room to spare.
+  # Volume for the write-ahead log. Make it larger than twice BROKER_LOG_BYTES.
   storage: { size: 10Gi, className: '' }
-  # DoNotSchedule spreads brokers evenly over the nodes; ScheduleAnyway only prefers that. With fewer nodes than brokers, some
-  # share a node either way, and fail together.
+  # DoNotSchedule requires an even spread of brokers over the nodes, and ScheduleAnyway only prefers it. With fewer nodes than
+  # brokers, some brokers share a node in either case, and fail together.
   spread: DoNotSchedule
 
-# Runs beside each broker, and keeps its messages.
+# The PostgreSQL sidecar that stores each broker's messages.
 postgres:
   image: postgres:18-bookworm
   resources:
     requests: { cpu: 500m, memory: 512Mi }
     limits: { memory: 1Gi }
   storage: { size: 100Gi, className: '' }
-  # Servers of your own in place of these: one address for all brokers, in which $(BROKER_ID) is the number of each and
-  # $(POSTGRES_PASSWORD) the key `postgres-password` of the secret above.
+  # Connection URL of external PostgreSQL servers, which replace the sidecars. $(BROKER_ID) expands to each broker's id, and
+  # $(POSTGRES_PASSWORD) to the key `postgres-password` of the Secret `secretName`. For example:
   # postgres://sluice:$(POSTGRES_PASSWORD)@postgres-$(BROKER_ID).databases.svc:5432/sluice
   url: ''
 
-# Each pod has a load balancer, a write manager and a read manager. They keep nothing, so there may be any number.
+# Each front pod runs a load balancer, a write manager and a read manager. The pods are stateless, so you can run any number.
 front:
   replicas: 2
-  # Settings of .env.example for all three.
+  # Environment variables for all three containers; see docs/reference/settings.md.
   settings: {}
-  # Of each of the three.
+  # Resources for each of the three containers.
   resources:
     requests: { cpu: 250m, memory: 256Mi }
     limits: { memory: 1Gi }
 
-# What clients connect to.
+# The Service that clients connect to.
 service:
   type: ClusterIP
   port: 8080
   annotations: {}
 
-# For the operator of Prometheus. Metrics take a key with the scope `view`: the key `metrics-key` of the secret above.
+# A ServiceMonitor for the Prometheus Operator. Scraping needs an access key with the `view` scope; store it as `metrics-key`
+# in the Secret `secretName`.
 serviceMonitor:
   enabled: false
   interval: 15s

@@ -18,7 +18,7 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}
 
-{{/* host:port of every broker, as others reach it; a number and "=" stand before each with `numbered`. */}}
+{{/* The advertised host:port of every broker. With `numbered`, each address is prefixed with "<broker id>=". */}}
 {{- define "sluice.brokers" -}}
 {{- $name := include "sluice.name" .root }}
 {{- $brokers := list }}
@@ -29,7 +29,7 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- join "," $brokers }}
 {{- end }}
 
-{{/* Environment of every process. */}}
+{{/* Environment variables that all processes share. */}}
 {{- define "sluice.environment" -}}
 - name: SLUICE_CLUSTER_ID
   value: {{ .Values.clusterId | quote }}
@@ -44,7 +44,7 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 
 {{- define "sluice.settings" -}}
 {{- range $name, $value := . }}
-{{- /* Helm reads every number as one with a fraction. */}}
+{{- /* Helm parses every number as a float. */}}
 - name: {{ $name }}
   value: {{ ternary (int64 $value) $value (kindIs "float64" $value) | quote }}
 {{- end }}

@@ -1,6 +1,6 @@
 {{- $name := include "sluice.name" . }}
 {{- $ownPostgres := eq .Values.postgres.url "" }}
-# How processes reach each broker, also one that is not ready: those of a new cluster wait for each other.
+# A DNS name for each broker. It includes brokers that are not ready, because the brokers of a new cluster wait for each other.
 apiVersion: v1
 kind: Service
 metadata:
@@ -17,7 +17,7 @@ spec:
   ports:
     - { name: broker, port: 7001, targetPort: broker }
 ---
-# One broker at a time may be away: the others are a majority.
+# Allows only one broker to be down at a time, so that the others keep a quorum.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -41,7 +41,7 @@ metadata:
 spec:
   serviceName: {{ $name }}-brokers
   replicas: {{ .Values.brokers.count }}
-  # The number of a pod is the id of its broker, and ids begin with 1.
+  # A pod's ordinal is its broker id, and broker ids start at 1.
   ordinals: { start: 1 }
   podManagementPolicy: Parallel
   selector:
@@ -54,7 +54,7 @@ spec:
         {{- include "sluice.labels" . | nindent 8 }}
         app.kubernetes.io/component: broker
     spec:
-      # The broker hands its leaderships over; PostgreSQL then writes what it has in memory.
+      # Time for the broker to transfer its leaderships, and then for PostgreSQL to write its shutdown checkpoint.
       terminationGracePeriodSeconds: 330
       automountServiceAccountToken: false
       # A Service named sluice would set SLUICE_PORT=tcp://…, which the `sluice` command rejects.
@@ -75,7 +75,7 @@ spec:
               {{- include "sluice.selector" . | nindent 14 }}
               app.kubernetes.io/component: broker
       {{- if $ownPostgres }}
-      # Starts before the broker, and ends after it. Only this pod reaches it.
+      # The PostgreSQL sidecar starts before the broker and stops after it. It is reachable only from this pod.
       initContainers:
         - name: postgres
           image: {{ .Values.postgres.image }}
@@ -89,10 +89,10 @@ spec:
           startupProbe:
             exec: { command: [pg_isready, --host=127.0.0.1, --username=sluice, --dbname=sluice] }
             periodSeconds: 2
-            # A server that was killed reads its log first.
+            # After a crash, PostgreSQL must replay its write-ahead log before it accepts connections.
             failureThreshold: 900
           securityContext:
-            # The user `postgres` of the image.
+            # The image's `postgres` user.
             runAsUser: 999
             runAsGroup: 999
             {{- include "sluice.container-security" . | trim | nindent 12 }}

@@ -1,6 +1,6 @@
 {{- $name := include "sluice.name" . }}
 {{- $managers := printf "%s-managers" $name }}
-# What clients connect to.
+# The Service that clients connect to.
 apiVersion: v1
 kind: Service
 metadata:
@@ -20,7 +20,7 @@ spec:
   ports:
     - { name: http, port: {{ .Values.service.port }}, targetPort: http }
 ---
-# The managers of all pods, for a load balancer whose own do not answer.
+# The managers of all pods. A load balancer falls back to them when the managers in its own pod do not respond.
 apiVersion: v1
 kind: Service
 metadata:

@@ -22,7 +22,7 @@ spec:
       authorization:
         credentials: { name: {{ $secret }}, key: metrics-key }
       {{- if $isTls }}
-      # Prometheus connects to the address of a pod, which no certificate names.
+      # Prometheus connects to the pod's IP address, which is not in the certificate.
       tlsConfig: { insecureSkipVerify: true }
       {{- end }}
     {{- end }}

@@ -9,7 +9,9 @@ beforeAll(async () => {
 })
 afterAll(() => cluster.destroy())
 
-/** Metrics that a file names, with what Prometheus adds to the names of histograms taken off. */
+const REFERENCE = 'docs/reference/metrics.md'
+
+/** Returns the metric names in a file, without the suffixes that Prometheus adds to histograms. */
 function namedIn(file: string): readonly string[] {
   const names = Array.from(textOf(file).matchAll(/\bsluice_\w+/g), ([name]) =>
     name.replace(/_(bucket|sum|count)$/, ''),
@@ -17,7 +19,13 @@ function namedIn(file: string): readonly string[] {
   return [...new Set(names)].sort()
 }
 
-/** Scrapes until the numbers are as wanted. */
+/** Returns the labels that the reference lists for each metric. */
+function documentedLabels(): ReadonlyMap<string, readonly string[]> {
+  const rows = textOf(REFERENCE).matchAll(/^\| `(\w+)` +\| \w+ +\|([^|]*)\|/gm)
+  return new Map(Array.from(rows, ([, name, labels]) => [name!, labels!.match(/\w+/g) ?? []]))
+}
+
+/** Scrapes the brokers until the samples satisfy the condition. */
 async function eventually(isSo: (samples: readonly Sample[]) => boolean): Promise<void> {
   let samples: readonly Sample[] = []
   await until(
@@ -39,7 +47,8 @@ describe('the steps from a new cluster to one that has lost two brokers', () => 
       expect(named.length).toBeGreaterThan(10)
       expect({ file, unknown: named.filter((name) => !known.has(name)) }).toEqual({ file, unknown: [] })
     }
-    expect(namedIn('docs/operating/monitoring.md')).toEqual([...known].sort())
+    expect([...documentedLabels().keys()].sort()).toEqual([...known].sort())
+    expect([...known]).toEqual(expect.arrayContaining([...namedIn('docs/operating/monitoring.md')]))
 
     const [group] = (await (await fetch(`http://127.0.0.1:${cluster.port}/metrics/targets`)).json()) as {
       targets: string[]
@@ -82,6 +91,14 @@ describe('the steps from a new cluster to one that has lost two brokers', () => 
     expect(total(all, 'sluice_settled_messages_total', { settlement: 'acknowledge' })).toBe(1)
     expect(total(all, 'sluice_log_sync_duration_seconds_count')).toBeGreaterThan(0)
     expect(total(all, 'sluice_elections_total')).toBeGreaterThanOrEqual(3)
+    const documented = documentedLabels()
+    const undocumented = all.flatMap(({ name, labels }) => {
+      const listed = documented.get(name.replace(/_(bucket|sum|count)$/, '')) ?? []
+      return Object.keys(labels)
+        .filter((label) => !['component', 'le', ...listed].includes(label))
+        .map((label) => `${name} ${label}`)
+    })
+    expect(undocumented).toEqual([])
 
     const left = { topic: 'orders', group: 'billing' }
     await eventually(

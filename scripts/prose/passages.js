@@ -44,9 +44,9 @@ function scriptPassages(path, source) {
 }
 
 /**
- * Blanks out inline code and link targets, and keeps every position.
+ * Blanks out inline code, link targets and Prometheus label matchers, and keeps every position.
  * @type {(text: string) => string}
  */
 function withoutCode(text) {
-  return text.replace(/`[^`\n]+`|\]\([^)\s]+\)/g, (code) => '_'.repeat(code.length))
+  return text.replace(/`[^`\n]+`|\]\([^)\s]+\)|(?<=[{,])\w+="\w+"/g, (code) => '_'.repeat(code.length))
 }

@@ -1,10 +1,10 @@
-// How long the planner takes: npm run bench:planner. The metadata's leader does nothing else meanwhile.
+// Measures the replica planner, which blocks the metadata leader while it runs: npm run bench:planner.
 import { performance } from 'node:perf_hooks'
 import { planChanges } from '../libs/metadata/dist/index.js'
 
 const REPLICAS = 3
 
-/** Partitions spread over the first `before` of the brokers, of which the first is to keep nothing. */
+/** Builds a cluster whose partitions are on the first `before` brokers, with the first broker being removed. */
 function layouts({ brokers, before, partitions }) {
   return {
     brokers: Array.from({ length: brokers }, (_, i) => ({

@@ -13,7 +13,7 @@ const swagger = join(
   'static',
 )
 
-/** @returns the files that the pages are made of, from the root on: they have their licences */
+/** @returns the bundled input files relative to the repository root, for collecting their licences */
 export async function buildPages() {
   const { metafile } = await build({
     absWorkingDir: folder,

@@ -1,9 +1,9 @@
 /**
- * Compiles every package, and bundles the pages of the console. `npm run build -- --force` and other options go to the
+ * Compiles every package and bundles the console. Options such as `npm run build -- --force` are passed to the
  * compiler.
  *
- * With `--if-possible`, as `npm start` calls it, a checkout that was built before and has lost its compiler since
- * (`npm prune --omit=dev`) is left as it is.
+ * With `--if-possible`, which `npm start` uses, an existing build is kept if the compiler has been removed (`npm prune
+ * --omit=dev`).
  */
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'

@@ -1,8 +1,9 @@
 /**
- * Builds `dist/`, or the folder that is named, which is what `npm pack` packs: every program of the cluster and the client library, each with what it
- * needs of other packages. Only packages with native parts stay outside, as dependencies of `package.json`.
+ * Builds the contents of the npm package in `dist/`, or in the folder given as an argument. Every program and the
+ * client library is bundled with its dependencies. Only packages with native code remain dependencies in
+ * `package.json`.
  *
- * The folders are those of the repository, because programs find each other, and the migrations, by relative paths.
+ * The output mirrors the repository's layout, because programs find each other and the migrations by relative paths.
  */
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -16,7 +17,10 @@ const programs = ['cli', 'broker', 'write-manager', 'read-manager', 'load-balanc
   (name) => `apps/${name}/dist/main`,
 )
 
-/** Optional parts of pg and Fastify. Every process would parse them at its start. */
+/**
+ * Optional dependencies of pg and Fastify that Sluice never uses. If bundled, every process would parse them at
+ * startup.
+ */
 const NEVER_LOADED = [
   'pg-native',
   '@fastify/ajv-compiler',
@@ -55,7 +59,8 @@ const bundles = await Promise.all([
     entryPoints: [`${client}/index.js`],
     outdir: join(out, client),
     format: 'esm',
-    // Users may bundle it as CommonJS, which has no `import.meta`. It requires only modules of Node, so any path will do.
+    // Users may rebundle the client as CommonJS, which has no `import.meta`. It requires only built-ins, so any path
+    // works.
     banner: requireBanner('process.execPath'),
   }),
   build({
@@ -90,12 +95,12 @@ writeFileSync(
   licences([...bundles.flatMap(({ metafile }) => Object.keys(metafile.inputs)), ...pageFiles]),
 )
 
-/** Gives an ES module the `require` by which the CommonJS packages in it load modules. */
+/** Returns a banner that defines `require`, which the CommonJS packages bundled into an ES module need. */
 function requireBanner(base) {
   return { js: `import{createRequire as makeRequire}from'node:module';const require=makeRequire(${base});` }
 }
 
-/** The types of a package, without its source maps. */
+/** Copies a package's type declarations, without their source map references. */
 function copyDeclarations(folder, target, names = /./) {
   for (const file of readdirSync(join(root, folder), { recursive: true })) {
     if (!file.endsWith('.d.ts') || !names.test(file)) continue
@@ -107,7 +112,7 @@ function copyDeclarations(folder, target, names = /./) {
   }
 }
 
-/** The licence of each package whose code is in `dist/`. */
+/** Collects the licence of each bundled package. */
 function licences(files) {
   const folders = new Set(
     files.flatMap((file) => /^(.*node_modules\/(?:@[^/]+\/)?[^/]+)\//.exec(file)?.[1] ?? []),

@@ -1,6 +1,6 @@
 /**
- * Lints the Helm chart and renders it in several ways. What comes out must fit the types of the Kubernetes API, where the
- * compiler also finds fields that Kubernetes does not have. Needs `helm`, and no network.
+ * Lints the Helm chart, renders several configurations, and type-checks the output against the Kubernetes API types,
+ * which also catches unknown fields. Requires `helm`, but no network.
  */
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
@@ -10,10 +10,10 @@ import { parseAllDocuments } from 'yaml'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const chart = join(root, 'deploy/helm/sluice')
-/** Below the packages, where the compiler finds those with the types. */
+/** The output goes under node_modules, so that the compiler can resolve the type packages. */
 const folder = join(root, 'node_modules/.cache/helm-check')
 const compiler = join(root, 'node_modules/@typescript/native/bin/tsc')
-/** Kinds of other programs than Kubernetes. */
+/** Custom resource kinds, which the Kubernetes API types do not cover. */
 const FOREIGN = ['ServiceMonitor']
 
 const id = 'clusterId=0123456789abcdef0123456789abcdef'
@@ -35,7 +35,7 @@ const variants = {
 
 run('helm', 'lint', '--strict', '--quiet', chart, '--set', id)
 if (spawnSync('helm', ['template', 'sluice', chart]).status === 0)
-  fail('a chart without a cluster id is rendered')
+  fail('the chart renders without a cluster id, but must require one')
 
 const lines = []
 const kinds = new Map()
@@ -53,7 +53,7 @@ for (const [name, values] of Object.entries(variants)) {
     )
   }
 }
-if (lines.length < 30) fail('the chart renders less than it has')
+if (lines.length < 30) fail('the chart rendered fewer objects than expected')
 const imports = [...kinds].map(([type, path]) => `import type { ${type} } from '${path}'`)
 rmSync(folder, { recursive: true, force: true })
 mkdirSync(folder, { recursive: true })
@@ -70,13 +70,13 @@ const options = [
 ]
 run(process.execPath, compiler, ...options, join(folder, 'objects.ts'))
 console.log(
-  `${lines.length / 2} objects of ${Object.keys(variants).length} clusters fit the API of Kubernetes`,
+  `${lines.length / 2} objects in ${Object.keys(variants).length} configurations match the Kubernetes API`,
 )
 
-/** @returns what the program printed */
+/** Runs a program and returns its stdout. Exits if the program fails. */
 function run(program, ...args) {
   const { status, stdout, stderr, error } = spawnSync(program, args, { encoding: 'utf8' })
-  if (error !== undefined) fail(`${program} cannot be run: ${error.message}`)
+  if (error !== undefined) fail(`cannot run ${program}: ${error.message}`)
   if (status !== 0) fail(`${program} ${args.join(' ')}\n${stdout}${stderr}`)
   return stdout
 }

@@ -2,7 +2,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { runInContext } from 'node:vm'
 import { TestEnvironment } from 'jest-environment-node'
 
-/** Those of the language that hot loops use, and that neither tests nor fake timers replace. */
+/** Built-in globals that hot loops use, and that neither tests nor fake timers replace. */
 const GLOBALS = [
   'Array',
   'ArrayBuffer',
@@ -40,8 +40,8 @@ AsyncLocalStorage.prototype.run = function (...args) {
 }
 
 /**
- * Jest runs tests in a context where every use of a global, such as `Math`, is a call into Node's C++ code. Declared as constants
- * they cost nothing.
+ * In Jest's VM context, every access to a global such as `Math` calls into Node's C++ code. This environment redeclares
+ * the hot ones as constants, which removes that cost.
  */
 export default class Environment extends TestEnvironment {
   constructor(config, context) {

@@ -25,8 +25,8 @@ export default async function setup() {
 }
 
 /**
- * The programs as users get them, for the tests of whole clusters: they start in half the time. Each run has its own, because
- * two may go on at once.
+ * Bundles the programs as in the npm package, which halves their start time in cluster tests. Each Jest run has its own
+ * copy, because runs can be concurrent.
  */
 function bundle() {
   const folder = join(root, '.sluice/tested', String(process.pid))
@@ -45,7 +45,7 @@ function isAlive(pid) {
   }
 }
 
-/** A single package's tests run without `npm test`, and so without a build. */
+/** Builds the PostgreSQL library, for test runs that skip `npm test` and its build. */
 function build() {
   const compiler = createRequire(import.meta.url).resolve('@typescript/native/package.json')
   execFileSync(process.execPath, [join(dirname(compiler), 'bin/tsc'), '-b', 'libs/postgres'], {

@@ -1,6 +1,6 @@
 import { rmSync } from 'node:fs'
 
-/** Stops the PostgreSQL of a Jest run and removes its data, its programs and its installed package. */
+/** Stops the Jest run's PostgreSQL server, and removes its data, the bundled programs and the installed package. */
 export default async function teardown() {
   await globalThis.sluiceTestPostgres?.stop()
   rmSync(process.env.SLUICE_TEST_PACKAGE_DIR, { recursive: true, force: true, maxRetries: 3 })

@@ -1,6 +1,6 @@
 import Sequencer from '@jest/test-sequencer'
 
-/** Files that run long, whatever their size: drills, simulations, and tests that wait for servers or timeouts. */
+/** Slow test files: drills, simulations, and tests that wait for servers or timeouts. */
 const LONG = [
   /e2e\/test\/(real-input|forced-recovery|documented-examples|backup|mixed-.+|package|docker-image)\.test/,
   /e2e\/test\/(cluster-change|gap-drill|kill-.+|leader-loss|leaving-readers|requests|workers)\.test/,
@@ -12,8 +12,8 @@ const LONG = [
 const rankOf = ({ path }) => (LONG.some((pattern) => pattern.test(path)) ? 0 : 1)
 
 /**
- * Starts long files first, so that no worker is left alone with one at the end. Jest does that by the durations of the last run,
- * but in a fresh clone it knows only the sizes of the files.
+ * Starts slow files first, so that the run does not end with one worker on a slow file. Jest normally uses the
+ * durations of the last run, but in a fresh clone it knows only the file sizes.
  */
 export default class LongFirstSequencer extends Sequencer {
   sort(tests) {

@@ -1,12 +1,12 @@
 /**
- * With SLUICE_TEST_STALLS=true the process stands still now and then during each test, as on a machine that is very busy. A test
- * that fails then depends on speed.
+ * With SLUICE_TEST_STALLS=true, the process stalls at random during each test, as on an overloaded machine. A test that
+ * then fails depends on timing.
  */
 import { clearImmediate, clearTimeout, setImmediate, setTimeout } from 'node:timers'
 import { afterEach, beforeEach } from '@jest/globals'
 
 const STALL_MS = { min: 250, max: 550 }
-/** Most tests are over within milliseconds, so the first stall comes early. */
+/** Most tests finish within milliseconds, so the first stall comes early. */
 const FIRST_GAP_MS = { min: 2, max: 60 }
 const GAP_MS = { min: 20, max: 1500 }
 

@@ -1,10 +1,10 @@
 /**
- * Packs what a commit compiles to, for the tests that run two versions in one cluster:
+ * Archives the compiled output of a commit, for the tests that run two versions in one cluster:
  *
  *     node scripts/pack-build.js <commit> e2e/fixtures/sluice-<its version>.tgz
  *
- * The archive holds only our own code, without maps and types, and the migrations; the dependencies come from
- * node_modules. The same commit gives the same bytes.
+ * The archive holds only Sluice's code and migrations, without source maps or types. Dependencies come from
+ * node_modules. The output is reproducible: the same commit gives the same bytes.
  */
 import { execFileSync } from 'node:child_process'
 import {
@@ -52,7 +52,7 @@ function checkOut(into) {
   execFileSync('tar', ['-x', '-C', into], { input: tree })
 }
 
-/** The dependencies of now, and the commit's own packages. */
+/** Links the current third-party dependencies and the commit's own workspace packages. */
 function linkDependencies(sources) {
   const from = join(root, 'node_modules')
   const to = join(sources, 'node_modules')

@@ -1,6 +1,6 @@
 /**
- * npm runs this when it packs the package, and after an install in this folder: so it does before it hands the package to
- * somebody who installs it from a git address. After `npm ci`, which is for work on Sluice itself, nothing needs the package.
+ * Builds the package. npm runs this script before packing and after an install in this folder, which covers installs
+ * from a git URL. It does nothing after `npm ci`, because developing Sluice does not need the package.
  */
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'

@@ -1,4 +1,4 @@
-/** Prints the test files that took longest in the Jest runs whose JSON results are named. */
+/** Prints the slowest test files. The arguments are Jest's JSON result files. */
 import { readFileSync } from 'node:fs'
 import { relative } from 'node:path'
 

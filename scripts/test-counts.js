@@ -1,6 +1,6 @@
 /**
- * Prints the counts of Jest runs together; fails when one of them ran no test, or a test failed. Failures are named before
- * the counts, each in a few lines, so that the end of a long log has all of them.
+ * Prints the combined test counts of several Jest runs, and fails if a test failed or a run had no passing tests. Each
+ * failure is summarised before the counts, so that the end of a long log lists all of them.
  */
 import { readFileSync } from 'node:fs'
 import { relative } from 'node:path'

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Sets three hosts up by the words and settings of docs/operating/operations.md, loses one while messages are published, and checks
-# that none is lost. The hosts are network namespaces with file systems of their own for settings and data.
+# Sets up three hosts as docs/operating/operations.md describes, takes one down while messages are published, and checks that
+# no message is lost. The hosts are network namespaces with private file systems for settings and data.
 #
 # Needs Linux, root, iproute2 and Debian's PostgreSQL. Changes nothing outside its own namespaces and folder, apart from a
 # system user `sluice` and empty folders where the hosts have theirs.
@@ -85,7 +85,7 @@ ready() {
     if curl -sf -m 2 "http://10.77.0.$1:${2:-8080}/health/ready" >/dev/null; then return; fi
     sleep 0.5
   done
-  echo "host $1 does not get ready" >&2
+  echo "host $1 did not become ready" >&2
   tail -n 5 "$work/$1"/lib/*.log >&2
   exit 1
 }
@@ -99,7 +99,7 @@ key=$(sed -n "s/^SLUICE_ADMIN_KEY=//p" "$work/1/etc/cluster.env")
 [ "$(curl -s -o /dev/null -w "%{http_code}" http://10.77.0.2:8080/topics)" = 401 ]
 [ "$(curl -s -o /dev/null -w "%{http_code}" http://10.77.0.2:7001/metrics)" = 401 ]
 curl -sf -H "authorization: Bearer $key" http://10.77.0.2:7001/metrics | grep "^sluice_build_info" >/dev/null
-echo 'nobody gets in without the key'
+echo 'requests without the key are rejected'
 SLUICE_KEY=$key node "$root/e2e/dist/lose-host.js" "ip link set sluice-v1 down; ip netns pids sluice1 | xargs kill -9"
 ip link set sluice-v1 up
 start 1

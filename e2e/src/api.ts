@@ -6,21 +6,21 @@ export interface Answer {
 }
 
 /**
- * The headers of a call that may be sent again and takes effect once. Version 0.2.0, which runs beside this one in
- * some tests, knows such a call by its request id.
+ * Returns the headers that make a request idempotent. Some tests also run version 0.2.0, which deduplicates by request
+ * id.
  * @param id 32 hex digits
  */
 export function repeatableAs(id: string): Readonly<Record<string, string>> {
   return { 'idempotency-key': id, 'x-request-id': id }
 }
 
-/** A plain client of the public API: no retries, one keep-alive pool, JSON both ways. */
+/** A minimal JSON client of the public API, with one keep-alive connection pool and no retries. */
 export class Api {
   readonly #agent = new http.Agent({ keepAlive: true, maxSockets: 64 })
   readonly #ports: readonly number[]
   #turn = 0
 
-  /** @param ports of load balancers that calls go to in turn, so that the next try is at another one */
+  /** @param ports the load balancers' ports, used round robin so that a retry reaches a different one */
   constructor(...ports: readonly number[]) {
     this.#ports = ports
   }
@@ -67,18 +67,18 @@ export class Api {
                 body: (text === '' ? {} : JSON.parse(text)) as Record<string, unknown>,
               })
             } catch (cause) {
-              reject(new Error(`${method} ${path} answered ${text.slice(0, 200)}`, { cause }))
+              reject(new Error(`${method} ${path} returned invalid JSON: ${text.slice(0, 200)}`, { cause }))
             }
           })
         },
       )
-      request.on('timeout', () => request.destroy(new Error(`${method} ${path} was not answered in 60 s`)))
+      request.on('timeout', () => request.destroy(new Error(`${method} ${path} got no response within 60 s`)))
       request.on('error', reject)
       request.end(body)
     })
   }
 
-  /** The body of an answer that must be a success. */
+  /** Sends a request and returns the response body. Throws unless the request succeeds. */
   async must(method: 'GET' | 'POST', path: string, body?: unknown): Promise<Record<string, unknown>> {
     const answer = await this.raw(method, path, body === undefined ? undefined : JSON.stringify(body))
     if (answer.status !== 200 && answer.status !== 201)

@@ -1,20 +1,20 @@
 import type { Api } from './api.js'
 
 const LANES = 8
-/** Of a rate: so that answers that take 100 ms do not slow it down. */
+/** Requests per second for each lane, low enough that a latency of 100 ms does not reduce the total rate. */
 const RATE_PER_LANE = 10
 
 export interface LoadResult {
-  /** Texts that were acknowledged, each produced once by one call. */
+  /** The acknowledged messages. Each was sent in exactly one request. */
   readonly acknowledged: readonly string[]
-  /** The acknowledged texts whose response said `"durability": "leader"`. */
+  /** The acknowledged messages whose response said `"durability": "leader"`. */
   readonly leaderOnly: readonly string[]
   readonly failed: number
   /** The longest time that one lane went without an acknowledgement, milliseconds. */
   readonly longestGapMs: number
 }
 
-/** Produces numbered messages, one per call and no call twice, until it is stopped. */
+/** Publishes numbered messages until it is stopped, one per request and without retries. */
 export class BackgroundLoad {
   readonly #lanes: Promise<void>[]
   readonly #acknowledged: string[] = []
@@ -23,10 +23,7 @@ export class BackgroundLoad {
   #longestGapMs = 0
   #stopping = false
 
-  /**
-   * @param pace `pauseMs` between the calls of each of 8 lanes, or the `rate` of all of them: calls a second, as far
-   * as answers come in time
-   */
+  /** @param pace either `pauseMs` between the requests of each of 8 lanes, or a target `rate` in requests per second */
   constructor(
     api: Api,
     topic: string,
@@ -62,7 +59,7 @@ export class BackgroundLoad {
       readonly topic: string
       readonly producerId: number
       readonly lane: number
-      /** From call to call, as far as answers come in time. */
+      /** The target interval between requests. Slow responses can lengthen it. */
       readonly everyMs: number | undefined
       readonly pauseMs: number
     },
@@ -87,7 +84,7 @@ export class BackgroundLoad {
   }
 }
 
-/** Every message of a topic, as a new consumer gets them. */
+/** Reads all messages of a topic with a new consumer. */
 export async function readAll(api: Api, topic: string): Promise<string[]> {
   const consumer = await api.registerConsumer(topic)
   const messages: string[] = []

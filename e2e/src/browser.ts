@@ -4,7 +4,7 @@ import type { Browser } from 'playwright-core'
 
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome', 'google-chrome-stable', 'chrome']
 
-/** The browser's program: `CHROMIUM_PATH`, or the first of the usual names on `PATH`. */
+/** Finds the browser executable: `CHROMIUM_PATH`, or the first of the usual names on `PATH`. */
 function browserProgram(env: NodeJS.ProcessEnv): string {
   const named = env['CHROMIUM_PATH']
   if (named) return named
@@ -18,10 +18,10 @@ function browserProgram(env: NodeJS.ProcessEnv): string {
         // Not in this folder.
       }
     }
-  throw new Error('Chromium is not installed: put it on PATH, or set CHROMIUM_PATH to its program.')
+  throw new Error('Chromium was not found: put it on PATH, or set CHROMIUM_PATH to its executable.')
 }
 
-/** A browser without a window. It asks no host for anything but the pages that it is sent to. */
+/** Launches a headless browser with background networking disabled. */
 export async function openBrowser(): Promise<Browser> {
   // Imported here, because it takes a second to load and most users of this package open no browser.
   const { chromium } = await import('playwright-core')

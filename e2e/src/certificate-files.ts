@@ -1,14 +1,14 @@
 import { writeFile } from 'node:fs/promises'
 import path from 'node:path'
 
-/** The files of a certificate for processes on 127.0.0.1, and of the authority that made it. */
+/** The paths of a certificate for 127.0.0.1, its private key, and the CA that issued it. */
 export interface CertificateFiles {
   readonly cert: string
   readonly key: string
   readonly ca: string
 }
 
-/** Makes an authority of its own and a certificate, as files in a directory. */
+/** Creates a new CA and a certificate signed by it, and writes them to a directory. */
 export async function makeCertificate(
   directory: string,
   name: string,

@@ -6,25 +6,25 @@ import { LocalCluster, until } from './local-cluster.js'
 
 export interface ClusterChangeOptions {
   readonly partitions: number
-  /** There before anything moves. */
+  /** The number of messages to publish before the first change. */
   readonly messages: number
-  /** Messages a second, one per call, as long as things move. */
+  /** The publish rate during the changes, in msg/s with one message per request. */
   readonly rate: number
-  /** For each step. */
+  /** The timeout for each step. */
   readonly limitMs: number
   readonly say?: (text: string) => void
 }
 
 export interface ClusterChangeResult {
   readonly steps: readonly { readonly name: string; readonly seconds: number; readonly moves: number }[]
-  /** Produced while things moved. */
+  /** The number of messages acknowledged during the changes. */
   readonly acknowledged: number
   readonly perSecond: number
   readonly failedCalls: number
   readonly longestGapMs: number
-  /** In the end, of one broker with the most and one with the fewest. */
+  /** The final difference between the most and the least loaded broker. */
   readonly width: { readonly replicas: number; readonly preferred: number; readonly leads: number }
-  /** What must not be; empty when the promise was kept. */
+  /** The violated guarantees. Empty if the drill passed. */
   readonly faults: readonly string[]
 }
 
@@ -41,10 +41,10 @@ interface BrokerRow {
 const TOPIC = 'change'
 const REPLICAS = 3
 const MESSAGES_A_CALL = 500
-/** No call may fail for longer. */
+/** The longest allowed time without an acknowledged publish. */
 const GAP_MS_MAX = 2000
 
-/** Three brokers under load; two more come, one of the first goes, and everything is even again after each. */
+/** Under load, grows a cluster from three brokers to five, removes one of the original brokers, and rebalances. */
 export async function runClusterChange(options: ClusterChangeOptions): Promise<ClusterChangeResult> {
   const cluster = await LocalCluster.start()
   const extras: ExtraBroker[] = []
@@ -63,13 +63,13 @@ export async function runClusterChange(options: ClusterChangeOptions): Promise<C
     await change.rebalance([2, 3, 4, 5])
     const tookMs = performance.now() - startedMs
     const { acknowledged, failed, longestGapMs } = await load.stop()
-    say(`reads ${stock.length + acknowledged.length} messages back`)
+    say(`reading ${stock.length + acknowledged.length} messages back`)
     const there = await readAll(cluster.api, TOPIC)
     const perSecond = (acknowledged.length * 1000) / tookMs
     const faults = [...change.faults, ...messageFaults([...stock, ...acknowledged], there)]
     const voters = await metadataVoters(cluster.process('broker', 1).port)
     if (voters.join() !== '2,3,4,5' && voters.join() !== '2,3,4')
-      faults.push(`brokers ${voters.join(', ')} vote on the metadata`)
+      faults.push(`the metadata voters are brokers ${voters.join(', ')}`)
     const width = widthOf(await brokersOf(cluster.api))
     const numbers = { acknowledged: acknowledged.length, perSecond, failedCalls: failed, longestGapMs }
     return { steps: change.steps, ...numbers, width, faults }
@@ -80,7 +80,7 @@ export async function runClusterChange(options: ClusterChangeOptions): Promise<C
   }
 }
 
-/** Changes one after the other, each timed until everything is even. */
+/** Applies cluster changes one at a time, and measures how long each takes. */
 class Change {
   readonly steps: { name: string; seconds: number; moves: number }[] = []
   readonly faults: string[] = []
@@ -92,7 +92,7 @@ class Change {
     this.#options = options
   }
 
-  /** Two brokers, by the API; they get their share by themselves. */
+  /** Adds two brokers through the API. The cluster rebalances onto them automatically. */
   async add(extras: ExtraBroker[]): Promise<void> {
     await this.#step('two brokers are added', async () => {
       const ids = [4, 5]
@@ -101,18 +101,19 @@ class Change {
         const { broker_id: given } = await this.#cluster.api.must('POST', '/broker', {
           port: extras[i]!.port,
         })
-        if (given !== id) this.faults.push(`the broker that came became ${String(given)}, not ${id}`)
+        if (given !== id) this.faults.push(`the new broker got id ${String(given)}, not ${id}`)
       }
       await this.#even([1, 2, 3, 4, 5])
     })
     for (const { broker_id: id, version, disk } of await brokersOf(this.#cluster.api))
-      if (version === null || disk === null) this.faults.push(`broker ${id} tells no version and disk`)
+      if (version === null || disk === null)
+        this.faults.push(`broker ${id} reports no version or no disk usage`)
   }
 
   async remove(id: number): Promise<void> {
     await this.#step(`broker ${id} is removed`, async () => {
       const { status, body } = await this.#cluster.api.raw('DELETE', `/broker/${id}`, undefined)
-      if (status !== 200) throw new Error(`broker ${id} is not removed: ${JSON.stringify(body)}`)
+      if (status !== 200) throw new Error(`could not remove broker ${id}: ${JSON.stringify(body)}`)
       let left: unknown
       await until(
         async () => {
@@ -120,17 +121,18 @@ class Change {
           return (left as [BrokerRow[]])[0].every((row) => row.broker_id !== id)
         },
         this.#options.limitMs,
-        () => `broker ${id} is not removed: ${JSON.stringify(left).slice(0, 4000)}`,
+        () => `timed out removing broker ${id}: ${JSON.stringify(left).slice(0, 4000)}`,
       )
     })
   }
 
   async rebalance(brokerIds: readonly number[]): Promise<void> {
-    await this.#step('what is left is made even', async () => {
+    await this.#step('the remaining brokers are rebalanced', async () => {
       const { api } = this.#cluster
       const shown = (await api.must('POST', '/rebalance?dry_run=true'))['moves_total']
       const begun = (await api.must('POST', '/rebalance'))['moves_total']
-      if (shown !== begun) this.faults.push(`${String(shown)} moves were shown, ${String(begun)} begun`)
+      if (shown !== begun)
+        this.faults.push(`the dry run planned ${String(shown)} moves, but ${String(begun)} were started`)
       await this.#even(brokerIds)
     })
   }
@@ -144,7 +146,7 @@ class Change {
     this.#options.say?.(`${name}: ${seconds.toFixed(1)} s, ${moves} moves`)
   }
 
-  /** No plan runs, everybody has his share, and leads his share in fact. */
+  /** Waits until no plan is running, and replicas, preferred leaders and actual leaders are all balanced. */
   async #even(brokerIds: readonly number[]): Promise<void> {
     let rows: BrokerRow[] = []
     let plan: Record<string, unknown> = {}
@@ -158,12 +160,12 @@ class Change {
           rows.length === brokerIds.length &&
           rows.every((row) => brokerIds.includes(row.broker_id) && row.state === 'active') &&
           Math.max(replicas, preferred, leads) <= 1 &&
-          // Brokers are asked one after the other: a leadership may change hands meanwhile.
+          // The brokers report one after another, so a leadership transfer can be counted twice or not at all.
           rows.reduce((sum, row) => sum + (row.leads ?? 0), 0) === this.#options.partitions
         )
       },
       this.#options.limitMs,
-      () => `not even: ${JSON.stringify(rows)} ${JSON.stringify(plan).slice(0, 2000)}`,
+      () => `the cluster is not balanced: ${JSON.stringify(rows)} ${JSON.stringify(plan).slice(0, 2000)}`,
     )
     const held = rows.reduce((sum, row) => sum + row.replicas, 0)
     if (held !== this.#options.partitions * REPLICAS) this.faults.push(`${held} replicas are held`)
@@ -214,13 +216,13 @@ function messageFaults(acknowledged: readonly string[], there: readonly string[]
   const faults: string[] = []
   const lost = acknowledged.filter((message) => !known.has(message))
   if (lost.length > 0) faults.push(`${lost.length} messages are lost: ${lost.slice(0, 5).join(', ')} …`)
-  if (known.size < there.length) faults.push(`${there.length - known.size} messages are there twice`)
+  if (known.size < there.length) faults.push(`${there.length - known.size} messages are duplicated`)
   return faults
 }
 
 function numberOf(text: string, name: string): number {
   const value = Number(text)
-  if (!Number.isSafeInteger(value) || value < 1) throw new Error(`--${name} is a number from 1`)
+  if (!Number.isSafeInteger(value) || value < 1) throw new Error(`--${name} must be a positive integer`)
   return value
 }
 
@@ -242,16 +244,16 @@ async function main(): Promise<void> {
   })
   const { acknowledged, perSecond, failedCalls, longestGapMs } = numbers
   const seconds = steps.reduce((sum, step) => sum + step.seconds, 0)
-  console.log(`in all: ${seconds.toFixed(1)} s`)
+  console.log(`total: ${seconds.toFixed(1)} s`)
   console.log(
-    `${acknowledged} messages produced meanwhile (${Math.round(perSecond)}/s), ${failedCalls} calls failed, longest gap ${Math.round(longestGapMs)} ms`,
+    `${acknowledged} messages published during the changes (${Math.round(perSecond)}/s), ${failedCalls} requests failed, longest gap ${Math.round(longestGapMs)} ms`,
   )
   console.log(
-    `the fullest and the emptiest broker differ by ${width.replicas} replicas, ${width.preferred} preferred and ${width.leads} actual leaderships`,
+    `the most and the least loaded broker differ by ${width.replicas} replicas, ${width.preferred} preferred and ${width.leads} actual leaderships`,
   )
   for (const fault of faults.slice(0, 30)) console.log(`FAILED: ${fault}`)
   const isLate = longestGapMs >= GAP_MS_MAX
-  if (isLate) console.log(`MISSED: a gap is to be under ${GAP_MS_MAX} ms`)
+  if (isLate) console.log(`MISSED: the longest gap must be under ${GAP_MS_MAX} ms`)
   if (isLate || faults.length > 0) process.exitCode = 1
 }
 

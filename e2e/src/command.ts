@@ -4,13 +4,13 @@ import type { ClusterProcess } from './local-cluster.js'
 import { CLI } from './cli-program.js'
 
 export interface Ended {
-  /** null when a signal ended it. */
+  /** The exit code, or null if a signal killed the process. */
   readonly code: number | null
-  /** Of both streams. */
+  /** The combined stdout and stderr. */
   readonly output: string
 }
 
-/** `sluice` with these arguments, until it ends. @param more what is in its environment beside ours */
+/** Runs `sluice` and waits for it to exit. @param more extra environment variables */
 export function sluice(
   args: readonly string[],
   cwd: string,
@@ -19,13 +19,13 @@ export function sluice(
   return run([CLI, ...args], { ...process.env, ...more }, cwd)
 }
 
-/** What a process was started with, so that it can be started again as it was. */
+/** The arguments and environment of a process, for restarting it identically. */
 export interface Launch {
   readonly args: readonly string[]
   readonly env: NodeJS.ProcessEnv
 }
 
-/** Of a process that runs. */
+/** Reads the arguments and environment of a running process. */
 export function launchOf({ pid }: ClusterProcess): Launch {
   const fields = (file: string): string[] =>
     readFileSync(`/proc/${pid}/${file}`, 'utf8')
@@ -37,9 +37,9 @@ export function launchOf({ pid }: ClusterProcess): Launch {
   return { args: fields('cmdline').slice(1), env }
 }
 
-/** The same process once more, until it ends; it is killed (`SIGKILL`) when `kill` aborts. */
+/** Runs a process again and waits for it to exit. It is killed with SIGKILL when `kill` aborts. */
 export function relaunch({ args, env }: Launch, more: NodeJS.ProcessEnv, kill: AbortSignal): Promise<Ended> {
-  // The parent that it once had is not there.
+  // The new process has no IPC channel to the original parent.
   const own = Object.fromEntries(Object.entries(env).filter(([name]) => !name.startsWith('NODE_CHANNEL')))
   return run(args, { ...own, ...more }, process.cwd(), kill)
 }

@@ -1,7 +1,7 @@
 import { databaseUrl, inDatabase } from './in-database.js'
 import { type LocalCluster, until } from './local-cluster.js'
 
-/** Rows of the `messages` view in every broker's database, once each shows `expected` or time is up. */
+/** Waits until every broker's `messages` view has `expected` rows, and returns the counts. Throws on timeout. */
 export async function acknowledgedInEachDatabase(
   cluster: LocalCluster,
   topics: readonly string[],
@@ -34,7 +34,7 @@ async function countMessages(
   })
 }
 
-/** Messages in one broker's database; a partition of which there is nothing is left out. */
+/** Counts the messages per partition in one broker's database. Empty partitions are omitted. */
 export async function messagesByPartition(
   cluster: LocalCluster,
   brokerId: number,
@@ -49,7 +49,7 @@ export async function messagesByPartition(
   })
 }
 
-/** Who holds each partition of a topic, the preferred leader first, as one broker's database says. */
+/** Returns each partition's replica brokers, preferred leader first, according to one broker's database. */
 export async function replicasByPartition(
   cluster: LocalCluster,
   brokerId: number,

@@ -8,7 +8,7 @@ import { CLI } from './cli-program.js'
 
 const START_LIMIT_MS = 60_000
 
-/** One more broker beside a cluster, as `sluice broker` runs it; it waits to be added. */
+/** An extra broker, started with `sluice broker`, that waits to be added to a cluster. */
 export class ExtraBroker {
   readonly port: number
   readonly dataDirectory: string
@@ -26,7 +26,7 @@ export class ExtraBroker {
     supervisor.stderr?.on('data', collect)
   }
 
-  /** @param port of one that was there before, to start it again */
+  /** @param port the port of an earlier extra broker, to restart that broker */
   static async start(
     cluster: Pick<LocalCluster, 'env' | 'dataDirectory'>,
     port?: number,
@@ -47,11 +47,11 @@ export class ExtraBroker {
     try {
       await until(
         async () => {
-          if (supervisor.exitCode !== null) throw new Ended(`the broker ended:\n${broker.#output}`)
+          if (supervisor.exitCode !== null) throw new Ended(`the broker exited:\n${broker.#output}`)
           return (await api.get('/health/live')).status === 200
         },
         START_LIMIT_MS,
-        () => `the broker does not start:\n${broker.#output}`,
+        () => `the broker did not start:\n${broker.#output}`,
       )
     } finally {
       api.close()
@@ -59,14 +59,14 @@ export class ExtraBroker {
     return broker
   }
 
-  /** Of the broker itself. */
+  /** The pid of the broker process, not of its supervisor. */
   get pid(): number {
     const text = readFileSync(path.join(this.dataDirectory, 'cluster.json'), 'utf8')
     const { processes } = JSON.parse(text) as { processes: readonly { kind: string; pid: number }[] }
     return processes.find(({ kind }) => kind === 'broker')!.pid
   }
 
-  /** Ctrl-C. */
+  /** Stops the broker with SIGINT, as Ctrl-C would. */
   async stop(): Promise<void> {
     const { exitCode, signalCode } = this.#supervisor
     if (exitCode !== null || signalCode !== null) return

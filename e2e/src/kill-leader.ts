@@ -3,7 +3,7 @@ import { acknowledgedInEachDatabase } from './databases.js'
 import { LocalCluster } from './local-cluster.js'
 import { faultsOf, MESSAGES_TOTAL, type RunResult, runRealInput, TOPICS } from './real-input.js'
 
-/** Half-way: so many messages are acknowledged when the leader is killed. */
+/** The leader is killed after this many acknowledgements, about halfway through the input. */
 const KILL_AT = 1400
 
 export interface KillRun {
@@ -12,8 +12,8 @@ export interface KillRun {
 }
 
 /**
- * The real input, with the leader of T-1.1 killed half-way and started again 5 s later; then every
- * broker's database is counted.
+ * Publishes the sample logs, kills the leader of T-1.1 halfway through, and restarts it 5 s later. Then counts the
+ * messages in every broker's database.
  */
 export async function runKillLeader(): Promise<KillRun> {
   const cluster = await LocalCluster.start({
@@ -26,7 +26,7 @@ export async function runKillLeader(): Promise<KillRun> {
     })
     await killed
     const faults = faultsOf(result)
-    if (killed === undefined) faults.push('nobody was killed')
+    if (killed === undefined) faults.push('no broker was killed')
     try {
       await acknowledgedInEachDatabase(cluster, TOPICS, MESSAGES_TOTAL)
     } catch (error) {
@@ -47,9 +47,9 @@ async function main(): Promise<void> {
     const { result, faults } = await runKillLeader()
     gaps.push(result.longestGapMs)
     if (faults.length > 0) failed++
-    const verdict = faults.length === 0 ? 'nothing lost, nothing twice' : faults.slice(0, 5).join('; ')
+    const verdict = faults.length === 0 ? 'no losses or duplicates' : faults.slice(0, 5).join('; ')
     console.log(
-      `run ${run}/${runs}: longest gap ${Math.round(result.longestGapMs)} ms, ${result.refused} refused, ${verdict}`,
+      `run ${run}/${runs}: longest gap ${Math.round(result.longestGapMs)} ms, ${result.refused} requests rejected, ${verdict}`,
     )
   }
   gaps.sort((a, b) => a - b)

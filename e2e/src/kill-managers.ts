@@ -5,31 +5,31 @@ import { type Answer, Api, repeatableAs } from './api.js'
 import { type ClusterProcess, LocalCluster, until } from './local-cluster.js'
 
 export interface KillManagersOptions {
-  /** So many times one write manager and one load balancer are killed, in turn. */
+  /** The number of rounds. Each round kills one write manager and one load balancer. */
   readonly rounds: number
-  /** The time between two rounds, when those that were killed are back by then. */
+  /** The minimum time between rounds. A round also waits until the killed processes are ready again. */
   readonly everyMs: number
 }
 
 export interface KillManagersResult {
   readonly kills: number
-  /** Calls that clients made, tries of the same call counted once. */
+  /** The number of requests, not counting retries. */
   readonly calls: number
-  /** Calls that needed their second try. */
+  /** The number of requests that succeeded on their retry. */
   readonly retried: number
-  /** Messages that were answered as stored by an earlier try. */
+  /** The number of messages that the cluster recognised as duplicates of an earlier attempt. */
   readonly duplicatesSuppressed: number
   readonly messages: number
   readonly delivered: number
   readonly longestCallMs: number
-  /** What must not be; empty when the promise was kept. */
+  /** The violated guarantees. Empty if the drill passed. */
   readonly faults: readonly string[]
 }
 
 const TOPIC = 'killed'
 const PARTITION_MESSAGES_MAX = 1000
 const RECOVERY_LIMIT_MS = 30_000
-/** So many messages are acknowledged before each round, however slow the machine is. */
+/** Each round first waits for this many acknowledgements, so that slow machines are also tested under load. */
 const MESSAGES_BEFORE_ROUND = 150
 
 interface Place {
@@ -37,7 +37,7 @@ interface Place {
   readonly offset: number
 }
 
-/** A client that knows both load balancers and tries each call twice at most, at one and at the other. */
+/** A client that retries a failed request once, on the other load balancer. */
 class TwiceClient {
   calls = 0
   retried = 0
@@ -51,7 +51,7 @@ class TwiceClient {
     this.faults = faults
   }
 
-  /** @returns undefined when both tries failed, which is a fault */
+  /** @returns undefined if both attempts failed, which is recorded as a fault */
   async call(
     path: string,
     body: unknown,
@@ -84,16 +84,16 @@ function textOf(outcome: Answer | string): string {
   return typeof outcome === 'string' ? outcome : `${outcome.status} ${JSON.stringify(outcome.body)}`
 }
 
-/** A stream of messages in order, one call at a time. */
+/** A sequential producer with one request in flight at a time. */
 interface Lane {
   readonly name: string
-  /** Messages of a call; more than one are known by the call's request id, single ones by their own. */
+  /** Messages per request. Batches are deduplicated by idempotency key, and single messages by message id. */
   readonly perCall: number
   readonly key: string | undefined
   readonly acknowledged: Map<string, Place>
 }
 
-/** Two write managers and two load balancers under load, one of each killed again and again. */
+/** Runs two write managers and two load balancers under load, and repeatedly kills one of each. */
 export async function runKillManagers(options: KillManagersOptions): Promise<KillManagersResult> {
   const cluster = await LocalCluster.start({
     args: ['--write-managers', '2', '--load-balancers', '2'],
@@ -167,7 +167,7 @@ async function killInTurn(
     for (const target of targets) cluster.kill(target)
     kills += targets.length
     await delay(everyMs / 2)
-    // The next ones are killed only when these serve again: of each kind one copy is always there.
+    // Wait for the restarts before the next round, so that one process of each kind is always running.
     await Promise.all(targets.map((target) => untilReplaced(cluster, target))).catch((error: unknown) =>
       faults.push(messageOf(error)),
     )
@@ -207,7 +207,7 @@ async function produce(
       perCall === 1
         ? await client.call('/producer/produce', { ...common, ...entries[0], message_id: values[0] })
         : await client.call('/producer/produce', { ...common, messages: entries }, newCallId())
-    // Told as a fault by the client: the lane ends, since it does not know what is stored.
+    // The client has recorded the fault. Stop the lane, because it no longer knows what is stored.
     if (body === undefined) return
     const places = (body['messages'] ?? [body]) as readonly (Place & { readonly duplicate?: boolean })[]
     for (const [i, { partition, offset }] of places.entries())
@@ -229,7 +229,7 @@ interface DeliveredMessage extends Place {
   readonly message: string
 }
 
-/** Reads with automatic acknowledgement; each call under an id of its own, which its second try has too. */
+/** An auto-ack consumer. Each request has its own idempotency key, which its retry reuses. */
 class Reader {
   readonly delivered: DeliveredMessage[] = []
   readonly #client: TwiceClient
@@ -305,7 +305,7 @@ function newCallId(): Readonly<Record<string, string>> {
 }
 
 function idOf(body: Record<string, unknown> | undefined, field: string): number {
-  if (body === undefined) throw new Error(`there is no ${field}`)
+  if (body === undefined) throw new Error(`the registration failed, so there is no ${field}`)
   return body[field] as number
 }
 
@@ -321,7 +321,7 @@ async function main(): Promise<void> {
   const { faults, ...numbers } = result
   console.log(JSON.stringify({ ...numbers, longestCallMs: Math.round(numbers.longestCallMs) }))
   for (const fault of faults.slice(0, 30)) console.log(fault)
-  console.log(faults.length === 0 ? 'the promise was kept' : `${faults.length} faults`)
+  console.log(faults.length === 0 ? 'all checks passed' : `${faults.length} faults`)
   if (faults.length > 0) process.exitCode = 1
 }
 

@@ -2,21 +2,21 @@ import { parseArgs } from 'node:util'
 import { BackgroundLoad, readAll } from './background-load.js'
 import { LocalCluster, until } from './local-cluster.js'
 
-/** What became of the messages that were acknowledged while leaders were killed. */
+/** The fate of the messages that were acknowledged while leaders were being killed. */
 export interface LossRun {
   readonly acks: 'leader' | 'quorum'
   readonly acknowledged: number
-  /** Acknowledged with `"durability": "leader"`; the others were acknowledged by a majority. */
+  /** The messages acknowledged with `"durability": "leader"`. The others were acknowledged by a majority. */
   readonly leaderOnly: number
   readonly lost: number
-  /** Lost although a majority had acknowledged them. */
+  /** The messages that were lost although a majority had acknowledged them. */
   readonly lostAfterQuorum: number
   readonly doubled: number
-  /** Stored before a message that the same producer had sent, and seen acknowledged, earlier. */
+  /** The messages that were stored before an earlier acknowledged message of the same lane. */
   readonly reordered: number
 }
 
-/** Messages that are acknowledged before each kill, and after the last one. */
+/** The number of acknowledgements to wait for before each kill, and after the last one. */
 export const BETWEEN_KILLS = 100
 const LIMIT_MS = 60_000
 const LAST = 'the last one'
@@ -32,18 +32,18 @@ async function killLeaders(cluster: LocalCluster, acks: LossRun['acks'], kills: 
     return until(
       () => load.count >= enough,
       LIMIT_MS,
-      () => `${topic} took too few messages`,
+      () => `${topic} accepted too few messages`,
     )
   }
   const areAllUp = (): boolean => cluster.processes().filter(({ kind }) => kind === 'broker').length === 3
   await goesOn()
   for (let kill = 0; kill < kills; kill++) {
-    await until(areAllUp, LIMIT_MS, () => 'a broker was not started again')
+    await until(areAllUp, LIMIT_MS, () => 'a broker was not restarted')
     cluster.kill(await cluster.leaderOf(`${topic}.1`))
     await goesOn()
   }
   const { acknowledged, leaderOnly } = await load.stop()
-  // Once a majority has this one, it has everything before it that is not lost.
+  // Once a majority has stored this marker, it also has every earlier message that survived.
   await api.must('POST', '/producer/produce', {
     producer_id: producer,
     topic_name: topic,
@@ -79,7 +79,7 @@ function countReordered(acknowledged: readonly string[], stored: readonly string
   return reordered
 }
 
-/** Kills the leader of a partition under load, for producers that wait for it alone and for those that wait for a majority. */
+/** Kills a partition's leader under load, first with `acks: leader` and then with `acks: quorum`. */
 export async function runLeaderLoss({ kills }: { readonly kills: number }): Promise<readonly LossRun[]> {
   const cluster = await LocalCluster.start({ args: ['--read-managers', '1'] })
   try {

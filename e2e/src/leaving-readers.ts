@@ -4,11 +4,11 @@ import { LocalCluster } from './local-cluster.js'
 
 const MESSAGES = 1000
 const CONSUMERS = 12
-/** Of each consumer at the same time: far fewer than the 64 deliveries that a partition remembers of it. */
+/** Concurrent requests per consumer: far fewer than the 64 deliveries that a partition tracks for one consumer. */
 const AT_ONCE = 4
 const READERS = 400
 
-/** What one reader got that ends its side of the connection after `leavesMs`, and reads on until the other ends. */
+/** Sends a consume request, half-closes the connection after `leavesMs`, and returns any messages that still arrive. */
 function visit(port: number, query: string, leavesMs: number): Promise<readonly string[]> {
   return new Promise((resolve, reject) => {
     const socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true }, () => {
@@ -33,7 +33,7 @@ function visit(port: number, query: string, leavesMs: number): Promise<readonly 
   })
 }
 
-/** Thousands of readers that leave at random moments: what each consumer missed, and what it got twice. */
+/** Sends thousands of requests that disconnect at random times, and reports missing and duplicated messages. */
 async function run(cluster: LocalCluster): Promise<readonly string[]> {
   const { api } = cluster
   const ports = [0, 1].map((index) => cluster.process('load-balancer', index).port)
@@ -60,7 +60,7 @@ async function run(cluster: LocalCluster): Promise<readonly string[]> {
       }
     }
     await Promise.all(Array.from({ length: AT_ONCE }, read))
-    // What the last ones did not get is on its way back.
+    // Read the rest, including the messages that are still being requeued after the last disconnects.
     while (new Set(got).size < MESSAGES) {
       const body = { consumer_id: consumer, topic_name: topic, max_messages: 1000, wait_ms: 5000 }
       const answer = await api.must('POST', '/consumer/consume', body)
@@ -76,11 +76,11 @@ async function run(cluster: LocalCluster): Promise<readonly string[]> {
     const doubled = got.filter((message, at) => got.indexOf(message) !== at)
     return missing.length + doubled.length === 0
       ? []
-      : [`consumer ${i + 1}: ${missing.length} messages missing, ${doubled.length} doubled`]
+      : [`consumer ${i + 1}: ${missing.length} messages missing, ${doubled.length} duplicated`]
   })
 }
 
-/** @returns what must not be; empty when every consumer got every message once */
+/** @returns the violations; empty if every consumer received every message exactly once */
 export async function runLeavingReaders(): Promise<readonly string[]> {
   const cluster = await LocalCluster.start({ args: ['--load-balancers', '2'] })
   try {

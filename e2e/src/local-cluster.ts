@@ -20,7 +20,7 @@ interface ProcessEntry {
   readonly name: string
   readonly kind: string
   readonly id: number
-  /** null while it does not run. */
+  /** null while the process is not running. */
   readonly pid: number | null
   readonly port: number | null
 }
@@ -33,21 +33,21 @@ interface ClusterFile {
 const READY_LIMIT_MS = 60_000
 /** An election takes a second or two, and longer on a busy machine. */
 const ELECTION_LIMIT_MS = 30_000
-/** What the supervisor prints once every process is ready. */
+/** The text that the supervisor prints once every process is ready. */
 const READY_LINE = 'Sluice is ready'
 
 export interface ClusterOptions {
   readonly brokers?: number
-  /** Runs all services in one process: for tests that kill or pause none of them. */
+  /** Runs all services in one process, for tests that do not kill or pause any of them. */
   readonly single?: boolean
-  /** The public port; a free one if absent. */
+  /** The public port. Defaults to a free port. */
   readonly port?: number
-  /** More for the command line of `start`. */
+  /** Extra arguments for `sluice start`. */
   readonly args?: readonly string[]
   readonly env?: NodeJS.ProcessEnv
 }
 
-/** A whole cluster as `npm start` runs it, with a data directory and ports of its own. */
+/** A complete cluster, as `npm start` runs it, with its own data directory and ports. */
 export class LocalCluster {
   readonly dataDirectory: string
   readonly port: number
@@ -75,7 +75,7 @@ export class LocalCluster {
     return cluster
   }
 
-  /** What its processes are told on top of this process' own environment. */
+  /** The environment variables that the cluster's processes get in addition to those of this process. */
   get env(): NodeJS.ProcessEnv {
     return { SLUICE_PORT: String(this.port), SLUICE_DATA_DIR: this.dataDirectory, ...this.#options.env }
   }
@@ -88,13 +88,13 @@ export class LocalCluster {
     return this.#output
   }
 
-  /** Starts the supervisor and waits until the cluster says that it is ready. */
+  /** Starts the supervisor and waits until the cluster is ready. */
   async up(
     brokers = this.#options.brokers ?? 3,
     { single = this.#options.single === true } = {},
   ): Promise<void> {
     const more = [...(single ? ['--single'] : []), ...(this.#options.args ?? [])]
-    // A module that is loaded first may change files of the build, which a bundle does not have.
+    // A preload module may patch individual built files, which do not exist in a bundle.
     const program = this.#options.env?.['NODE_OPTIONS'] === undefined ? CLI : COMPILED_CLI
     const args = [program, 'start', '--brokers', String(brokers), ...more]
     const child = spawn(process.execPath, args, {
@@ -110,9 +110,9 @@ export class LocalCluster {
     child.stderr.on('data', collect)
     await until(
       async () => {
-        if (child.exitCode !== null) throw new Ended(`the cluster ended:\n${this.#output.slice(-4000)}`)
-        // The load balancer answers before the supervisor has seen the last broker: until then a process that
-        // dies ends the start.
+        if (child.exitCode !== null) throw new Ended(`the cluster exited:\n${this.#output.slice(-4000)}`)
+        // The load balancer can be ready before the supervisor is. Until the supervisor is ready, killing a process
+        // aborts the startup.
         return this.#output.includes(READY_LINE) && (await this.api.get('/health/ready')).status === 200
       },
       READY_LIMIT_MS,
@@ -120,7 +120,7 @@ export class LocalCluster {
     )
   }
 
-  /** The processes that run now, the supervisor's own left out. */
+  /** Returns the running processes, except the supervisor. */
   processes(): readonly ClusterProcess[] {
     return this.#file().processes.flatMap(({ name, kind, id, pid, port }) =>
       pid === null || kind === 'supervisor' ? [] : [{ name, kind, id, pid, port: port ?? 0 }],
@@ -137,18 +137,18 @@ export class LocalCluster {
     return found
   }
 
-  /** The broker that leads a partition, asked at the brokers themselves. */
+  /** Waits until a broker reports that it leads the partition, and returns that broker. */
   async leaderOf(partition: string): Promise<ClusterProcess> {
     let leader: ClusterProcess | undefined
     await until(
       async () => (leader = await this.#leaderNow(partition)) !== undefined,
       ELECTION_LIMIT_MS,
-      () => `nobody leads ${partition}`,
+      () => `no broker leads ${partition}`,
     )
     return leader!
   }
 
-  /** `undefined` while an election runs. */
+  /** Returns the current leader, or `undefined` during an election. */
   async #leaderNow(partition: string): Promise<ClusterProcess | undefined> {
     for (const broker of this.processes().filter((candidate) => candidate.kind === 'broker')) {
       const api = new Api(broker.port)
@@ -169,7 +169,7 @@ export class LocalCluster {
     process.kill(target.pid, 'SIGKILL')
   }
 
-  /** Kills a process, and has something done before it can be started again, however slow the machine is. */
+  /** Kills a process, and pauses the supervisor so that it cannot restart the process until `change` has finished. */
   async whileDown(target: ClusterProcess, change: () => Promise<void>): Promise<void> {
     const { supervisorPid } = this
     process.kill(supervisorPid, 'SIGSTOP')
@@ -178,7 +178,7 @@ export class LocalCluster {
       await until(
         () => processState(target.pid).kind !== 'running',
         60_000,
-        () => `${target.name} lives`,
+        () => `${target.name} is still running`,
       )
       await change()
     } finally {
@@ -186,14 +186,14 @@ export class LocalCluster {
     }
   }
 
-  /** Leaves the others to notice that it is gone. */
+  /** Kills only the supervisor. Its child processes must detect that on their own. */
   async killSupervisor(): Promise<void> {
     const ended = this.#ended()
     this.#supervisor?.kill('SIGKILL')
     await ended
   }
 
-  /** The supervisor and everything it runs, at once: what a power failure does to processes. */
+  /** Kills the supervisor and all its processes at once, as a power failure would. */
   async killEverything(): Promise<void> {
     const pids = [this.supervisorPid, ...this.processes().map((p) => p.pid)]
     const ended = this.#ended()
@@ -201,12 +201,12 @@ export class LocalCluster {
       try {
         process.kill(pid, 'SIGKILL')
       } catch {
-        // Gone already.
+        // The process has already exited.
       }
     await ended
   }
 
-  /** Ctrl-C, as a terminal sends it; resolves with the exit code. */
+  /** Stops the cluster with SIGINT, as Ctrl-C would, and returns the exit code. */
   async down(): Promise<number | null> {
     const ended = this.#ended()
     this.#supervisor?.kill('SIGINT')

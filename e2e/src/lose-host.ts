@@ -2,15 +2,15 @@ import { execFileSync } from 'node:child_process'
 import { Sluice } from '@sluice/client'
 
 /*
- * Publishes through three load balancers while a host is lost, and reads everything back. Run by `e2e/hosts/drill.sh`, with
- * the command that takes the first host away.
+ * Publishes through three load balancers while a host fails, and then reads everything back. `e2e/hosts/drill.sh` runs
+ * this program, and passes the command that takes the first host down.
  */
 const MESSAGES = 2000
 const addresses = [1, 2, 3].map((host) => `http://10.77.0.${host}:8080`)
 const topic = 'drill'
 const key = process.env['SLUICE_KEY']
 const [loseHost] = process.argv.slice(2)
-if (loseHost === undefined) throw new Error('the command that takes the first host away is missing')
+if (loseHost === undefined) throw new Error('missing argument: the command that takes the first host down')
 
 const publisher = new Sluice(addresses, { key })
 let longestMs = 0

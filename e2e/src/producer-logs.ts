@@ -5,7 +5,7 @@ export interface LogMessage {
   readonly message: string
 }
 
-/** The lines of one producer's log: the last column is the topic, the rest of the line is the message. */
+/** Reads one producer's sample log. The last column of each line is the topic, and the rest is the message. */
 export function producerLog(producer: number): readonly LogMessage[] {
   const file = new URL(`../data/producer-logs/producer_${producer}.txt`, import.meta.url)
   return readFileSync(file, 'utf8')

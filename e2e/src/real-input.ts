@@ -22,17 +22,17 @@ interface Delivered {
 
 export interface RunResult {
   readonly published: readonly Published[]
-  /** Produce calls that were answered with a failure, all retried until they succeeded. */
+  /** The number of failed produce attempts. Each was retried until it succeeded. */
   readonly refused: number
-  /** Per consumer, in the order of delivery. */
+  /** Each consumer's messages, in delivery order. */
   readonly delivered: readonly (readonly Delivered[])[]
-  /** Longest time between two acknowledged messages of any one producer. Milliseconds. */
+  /** The longest time between two acknowledgements for any one producer. */
   readonly longestGapMs: number
 }
 
 /**
- * Three producers publish their logs at once while three consumers read: one everything, two T-1 and
- * T-3. `onPublished` is told how many messages are acknowledged so far.
+ * Three producers publish their sample logs concurrently while three consumers read: one reads all topics, and two read
+ * T-1 and T-3. `onPublished` receives the number of messages acknowledged so far.
  */
 export async function runRealInput(
   api: Api,
@@ -63,7 +63,7 @@ export async function runRealInput(
         }
         refused++
         if (answer.body['retriable'] !== true && answer.status !== 0)
-          throw new Error(`produce answered ${answer.status} ${JSON.stringify(answer.body)}`)
+          throw new Error(`produce failed with ${answer.status} ${JSON.stringify(answer.body)}`)
       }
       const now = performance.now()
       longestGapMs = Math.max(longestGapMs, now - last)
@@ -78,7 +78,7 @@ export async function runRealInput(
     const readers = topics.map(async (topic) => {
       const consumer = await api.registerConsumer(topic)
       for (;;) {
-        // Looked at before the call: "nothing left" counts only when it was asked after the last message.
+        // Check this before the request: an empty response is final only if the request started after the last publish.
         const mayEnd = !publishing
         const answer = await api.get('/consumer/consume', { consumer_id: consumer, topic_name: topic })
         if (answer.status === 200) {
@@ -87,7 +87,7 @@ export async function runRealInput(
         } else if (answer.body['code'] === 'NO_MESSAGES') {
           if (mayEnd) return
         } else if (answer.body['retriable'] !== true) {
-          throw new Error(`consume answered ${answer.status} ${JSON.stringify(answer.body)}`)
+          throw new Error(`consume failed with ${answer.status} ${JSON.stringify(answer.body)}`)
         }
       }
     })
@@ -101,13 +101,14 @@ export async function runRealInput(
   return { published: published.flat(), refused, delivered: await Promise.all(consumers), longestGapMs }
 }
 
-/** What is wrong with a run: empty when every acknowledged message was delivered once and in order. */
+/** Returns a run's violations. Empty if every acknowledged message was delivered exactly once and in order. */
 export function faultsOf(result: RunResult): string[] {
   const faults: string[] = []
   if (result.published.length !== MESSAGES_TOTAL)
     faults.push(`${result.published.length} acknowledged, not 2979`)
   const places = new Set(result.published.map(placeOf))
-  if (places.size !== result.published.length) faults.push('two messages were acknowledged at the same place')
+  if (places.size !== result.published.length)
+    faults.push('two messages were acknowledged at the same offset')
   const byPlace = new Map(result.published.map((message) => [placeOf(message), message]))
   for (const [consumer, delivered] of result.delivered.entries()) {
     const expected = result.published.filter((m) => consumer === 0 || m.topic !== 'T-2')

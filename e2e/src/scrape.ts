@@ -1,21 +1,21 @@
 import type { LocalCluster } from './local-cluster.js'
 
-/** One line of what a process tells Prometheus. */
+/** One sample of a Prometheus scrape. */
 export interface Sample {
   readonly name: string
   readonly labels: Readonly<Record<string, string>>
   readonly value: number
 }
 
-/** Runs beside the processes of a cluster, and has metrics of its own kind. */
+/** The process kind that is not scraped, because PostgreSQL has no metrics endpoint. */
 const DATABASE = 'postgres'
 
-/** What processes say that run now, all together. @param kind such as `broker`; absent: all of them */
+/** Scrapes the running processes. @param kind a process kind such as `broker`; defaults to all kinds */
 export async function scrape(cluster: LocalCluster, kind?: string): Promise<readonly Sample[]> {
   return (await texts(cluster, kind)).flatMap(samplesOf)
 }
 
-/** Every metric that a process of the cluster has, with a value yet or not. */
+/** Returns the names of all metrics that the cluster declares, including those without samples. */
 export async function metricNames(cluster: LocalCluster): Promise<ReadonlySet<string>> {
   const all = (await texts(cluster)).join('\n')
   return new Set(Array.from(all.matchAll(/^# TYPE (\w+)/gm), ([, name]) => name!))
@@ -53,7 +53,7 @@ function samplesOf(text: string): readonly Sample[] {
     .filter((line) => line !== '' && !line.startsWith('#'))
     .map((line) => {
       const [, name, labels = '', value] = /^(\w+)(?:\{(.*)\})? (\S+)$/.exec(line) ?? []
-      if (name === undefined) throw new Error(`this is no sample: ${line}`)
+      if (name === undefined) throw new Error(`invalid metrics line: ${line}`)
       const pairs = Array.from(labels.matchAll(/(\w+)="((?:[^"\\]|\\.)*)"/g), ([, key, text]) => [key, text])
       return { name, labels: Object.fromEntries(pairs) as Record<string, string>, value: Number(value) }
     })

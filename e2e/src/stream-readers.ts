@@ -9,13 +9,13 @@ interface Delivered {
   readonly ack_id: string
 }
 
-/** A stream of messages under lease. */
+/** A stream of leased messages. */
 interface MessageStream {
-  /** `undefined` when the stream has ended, however it ended. */
+  /** Returns the next message, or `undefined` once the stream has ended for any reason. */
   next(): Promise<Delivered | undefined>
-  /** True when it was done on the same connection. */
+  /** Tries to acknowledge a message on the stream's own connection, and returns true on success. */
   acknowledge(ackId: string): Promise<boolean>
-  /** As when the reader is killed: it says nothing. */
+  /** Drops the connection abruptly, as if the worker were killed. */
   cutOff(): void
 }
 
@@ -24,14 +24,14 @@ type StreamKind = 'events' | 'web-socket'
 export interface StreamReader {
   readonly name: string
   readonly kind: StreamKind
-  /** Its connection breaks with messages in its hands, and it does nothing any more, once so many are done. */
+  /** Once this many messages are done in total, the worker drops its connection while holding messages, and stops. */
   readonly diesAfter?: number
 }
 
-/** Readers that share a consumer by streams, and which of them has which message. */
+/** Streaming workers that share a consumer. It tracks which worker holds each message. */
 export class StreamReaders {
   readonly done = new Set<string>()
-  /** What must not be; empty when the promise was kept. */
+  /** The violated guarantees. Empty if the drill passed. */
   readonly faults: string[] = []
   readonly #owners = new Map<string, { readonly reader: string; readonly since: number }>()
   readonly #api: Api
@@ -41,7 +41,7 @@ export class StreamReaders {
 
   constructor(parts: {
     readonly api: Api
-    /** Of the load balancer. */
+    /** The load balancer's port. */
     readonly port: number
     readonly consumer: { readonly consumer_id: number; readonly topic_name: string }
     readonly leaseMs: number
@@ -52,7 +52,7 @@ export class StreamReaders {
     this.#leaseMs = parts.leaseMs
   }
 
-  /** Reads until the signal aborts, and connects again when its stream ends. */
+  /** Reads until the signal aborts, and reconnects whenever the stream ends. */
   async read({ name, kind, diesAfter = Infinity }: StreamReader, stop: AbortSignal): Promise<void> {
     const query = `consumer_id=${this.#consumer.consumer_id}&topic_name=${this.#consumer.topic_name}`
     const address = `127.0.0.1:${this.#port}/consumer/stream?${query}`
@@ -78,9 +78,9 @@ export class StreamReaders {
     const owner = this.#owners.get(message)
     const now = performance.now()
     if (this.done.has(message)) this.faults.push(`${message} was delivered after it was acknowledged`)
-    // The lease began before the message arrived.
+    // Allow for half the lease, because it started before the message arrived.
     if (owner !== undefined && owner.reader !== reader && now - owner.since < this.#leaseMs / 2)
-      this.faults.push(`${reader} was given ${message} while ${owner.reader} had it`)
+      this.faults.push(`${reader} received ${message} while ${owner.reader} held its lease`)
     this.#owners.set(message, { reader, since: now })
   }
 

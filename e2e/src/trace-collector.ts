@@ -1,7 +1,7 @@
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 
-/** What a process of the cluster did for a call. */
+/** A span that a process of the cluster exported. */
 export interface CollectedSpan {
   readonly name: string
   /** The process that recorded it, such as `load-balancer`. */
@@ -10,7 +10,7 @@ export interface CollectedSpan {
   readonly traceId: string
   readonly spanId: string
   readonly parentSpanId: string | undefined
-  /** Trace ids that it names. */
+  /** The ids of the traces that the span links to. */
   readonly links: readonly string[]
 }
 
@@ -31,18 +31,18 @@ interface Export {
   }[]
 }
 
-/** Takes spans as any collector of OpenTelemetry does: as OTLP over HTTP, in JSON. */
+/** A minimal OpenTelemetry collector that accepts OTLP over HTTP in JSON. */
 export class TraceCollector {
   readonly spans: CollectedSpan[] = []
   readonly #server: Server
-  /** Exports that it was asked to take, also while it does not answer. */
+  /** The number of export requests received, including those that got no response. */
   requestCount = 0
 
   private constructor(server: Server) {
     this.#server = server
   }
 
-  /** @param answers false: it takes connections and never answers */
+  /** Starts a collector. With `answers: false`, it accepts requests but never responds. */
   static async start({ answers = true }: { readonly answers?: boolean } = {}): Promise<TraceCollector> {
     const server = createServer((request, response) => {
       collector.requestCount++

@@ -6,18 +6,18 @@ import { LocalCluster, until } from './local-cluster.js'
 export interface WorkersOptions {
   readonly messages: number
   readonly workers: number
-  /** How many messages one call of a worker gets at most. */
+  /** The maximum number of messages per consume request. */
   readonly messagesMax: number
-  /** How long a worker has to do with one message. */
+  /** How long a worker takes to process one message. */
   readonly workMs: number
   readonly partitions: number
-  /** So many times a partition's leader and a read manager are killed while the workers are at work. */
+  /** How many times a partition leader and a read manager are killed during the run. */
   readonly kills: number
-  /** So many workers end with messages in their hands; others take their place. */
+  /** How many workers die while holding messages. Each is replaced. */
   readonly deaths: number
-  /** Every so many messages there is one on which each worker fails; 0: none. */
+  /** Every nth message is a poison message, which every worker fails to process; 0 for none. */
   readonly poisonEvery: number
-  /** One topic for each entry, all consumed at the same time: its number of keys, each kept in order; 0: no keys. */
+  /** One topic per entry, all consumed concurrently. The value is the topic's number of ordered keys; 0 for no keys. */
   readonly keys: readonly number[]
 }
 
@@ -26,7 +26,7 @@ export interface WorkersResult {
   readonly redelivered: number
   readonly deadLetters: number
   readonly perSecond: number
-  /** What must not be; empty when the promise was kept. */
+  /** The violated guarantees. Empty if the drill passed. */
   readonly faults: readonly string[]
 }
 
@@ -36,7 +36,9 @@ interface Delivered {
   readonly delivery_count: number
 }
 
-/** Workers, leaders and read managers that die cost a message several deliveries, and are not to use them up. */
+/**
+ * High enough that redeliveries caused by killed workers, leaders and read managers do not dead-letter a good message.
+ */
 const DELIVERIES_MAX = 6
 const LIMIT_MS = 120_000
 
@@ -44,15 +46,15 @@ interface JobTopic {
   readonly name: string
   readonly keys: number
   readonly consumer: number
-  /** How many of its messages can be done; the others become dead letters. */
+  /** The number of messages that can be processed. The others become dead letters. */
   readonly good: number
 }
 
-/** Workers that share one consumer, each message acknowledged by itself, while processes die. */
+/** Workers that share one consumer with per-message acknowledgement, while processes are killed. */
 class Workers {
-  /** What was acknowledged, and when the answer came that says so. Milliseconds. */
+  /** The acknowledged messages, each with the time at which its ack was confirmed. */
   readonly done = new Map<string, number>()
-  /** Those that a worker has begun to acknowledge. */
+  /** The messages for which an ack has been sent. */
   readonly #acknowledged = new Set<string>()
   readonly faults: string[] = []
   redelivered = 0
@@ -75,7 +77,7 @@ class Workers {
     await Promise.all(Array.from({ length: this.#options.workers }, () => this.#work()))
   }
 
-  /** Waits until every message is done or a dead letter. */
+  /** Waits until every message is acknowledged or dead-lettered. */
   async finish(startedMs: number): Promise<WorkersResult> {
     const { name, good } = this.#topic
     const { done, faults } = this
@@ -96,12 +98,13 @@ class Workers {
       const answer = await this.#call('/consumer/consume', { max_messages: messagesMax, wait_ms: 1000 })
       if (answer?.status !== 200) continue
       const messages = answer.body['messages'] as readonly Delivered[]
-      // A call that was under way may have had a message before, and lost it to another worker since.
+      // Compare with the request's start: a request in flight may carry a message that another worker has acknowledged
+      // since.
       for (const { message } of messages)
         if ((this.done.get(message) ?? Infinity) < askedAt)
           this.faults.push(`${message} was delivered after it was acknowledged`)
       if (messages.length > 0 && this.#deaths > 0) {
-        // It is gone with everything that it had; this one takes its place.
+        // Simulate a death by dropping all the messages. This loop then continues as the replacement.
         this.#deaths--
         continue
       }
@@ -125,7 +128,7 @@ class Workers {
       this.faults.push(`${message}: ${JSON.stringify(answer.body)}`)
   }
 
-  /** The last message before this one that has the same key and can be done. */
+  /** Returns the previous message with the same key, ignoring poison messages. */
   #earlierOf(message: string): string | undefined {
     const { keys } = this.#topic
     const { poisonEvery } = this.#options
@@ -135,7 +138,7 @@ class Workers {
     return number < 0 ? undefined : `job-${number}`
   }
 
-  /** The same call until somebody says how it went, or the drill is over: it asks for the same twice as once. */
+  /** Retries an idempotent request until it gets a final response or the drill ends. */
   async #untilAnswered(path: string, body: object): Promise<Answer | undefined> {
     while (!this.#stop.aborted) {
       const answer = await this.#call(path, body)
@@ -213,7 +216,7 @@ async function fillTopic(api: Api, name: string, keys: number, options: WorkersO
   }
 }
 
-/** Ends a partition's leader and a read manager, once all who were ended before are back. */
+/** Kills a partition's leader and a read manager, once all previously killed processes are running again. */
 async function killTwo(cluster: LocalCluster, partition: string, processCount: number): Promise<void> {
   await until(
     async () => {
@@ -222,12 +225,13 @@ async function killTwo(cluster: LocalCluster, partition: string, processCount: n
       return true
     },
     LIMIT_MS,
-    () => `of ${processCount} processes, ${cluster.processes().length} run, or nobody leads ${partition}`,
+    () =>
+      `${cluster.processes().length} of ${processCount} processes are running, or no broker leads ${partition}`,
   )
   cluster.kill(cluster.process('read-manager'))
 }
 
-/** @returns how many there are, each once */
+/** Reads and checks the dead letters, and returns their number. */
 async function deadLettersOf(api: Api, topic: string, expected: number, faults: string[]): Promise<number> {
   if (expected === 0) return 0
   const found: string[] = []
@@ -241,11 +245,11 @@ async function deadLettersOf(api: Api, topic: string, expected: number, faults: 
       return found.length >= expected
     },
     LIMIT_MS,
-    () => `${found.length} of ${expected} dead letters came`,
+    () => `only ${found.length} of ${expected} dead letters arrived`,
   ).catch((error: unknown) => faults.push(messageOf(error)))
-  if (new Set(found).size !== found.length) faults.push('a dead letter is there twice')
+  if (new Set(found).size !== found.length) faults.push('a dead letter is duplicated')
   if (!found.every((text) => text.startsWith('poison')))
-    faults.push('a message that was done is a dead letter')
+    faults.push('a processable message was dead-lettered')
   return found.length
 }
 
@@ -276,7 +280,7 @@ async function main(): Promise<void> {
   })
   const { faults, ...numbers } = result!
   console.log(JSON.stringify(numbers))
-  console.log(faults.length === 0 ? 'the promise was kept' : faults.slice(0, 30).join('\n'))
+  console.log(faults.length === 0 ? 'all checks passed' : faults.slice(0, 30).join('\n'))
   if (faults.length > 0) process.exitCode = 1
 }
 

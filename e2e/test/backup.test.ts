@@ -187,14 +187,14 @@ test('a backup under load brings every message and every position back after the
   for (let some = await steady.read(1000); some.length > 0; some = await steady.read(1000)) rest.push(...some)
   expect([...places(readBefore), ...places(rest)].sort()).toEqual(places(now.flat()).sort())
 
-  // A message that was given to a reader stays its own; one that was acknowledged does not come again.
+  // A leased message stays with its worker, and an acknowledged message is not redelivered.
   const again = places(await each.read(1000))
   expect(again).not.toContain(places([done!])[0])
   expect(again).not.toContain(places([open!])[0])
   const ack = { consumer_id: each.id, topic_name: TOPIC, ack_ids: [open!['ack_id']] }
   expect((await call('POST', '/consumer/ack', ack)).status).toBe(200)
 
-  // What is repeated is known, and who came after the backup is not taken for somebody else.
+  // Retries are still deduplicated, and ids assigned after the backup are not reused.
   const repeated = await must('POST', '/producer/produce', once)
   expect(repeated).toMatchObject({
     partition: stored['partition'],

@@ -84,9 +84,9 @@ describe('losses', () => {
     expect(checks(checkLosses(THREE, contents(stored('a#0', 'b#9', 'a#2'))))).toContain('lost')
   })
 
-  test('a partition that nobody holds', () => {
+  test('a partition that no broker holds', () => {
     const [violation] = checkLosses(THREE, contents([], { replicas: [] }))
-    expect(violation!.detail).toContain('nobody holds t.1')
+    expect(violation!.detail).toContain('no broker holds t.1')
   })
 
   test('what was never acknowledged may be missing', () => {

@@ -59,7 +59,7 @@ export function acknowledged(offset: number): ConsumerEvent {
   return { kind: 'acknowledged', partition: 't.1', offset }
 }
 
-/** Asked for at a time, and answered a millisecond later. Later ones count as later deliveries. */
+/** A delivery requested at `askedMs` and received a millisecond later. A later time means a higher delivery count. */
 export function leased(offset: number, askedMs: number, ...settlements: Settlement[]): LeasedDelivery {
   return {
     partition: 't.1',
@@ -85,7 +85,7 @@ export function registration(id: number, change: Partial<Registration> = {}): Re
   }
 }
 
-/** Of `t.1` what is before `start` is deleted, on every broker. */
+/** Contents in which every broker has deleted the messages of `t.1` before `start`. */
 export function trimmed(start: number, messages: readonly StoredMessage[]): Contents {
   const left = messages.filter(({ offset }) => offset >= start)
   const { replicas, ...others } = contents(left)

@@ -59,7 +59,7 @@ describe('redundancy', () => {
   })
 
   test.each([
-    [undefined, /1 brokers do not answer/],
+    [undefined, /1 brokers do not respond/],
     [view(3, []), /a\.1 is not open on broker 3/],
     [view(3, [group({ unfit: 'its database has lost it' })]), /a\.1 on broker 3: its database has lost it/],
     [view(3, [group({ leader: 0 })]), /broker 3 knows no leader of a\.1/],

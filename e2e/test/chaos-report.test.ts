@@ -51,7 +51,7 @@ describe('gaps', () => {
 describe('the report', () => {
   test('says the command, the counts, each fault with its gap, and the notes', () => {
     const text = writeReport(RESULT, 'run.svg')
-    expect(text).toContain('# Chaos run, seed 9: every promise was kept')
+    expect(text).toContain('# Chaos run, seed 9: all checks passed')
     expect(text).toContain('npm run test:chaos -- --minutes 2 --seed 9 --brokers 3 --faults kill')
     expect(text).toContain('| messages acknowledged | 12, 1/s |')
     expect(text).toContain('| messages never acknowledged | 1 |')

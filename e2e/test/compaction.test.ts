@@ -64,7 +64,7 @@ test('the newest message of every key outlives compaction, with brokers that die
       BROKER_RETENTION_CHECK_MS: '200',
       // Recent messages stay in memory as they came. The consumer is to read compacted ones.
       BROKER_RECENT_BYTES: '0',
-      // Nobody was silent for as long as the clocks will say.
+      // The clock jump in this test must not make clients or brokers look dead.
       SLUICE_DEAD_AFTER_MS: '3600000',
       SLUICE_NTP_SERVERS: `${time.host}:${time.port}`,
       SLUICE_NTP_INTERVAL_MS: '16000',
@@ -138,7 +138,7 @@ test('the newest message of every key outlives compaction, with brokers that die
   expect(offsets.map(String)).toEqual(read.map(({ value }) => value))
   expect(offsets).toEqual([...new Set(offsets)].sort((a, b) => a - b))
   expect(new Map(read.map(({ key, value }) => [key, value]))).toEqual(newest)
-  // Compaction goes on while the consumer reads. It may get more than what stays stored, but never less.
+  // Compaction continues while the consumer reads. It may get more than what stays stored, but never less.
   let passedOver: readonly Row[] = []
   await until(
     async () => {

@@ -41,7 +41,7 @@ test('8 readers of one consumer share 2000 messages: each delivered once, nobody
   await Promise.all(Array.from({ length: 8 }, read))
   expect(delivered).toHaveLength(2000)
   expect(new Set(delivered).size).toBe(2000)
-  // Whoever is told "nothing left" may overtake the last messages of seven others, no more.
+  // An empty response may overtake the last messages of the seven other workers, but no more.
   for (const count of toldEmptyAt) expect(count).toBeGreaterThanOrEqual(2000 - 7)
 })
 

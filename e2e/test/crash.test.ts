@@ -85,7 +85,7 @@ test('Ctrl-C leaves no process; the next start has all data, also on other ports
     JSON.parse(readFileSync(path.join(cluster.dataDirectory, 'cluster.json'), 'utf8')).processes,
   ).toContainEqual(expect.objectContaining({ kind: 'postgres', pid: null, port: postgres.port }))
 
-  // Somebody who takes connections and never says a word.
+  // Servers that accept connections and never respond.
   const strangers = await Promise.all(before.map(({ port }) => listenOn(port)))
   try {
     await cluster.up()

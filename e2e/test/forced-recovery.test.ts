@@ -65,7 +65,7 @@ function start(brokers: number): Promise<LocalCluster> {
   })
 }
 
-/** With its data directory, at the path of which there is a file: whoever starts it again does not get far. */
+/** Kills a broker and replaces its data directory with a file, so that it cannot restart. */
 async function destroy(running: LocalCluster, broker: ClusterProcess, copyTo?: string): Promise<void> {
   running.kill(broker)
   const directory = path.join(running.dataDirectory, `broker-${broker.id}`)
@@ -177,7 +177,7 @@ function documented(
   return changed.split(' ').slice(2)
 }
 
-/** Nobody who is heard can be given up, whoever asks for it. */
+/** Checks that a forced recovery never removes a reachable broker. */
 async function nothingIsForcedOnTheHealthy(running: LocalCluster): Promise<void> {
   const { port } = brokerOf(running, 1)
   const from = (...args: string[]) => sluice(['recover', 'plan', ...args], running.dataDirectory)
@@ -234,7 +234,7 @@ test('two of three brokers are lost for good: nothing happens by itself, and an 
   const old = path.join(running.dataDirectory, 'old-broker-2')
   const thirdLaunch = launchOf(third)
   await destroy(running, third)
-  // A founder that has forgotten what it voted for is not let in again, while there is still a majority.
+  // A bootstrap member that has lost its Raft state cannot rejoin while a majority still exists.
   const empty = path.join(running.dataDirectory, 'empty-broker-3')
   const anew = new URL(thirdLaunch.env['BROKER_DATABASE_URL']!)
   anew.pathname += '_anew'

@@ -22,7 +22,7 @@ interface Founder extends ClusterProcess {
 let cluster: LocalCluster
 let founders: readonly Founder[]
 
-// The tests start the founders themselves, each test on disks and databases of its own.
+// Each test starts the bootstrap members itself, with its own data directories and databases.
 beforeAll(async () => {
   cluster = await LocalCluster.start({
     env: { ...FAULT_SETTINGS, SLUICE_RESTART_DELAY_MS: '60000', BROKER_RECOVERY_QUIET_MS: '1000' },
@@ -56,7 +56,7 @@ async function takeAway(broker: ClusterProcess): Promise<Founder> {
   return { ...broker, launch, oldDirectory }
 }
 
-/** Runs a founder on another disk and another database, whose names end in `suffix`. */
+/** Runs a bootstrap member with a new data directory and database, whose names end in `suffix`. */
 function anew({ launch, id }: Founder, suffix: string, kill: AbortSignal): Promise<Ended> {
   const url = new URL(launch.env['BROKER_DATABASE_URL']!)
   url.pathname += `_${suffix}`
@@ -84,7 +84,7 @@ async function metadataOf({ port }: { readonly port: number }): Promise<unknown>
   }
 }
 
-/** What a broker says that does not serve, once it answers. */
+/** Waits until an unready broker responds, and returns its reason. */
 async function whatItWaitsFor({ port }: ClusterProcess): Promise<string> {
   let said = ''
   await until(
@@ -113,7 +113,7 @@ test('founders with new disks wait for all the others, and are refused by the on
     expect(code).toBe(1)
     expect(output).toMatch(/BROKER_REFUSED.*of this cluster has another data directory/)
   }
-  // It has everything, and waits for somebody to say what becomes of it.
+  // The broker has all the data, and waits for an operator's decision.
   let said = ''
   await until(
     async () => {

@@ -88,7 +88,7 @@ test.each(DAMAGES)(
       await damage(path.join(cluster.dataDirectory, `broker-${damaged.id}`, 'log'))
       for (let i = 0; i < 10; i++) await produce()
     })
-    // Partitions that are made meanwhile are nobody's to remember, and must not keep the broker from coming to an end.
+    // Partitions created in the meantime have no lost state, and must not keep the broker's recovery from finishing.
     const grown = new AbortController()
     const growing = createTopics(topic, grown.signal)
     await until(

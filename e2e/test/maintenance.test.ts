@@ -4,7 +4,7 @@ import { FAULT_SETTINGS } from '../src/fault-settings.js'
 import { LocalCluster, until } from '../src/index.js'
 
 const PARTITIONS = 9
-/** Looks at who leads while the broker is in maintenance: leaderships are given back once a second. */
+/** The number of leadership checks during maintenance. Preferred leaders are restored once per second. */
 const LOOKS = 20
 
 interface BrokerRow {
@@ -47,7 +47,7 @@ test('a broker in maintenance hands its leaderships over, restarts included, and
 
   await api.must('POST', '/broker/2/maintenance')
   await leads(0)
-  // None comes back: neither by itself nor when the broker is started again, as for an upgrade.
+  // No leadership returns, neither automatically nor when the broker is restarted, as for an upgrade.
   for (let look = 0; look < LOOKS; look++) {
     expect(await row()).toMatchObject({ state: 'maintenance', leads: 0 })
     const seen = load.count

@@ -202,7 +202,7 @@ test('a cluster is upgraded one process after the other under load, one broker g
     duplicate: true,
   })
 
-  // Most are new; what came with the new level is refused while one broker does not know it.
+  // Most brokers are upgraded. Features of the new level are rejected while one broker lacks it.
   await running.replace(running.broker(2), current)
   await movesOn(busy, await ledBy(running, busy, previous, current))
   await everyCall(running, 'two-of-three')
@@ -244,7 +244,7 @@ test('a cluster is upgraded one process after the other under load, one broker g
     duplicate: true,
   })
 
-  // From here on there is no way back: it is refused before it changes anything.
+  // A downgrade is now impossible: the old version is rejected before it changes anything.
   await running.broker(3).stop()
   const state = async (): Promise<unknown> => ({
     files: fingerprint(running.directoryOf(3)),

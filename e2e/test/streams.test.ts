@@ -58,7 +58,7 @@ test('a client that connects again with the last id misses no message, whatever 
       if (next.event !== 'message') continue
       const { message, partition, offset } = JSON.parse(next.data) as Record<string, unknown>
       const expected = partitions.get(partition) ?? 0
-      // What came behind the last id comes again, and nothing is left out.
+      // Messages after the last id are redelivered, and none is skipped.
       if (Number(offset) < expected) continue
       expect(offset).toBe(expected)
       partitions.set(partition, expected + 1)

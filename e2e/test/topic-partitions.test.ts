@@ -55,7 +55,7 @@ test('under load a topic grows and shrinks: each key in order, each message once
     }
   })()
 
-  // It grows by itself while it is produced to, and shrinks when it is told to.
+  // The topic grows automatically under load, and shrinks on request.
   await until(
     async () => (await count()) >= 4,
     60_000,

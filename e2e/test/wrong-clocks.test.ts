@@ -42,7 +42,7 @@ test('clients whose clocks are wrong neither stop retention nor have unread mess
   await produce('long', 'seconds', inSeconds)
   await produce('long', 'right')
 
-  // One message at the front that looks as if it came in a year, and retention goes on.
+  // A first message with a timestamp a year ahead must not block retention.
   await produce('short', 'ahead', Date.now() + 365 * DAY_MS)
   await produce('short', 'right')
   await until(

@@ -1,7 +1,7 @@
 import { fire } from './load-run.js'
 import { faultsOf, type Scenario, type ScenarioContext, type ScenarioOutcome } from './scenario.js'
 
-/** Registers one producer after the other for one topic. */
+/** Registers producers for one topic as fast as possible. */
 export const registerProducerScenario: Scenario = {
   name: 'register-producer',
   async run(context: ScenarioContext): Promise<ScenarioOutcome> {
@@ -11,7 +11,7 @@ export const registerProducerScenario: Scenario = {
   },
 }
 
-/** Registers one consumer after the other for one topic. */
+/** Registers consumers for one topic as fast as possible. */
 export const registerConsumerScenario: Scenario = {
   name: 'register-consumer',
   async run(context: ScenarioContext): Promise<ScenarioOutcome> {
@@ -21,7 +21,7 @@ export const registerConsumerScenario: Scenario = {
   },
 }
 
-/** Creates topics, each with a name of its own. */
+/** Creates topics with unique names as fast as possible. */
 export const addTopicScenario: Scenario = {
   name: 'add-topic',
   run(context: ScenarioContext): Promise<ScenarioOutcome> {

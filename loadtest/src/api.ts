@@ -1,14 +1,14 @@
 import { networkReason } from '@sluice/foundation'
 
-/** An answer other than success to a call that the load test itself depends on. */
+/** An error response to a request that sets up or verifies a load test. */
 class ApiError extends Error {
   override readonly name = 'ApiError'
   readonly status: number
-  /** Of the failure envelope; the empty string when there was none. */
+  /** The error code, or an empty string if the response had none. */
   readonly code: string
 
   constructor(call: string, status: number, code: string, message: string) {
-    super(`${call} answered ${status} ${code}: ${message}`)
+    super(`${call} failed with ${status} ${code}: ${message}`)
     this.status = status
     this.code = code
   }
@@ -19,26 +19,26 @@ export interface Delivered {
   readonly offset: number
 }
 
-/** The calls that prepare a load and look at what it left behind. */
+/** A client for the requests that set up a load test and verify its results. */
 export class Api {
   readonly url: string
   readonly #headers: Readonly<Record<string, string>>
 
-  /** @param headers of every call, such as one with a key */
+  /** @param headers sent with every request, such as an access key */
   constructor(url: string, headers: Readonly<Record<string, string>> = {}) {
     this.url = url
     this.#headers = headers
   }
 
-  /** @throws Error that says what to do unless the cluster is there and ready */
+  /** @throws Error with advice if the cluster is unreachable or not ready */
   async checkReady(): Promise<void> {
     await this.#call('GET', '/health/ready')
   }
 
-  /** Versions of the brokers, and how many replicas a partition gets. */
+  /** Returns the brokers' versions and the default replication factor. */
   async describeCluster(): Promise<{ brokerVersions: string[]; replicationFactor: number }> {
     const { brokers } = await this.#call('GET', '/brokers')
-    if (!Array.isArray(brokers)) throw new Error('the answer has no brokers')
+    if (!Array.isArray(brokers)) throw new Error('the response has no list of brokers')
     return {
       brokerVersions: brokers.map(({ version }: Answer) => text(version) || 'unknown'),
       replicationFactor: integer(await this.#call('GET', '/settings'), 'replication_factor'),
@@ -68,7 +68,7 @@ export class Api {
     })
   }
 
-  /** Next messages of a consumer; an empty list when nothing is left. */
+  /** Returns a consumer's next messages, or an empty list if there are none. */
   async consume(topic: string, consumerId: number, messagesMax: number): Promise<Delivered[]> {
     const answer = await this.#post('/consumer/consume', {
       consumer_id: consumerId,
@@ -76,7 +76,7 @@ export class Api {
       max_messages: messagesMax,
     })
     const { messages } = answer
-    if (!Array.isArray(messages)) throw new Error('consume answered without a list of messages')
+    if (!Array.isArray(messages)) throw new Error('the consume response has no list of messages')
     return messages.map((message: unknown) => {
       const record = message as Answer
       if (typeof record.partition !== 'string') throw new Error('a message has no partition')
@@ -84,7 +84,7 @@ export class Api {
     })
   }
 
-  /** One single consume call: the code of its failure, or undefined when it delivered. */
+  /** Consumes one message. Returns the error code, or undefined on success. */
   async consumeOne(topic: string, consumerId: number): Promise<string | undefined> {
     try {
       await this.#post('/consumer/consume', { consumer_id: consumerId, topic_name: topic })
@@ -95,7 +95,7 @@ export class Api {
     }
   }
 
-  /** Messages left for a consumer. */
+  /** Returns a consumer's lag. */
   async size(topic: string, consumerId: number): Promise<number> {
     const query = new URLSearchParams({ topic_name: topic, consumer_id: String(consumerId) })
     return integer(await this.#call('GET', `/size?${query.toString()}`), 'size')
@@ -115,7 +115,7 @@ export class Api {
       })
     } catch (cause) {
       throw new Error(
-        `no cluster answers at ${this.url} (${networkReason(cause)}): start one with npm start, or name the address of another one with --url`,
+        `cannot reach a cluster at ${this.url} (${networkReason(cause)}): start one with npm start, or pass another address with --url`,
         { cause },
       )
     }
@@ -129,7 +129,7 @@ export class Api {
   }
 }
 
-/** The fields that are looked at, each still unknown. */
+/** The response fields that the load test reads, before validation. */
 interface Answer {
   readonly code?: unknown
   readonly message?: unknown
@@ -153,6 +153,7 @@ function integer(
   name: 'offset' | 'size' | 'producer_id' | 'consumer_id' | 'replication_factor',
 ): number {
   const value = answer[name]
-  if (typeof value !== 'number' || !Number.isSafeInteger(value)) throw new Error(`the answer has no ${name}`)
+  if (typeof value !== 'number' || !Number.isSafeInteger(value))
+    throw new Error(`the response has no ${name}`)
   return value
 }

@@ -1,17 +1,17 @@
 import type { EventEmitter } from 'node:events'
 import { createRequire } from 'node:module'
 
-/** The part of autocannon 9 that is used here; the package has no types of its own. */
+/** The options of autocannon 9 that are used here. The package ships no types. */
 interface AutocannonOptions {
   readonly url: string
   readonly method: string
   readonly headers: Record<string, string>
   readonly connections: number
-  /** Seconds. */
+  /** The length of the run in seconds. */
   readonly duration: number
-  /** Seconds until a request without an answer counts as a time-out. */
+  /** The request timeout in seconds. */
   readonly timeout: number
-  /** Milliseconds between two looks at whether to stop. */
+  /** The interval at which autocannon checks whether to stop, in milliseconds. */
   readonly sampleInt: number
   readonly requests?: readonly RequestTemplate[]
   /** Called once for each connection. */
@@ -20,23 +20,23 @@ interface AutocannonOptions {
 
 export interface AutocannonClient {
   setBody(body: string): void
-  /** The calls that the connection repeats from its next one on. */
+  /** Replaces the requests that the connection repeats, starting with its next request. */
   setRequests(requests: readonly RequestTemplate[]): void
-  /** The connection ends, in place of its next call, once it has made as many. */
+  /** The connection closes once it has sent this many requests. */
   responseMax?: number
 }
 
 interface RequestTemplate {
   readonly body?: string
-  /** Called before each request; gives the request to send. */
+  /** Called before each request. Returns the request to send. */
   readonly setupRequest?: (request: RequestTemplate) => RequestTemplate
   readonly onResponse?: (status: number, body: string) => void
 }
 
 interface AutocannonResult {
-  /** Seconds. */
+  /** The length of the run in seconds. */
   readonly duration: number
-  /** Time-outs included. */
+  /** The number of errors, including timeouts. */
   readonly errors: number
   readonly timeouts: number
   readonly requests: { readonly sent: number }

@@ -1,7 +1,7 @@
 import { ChildProgram } from './child-program.js'
 import { fire, type LoadResult } from './load-run.js'
 
-/** A bare Fastify server in a process of its own, on a free port of the loopback interface. */
+/** The baseline: a bare Fastify server in its own process, on a free loopback port. */
 export class BareReference {
   readonly url: string
   readonly #program: ChildProgram

@@ -1,6 +1,6 @@
 import fastify from 'fastify'
 
-/** The least a Fastify server can do with the same call: parse the body, check it, answer JSON. */
+/** A minimal Fastify server that parses and validates the request body, and responds with JSON. */
 const app = fastify({ logger: false })
 app.post(
   '/bare',

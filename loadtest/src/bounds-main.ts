@@ -19,22 +19,31 @@ interface Flags {
 }
 
 const program = new Command('bounds')
-  .description('Measures whether registration and topics slow down as a cluster grows.')
+  .description('Measures whether client registration and topic creation slow down as a cluster grows.')
   .option('--url <address>', 'public address of the cluster', parseLoopbackUrl, 'http://127.0.0.1:8080')
-  .option('--connections <number>', 'connections at once', parseConnections, [60])
-  .option('--seconds <number>', 'length of each run', parseSeconds, 5)
-  .option('--topics <number>', 'topics that the cluster is filled with', parseCount, 1000)
-  .option('--partitions <number>', 'partitions of each of them', parseCount, 5)
-  .option('--actors <number>', 'producers and consumers that it is filled with', parseCount, 50_000)
-  .option('--pid <number>', 'of npm start: measures the processor time of a call too', parseCount)
+  .option('--connections <number>', 'number of concurrent connections', parseConnections, [60])
+  .option('--seconds <number>', 'duration of each run', parseSeconds, 5)
+  .option('--topics <number>', 'number of topics to fill the cluster with', parseCount, 1000)
+  .option('--partitions <number>', 'number of partitions per topic', parseCount, 5)
+  .option(
+    '--actors <number>',
+    'number of producers and consumers to fill the cluster with',
+    parseCount,
+    50_000,
+  )
+  .option(
+    '--pid <number>',
+    "pid of the cluster's supervisor, to also measure CPU time per request",
+    parseCount,
+  )
   .option(
     '--beside <address>',
-    'another cluster, which stays small: the two are measured in turn',
+    'address of a second cluster that stays small; the two are measured alternately',
     parseLoopbackUrl,
   )
-  .option('--beside-pid <number>', 'of its npm start', parseCount)
-  .option('--rounds <number>', 'measurements in each of the two; their median counts', parseCount, 3)
-  .option('--json <file>', 'writes the results there too')
+  .option('--beside-pid <number>', "pid of the second cluster's supervisor", parseCount)
+  .option('--rounds <number>', 'with --beside: number of rounds; the median is reported', parseCount, 3)
+  .option('--json <file>', 'also write the results to this JSON file')
 
 try {
   const { url, pid, beside, besidePid, connections, partitions, json, ...flags } = program
@@ -53,13 +62,12 @@ try {
   if (json !== undefined) writeFileSync(json, `${JSON.stringify(rows, null, 2)}\n`)
   process.exitCode = rows.every(({ faults }) => faults.length === 0) ? 0 : 1
 } catch (error) {
-  process.stderr.write(`The measurement ended early: ${messageOf(error)}\n`)
+  process.stderr.write(`The benchmark was aborted: ${messageOf(error)}\n`)
   process.exitCode = 1
 }
 
 function describe(row: BoundsRow): string {
-  const cost = (ms: number | undefined): string =>
-    ms === undefined ? '' : `, ${ms.toFixed(2)} ms of processor`
+  const cost = (ms: number | undefined): string => (ms === undefined ? '' : `, ${ms.toFixed(2)} ms of CPU`)
   const small = `${Math.round(row.small)}/s (p99 ${Math.round(row.p99SmallMs)} ms${cost(row.costSmallMs)})`
   const full = `${Math.round(row.full)}/s (p99 ${Math.round(row.p99FullMs)} ms${cost(row.costFullMs)})`
   const verdict = row.faults.length === 0 ? '' : ` FAILED: ${row.faults.join('; ')}`

@@ -5,23 +5,23 @@ import { median } from './statistics.js'
 
 interface MeasuredCluster {
   readonly url: string
-  /** Of its supervisor: what a call costs in processor time is measured too. */
+  /** The supervisor's pid. If set, the CPU time per request is measured too. */
   readonly pid: number | undefined
 }
 
 export interface BoundsOptions {
-  /** Is filled. */
+  /** The cluster to fill. */
   readonly cluster: MeasuredCluster
   /**
-   * Stays small: the two are measured in turn, so that whatever else the machine does strikes both alike. Without
-   * it, the one cluster is measured before it is filled and after.
+   * A second cluster that stays small. The two are measured alternately, so that background load affects both equally.
+   * Without it, the first cluster is measured before and after it is filled.
    */
   readonly beside: MeasuredCluster | undefined
   readonly connections: number
   readonly seconds: number
-  /** Measurements of each kind in each cluster, when they are measured in turn; their median counts. */
+  /** The number of rounds when two clusters are compared. The median is reported. */
   readonly rounds: number
-  /** What the cluster is filled with. */
+  /** The number of topics to fill the cluster with. */
   readonly topics: number
   readonly partitionsPerTopic: number
   readonly actors: number
@@ -29,14 +29,14 @@ export interface BoundsOptions {
   readonly say: (text: string) => void
 }
 
-/** Calls per second of one kind, in a cluster that is small and in one that is full. */
+/** The throughput of one scenario in a small and in a full cluster, in requests per second. */
 export interface BoundsRow {
   readonly scenario: string
   readonly small: number
   readonly full: number
   readonly p99SmallMs: number
   readonly p99FullMs: number
-  /** Processor time of the whole cluster per call, milliseconds; undefined when it was not measured. */
+  /** The whole cluster's CPU time per request, or undefined if it was not measured. */
   readonly costSmallMs: number | undefined
   readonly costFullMs: number | undefined
   readonly faults: readonly string[]
@@ -49,19 +49,22 @@ interface Measured {
   readonly faults: readonly string[]
 }
 
-/** Calls per second that a small cluster must do, and the share of them that a full one must. */
+/**
+ * The throughput that a small cluster must reach, in requests per second. A full one must reach `FULL_SHARE` of its
+ * result.
+ */
 const WANTED: Readonly<Record<string, number>> = {
   'register-producer': 1500,
   'register-consumer': 1500,
   'add-topic': 300,
 }
 const FULL_SHARE = 0.8
-/** Before every measurement. */
+/** The warm-up before each measurement. */
 const WARM_UP_SECONDS = 0.5
 
 const SCENARIOS = [registerProducerScenario, registerConsumerScenario, addTopicScenario] as const
 
-/** Measures administration in a cluster that is small and in one that is full. */
+/** Measures administrative requests in a small and in a full cluster. */
 export async function runBounds(options: BoundsOptions): Promise<readonly BoundsRow[]> {
   const { cluster, beside } = options
   for (const one of [cluster, ...(beside === undefined ? [] : [beside])]) await new Api(one.url).checkReady()
@@ -91,7 +94,7 @@ export async function runBounds(options: BoundsOptions): Promise<readonly Bounds
 
 async function warmUp({ url }: MeasuredCluster, options: BoundsOptions): Promise<void> {
   const { connections, runId, say } = options
-  say(`warms up ${url}`)
+  say(`warming up ${url}`)
   const context = { api: new Api(url), connections, say, seconds: 2, warmUpSeconds: WARM_UP_SECONDS }
   for (const scenario of SCENARIOS) await scenario.run({ ...context, runId: `${runId}-warm` })
 }
@@ -107,7 +110,7 @@ async function measureAll(
     say(`${what}: ${scenario.name}, ${connections} connections, ${seconds} s`)
     const before = pid === undefined ? 0 : processorMs(pid)
     const { load, faults } = await scenario.run({ ...context, runId: `${runId}-${what}` })
-    // The warm-up is measured with it: it makes calls at the same price.
+    // The CPU time includes the warm-up, whose requests cost the same, so scale it down.
     const share = seconds / (seconds + WARM_UP_SECONDS)
     const usedMs = pid === undefined ? undefined : (processorMs(pid) - before) * share
     const costMs = usedMs === undefined ? undefined : usedMs / load.acknowledged
@@ -141,10 +144,10 @@ function verdictOf(
   const faults: string[] = []
   const wanted = WANTED[name] ?? 0
   if (rates.small < wanted)
-    faults.push(`${Math.round(rates.small)}/s in a small cluster are fewer than ${wanted}`)
+    faults.push(`${Math.round(rates.small)}/s in a small cluster is below the target of ${wanted}/s`)
   if (rates.full < rates.small * FULL_SHARE) {
     const percent = Math.round((rates.full / rates.small) * 100)
-    faults.push(`a full cluster does ${percent} % of what a small one does`)
+    faults.push(`a full cluster reaches only ${percent} % of a small cluster's throughput`)
   }
   return faults
 }
@@ -153,9 +156,9 @@ async function fill({ url }: MeasuredCluster, options: BoundsOptions): Promise<v
   const api = new Api(url)
   const { topics, partitionsPerTopic, actors, runId, connections, say } = options
   const name = (i: number): string => `bounds-${runId}-${i % Math.max(topics, 1)}`
-  say(`fills: ${topics} topics of ${partitionsPerTopic} partitions`)
+  say(`creating ${topics} topics with ${partitionsPerTopic} partitions each`)
   await inParallel(topics, connections, (i) => api.createTopic(name(i), partitionsPerTopic))
-  say(`fills: ${actors} producers and consumers`)
+  say(`registering ${actors} producers and consumers`)
   await inParallel(actors, connections, (i) =>
     i % 2 === 0 ? api.registerProducer(name(i)) : api.registerConsumer(name(i)),
   )

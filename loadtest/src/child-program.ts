@@ -4,7 +4,7 @@ import path from 'node:path'
 
 const ANSWER_LIMIT_MS = 60_000
 
-/** A program in a process of its own, which ends when this process hangs up or ends. */
+/** A child process that exits when this process disconnects or exits. */
 export class ChildProgram {
   readonly #name: string
   readonly #child: ChildProcess
@@ -32,13 +32,13 @@ export class ChildProgram {
     return this.#child.exitCode !== null || this.#child.signalCode !== null
   }
 
-  /** The next message of the program. @throws Error when it ends before */
+  /** Waits for the child's next IPC message. @throws Error when the child exits first */
   async heard<T>(): Promise<T> {
     const unwanted = new AbortController()
     const signal = AbortSignal.any([unwanted.signal, AbortSignal.timeout(ANSWER_LIMIT_MS)])
     try {
       const ended = this.#exited.then(() => {
-        throw new Error(`${this.#name} ended before it answered`)
+        throw new Error(`${this.#name} exited before it responded`)
       })
       const [message] = (await Promise.race([once(this.#child, 'message', { signal }), ended])) as [T]
       return message
@@ -47,7 +47,7 @@ export class ChildProgram {
     }
   }
 
-  /** Says something to the program and resolves with the next message of it. */
+  /** Sends an IPC message to the child, and resolves with its response. */
   ask<T>(question: object): Promise<T> {
     const answer = this.heard<T>()
     this.#child.send(question)

@@ -2,18 +2,18 @@ import { messageOf } from '@sluice/foundation'
 import { percentile } from './load-run.js'
 
 export interface LoopResult {
-  /** Calls that succeeded. */
+  /** The number of successful calls. */
   readonly calls: number
   readonly seconds: number
   readonly p50Ms: number
   readonly p99Ms: number
-  /** Failed calls, by reason. */
+  /** The number of failed calls by reason. */
   readonly failures: Readonly<Record<string, number>>
 }
 
 /**
- * Callers that each make a call as soon as their last one is answered, until the time is over. Each makes at least
- * one. A call that a caller answers with `false` was its last one: nothing is left to do.
+ * Runs a closed-loop load for a fixed time: each caller starts a new call as soon as its previous one completes. Every
+ * caller makes at least one call, and stops early if a call resolves to `false`.
  */
 export async function closedLoop(
   { inFlight, seconds }: { readonly inFlight: number; readonly seconds: number },

@@ -6,10 +6,10 @@ import { faultsOf, type Scenario, type ScenarioContext, type ScenarioOutcome } f
 const noMessagesStatus = 404
 const fillBatch = 1000
 const firstFill = 2000
-/** Share by which the topic is filled beyond what the warm-up suggests will be read. */
+/** The safety factor on the number of messages that the warm-up predicts will be read. */
 const reserve = 2
 
-/** A consumer per connection reads single messages of a topic that was filled before. */
+/** One consumer per connection reads single messages from a prefilled topic. */
 export const consumeScenario: Scenario = {
   name: 'consume',
   async run({
@@ -33,7 +33,7 @@ export const consumeScenario: Scenario = {
       body: { perConnection: (index: number) => bodies[index % bodies.length]! },
       endsAtStatus: noMessagesStatus,
     }
-    // Every consumer reads the whole topic, so it must hold what the fastest reads in the time.
+    // Every consumer reads the same messages, so the topic must outlast the fastest consumer.
     await fill(api, topic, producerId, firstFill)
     const warmUp = await fire({ ...load, seconds: warmUpSeconds })
     const perConsumer = (warmUp.requestsPerSecond / connections) * (seconds + warmUpSeconds)
@@ -52,7 +52,7 @@ export const consumeScenario: Scenario = {
   },
 }
 
-/** A 404 ends the load; only NO_MESSAGES means that the topic was read to its end. */
+/** Explains why a 404 ended the run early. Only NO_MESSAGES means that a consumer reached the end of the topic. */
 async function reasonForEarlyEnd(
   load: LoadResult,
   api: Api,
@@ -66,7 +66,7 @@ async function reasonForEarlyEnd(
     const code = await api.consumeOne(topic, consumer)
     if (code === 'NO_MESSAGES') return `exhausted: a consumer had read the whole topic ${after}`
   }
-  return `${refused} answers with status ${noMessagesStatus} ${after}, while messages were left`
+  return `${refused} responses with status ${noMessagesStatus} ${after}, although the topic had unread messages`
 }
 
 async function fill(api: Api, topic: string, producerId: number, count: number): Promise<void> {

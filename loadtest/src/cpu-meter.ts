@@ -1,11 +1,11 @@
 import { readdirSync, readFileSync } from 'node:fs'
 
-/** Linux counts processor time in ticks of this length, milliseconds. */
+/** The length of the clock tick in which Linux reports CPU time. */
 const TICK_MS = 10
 
 /**
- * Processor time that a process and everything below it have used, milliseconds. Unlike rates it says the same
- * on a machine that is busy with other things.
+ * Returns the CPU time used by a process and its descendants, in milliseconds. Unlike throughput, it hardly depends on
+ * other load on the machine.
  */
 export function processorMs(root: number): number {
   const processes = new Map<number, { readonly parent: number; readonly ticks: number }>()
@@ -13,13 +13,13 @@ export function processorMs(root: number): number {
     if (!/^\d+$/.test(name)) continue
     try {
       const stat = readFileSync(`/proc/${name}/stat`, 'utf8')
-      // The name, in brackets, may hold anything; what follows it are numbers.
+      // The command name in parentheses may contain any character, so split only what follows it.
       const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-      // Its own time, and that of children that have ended.
+      // Sum the user and system time of the process and of its exited children.
       const ticks = [11, 12, 13, 14].reduce((sum, at) => sum + Number(fields[at]), 0)
       processes.set(Number(name), { parent: Number(fields[1]), ticks })
     } catch {
-      // It has ended meanwhile.
+      // The process has exited in the meantime.
     }
   }
   let ticks = 0

@@ -1,14 +1,16 @@
-/** Number of values from `fromMs` up to, but without, `toMs`. */
+/** The number of values from `fromMs` (inclusive) to `toMs` (exclusive). */
 export interface Bucket {
   readonly fromMs: number
   readonly toMs: number
   readonly count: number
 }
 
-/** Each bucket ends at this multiple of its beginning, so that fast and slow answers are told apart equally well. */
+/**
+ * The ratio of a bucket's upper to lower bound. Logarithmic buckets give all latencies the same relative resolution.
+ */
 const GROWTH = 2 ** (1 / 4)
 
-/** Buckets from the one of the smallest value to that of the largest, empty ones between them included. */
+/** Returns all buckets from the smallest to the largest value, including empty ones. */
 export function histogramOf(valuesMs: Iterable<number>): readonly Bucket[] {
   const counts = new Map<number, number>()
   for (const value of valuesMs) {
@@ -25,11 +27,11 @@ export function histogramOf(valuesMs: Iterable<number>): readonly Bucket[] {
   }))
 }
 
-/** Shorter times than a microsecond cannot be measured; zero has no logarithm. */
+/** The lower bound for values, because zero has no logarithm and shorter times cannot be measured. */
 const SHORTEST_MS = 0.001
 
 function placeOf(valueMs: number): number {
   const place = Math.floor(Math.log(Math.max(valueMs, SHORTEST_MS)) / Math.log(GROWTH))
-  // Logarithms are rounded: a value that begins a bucket may come out just below it.
+  // Rounding in the logarithm can put a value at a bucket's lower bound into the previous bucket.
   return GROWTH ** (place + 1) <= valueMs ? place + 1 : place
 }

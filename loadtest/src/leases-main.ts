@@ -67,7 +67,7 @@ async function measureKeys(count: number): Promise<void> {
 async function measureBackoff(count: number): Promise<void> {
   await fill('retried', 2 * count + 10_000, () => undefined)
   const [none, many] = [await register(), await register()]
-  // Every other message is acknowledged, so that each one that backs off is a lease of its own.
+  // Acknowledge every other message, so that each message that backs off needs its own lease.
   for (let nacked = 0; nacked < count;) {
     const ids = await lease(many, 1000)
     const odd = ids.filter((_id, i) => i % 2 === 1)
@@ -92,7 +92,7 @@ async function measureBackoff(count: number): Promise<void> {
     }
   const [without, beside] = [median(samples.get(none)!), median(samples.get(many)!)]
   say(
-    `a lease and its ack, p50: ${without.toFixed(2)} ms, and ${beside.toFixed(2)} ms beside ${count} messages that back off (${(beside / without).toFixed(2)} ×)`,
+    `lease and ack, p50: ${without.toFixed(2)} ms normally, ${beside.toFixed(2)} ms with ${count} messages backing off (${(beside / without).toFixed(2)} ×)`,
   )
 }
 

@@ -2,49 +2,49 @@ import { autocannon } from './autocannon.js'
 import { type Bucket, histogramOf } from './histogram.js'
 import { type Progress, ProgressCounter } from './progress.js'
 
-/** What is fired at a server: one kind of call, again and again, on every connection. */
+/** A load: one kind of request, repeated on every connection. */
 export interface Load {
   readonly url: string
   readonly path: string
   readonly connections: number
   readonly seconds: number
-  /** Beside the content type. */
+  /** Extra headers, in addition to the content type. */
   readonly headers?: Readonly<Record<string, string>>
-  /** The body of each connection's calls, or of each single call. */
+  /** The request body, generated either once per connection or for each request. */
   readonly body: { readonly perConnection: (index: number) => string } | { readonly perCall: () => string }
-  /** Ends the run at the first answer of this status: there is nothing left to ask for. */
+  /** Ends the run at the first response with this status, such as when no messages remain. */
   readonly endsAtStatus?: number
 }
 
-/** What came back. */
+/** The results of a load. */
 export interface LoadResult {
-  /** Answers with 2xx. */
+  /** The number of 2xx responses. */
   readonly acknowledged: number
-  /** Answers by status, 2xx included. */
+  /** The number of responses by status, including 2xx. */
   readonly statuses: Readonly<Record<number, number>>
-  /** Connections that failed, and calls that got no answer in time. */
+  /** The number of connection errors, not counting timeouts. */
   readonly errors: number
   readonly timeouts: number
-  /** Calls that were on the wire when the run ended, or when the server closed the connection. */
+  /** The requests that were in flight when the run ended or the server closed the connection. */
   readonly unanswered: number
   readonly durationSeconds: number
-  /** Of 2xx answers. */
+  /** The rate of 2xx responses. */
   readonly requestsPerSecond: number
   readonly p50Ms: number
   readonly p90Ms: number
   readonly p99Ms: number
   readonly maxMs: number
-  /** Response times of 2xx answers. */
+  /** The latencies of 2xx responses. */
   readonly histogram: readonly Bucket[]
-  /** 2xx answers over time. */
+  /** The number of 2xx responses over time. */
   readonly progress: Progress
-  /** It ended at `endsAtStatus`. */
+  /** True if a response with `endsAtStatus` ended the run. */
   readonly endedEarly: boolean
 }
 
 const callTimeoutSeconds = 30
 
-/** Fires and counts. Latencies are taken from each answer, to fractions of a millisecond. */
+/** Runs a load and collects its results. Every response's latency is recorded with sub-millisecond precision. */
 export async function fire(load: Load): Promise<LoadResult> {
   const { body } = load
   let connection = 0

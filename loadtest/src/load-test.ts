@@ -26,7 +26,7 @@ const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
   'add-topic': addTopicScenario,
 }
 
-/** Runs the scenarios one after the other, and the bare server once for each number of connections. */
+/** Measures the bare server for each number of connections, and then runs the scenarios in turn. */
 export async function runLoadTest(options: LoadTestOptions): Promise<ReportRow[]> {
   const { url, connections, seconds, say, runId } = options
   const api = new Api(url)
@@ -42,7 +42,7 @@ export async function runLoadTest(options: LoadTestOptions): Promise<ReportRow[]
       bareRates.set(count, (await bare.measure(count, Math.min(seconds, 5), body)).requestsPerSecond)
     }
     const rows: ReportRow[] = []
-    // Topics last: they stay, and make the cluster that the others are measured on a larger one.
+    // Topic creation runs last, because its topics remain and would enlarge the cluster for later scenarios.
     for (const name of SCENARIO_NAMES.filter((known) => options.scenarios.includes(known))) {
       for (const count of connections) {
         say(`${name}, ${count} connections, ${seconds} s`)

@@ -2,7 +2,7 @@ import { statfsSync } from 'node:fs'
 import { availableParallelism, cpus, release, tmpdir, totalmem, type } from 'node:os'
 import { BUILD_VERSION } from '@sluice/foundation'
 
-/** What the figures of a run depend on besides the code. */
+/** The hardware and software that a run was measured on. */
 export interface Machine {
   readonly sluice: string
   readonly node: string
@@ -29,7 +29,7 @@ export function describeMachine({ sluice, node, cores, processor, memoryGib, sys
 
 const TMPFS = 0x0102_1994
 
-/** In memory a sync does nothing: figures from there say nothing about disks. */
+/** Returns false for a directory on tmpfs, where fsync has no effect and results say nothing about disks. */
 export function syncsReachDisk(directory = tmpdir()): boolean {
   return statfsSync(directory).type !== TMPFS
 }

@@ -29,20 +29,20 @@ interface Flags {
 
 const program = new Command('loadtest')
   .description(
-    'Loads a running cluster on this machine, and counts what was acknowledged against what can be read. With --peers it starts a cluster of its own, and measures it and other systems in turn.',
+    'Load-tests a running cluster on this machine, and verifies that every acknowledged message can be read. With --peers, starts its own cluster and compares it with other systems.',
   )
   .option('--url <address>', 'public address of the cluster', parseLoopbackUrl, 'http://127.0.0.1:8080')
-  .option('--connections <list>', 'numbers of connections, one run each', parseConnections, [1, 16, 60])
-  .option('--seconds <number>', 'length of each run', parseSeconds, 10)
+  .option('--connections <list>', 'connection counts to test, one run each', parseConnections, [1, 16, 60])
+  .option('--seconds <number>', 'duration of each run', parseSeconds, 10)
   .option('--scenarios <list>', SCENARIO_NAMES.join(', '), parseScenarios, [...SCENARIO_NAMES])
-  .option('--json <file>', 'writes the results there too')
-  .option('--report <folder>', 'writes a page with plots there: index.html')
+  .option('--json <file>', 'also write the results to this JSON file')
+  .option('--report <folder>', 'write an HTML report with charts to index.html in this folder')
   .addOption(
     new Option('--peers <list>', `systems to compare with: ${PEER_NAMES.join(', ')}`)
       .argParser(parsePeers)
       .conflicts(['url', 'scenarios', 'report']),
   )
-  .option('--rounds <number>', 'with --peers: how often each system is measured', parseWhole(1, 100), 3)
+  .option('--rounds <number>', 'with --peers: number of rounds per system', parseWhole(1, 100), 3)
 
 const say = (text: string): void => void process.stderr.write(`${text}\n`)
 const startedAt = systemClock.now()
@@ -52,13 +52,13 @@ try {
   if (flags.peers === undefined) await loadCluster(flags)
   else await comparePeers(flags, flags.peers)
 } catch (error) {
-  process.stderr.write(`The load test ended early: ${messageOf(error)}\n`)
+  process.stderr.write(`The load test was aborted: ${messageOf(error)}\n`)
   process.exitCode = 1
 }
 
 async function loadCluster({ json, report, ...flags }: Flags): Promise<void> {
   const { url, seconds } = flags
-  // A folder that cannot be made ends the run before minutes of measuring, not after them.
+  // Fail now if the folder cannot be created, not after minutes of measuring.
   if (report !== undefined) mkdirSync(report, { recursive: true })
   const [loadBefore] = loadavg() as [number, ...number[]]
   const cluster = await new Api(url).describeCluster()
@@ -84,9 +84,9 @@ async function comparePeers(
   peers: readonly PeerName[],
 ): Promise<void> {
   const interruption = new AbortController()
-  // Each further signal is ignored, too: the servers of the peers would go on without this program.
+  // Handle repeated signals too, because exiting before the cleanup would leave the peers' servers running.
   for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
-    process.on(name, () => interruption.abort(new Error(`it got ${name}`)))
+    process.on(name, () => interruption.abort(new Error(`interrupted by ${name}`)))
   const machine = thisMachine()
   const workload = { connections, seconds, rounds }
   const { samples, meanings } = await runPeers({ ...workload, peers, say, signal: interruption.signal })
@@ -95,11 +95,11 @@ async function comparePeers(
     '',
     ...describePeers(samples),
     '',
-    'A message is stored when',
+    'A publish is acknowledged when',
     ...meanings,
   ]
   if (!syncsReachDisk())
-    lines.push('', 'The data was in memory, where a sync does nothing: set TMPDIR to a disk.')
+    lines.push('', 'The data was on tmpfs, where fsync has no effect. Set TMPDIR to a directory on a disk.')
   process.stdout.write(`\n${lines.join('\n')}\n`)
   if (json !== undefined)
     writeJson(json, { at: new Date(startedAt).toISOString(), machine, ...workload, meanings, samples })

@@ -7,15 +7,15 @@ export const SCENARIO_NAMES = [
 ] as const
 export type ScenarioName = (typeof SCENARIO_NAMES)[number]
 
-/** What the system this one grew from was measured at, on two cores, 4 brokers, through its load balancer. */
+/** The results of Sluice's predecessor, measured through its load balancer with 4 brokers on two cores. */
 export interface OriginalFigures {
-  /** Requests per second that its own report published; null where it has none. */
+  /** The requests per second that its own report published, or null if it gave none. */
   readonly published: number | null
-  /** Requests per second with 60 connections: lowest and highest run. */
+  /** The lowest and highest measured requests per second with 60 connections. */
   readonly requestsPerSecond: readonly [number, number]
-  /** p50 with one connection, milliseconds; null where it was not measured. */
+  /** The p50 latency with one connection, or null if it was not measured. */
   readonly p50MsAlone: number | null
-  /** p99 with 60 connections, milliseconds, as text. */
+  /** The p99 latency in milliseconds with 60 connections, formatted for display. */
   readonly p99: string | null
 }
 
@@ -27,5 +27,5 @@ export const ORIGINAL: Readonly<Record<ScenarioName, OriginalFigures>> = {
   'add-topic': { published: 35, requestsPerSecond: [31, 38], p50MsAlone: null, p99: null },
 }
 
-/** The number of connections its rates were taken at. */
+/** The number of connections at which the predecessor's throughput was measured. */
 export const ORIGINAL_CONNECTIONS = 60

@@ -7,7 +7,7 @@ export interface RawAnswer {
   readonly body: Buffer
 }
 
-/** Makes a call without a stream for its answer, which would take processor time from the cluster that is measured. */
+/** Sends a POST request without a response stream, which would take CPU time from the cluster under test. */
 export function postJson(client: Dispatcher, path: string, body: string): Promise<RawAnswer> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = []

@@ -2,14 +2,14 @@ import { countReadable } from './read-back.js'
 import { fire } from './load-run.js'
 import { faultsOf, type Scenario, type ScenarioContext, type ScenarioOutcome } from './scenario.js'
 
-/** 100 bytes of text: a message as the figures elsewhere have it. */
+/** The 100-byte message that the benchmarks use by default. */
 export const sampleMessage = 'x'.repeat(100)
 
 export function produceBody(topic: string, producerId: number): string {
   return JSON.stringify({ producer_id: producerId, topic_name: topic, message: sampleMessage })
 }
 
-/** A producer per connection publishes single messages; then all that was acknowledged is read back. */
+/** One producer per connection publishes single messages. Afterwards, all acknowledged messages are read back. */
 export const produceScenario: Scenario = {
   name: 'produce',
   async run({
@@ -39,17 +39,17 @@ export const produceScenario: Scenario = {
     say(`reading back ${acknowledged} acknowledged messages`)
     const readable = await countReadable(api, topic, reader, acknowledged)
     const notes = [
-      `acknowledged ${acknowledged}, read back ${readable.count}, /size said ${readable.sizeBefore}` +
-        `; up to ${unanswered} more were on the wire when the load ended`,
+      `acknowledged ${acknowledged}, read back ${readable.count}, /size reported ${readable.sizeBefore}` +
+        `; up to ${unanswered} more were in flight when the load ended`,
     ]
     const faults = [...faultsOf(warmUp, connections), ...faultsOf(measured, connections)]
     if (readable.count < acknowledged)
       faults.push(`${acknowledged - readable.count} acknowledged messages are missing`)
     if (readable.count > acknowledged + unanswered) {
-      faults.push(`${readable.count - acknowledged - unanswered} messages more than were sent`)
+      faults.push(`${readable.count - acknowledged - unanswered} more messages were read than were sent`)
     }
     if (readable.duplicates > 0) faults.push(`${readable.duplicates} messages were delivered twice`)
-    if (readable.sizeBefore < acknowledged) faults.push(`/size said ${readable.sizeBefore}`)
+    if (readable.sizeBefore < acknowledged) faults.push(`/size reported only ${readable.sizeBefore} messages`)
     return { load: measured, notes, faults }
   },
 }

@@ -1,19 +1,19 @@
-/** Successful answers over the time of a run, in intervals of equal length. */
+/** The number of successful responses over time, in intervals of equal length. */
 export interface Progress {
   readonly intervalSeconds: number
-  /** Answers in each whole interval, the first one first. */
+  /** The number of responses in each complete interval, oldest first. */
   readonly counts: readonly number[]
 }
 
 const INTERVAL_SECONDS_MIN = 0.5
 const INTERVALS_MAX = 60
 
-/** Counts answers as they come. Times are seconds since the run began. */
+/** Counts responses as they arrive. Times are seconds since the start of the run. */
 export class ProgressCounter {
   readonly #intervalSeconds: number
   readonly #counts: number[] = []
 
-  /** @param seconds how long the run is to take */
+  /** @param seconds the planned duration of the run */
   constructor(seconds: number) {
     this.#intervalSeconds = Math.max(INTERVAL_SECONDS_MIN, seconds / INTERVALS_MAX)
   }
@@ -24,7 +24,7 @@ export class ProgressCounter {
     this.#counts[interval]! += 1
   }
 
-  /** What was counted until the run ended. A last interval that was cut short would look like a slower one. */
+  /** Returns the counts of the complete intervals. A partial last interval is dropped, because it would look slow. */
   result(endedAtSeconds: number): Progress {
     const whole = Math.floor(endedAtSeconds / this.#intervalSeconds)
     return {

@@ -1,18 +1,18 @@
 import type { Api } from './api.js'
 
 export interface Readable {
-  /** Messages delivered to one consumer, each counted once. */
+  /** The number of distinct messages delivered to the consumer. */
   readonly count: number
   readonly duplicates: number
-  /** What `/size` said before the first was read. */
+  /** The lag that `/size` reported before the first read. */
   readonly sizeBefore: number
 }
 
 const batchMax = 1000
-/** Empty answers in a row that end the reading before all that is expected has come. */
+/** After this many consecutive empty responses, outstanding messages count as lost. */
 const emptyAnswersMax = 20
 
-/** Reads everything that a consumer has not read yet. */
+/** Reads and counts all of a consumer's unread messages. */
 export async function countReadable(
   api: Api,
   topic: string,
@@ -31,7 +31,7 @@ export async function countReadable(
       else seen.add(place)
     }
     emptyAnswers = messages.length === 0 ? emptyAnswers + 1 : 0
-    // Empty once is the end; with messages missing it is asked again before they are called lost.
+    // One empty response ends the read. If messages are missing, retry before counting them as lost.
     if (emptyAnswers > 0 && (seen.size >= expected || emptyAnswers >= emptyAnswersMax)) break
   }
   return { count: seen.size, duplicates, sizeBefore }

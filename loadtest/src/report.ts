@@ -3,15 +3,15 @@ import { ORIGINAL, ORIGINAL_CONNECTIONS, type ScenarioName } from './original.js
 import type { ScenarioOutcome } from './scenario.js'
 import { tableLines } from './table.js'
 
-/** One scenario at one number of connections. */
+/** The results of one scenario at one number of connections. */
 export interface ReportRow {
   readonly scenario: ScenarioName
   readonly connections: number
   readonly verdict: 'passed' | 'failed'
   readonly load: LoadResult
-  /** Rate of the bare server with as many connections, in the same run. */
+  /** The bare server's throughput with the same number of connections, in the same run. */
   readonly bareRequestsPerSecond: number
-  /** Our rate as a share of it. */
+  /** Sluice's throughput as a fraction of the bare server's. */
   readonly bareRatio: number
   readonly faults: readonly string[]
   readonly notes: readonly string[]
@@ -40,13 +40,13 @@ const headings = [
   'p50 ms',
   'p99 ms',
   'failed',
-  'of bare',
+  'vs bare',
   'original req/s',
   'original ms',
   'verdict',
 ]
 
-/** The table as lines, and under it what was found. */
+/** Formats the results as a table, followed by the notes and faults. */
 export function describeReport(rows: readonly ReportRow[]): string[] {
   const cells = rows.map((row) => [
     row.scenario,
@@ -72,13 +72,13 @@ export function describeReport(rows: readonly ReportRow[]): string[] {
   ]
 }
 
-/** Answers that are no success, and calls without one; those on the wire at the end are not among them. */
+/** Counts error responses, connection errors and timeouts. Requests in flight at the end of the run are excluded. */
 export function failedCount(load: LoadResult): number {
   const answers = Object.values(load.statuses).reduce((sum, count) => sum + count, 0)
   return answers - load.acknowledged + load.errors + load.timeouts
 }
 
-/** What the original was measured at; it has figures for one number of connections only. */
+/** Formats the predecessor's throughput, which is known for only one number of connections. */
 export function originalRate({ scenario, connections }: ReportRow): string {
   if (connections !== ORIGINAL_CONNECTIONS) return '-'
   const [low, high] = ORIGINAL[scenario].requestsPerSecond

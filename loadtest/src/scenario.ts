@@ -7,17 +7,17 @@ export interface ScenarioContext {
   readonly connections: number
   readonly seconds: number
   readonly warmUpSeconds: number
-  /** Differs between runs, so that names are new in a cluster that has data. */
+  /** A unique suffix for this run, so that names do not collide with existing topics. */
   readonly runId: string
-  /** Says what takes its time. */
+  /** Prints a progress message. */
   readonly say: (text: string) => void
 }
 
 export interface ScenarioOutcome {
   readonly load: LoadResult
-  /** What was found besides the rates, in sentences. */
+  /** Additional observations for the report. */
   readonly notes: readonly string[]
-  /** Reasons why the figures do not count; none when the run passed. */
+  /** The errors that invalidate the results. Empty if the run passed. */
   readonly faults: readonly string[]
 }
 
@@ -26,20 +26,20 @@ export interface Scenario {
   run(context: ScenarioContext): Promise<ScenarioOutcome>
 }
 
-export const NO_SUCCESS = 'no call succeeded'
+export const NO_SUCCESS = 'no request succeeded'
 
-/** What is wrong with a load by itself: answers that are no success, and calls without an answer. */
+/** Returns the errors of a load: unexpected statuses, connection errors, and requests without a response. */
 export function faultsOf(load: LoadResult, connections: number, expectedStatus?: number): string[] {
   const faults: string[] = []
   for (const [status, count] of Object.entries(load.statuses)) {
     const expected = status.startsWith('2') || Number(status) === expectedStatus
-    if (!expected) faults.push(`${count} answers with status ${status}`)
+    if (!expected) faults.push(`${count} responses with status ${status}`)
   }
   if (load.errors > 0) faults.push(`${load.errors} connection errors`)
-  if (load.timeouts > 0) faults.push(`${load.timeouts} calls without an answer in time`)
-  // One call per connection is on the wire when a run ends; more were dropped by the server.
+  if (load.timeouts > 0) faults.push(`${load.timeouts} requests timed out`)
+  // One request per connection is in flight when a run ends. Any others were dropped by the server.
   const dropped = load.unanswered - connections
-  if (dropped > 0) faults.push(`${dropped} calls whose connection was closed without an answer`)
+  if (dropped > 0) faults.push(`${dropped} requests lost their connection without a response`)
   if (load.acknowledged === 0) faults.push(NO_SUCCESS)
   return faults
 }

@@ -1,4 +1,4 @@
-/** A table as lines of text: the first column to the left, the others to the right. */
+/** Formats a table as lines of text. The first column is left-aligned, and the others are right-aligned. */
 export function tableLines(headings: readonly string[], rows: readonly (readonly string[])[]): string[] {
   const widths = headings.map((heading, column) =>
     Math.max(heading.length, ...rows.map((row) => row[column]!.length)),

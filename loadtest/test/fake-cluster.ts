@@ -19,7 +19,7 @@ export class FakeCluster {
   skippedOffset = -1
   repeatedOffset = -1
   readonly #repeated = new Set<number>()
-  /** Closes the connection of every call in place of an answer. */
+  /** Closes the connection of every request instead of responding. */
   dropsCalls = false
   #produced = 0
 

@@ -49,17 +49,17 @@ describe('a load', () => {
   test('may have one call per connection on the wire when it ends', () => {
     expect(faultsOf(load, 60)).toEqual([])
     expect(faultsOf({ ...load, unanswered: 61 }, 60)).toEqual([
-      '1 calls whose connection was closed without an answer',
+      '1 requests lost their connection without a response',
     ])
   })
 
   test('fails with answers that are no success, time-outs and errors', () => {
     const bad = { ...load, acknowledged: 0, statuses: { 503: 2, 404: 1 }, errors: 1, timeouts: 1 }
     expect(faultsOf(bad, 60, 404)).toEqual([
-      '2 answers with status 503',
+      '2 responses with status 503',
       '1 connection errors',
-      '1 calls without an answer in time',
-      'no call succeeded',
+      '1 requests timed out',
+      'no request succeeded',
     ])
   })
 

@@ -37,7 +37,7 @@ test('a load test without a cluster says where none answers, and what to do', as
     say: () => undefined,
   })
   await expect(test).rejects.toThrow(
-    `no cluster answers at ${url} (connect ECONNREFUSED ${new URL(url).host}): start one with npm start`,
+    `cannot reach a cluster at ${url} (connect ECONNREFUSED ${new URL(url).host}): start one with npm start`,
   )
 })
 
@@ -85,6 +85,6 @@ describe('a scenario', () => {
 
   test('fails when the server answers errors', async () => {
     const outcome = await addTopicScenario.run({ ...context(), api: new Api(`${cluster.url}/nothing`) })
-    expect(outcome.faults.join()).toMatch(/answers with status 404.*no call succeeded/)
+    expect(outcome.faults.join()).toMatch(/responses with status 404.*no request succeeded/)
   })
 })

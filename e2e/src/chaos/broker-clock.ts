@@ -1,30 +1,30 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 
-/** How far a broker's clocks are from the true ones. Milliseconds. */
+/** The offsets of a broker's clocks from the true time, in milliseconds. */
 export interface ClockShift {
-  /** Of the wall clock; either way. */
+  /** The offset of the wall clock, which may be negative. */
   readonly wallMs: number
-  /** Of the clock that never goes back: what it has jumped ahead so far, as after a machine was suspended. */
+  /** The total forward jump of the monotonic clock, as after a machine was suspended. */
   readonly monotonicMs: number
 }
 
 const POLL_MS = 20
 
-/** For the suite: moves the clocks of the process that follows `file`. */
+/** Called by the test runner to shift the clocks of the process that watches `file`. */
 export function shiftClock(file: string, { wallMs, monotonicMs }: ClockShift): void {
   writeFileSync(file, `${wallMs} ${monotonicMs}`)
 }
 
-/** For the process under test: its clocks follow `file` from now on, which need not exist. */
+/** Called in the process under test to make its clocks follow the offsets in `file`, which need not exist yet. */
 export function followClockFile(file: string): void {
   let shift: ClockShift = { wallMs: 0, monotonicMs: 0 }
   const look = (): void => {
     try {
       const [wallMs = NaN, monotonicMs = NaN] = readFileSync(file, 'utf8').split(' ').map(Number)
-      // Never back, whatever the file says; and a file that is half written is looked at again.
+      // The monotonic clock never moves back. A partly written file is ignored until the next poll.
       if (Number.isFinite(wallMs) && monotonicMs >= shift.monotonicMs) shift = { wallMs, monotonicMs }
     } catch {
-      // Nothing has jumped yet.
+      // The file does not exist until the first clock fault.
     }
   }
   const now = Date.now.bind(Date)

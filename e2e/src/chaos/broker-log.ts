@@ -6,7 +6,7 @@ import type { UnsyncedRange } from './sync-journal.js'
 const SEGMENT = /^wal-[0-9a-f]{16}\.seg$/
 const CUT_BYTES_MAX = 16 * 1024
 
-/** The log of a broker that does not run: what a disk can do to it. */
+/** Injects disk faults into the write-ahead log of a stopped broker. */
 export class BrokerLog {
   readonly #directory: string
 
@@ -14,7 +14,7 @@ export class BrokerLog {
     this.#directory = path.join(brokerDirectory, 'log')
   }
 
-  /** A power failure: of what was written and not synced a random part is gone. Returns the bytes lost. */
+  /** Simulates a power failure by zeroing a random part of the writes that were not fsynced. Returns the bytes lost. */
   async loseUnsynced(ranges: readonly UnsyncedRange[], random: Random): Promise<number> {
     let lost = 0
     for (const name of await readdir(this.#directory)) {
@@ -29,7 +29,7 @@ export class BrokerLog {
     return lost
   }
 
-  /** Cuts off the newest segment's end, some of it written. Says what was done. */
+  /** Truncates the newest segment inside its written data, and returns a description of the damage. */
   async truncate(random: Random): Promise<string> {
     const { file, end } = (await this.#segments()).at(-1)!
     const to = Math.max(0, end - 1 - random.below(Math.min(end, CUT_BYTES_MAX)))
@@ -39,10 +39,10 @@ export class BrokerLog {
     } finally {
       await handle.close()
     }
-    return `${path.basename(file)} cut to ${to} bytes, ${end - to} of them written`
+    return `${path.basename(file)} truncated to ${to} bytes, losing ${end - to} written bytes`
   }
 
-  /** Flips one bit that was written. Says which. */
+  /** Flips one bit of the written data, and returns a description of the damage. */
   async flip(random: Random): Promise<string> {
     const segments = await this.#segments()
     const { file, end } = segments[random.below(segments.length)]!
@@ -52,7 +52,7 @@ export class BrokerLog {
     return `${path.basename(file)} has a bit flipped in byte ${at} of ${end}`
   }
 
-  /** Oldest first, each with where its written bytes end: files are filled with zeros ahead of time. */
+  /** Lists the segments, oldest first, with the end of their written data. Segments are preallocated with zeros. */
   async #segments(): Promise<readonly { readonly file: string; readonly end: number }[]> {
     const names = (await readdir(this.#directory)).filter((name) => SEGMENT.test(name)).sort()
     const segments = await Promise.all(

@@ -1,15 +1,15 @@
 import { delay, type Random } from '@sluice/foundation'
 import type { Answer, Api } from '../api.js'
 
-/** What a caller knows after one attempt. */
+/** The outcome of one attempt, as the client sees it. */
 export type CallOutcome =
   | { readonly kind: 'success'; readonly body: Record<string, unknown> }
-  /** Certainly nothing changed. */
+  /** The request definitely had no effect. */
   | { readonly kind: 'refused'; readonly retriable: boolean; readonly answer: Answer }
-  /** The call may have taken effect. */
+  /** The request may have taken effect. */
   | { readonly kind: 'unknown'; readonly retriable: boolean; readonly answer: Answer | undefined }
 
-/** One attempt; never throws: a connection that cannot be made, or breaks, is an outcome. */
+/** Sends a request once. Never throws: connection errors are returned as outcomes. */
 export async function attempt(
   api: Pick<Api, 'raw'>,
   path: string,
@@ -20,7 +20,7 @@ export async function attempt(
   try {
     answer = await api.raw('POST', path, JSON.stringify(body), headers)
   } catch (error) {
-    // Nobody took the call: what was never sent cannot have changed anything.
+    // If the connection was refused, the request was never sent and cannot have had an effect.
     const refused = (error as NodeJS.ErrnoException).code === 'ECONNREFUSED'
     return refused
       ? { kind: 'refused', retriable: true, answer: { status: 0, body: {} } }
@@ -31,7 +31,7 @@ export async function attempt(
   return { kind: answer.body['outcome'] === 'no' ? 'refused' : 'unknown', retriable, answer }
 }
 
-/** What a caller is told in the end: it worked, or it never will. */
+/** The final outcome of a request: success, or an error that is not retriable. */
 export type FinalAnswer =
   | { readonly kind: 'success'; readonly body: Record<string, unknown> }
   | { readonly kind: 'refused'; readonly answer: Answer }
@@ -39,9 +39,9 @@ export type FinalAnswer =
 const RETRY_MS = 50
 
 /**
- * The same call until it is answered for good.
- * @param failures gets a word for each attempt that was not
- * @returns undefined when it was given up
+ * Retries a request until it succeeds or fails with an error that is not retriable.
+ * @param options.failures collects the error code of each failed attempt
+ * @returns undefined if `giveUp` aborts first
  */
 export async function untilAnswered(
   api: Pick<Api, 'raw'>,
@@ -60,13 +60,13 @@ export async function untilAnswered(
     const { answer, retriable } = outcome
     if (!retriable && answer !== undefined) return { kind: 'refused', answer }
     const code = answer?.body['code']
-    failures.push(typeof code === 'string' ? code : 'no answer')
+    failures.push(typeof code === 'string' ? code : 'no response')
     await delay(RETRY_MS, giveUp).catch(() => undefined)
   }
   return undefined
 }
 
-/** An id for a call that is repeated: 32 hex digits. */
+/** Returns a random idempotency key of 32 hex digits. */
 export function newRequestId(random: Random): string {
   const words = Array.from({ length: 4 }, () => random.below(2 ** 32))
   return words.map((word) => word.toString(16).padStart(8, '0')).join('')

@@ -17,13 +17,13 @@ import { type UnsyncedRange, unsyncedRanges } from './sync-journal.js'
 export interface ChaosClusterOptions {
   readonly brokers: number
   readonly random: Random
-  /** Puts the last broker's directory on a disk that can be made full. */
+  /** Puts the last broker's data directory on a file system that can be filled up. */
   readonly hasSmallDisk: boolean
-  /** Empty for the code as it is. */
+  /** The id of the mutant to inject, or an empty string for none. */
   readonly mutant: string
-  /** Without the module that is preloaded into brokers: nothing between them is in the way of what is measured. */
+  /** Omits the preload module, so that no proxy between the brokers distorts measurements. */
   readonly isBare?: boolean
-  /** More for the environment of its processes. */
+  /** Extra environment variables for the cluster's processes. */
   readonly env?: NodeJS.ProcessEnv
 }
 
@@ -48,11 +48,11 @@ export interface BrokerStatus {
   }[]
 }
 
-/** Read managers, write managers and load balancers: so many of each. */
+/** The number of read managers, of write managers, and of load balancers. */
 export const COPIES = 2
 const PRELOAD = new URL('preload.js', import.meta.url)
 export const FRONT_KINDS = ['write-manager', 'read-manager', 'load-balancer'] as const
-/** By name: those that connect to brokers. */
+/** The names of all managers. */
 export const MANAGERS = ['write-manager', 'read-manager'].flatMap((kind) =>
   Array.from({ length: COPIES }, (_, i) => `${kind}-${i + 1}`),
 )
@@ -60,7 +60,7 @@ export const RETENTION_CHECK_MS = 500
 const GONE_LIMIT_MS = 60_000
 const SMALL_DISK_LIMIT_MS = 180_000
 
-/** A local cluster whose every part can be broken by itself. */
+/** A local cluster in which every component can be failed independently. */
 export class ChaosCluster {
   readonly brokerIds: readonly number[]
   readonly databases: Databases
@@ -103,13 +103,13 @@ export class ChaosCluster {
       const env = {
         SLUICE_DATABASE_URLS: databases.urls,
         SLUICE_RESTART_DELAY_MS: '300',
-        // Brokers wait at their gates, or for databases that are down, as long as a fault holds.
+        // During a fault, brokers may wait a long time at their gate or for a stopped database.
         SLUICE_START_TIMEOUT_MS: '600000',
         SLUICE_PARTITION_MESSAGES_MAX: '3000',
         BROKER_RETENTION_CHECK_MS: String(RETENTION_CHECK_MS),
-        // Small ones, so that short runs fill, change and free them.
+        // Small segments, so that even short runs fill, rotate and delete them.
         BROKER_LOG_SEGMENT_BYTES: String(1024 * 1024),
-        // Little memory, so that messages come from the log and from databases as well, in every run.
+        // Small caches, so that every run also reads messages from the log and from the databases.
         BROKER_LOG_CACHE_BYTES: String(1024 * 1024),
         BROKER_RECENT_BYTES: '16384',
         BROKER_READ_CACHE_BYTES: '16384',
@@ -138,12 +138,12 @@ export class ChaosCluster {
     }
   }
 
-  /** Of the load balancers. */
+  /** The ports of the load balancers. */
   get ports(): readonly number[] {
     return this.#ports
   }
 
-  /** What the supervisor and its processes said last. */
+  /** The latest output of the supervisor and its processes. */
   get output(): string {
     return this.#cluster.output
   }
@@ -152,18 +152,18 @@ export class ChaosCluster {
     return this.#cluster.processes().find((one) => one.kind === kind && one.id === id)
   }
 
-  /** A process that does not run at the moment cannot be hit, which is fine. */
+  /** Sends a signal to a process, or does nothing if the process is not running. */
   signal(kind: string, id: number, signal: NodeJS.Signals): void {
     const target = this.process(kind, id)
     if (target === undefined) return
     try {
       process.kill(target.pid, signal)
     } catch {
-      // It ended by itself a moment ago.
+      // The process has just exited.
     }
   }
 
-  /** Kills a broker; the supervisor starts it again, and it waits until it is let in. */
+  /** Kills a broker. The supervisor restarts it, but it waits at its gate until `letBrokerIn` is called. */
   async holdBroker(id: number): Promise<void> {
     const before = this.process('broker', id)?.pid
     await writeFile(this.#gate(id), '')
@@ -172,7 +172,7 @@ export class ChaosCluster {
     await until(
       () => !isRunning(before),
       GONE_LIMIT_MS,
-      () => `broker ${id} does not end`,
+      () => `broker ${id} did not exit`,
     )
   }
 
@@ -180,7 +180,7 @@ export class ChaosCluster {
     await rm(this.#gate(id), { force: true })
   }
 
-  /** Moves a broker's clocks; what its monotonic clock has leapt is never taken back. */
+  /** Shifts a broker's clocks. Leaps of the monotonic clock accumulate and are never undone. */
   moveClock(id: number, { wallMs, leapMs = 0 }: { readonly wallMs: number; readonly leapMs?: number }): void {
     const monotonicMs = (this.#leapt.get(id) ?? 0) + leapMs
     this.#leapt.set(id, monotonicMs)
@@ -200,7 +200,7 @@ export class ChaosCluster {
     return target !== undefined && (await this.#ask(target.port, '/health/ready')) !== undefined
   }
 
-  /** Waits until every process serves; what does not in time is named. */
+  /** Waits until every process is ready, and returns the names of those that timed out. */
   async untilReady(limitMs: number): Promise<readonly string[]> {
     const wanted = [
       ...this.brokerIds.map((id) => ({ kind: 'broker', id })),
@@ -224,7 +224,7 @@ export class ChaosCluster {
     return missing.flat()
   }
 
-  /** What every broker says of its partitions; undefined for one that does not answer. */
+  /** Returns each broker's partition status, or undefined for a broker that does not respond. */
   async statuses(): Promise<readonly (BrokerStatus | undefined)[]> {
     return Promise.all(
       this.brokerIds.map(async (brokerId) => {
@@ -237,7 +237,7 @@ export class ChaosCluster {
     )
   }
 
-  /** What each broker says of its replicas; undefined where it does not answer. */
+  /** Returns each broker's view of its replicas, or undefined for a broker that does not respond. */
   async recoveryViews(): Promise<readonly (RecoveryView | undefined)[]> {
     return Promise.all(
       this.brokerIds.map(async (id) => {
@@ -249,12 +249,12 @@ export class ChaosCluster {
     )
   }
 
-  /** What every process wrote. */
+  /** Copies the log files of all processes to a directory. */
   async copyLogs(directory: string): Promise<void> {
     await cp(path.join(this.#cluster.dataDirectory, 'logs'), directory, { recursive: true })
   }
 
-  /** The broker says that its database has what it should, and the database does have it. */
+  /** Returns true if the broker reports a healthy database, and the database really has all flushed messages. */
   async hasWholeDatabase(brokerId: number): Promise<boolean> {
     const target = this.process('broker', brokerId)
     const body = target === undefined ? undefined : await this.#ask(target.port, '/status')
@@ -264,20 +264,20 @@ export class ChaosCluster {
     return partitions.every(({ name, materialised }) => (ranges.get(name)?.end ?? -1) >= materialised)
   }
 
-  /** The broker has lost nothing of its log, or knows again what it may have forgotten. */
+  /** Returns true if the broker's log is intact, or the broker has recovered from losing it. */
   async hasWholeLog(brokerId: number): Promise<boolean> {
     const target = this.process('broker', brokerId)
     const body = target === undefined ? undefined : await this.#ask(target.port, '/status')
     return body !== undefined && body['lostLog'] === null
   }
 
-  /** The end of what a broker's own log file says. */
+  /** Returns the last lines of a broker's log file. */
   brokerSaid(brokerId: number, lines: number): readonly string[] {
     const file = path.join(this.#cluster.dataDirectory, 'logs', `broker-${brokerId}.log`)
     return readFileSync(file, 'utf8').trimEnd().split('\n').slice(-lines)
   }
 
-  /** One more broker, which takes its share of the partitions; it is tried until the cluster has taken it. */
+  /** Starts an extra broker, and retries adding it until it has joined the cluster. */
   async addBroker(limitMs: number): Promise<AddedBroker> {
     const extra = await ExtraBroker.start(this.#cluster)
     this.#extras.add(extra)
@@ -292,7 +292,7 @@ export class ChaosCluster {
           return id !== undefined
         },
         limitMs,
-        () => 'the broker is not added',
+        () => 'timed out adding the broker',
       )
       return { id: id!, extra }
     } finally {
@@ -300,7 +300,7 @@ export class ChaosCluster {
     }
   }
 
-  /** Everything that the broker has goes to others, and then it goes itself. */
+  /** Removes a broker from the cluster, waits until its replicas have moved, and stops it. */
   async removeBroker({ id, extra }: AddedBroker, limitMs: number): Promise<void> {
     const api = new Api(...this.#ports)
     try {
@@ -311,7 +311,7 @@ export class ChaosCluster {
           return rows.every(({ broker_id }) => broker_id !== id)
         },
         limitMs,
-        () => `broker ${id} is not removed`,
+        () => `timed out removing broker ${id}`,
       )
     } finally {
       api.close()
@@ -320,7 +320,7 @@ export class ChaosCluster {
     await extra.stop()
   }
 
-  /** Ends everything; the data goes unless it is to be looked at. */
+  /** Stops all processes and deletes their data. */
   async destroy(): Promise<void> {
     for (const id of this.brokerIds) {
       await this.letBrokerIn(id)

@@ -13,17 +13,17 @@ import { SmallDisk } from './small-disk.js'
 import { Workload } from './workload.js'
 
 const WARM_UP_MS = 3000
-// A slow machine breaks no promise: the limits only tell "late" from "never".
+// These timeouts are generous: they should detect a hang, and not fail on a slow machine.
 const WHOLE_LIMIT_MS = 180_000
 const FINISH_LIMIT_MS = 180_000
 const CONVERGENCE_LIMIT_MS = 180_000
-/** For the same when it is known already that something does not come back. */
+/** Replaces the timeouts above once a component is known not to recover. */
 const HOPELESS_LIMIT_MS = 8_000
-/** With a re-injected bug what takes so long does not come back. */
+/** Caps the timeouts in a run with a mutant, which is expected to hang. */
 const MUTANT_LIMIT_MS = 45_000
 const REPLICATION_FACTOR = 3
 
-/** One run of the suite: load, faults, healing, and then the checks. */
+/** One chaos run: it applies load, injects faults, heals them, and then runs the checks. */
 export class ChaosRun {
   readonly #settings: RunSettings
   readonly #say: (text: string) => void
@@ -32,12 +32,12 @@ export class ChaosRun {
   readonly #notes: string[] = []
   readonly #violations: Violation[] = []
   readonly #spans: FaultSpan[] = []
-  /** Something does not come back: nothing is waited for any more. */
+  /** Set once a component has failed to recover, to cut later waits short. */
   #isHopeless = false
 
   /**
-   * @param stop ends the run early, with everything put away
-   * @param logs a directory for what the processes wrote, when a promise was broken
+   * @param stop cancels the run and cleans up
+   * @param logs the directory to copy the processes' logs to if a check fails
    */
   constructor(settings: RunSettings, say: (text: string) => void, stop: AbortSignal, logs?: string) {
     this.#settings = settings
@@ -70,12 +70,12 @@ export class ChaosRun {
       const startedMs = performance.now()
       await delay(WARM_UP_MS, this.#stop)
       await this.#play(episodes, cluster, startedMs + minutes * 60_000)
-      this.#say('healed; the clients finish')
+      this.#say('all faults healed; waiting for the clients to finish')
       const finishLimitMs = this.#patience(FINISH_LIMIT_MS)
       if (!(await workload.finish(finishLimitMs)))
         this.#violations.push({
           check: 'recovery',
-          detail: `clients did not come to their end after everything was healed, or nobody got further for ${finishLimitMs} ms`,
+          detail: `the clients did not finish after all faults were healed, or made no progress for ${finishLimitMs} ms`,
         })
       const endedMs = performance.now()
       const violations = await this.#judge(cluster, workload)
@@ -96,15 +96,15 @@ export class ChaosRun {
     }
   }
 
-  /** Faults that this machine cannot make are left out, and the report says which and why. */
+  /** Returns the fault kinds to use. Kinds that this machine cannot inject are skipped, with a note in the report. */
   async #possibleKinds(): Promise<readonly FaultKind[]> {
     const { faults, brokers } = this.#settings
     let kinds = faults === '' ? ALL_FAULT_KINDS : parseFaultKinds(faults)
-    // With three brokers a minority is one.
+    // With three brokers, a minority is a single broker, which other fault kinds already cover.
     if (brokers === 3) kinds = kinds.filter((kind) => kind !== 'kill-minority' && kind !== 'pause-minority')
     const obstacle = kinds.includes('disk-full') ? await SmallDisk.obstacle() : undefined
     if (obstacle === undefined) return kinds
-    this.#note(`disk-full was left out, since no small file system can be mounted here: ${obstacle}`)
+    this.#note(`disk-full was skipped, because tmpfs cannot be mounted here: ${obstacle}`)
     return kinds.filter((kind) => kind !== 'disk-full')
   }
 
@@ -133,7 +133,7 @@ export class ChaosRun {
           .map((text) => `${text}: ${cluster.brokerSaid(Number(text.slice(7)), 3).join(' ')}`)
         this.#violations.push({
           check: 'recovery',
-          detail: `after ${name}: ${missing.join(', ')} did not serve again within ${wholeLimitMs} ms. ${last.join(' ')}`,
+          detail: `after ${name}: ${missing.join(', ')} did not become ready within ${wholeLimitMs} ms. ${last.join(' ')}`,
         })
         return
       }
@@ -147,7 +147,7 @@ export class ChaosRun {
     }
   }
 
-  /** What cannot be looked at is a violation too: it says why. */
+  /** Runs all checks. A failure to read the replicas also counts as a violation. */
   async #judge(cluster: ChaosCluster, workload: Workload): Promise<readonly Violation[]> {
     const limitMs = this.#patience(CONVERGENCE_LIMIT_MS)
     const violations = [...this.#violations, ...(await awaitConvergence(cluster, limitMs))]
@@ -173,7 +173,10 @@ export class ChaosRun {
   }
 }
 
-/** What is healed by taking the fault away goes first: a database is made whole, and a broker drained, by the others. */
+/**
+ * The order in which faults are healed. Rebuilding a database and draining a broker need the other brokers, so they go
+ * last.
+ */
 function healingRank({ kind }: Fault): number {
   if (factsOf(kind).family === 'membership') return 2
   return kind === 'postgres-emptied' || kind === 'postgres-restored' ? 1 : 0

@@ -11,16 +11,16 @@ import {
 } from './history.js'
 
 /**
- * A consumer that acknowledges on delivery is given every message once, in order, and nothing else. One
- * that acknowledges by itself is given, each time, what begins right behind its last acknowledgement. Both
- * end at the partition's end. What was deleted before they read it is told to them with its number.
+ * Checks delivery to consumers with offsets. An auto-ack consumer receives every message exactly once, in order. A
+ * manual-ack consumer always resumes right after its last acknowledged offset. Both reach the end of the partition, and
+ * are told how many messages retention deleted before they were read.
  */
 export function checkConsumers(
   { consumers, sent }: Pick<History, 'consumers' | 'sent'>,
   contents: Contents,
 ): readonly Violation[] {
   const violations: Violation[] = []
-  // Of messages that were deleted since, only the clients know what they were.
+  // The values of deleted messages are known only from the producers' history.
   const acknowledged = new Map(
     sent.flatMap(({ acknowledged: place, value }) =>
       place === undefined ? [] : [[`${place.partition}@${place.offset}`, value]],
@@ -52,11 +52,11 @@ export function checkConsumers(
   return violations
 }
 
-/** What a partition held, and holds. */
+/** The past and present contents of a partition. */
 interface Log {
   readonly start: number
   readonly end: number
-  /** Undefined of a deleted message whose acknowledgement was lost; empty where nothing is. */
+  /** Returns a message's value: undefined if it was deleted and never acknowledged, or '' if the offset is unused. */
   at(offset: number): StoredMessage['value'] | undefined
 }
 
@@ -69,15 +69,15 @@ function byCall({ call }: { readonly call?: string }): string {
   return call === undefined ? '' : ` by ${call}`
 }
 
-/** What became of an offset that did not come in its turn. */
+/** Describes whether a skipped offset was delivered later. */
 function laterOf(events: readonly Exclude<ConsumerEvent, { kind: 'empty' }>[], missed: number): string {
   for (const event of events)
     if (event.kind === 'delivered' && event.offset === missed)
-      return `${missed} came at ${(event.atMs / 1000).toFixed(1)} s${byCall(event)}`
-  return `${missed} never came`
+      return `${missed} was delivered at ${(event.atMs / 1000).toFixed(1)} s${byCall(event)}`
+  return `${missed} was never delivered`
 }
 
-/** The first fault of one consumer in one partition: what follows it is often its consequence. */
+/** Returns the first violation of one consumer in one partition. Later ones are usually its consequences. */
 function followPosition(
   events: readonly Exclude<ConsumerEvent, { kind: 'empty' }>[],
   { ack, isLate, end }: ConsumerHistory,
@@ -85,7 +85,7 @@ function followPosition(
 ): Fault | undefined {
   /** Next offset to be acknowledged. */
   let position = 0
-  /** Next offset within what is shown since the last acknowledgement. */
+  /** The next offset expected among the messages delivered since the last acknowledgement. */
   let next = 0
   let isFirst = isLate
   for (const [i, event] of events.entries()) {
@@ -98,7 +98,7 @@ function followPosition(
       if (next > log.start)
         return {
           check: 'consumer-skipped',
-          what: `${event.count} messages before ${next} were said to be deleted, and the log starts at ${log.start}`,
+          what: `${event.count} messages before ${next} were reported as deleted, but the log starts at ${log.start}`,
         }
       if (ack === 'auto') position = next
       continue
@@ -107,7 +107,7 @@ function followPosition(
     const at = `at ${(atMs / 1000).toFixed(1)} s offset ${offset} was delivered${byCall(event)}`
     if (isFirst) position = next = offset
     isFirst = false
-    // Shown again from the position on: that is what manual acknowledgement means.
+    // With manual acknowledgement, unacknowledged messages are redelivered from the committed offset.
     if (ack === 'manual' && offset === position) next = position
     if (offset < next) return { check: 'consumer-went-back', what: `${at} when ${next} was next` }
     if (offset > next)
@@ -119,7 +119,7 @@ function followPosition(
     if (there !== undefined && there !== value)
       return {
         check: 'consumer-wrong-message',
-        what: `${at} as "${value.slice(0, 30)}", and is "${there.slice(0, 30)}"`,
+        what: `${at} as "${value.slice(0, 30)}", but the stored value is "${there.slice(0, 30)}"`,
       }
     next = offset + 1
     if (ack === 'auto') position = next
@@ -127,7 +127,7 @@ function followPosition(
   if (end === 'nothing-left' && position !== log.end && !(isFirst && log.start === log.end))
     return {
       check: 'consumer-skipped',
-      what: `it was told that nothing is left at ${position}, and the partition ends at ${log.end}`,
+      what: `it got an empty response at offset ${position}, but the partition ends at ${log.end}`,
     }
   return undefined
 }

@@ -3,9 +3,9 @@ import type { Contents, History, SentMessage, StoredMessage, Violation } from '.
 const SHOWN_MAX = 5
 
 /**
- * Nothing is stored that nobody sent, and nothing twice: every attempt carried the same id. An attempt that
- * was answered with "nothing changed" must not have stored anything. A dead-letter topic may hold each message of the
- * topic once, too.
+ * Checks that no message is invented or duplicated, given that all its attempts carried the same id. A message whose
+ * attempts were all rejected with outcome `no` must not be stored. A dead-letter topic may hold one more copy of a
+ * message.
  */
 export function checkCopies(
   sent: readonly SentMessage[],
@@ -17,7 +17,7 @@ export function checkCopies(
   const violations: Violation[] = []
   for (const { name, partitions } of views(contents)) {
     const invented: string[] = []
-    /** By message and topic. */
+    /** The number of stored copies, by topic and message. */
     const copies = new Map<string, { readonly message: SentMessage; count: number }>()
     for (const [partition, stored] of partitions) {
       const topic = topicOf(partition)
@@ -32,7 +32,7 @@ export function checkCopies(
         else known.count++
       }
     }
-    violations.push(...summed('invented', name, 'messages that nobody sent there', invented))
+    violations.push(...summed('invented', name, 'messages never sent to that topic', invented))
     const twice: string[] = []
     const denied: string[] = []
     for (const { message, count } of copies.values()) {
@@ -41,13 +41,13 @@ export function checkCopies(
       if (count <= allowed) continue
       const text =
         `${message.lane}#${message.number}: ${count} copies, ${once} acknowledged, ` +
-        `${message.unknownAttempts} attempts open, ${message.refusedAttempts} refused`
+        `${message.unknownAttempts} attempts with unknown outcome, ${message.refusedAttempts} rejected`
       if (allowed === 0) denied.push(text)
       else twice.push(text)
     }
-    violations.push(...summed('duplicate', name, 'messages stored too often', twice))
+    violations.push(...summed('duplicate', name, 'duplicated messages', twice))
     violations.push(
-      ...summed('wrong-refusal', name, 'messages stored though all attempts were refused', denied),
+      ...summed('wrong-refusal', name, 'messages stored although all attempts were rejected', denied),
     )
   }
   return violations
@@ -58,7 +58,7 @@ interface View {
   readonly partitions: ReadonlyMap<string, readonly StoredMessage[]>
 }
 
-/** What the replicas hold together, each partition once; differences between them are another check's. */
+/** Returns the longest replica of each partition, and what the API returned. `checkReplicas` compares the replicas. */
 function views({ replicas, read }: Contents): readonly View[] {
   const union = new Map<string, readonly StoredMessage[]>()
   for (const { partitions } of replicas)
@@ -70,7 +70,7 @@ function views({ replicas, read }: Contents): readonly View[] {
   ]
 }
 
-/** `orders.2` is of `orders`. */
+/** Returns the topic of a partition: `orders` for `orders.2`. */
 export function topicOf(partition: string): string {
   return partition.slice(0, partition.lastIndexOf('.'))
 }

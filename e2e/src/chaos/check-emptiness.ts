@@ -4,13 +4,13 @@ import type { ConsumerHistory, SentMessage, Violation } from './history.js'
 
 interface Known {
   readonly atMs: number
-  /** Behind the last message of the partition that was acknowledged by then. */
+  /** The offset after the last message of the partition that had been acknowledged by then. */
   readonly end: number
 }
 
 /**
- * A consumer is told that nothing is left only when it has been given everything that was acknowledged
- * before it asked: a leader that was deposed and does not know would say so too early.
+ * Checks that a consumer gets an empty response only after it has received every message that was acknowledged before
+ * its request. A deposed leader that serves stale reads would violate this.
  */
 export function checkEmptiness(
   consumers: readonly ConsumerHistory[],
@@ -25,7 +25,7 @@ export function checkEmptiness(
   })
 }
 
-/** By partition: how its end was known to move, in the order of time. */
+/** Returns how each partition's acknowledged end offset grew over time. */
 function endsOf(sent: readonly SentMessage[]): ReadonlyMap<string, readonly Known[]> {
   const acknowledged = sent.flatMap((message) => message.acknowledged ?? [])
   const ends = new Map<string, readonly Known[]>()
@@ -56,7 +56,7 @@ function firstTooEarly(
       const end = endAt(known, event.startedMs)
       const given = next.get(partition) ?? 0
       if (given < end)
-        return `it was told that nothing is left when it had ${partition} up to ${given}, and ${end} messages had been acknowledged before it asked`
+        return `it got an empty response after reading ${partition} up to ${given}, but ${end} messages had been acknowledged before its request`
     }
   }
   return undefined

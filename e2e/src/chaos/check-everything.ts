@@ -11,7 +11,7 @@ import { groupBy } from './grouping.js'
 import type { Contents, History, Violation, WrongAnswer } from './history.js'
 import type { FaultSpan } from './produce-gap.js'
 
-/** Every promise, held against what the clients were told and what is there in the end. */
+/** Checks every guarantee against the clients' history and the final contents of the cluster. */
 export function checkEverything(
   history: History,
   contents: Contents,
@@ -32,7 +32,7 @@ export function checkEverything(
   ]
 }
 
-/** One violation for each kind of answer: the first call that got it, and how many did. */
+/** Returns one violation per status and error code, with the number of requests and the first example. */
 function wrongAnswers(answers: readonly WrongAnswer[]): readonly Violation[] {
   const groups = groupBy(
     answers,
@@ -42,7 +42,7 @@ function wrongAnswers(answers: readonly WrongAnswer[]): readonly Violation[] {
     const { call, status, body } = group[0]!
     return {
       check: 'wrong-answer',
-      detail: `${group.length} calls, the first of them ${call}, were answered ${status} ${body.slice(0, 300)}`,
+      detail: `${group.length} requests, starting with ${call}, failed with ${status} ${body.slice(0, 300)}`,
     }
   })
 }

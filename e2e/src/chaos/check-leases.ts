@@ -12,15 +12,17 @@ import type {
 import type { FaultSpan } from './produce-gap.js'
 
 const SHOWN_MAX = 5
-/** What the clocks of two processes of one machine may differ by, rounded to milliseconds as they are. */
+/** The tolerance between the clocks of two processes on one machine. */
 const CLOCK_MS = 50
-/** After everything serves again, until every process has noticed that its clock was put right. */
+/** How long after recovery the processes may take to notice that their clock was corrected. */
 const CLOCKS_NOTICED_MS = 1000
 
 /**
- * Every message is done in the end, or a dead letter. Once its acknowledgement was answered, no call that begins later is
- * given it. It has one worker at a time, as long as no clock jumps. Where keys are in order, it comes when the message
- * before it that has its key is done.
+ * Checks the guarantees of leased delivery:
+ * - Every message is eventually acknowledged or dead-lettered.
+ * - A request that starts after a successful ack never receives that message.
+ * - A message is leased to one worker at a time, unless a clock jumps.
+ * - With key order, a message is delivered only after the previous message with its key is finished.
  */
 export function checkLeases(
   { leased, sent }: Pick<History, 'leased' | 'sent'>,
@@ -70,7 +72,7 @@ function lost(
       if (dead.has(value) || deliveries.some((one) => acknowledgementOf(one)?.done === true)) continue
       const last = deliveries.at(-1)
       const how = last === undefined ? 'never delivered' : `last delivered ${described(last)}`
-      found.push(`${place} is not done, and no dead letter; ${how}`)
+      found.push(`${place} was neither acknowledged nor dead-lettered; ${how}`)
     }
   }
   return found
@@ -87,14 +89,14 @@ function afterAcknowledgement(messages: Deliveries): readonly string[] {
     )
     const again = deliveries.find(({ askedMs }) => askedMs > doneMs)
     if (again !== undefined)
-      found.push(`${place} was done at ${seconds(doneMs)}, and delivered again ${described(again)}`)
+      found.push(`${place} was acknowledged at ${seconds(doneMs)}, but redelivered ${described(again)}`)
   }
   return found
 }
 
 /**
- * The bound holds whatever the network does: the first lease began after its worker asked, the second one before its
- * worker had the answer.
+ * Finds overlapping leases. The check is safe under any network delay: the first lease started after its request was
+ * sent, and the second lease started before its response arrived.
  */
 function shared(
   { leaseMs }: LeasedHistory,
@@ -110,18 +112,20 @@ function shared(
         if (fromMs === undefined || second.atMs >= fromMs + leaseMs - CLOCK_MS) continue
         if (jumps.some((jump) => jump.fromMs <= second.atMs && fromMs <= jump.wholeMs + CLOCKS_NOTICED_MS))
           continue
-        found.push(`${place} was delivered ${described(second)}, when a worker had it ${described(first)}`)
+        found.push(`${place} was delivered ${described(second)}, while still leased ${described(first)}`)
       }
   return found
 }
 
-/** By the count of the cluster, for answers may overtake each other. */
+/** Orders deliveries by the cluster's delivery count, because responses can arrive out of order. */
 function isBefore(first: LeasedDelivery, second: LeasedDelivery): boolean {
   if (first.deliveryCount !== second.deliveryCount) return first.deliveryCount < second.deliveryCount
   return first.atMs < second.askedMs
 }
 
-/** Since when at least a worker surely had a message for the time of a lease; undefined when it may have let it go. */
+/**
+ * Returns the earliest possible start of a delivery's current lease, or undefined if the worker may have settled it.
+ */
 function heldFrom({ askedMs, settlements }: LeasedDelivery, atMs: number): number | undefined {
   let fromMs = askedMs
   for (const { kind, startedMs, done } of settlements) {
@@ -132,7 +136,9 @@ function heldFrom({ askedMs, settlements }: LeasedDelivery, atMs: number): numbe
   return fromMs
 }
 
-/** That is enough: the message before was in its turn, too. */
+/**
+ * Finds violations of key order. Comparing each message with its predecessor is enough, because order is transitive.
+ */
 function disorder(
   { topic }: LeasedHistory,
   {
@@ -162,7 +168,9 @@ function disorder(
       )
       const early = messages.get(placeOf(message))?.find(({ atMs }) => atMs < begunMs)
       if (early !== undefined)
-        found.push(`${placeOf(message)} was delivered ${described(early)}, before ${before.offset} was done`)
+        found.push(
+          `${placeOf(message)} was delivered ${described(early)}, before ${before.offset} was acknowledged`,
+        )
     }
   }
   return found
@@ -173,7 +181,7 @@ function acknowledgementOf({ settlements }: LeasedDelivery): Settlement | undefi
 }
 
 function described({ ackId, deliveryCount, askedMs, atMs }: LeasedDelivery): string {
-  return `at ${seconds(atMs)} as ${ackId}, delivery ${deliveryCount}, asked for at ${seconds(askedMs)}`
+  return `at ${seconds(atMs)} as ${ackId}, delivery ${deliveryCount}, requested at ${seconds(askedMs)}`
 }
 
 function seconds(ms: number): string {

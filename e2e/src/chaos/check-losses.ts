@@ -1,19 +1,19 @@
 import { groupBy } from './grouping.js'
 import { type Contents, logStartOf, type SentMessage, type StoredMessage, type Violation } from './history.js'
 
-/** Where in its partition an acknowledged message is missing, which tells what kind of bug lost it. */
+/** The part of a partition in which a message is missing. It hints at the kind of bug that lost the message. */
 type LossPart = 'prefix' | 'middle' | 'suffix'
 
 interface Source {
   readonly name: string
-  /** What is before it was deleted as it should be, or another check says so. */
+  /** The log start offset. `checkRetention` verifies that earlier messages were rightly deleted. */
   readonly start: number
   readonly partitions: ReadonlyMap<string, readonly StoredMessage[]>
 }
 
 /**
- * Every acknowledged message is at the place that was acknowledged, on every replica of its partition and
- * for who reads it. A message elsewhere, or another one in its place, is a loss as well.
+ * Checks that every acknowledged message is at its acknowledged offset, on every replica and through the API. A message
+ * that has moved or been overwritten also counts as lost.
  */
 export function checkLosses(sent: readonly SentMessage[], contents: Contents): readonly Violation[] {
   const acknowledged = groupBy(
@@ -28,7 +28,7 @@ export function checkLosses(sent: readonly SentMessage[], contents: Contents): r
     if (sources.length === 0)
       violations.push({
         check: 'lost',
-        detail: `nobody holds ${partition}, where ${messages.length} messages were acknowledged`,
+        detail: `no broker holds ${partition}, where ${messages.length} messages were acknowledged`,
       })
     for (const { name, start, partitions } of sources) {
       const stored = partitions.get(partition) ?? []
@@ -79,7 +79,7 @@ function countParts(
   return counts
 }
 
-/** Of a partition that is empty everything is a lost suffix: its log does not reach so far. */
+/** In an empty partition, every lost offset counts as part of the suffix. */
 function partOf(offset: number, stored: readonly StoredMessage[]): LossPart {
   const last = stored.at(-1)
   if (last === undefined || offset > last.offset) return 'suffix'

@@ -1,8 +1,8 @@
 import type { Contents, Registration, Violation } from './history.js'
 
 /**
- * Every acknowledged registration is there, under its id and topic, in every broker's database; ids are
- * given once, and a call that began after another was answered has the higher one.
+ * Checks that every acknowledged registration is in every broker's database with the right id and topic. Ids must be
+ * unique, and a request that started after another had completed must get the higher id.
  */
 export function checkMetadata(
   registrations: readonly Registration[],
@@ -60,11 +60,11 @@ function checkIds(kind: string, given: readonly Registration[]): Violation[] {
   let earliest: Registration | undefined
   for (const one of sorted.toReversed()) {
     if (earliest?.id === one.id)
-      violations.push({ check: 'metadata-ids', detail: `${kind} id ${one.id!} was given twice` })
+      violations.push({ check: 'metadata-ids', detail: `${kind} id ${one.id!} was assigned twice` })
     else if (earliest !== undefined && earliest.endedMs < one.startedMs)
       violations.push({
         check: 'metadata-ids',
-        detail: `${kind} id ${one.id!} was given after ${earliest.id!}, to a call that began later`,
+        detail: `${kind} id ${one.id!} was assigned to a request that started after id ${earliest.id!} had been returned`,
       })
     if (earliest === undefined || one.endedMs < earliest.endedMs) earliest = one
   }

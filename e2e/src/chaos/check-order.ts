@@ -10,8 +10,8 @@ interface Acknowledged {
 }
 
 /**
- * Within a partition the messages of a lane have rising offsets, no two messages have the same place, and
- * what was acknowledged before another message was even sent lies in front of it, whoever sent it.
+ * Checks the order within each partition. A lane's messages have increasing offsets, and no two messages share an
+ * offset. A message that was acknowledged before another was sent has the lower offset, whichever producer sent it.
  */
 export function checkOrder(sent: readonly SentMessage[]): readonly Violation[] {
   const acknowledged = sent.flatMap((message) =>
@@ -44,13 +44,13 @@ function laneDisorder(sorted: readonly Acknowledged[]): readonly string[] {
   for (const entry of sorted) {
     const before = last.get(entry.message.lane)
     if (before !== undefined && before.message.number > entry.message.number)
-      found.push(`${name(before)} at ${before.offset} lies in front of ${name(entry)} at ${entry.offset}`)
+      found.push(`${name(before)} at ${before.offset} is stored before ${name(entry)} at ${entry.offset}`)
     last.set(entry.message.lane, entry)
   }
   return found
 }
 
-/** From the end: an entry must not have been acknowledged… before one in front of it was first sent. */
+/** Finds messages that were first sent after a message with a higher offset had already been acknowledged. */
 function timeDisorder(sorted: readonly Acknowledged[]): readonly string[] {
   const found: string[] = []
   let earliest: Acknowledged | undefined

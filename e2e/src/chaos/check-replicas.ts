@@ -1,6 +1,6 @@
 import { type Contents, logStartOf, type StoredMessage, type Violation } from './history.js'
 
-/** Offsets begin where the log starts and have no gaps, and every replica of a partition holds the same messages. */
+/** Checks that all replicas of a partition hold the same messages, with no gaps from the log start offset on. */
 export function checkReplicas(contents: Contents, replicationFactor: number): readonly Violation[] {
   const violations: Violation[] = []
   const names = new Set(contents.replicas.flatMap(({ partitions }) => [...partitions.keys()]))

@@ -2,8 +2,8 @@ import { topicOf } from './check-copies.js'
 import type { Contents, History, Violation } from './history.js'
 
 /**
- * A log starts behind its first message only where the topic says so, at the same offset on every replica, and
- * with at least as many messages left as the topic keeps.
+ * Checks that messages are deleted only from topics with retention, that all replicas have the same log start offset,
+ * and that at least the configured number of messages remains.
  */
 export function checkRetention(kept: History['kept'], { replicas }: Contents): readonly Violation[] {
   const violations: Violation[] = []
@@ -22,7 +22,7 @@ export function checkRetention(kept: History['kept'], { replicas }: Contents): r
       if (start > 0 && stored.length < keep)
         violations.push({
           check: 'deleted-too-much',
-          detail: `${partition} on broker ${brokerId} starts at ${start} with ${stored.length} messages left, and keeps ${keep === Infinity ? 'all' : keep}`,
+          detail: `${partition} on broker ${brokerId} starts at ${start} with ${stored.length} messages, but must keep ${keep === Infinity ? 'all' : keep}`,
         })
     }
   return violations

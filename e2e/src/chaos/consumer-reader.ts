@@ -9,10 +9,10 @@ export interface ReaderOptions {
   readonly topic: string
   readonly consumerId: number
   readonly ack: 'auto' | 'manual'
-  /** Told that messages were deleted before it read them, it ends instead of being given those behind. */
+  /** If true, the consumer stops when retention has deleted unread messages, instead of skipping them. */
   readonly isStrict?: boolean
   readonly isLate?: boolean
-  /** Between two calls, so that it may be overtaken by what deletes messages. Milliseconds. */
+  /** The pause between requests, so that retention can overtake the consumer. */
   readonly paceMs?: number
   readonly random: Random
   readonly onWrongAnswer: (answer: WrongAnswer) => void
@@ -29,11 +29,11 @@ interface Answer {
   readonly delivered: readonly Delivered[]
   /** Messages that were deleted before they were read, by partition. */
   readonly skipped: Readonly<Record<string, number>>
-  /** In words. */
+  /** A description of the request, for error messages. */
   readonly call: string
 }
 
-/** One reader of one consumer: repeats a call whose answer was lost with the same request id. */
+/** Reads with one consumer, and retries a failed request with the same idempotency key. */
 export class ConsumerReader {
   readonly history: ConsumerHistory
   readonly #options: ReaderOptions
@@ -51,8 +51,8 @@ export class ConsumerReader {
   }
 
   /**
-   * Reads until `drain` aborts and then, in calls that began after that, until nothing is left.
-   * @param giveUp ends also that
+   * Reads until a request that started after `drain` aborted returns no messages.
+   * @param giveUp stops reading immediately
    */
   async run(drain: AbortSignal, giveUp: AbortSignal): Promise<void> {
     while (!giveUp.aborted) {
@@ -76,7 +76,7 @@ export class ConsumerReader {
     }
   }
 
-  /** @returns undefined when it was given up, or refused for good */
+  /** @returns undefined if `giveUp` aborts, or the request fails permanently */
   async #consume(giveUp: AbortSignal): Promise<Answer | undefined> {
     const { consumerId, topic, random } = this.#options
     const requestId = newRequestId(random)
@@ -90,7 +90,7 @@ export class ConsumerReader {
       failures,
     )
     if (body === undefined) return undefined
-    const begun = `request ${requestId} of ${(startedMs / 1000).toFixed(1)} s`
+    const begun = `request ${requestId} sent at ${(startedMs / 1000).toFixed(1)} s`
     return {
       call: failures.length === 0 ? begun : `${begun}, after ${failures.slice(-6).join(', ')}`,
       delivered: body['messages'] as readonly Delivered[],
@@ -98,7 +98,7 @@ export class ConsumerReader {
     }
   }
 
-  /** The last offset of each partition stands for those before it. */
+  /** Acknowledges the last offset of each partition, which covers the earlier offsets too. */
   async #acknowledge(delivered: readonly Delivered[], giveUp: AbortSignal): Promise<void> {
     const last = new Map(delivered.map(({ partition, offset }) => [partition, offset]))
     for (const [partition, offset] of last) {

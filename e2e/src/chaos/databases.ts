@@ -9,10 +9,10 @@ import { inDatabase } from '../in-database.js'
 const PREFIX = 'sluice_broker_'
 
 const DEADLOCK_DETECTED = '40P01'
-/** The idle timeout of a broker that hangs in a transaction. */
+/** How long to wait for a table lock, which a paused broker may be holding. */
 const LOCK_MS = 500
 
-/** One PostgreSQL server for each broker, so that each can be stopped, killed and started by itself. */
+/** One PostgreSQL server per broker, so that each can be stopped, killed and started independently. */
 export class Databases {
   readonly #directory: string
   readonly #servers = new Map<number, PostgresServer>()
@@ -22,7 +22,7 @@ export class Databases {
     this.#directory = directory
   }
 
-  /** @param directory exists; the servers may run as another user, who must be able to enter it */
+  /** @param directory an existing directory; it is opened to all users, because the servers may run as another user */
   static async start(directory: string, brokerIds: readonly number[]): Promise<Databases> {
     await chmod(directory, 0o755)
     const databases = new Databases(directory)
@@ -35,12 +35,12 @@ export class Databases {
     }
   }
 
-  /** As the cluster's settings want them: broker n uses server n. */
+  /** The servers' URLs in the format of SLUICE_DATABASE_URLS: broker n uses server n. */
   get urls(): string {
     return Array.from(this.#servers.values(), (server) => server.url('postgres')).join(',')
   }
 
-  /** Of a broker's own database. */
+  /** Returns the URL of a broker's database. */
   url(brokerId: number): string {
     return this.#server(brokerId).url(`${PREFIX}${brokerId}`)
   }
@@ -56,23 +56,23 @@ export class Databases {
     this.#ports.set(brokerId, server.port)
   }
 
-  /** Waits for nobody's transaction: connections are ended. */
+  /** Stops a server with a fast shutdown, which aborts open transactions. */
   async stopOne(brokerId: number): Promise<void> {
     await this.#server(brokerId).stop()
   }
 
-  /** The server and everything it runs ends at once; the next start recovers. */
+  /** Kills a server. Its next start runs crash recovery. */
   async killOne(brokerId: number): Promise<void> {
     const server = this.#server(brokerId)
     process.kill(server.pid, 'SIGKILL')
     await server.exited
   }
 
-  /** Everything in a broker's database is gone, while the broker runs: tables, rows, migrations. */
+  /** Drops all tables in a broker's database while the broker is running. */
   async emptyOne(brokerId: number): Promise<void> {
     for (;;) {
       try {
-        // A broker that hangs in a transaction would hold its locks for ever.
+        // Terminate the broker's sessions first, because a paused broker would hold its locks forever.
         await this.#query(
           brokerId,
           `SELECT pg_terminate_backend(pid) FROM pg_stat_activity
@@ -82,13 +82,13 @@ export class Databases {
         )
         return
       } catch (error) {
-        // The broker is back already, and locks the same tables in another order: one of the two has to yield.
+        // The broker has reconnected and locks the same tables in another order. Retry after the deadlock.
         if ((error as { code?: unknown }).code !== DEADLOCK_DETECTED) throw error
       }
     }
   }
 
-  /** A copy of a broker's whole server, of now. */
+  /** Takes a cold backup of a broker's PostgreSQL server. */
   async backUp(brokerId: number): Promise<void> {
     await this.#whileDown(brokerId, async (data, backup) => {
       await rm(backup, { recursive: true, force: true })
@@ -96,7 +96,7 @@ export class Databases {
     })
   }
 
-  /** The server is as it was when it was backed up: the broker goes on with it as it is. */
+  /** Restores a broker's PostgreSQL server from its backup, while the broker keeps running. */
   async restore(brokerId: number): Promise<void> {
     await this.#whileDown(brokerId, async (data, backup) => {
       await rm(data, { recursive: true })
@@ -104,7 +104,7 @@ export class Databases {
     })
   }
 
-  /** By name, the partitions that the broker's database has anything of; none when it has no tables. */
+  /** Returns the offset range of each partition in a broker's database, or an empty map if it cannot be queried. */
   async ranges(
     brokerId: number,
   ): Promise<ReadonlyMap<string, { readonly start: number; readonly end: number }>> {
@@ -125,8 +125,8 @@ export class Databases {
   }
 
   /**
-   * The broker writes no messages to its database until the answer is called; what it was about to write is not
-   * written then either. Does nothing to a database that cannot be reached.
+   * Blocks a broker's flushes until the returned function is called, which also aborts the blocked transaction. Does
+   * nothing if the database is unreachable.
    */
   async holdUp(brokerId: number): Promise<() => Promise<void>> {
     const client = new pg.Client({ connectionString: this.url(brokerId) })
@@ -186,7 +186,7 @@ export class Databases {
   }
 }
 
-/** With owners and modes, which the server insists on. */
+/** Copies with owners and permissions, which PostgreSQL checks. */
 async function copy(from: string, to: string): Promise<void> {
   await promisify(execFile)('cp', ['-a', from, to])
 }

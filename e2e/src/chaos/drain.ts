@@ -7,12 +7,12 @@ import { type ChaosCluster, RETENTION_CHECK_MS } from './chaos-cluster.js'
 import { groupBy } from './grouping.js'
 import type { Contents, MetadataContents, ReplicaContents, StoredMessage, Violation } from './history.js'
 
-/** Some times as long as brokers wait between two looks at what topics keep. */
+/** How long the replicas must stay unchanged: two retention checks. */
 const STEADY_MS = 2 * RETENTION_CHECK_MS
-/** Of every partition; what never has them is said by the check of the replicas. */
+/** The expected number of replicas per partition. */
 const REPLICAS = 3
 const READ_MESSAGES_MAX = 1000
-/** Topics that the checks look at: the probe's is nobody's. */
+/** A topic that the checks ignore. */
 const PROBE_TOPIC = 'probe'
 
 /** Waits until all replicas of all partitions have the same end, and their databases have it too. */
@@ -20,13 +20,13 @@ export async function awaitConvergence(
   cluster: ChaosCluster,
   limitMs: number,
 ): Promise<readonly Violation[]> {
-  let open: readonly string[] = ['nobody was asked']
+  let open: readonly string[] = ['no broker was checked']
   try {
     await until(
       async () => {
         open = await differences(cluster)
         if (open.length > 0) return false
-        // What a topic does not keep may still be about to be deleted.
+        // Retention may be about to delete more messages.
         await delay(STEADY_MS)
         open = await differences(cluster)
         return open.length === 0
@@ -43,7 +43,7 @@ export async function awaitConvergence(
 async function differences(cluster: ChaosCluster): Promise<readonly string[]> {
   const statuses = await cluster.statuses()
   const found = statuses.flatMap((status, i) =>
-    status === undefined ? [`broker ${cluster.brokerIds[i]!} does not answer`] : [],
+    status === undefined ? [`broker ${cluster.brokerIds[i]!} does not respond`] : [],
   )
   const replicas = statuses.flatMap((status) =>
     (status?.partitions ?? []).map((partition) => ({ broker: status!.brokerId, ...partition })),
@@ -52,7 +52,7 @@ async function differences(cluster: ChaosCluster): Promise<readonly string[]> {
   for (const id of cluster.brokerIds) ranges.set(id, await cluster.databases.ranges(id))
   for (const { broker, name, start } of replicas) {
     const stored = ranges.get(broker)?.get(name)
-    // One that was made a moment ago is in a database once its first entry is.
+    // A new partition appears in the database only when its first entry is flushed.
     if (stored === undefined) found.push(`${name} is not in the database of broker ${broker}`)
     else if (stored.start !== start)
       found.push(`${name} on broker ${broker} starts at ${start}, stored ${stored.start}`)
@@ -76,7 +76,7 @@ async function differences(cluster: ChaosCluster): Promise<readonly string[]> {
   return found
 }
 
-/** The metadata's tables follow their log a little later: waits until they no longer change and agree. */
+/** Waits until the metadata tables, which lag behind the Raft log, are stable and equal on all brokers. */
 export async function awaitMetadata(cluster: ChaosCluster, limitMs: number): Promise<void> {
   let before = ''
   await until(
@@ -93,11 +93,11 @@ export async function awaitMetadata(cluster: ChaosCluster, limitMs: number): Pro
     },
     limitMs,
     () => '',
-    // That they never agree is for the check of the metadata to say.
+    // `checkMetadata` reports the difference if the tables never agree.
   ).catch(() => undefined)
 }
 
-/** Everything there is, from each broker's database and through the public API. */
+/** Reads all messages and metadata, both from each broker's database and through the public API. */
 export async function drain(cluster: ChaosCluster): Promise<Contents> {
   const replicas: ReplicaContents[] = []
   const metadata: MetadataContents[] = []
@@ -120,7 +120,7 @@ export async function drain(cluster: ChaosCluster): Promise<Contents> {
   }
 }
 
-/** A partition without messages is there with none. */
+/** Reads all messages by partition. Empty partitions are included. */
 async function messagesIn(client: pg.Client): Promise<ReadonlyMap<string, readonly StoredMessage[]>> {
   const states = await client.query<{ partition: string }>(
     `SELECT topic || '.' || number AS partition FROM partition_state WHERE topic <> $1`,

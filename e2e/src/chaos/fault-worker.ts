@@ -10,29 +10,29 @@ type Heal = () => Promise<void>
 const CUT: LinkState = { kind: 'cut' }
 const SLOW: LinkState = { kind: 'slow', delayMs: 60 }
 const LOSSY: LinkState = { kind: 'lossy', stallShare: 0.05, stallMs: 250, breakShare: 0.002 }
-// A slow machine breaks no promise: the limits only tell "late" from "never".
+// These timeouts are generous: they should detect a hang, and not fail on a slow machine.
 const RESTART_LIMIT_MS = 60_000
 const LOG_LIMIT_MS = 180_000
 const DATABASE_LIMIT_MS = 180_000
 const MEMBERSHIP_LIMIT_MS = 300_000
-/** Of what is acknowledged and in no database when the power fails. */
+/** How long flushes are blocked before a power failure, so that some acknowledged messages are only in the logs. */
 const BACKLOG_MS = 400
 const COPY_IDS = Array.from({ length: COPIES }, (_, i) => i + 1)
 const HOUR_MS = 3_600_000
 const LEAP_MS = 60_000
 
-/** Applies faults to a cluster and takes them back. */
+/** Injects faults into a cluster and heals them. */
 export class FaultWorker {
   readonly #cluster: ChaosCluster
   readonly #note: (text: string) => void
 
-  /** @param note told what a fault did, where that is not plain from its name */
+  /** @param note receives details of a fault's effect for the report */
   constructor(cluster: ChaosCluster, note: (text: string) => void) {
     this.#cluster = cluster
     this.#note = note
   }
 
-  /** Resolves when the fault holds, with what ends it. */
+  /** Injects a fault. Resolves once it is in effect, with a function that heals it. */
   async apply(fault: Fault): Promise<Heal> {
     const { kind, targets } = fault
     const cluster = this.#cluster
@@ -122,7 +122,7 @@ export class FaultWorker {
     }
   }
 
-  /** Healing is a jump, too: back to the true time. */
+  /** Shifts the brokers' clocks. Healing is another jump, back to the true time. */
   #moveClocks(
     ids: readonly number[],
     shift: { readonly wallMs: number; readonly leapMs?: number },
@@ -147,7 +147,7 @@ export class FaultWorker {
     })
   }
 
-  /** The next one goes when the one before serves again, as an operator does it, who stops when it does not. */
+  /** Performs a rolling restart. Like an operator, it waits for each broker to be ready, and stops if one is not. */
   async #restartInTurn(ids: readonly number[]): Promise<Heal> {
     try {
       for (const id of ids) {
@@ -159,7 +159,7 @@ export class FaultWorker {
             return now !== undefined && now !== before && (await this.#cluster.isReady('broker', id))
           },
           RESTART_LIMIT_MS,
-          () => `broker ${id} did not come back from a restart: the others are not restarted`,
+          () => `broker ${id} did not recover from its restart, so the rolling restart was stopped`,
         )
       }
     } catch (error) {
@@ -171,15 +171,15 @@ export class FaultWorker {
   async #losePower({ targets, seed }: Fault): Promise<Heal> {
     const cluster = this.#cluster
     const random = new SeededRandom(seed)
-    // What the databases have is not lost: for a moment the logs alone have what is acknowledged.
+    // Block flushes first, so that the newest acknowledged messages exist only in the write-ahead logs.
     const release = await Promise.all(targets.map((id) => cluster.databases.holdUp(id)))
     await delay(BACKLOG_MS)
-    // Noted before the processes are replaced by ones that begin a journal of their own.
+    // Hold the restarted brokers at their gates, because they would overwrite the sync journals.
     await Promise.all(targets.map((id) => cluster.holdBroker(id)))
     await Promise.all(release.map((end) => end()))
     let lost = 0
     for (const id of targets) lost += await cluster.log(id).loseUnsynced(cluster.unsynced(id), random)
-    this.#note(`the power failure took ${lost} bytes that were written and not synced`)
+    this.#note(`the power failure lost ${lost} bytes that were not fsynced`)
     return this.#letIn(targets)
   }
 
@@ -189,7 +189,10 @@ export class FaultWorker {
     }
   }
 
-  /** The broker has to notice by itself. Another one may lose its database only when this one is whole again. */
+  /**
+   * Empties databases, which the brokers must detect. Healing waits for the rebuild, before another database can be
+   * lost.
+   */
   async #empty(ids: readonly number[]): Promise<Heal> {
     await Promise.all(ids.map((id) => this.#cluster.databases.emptyOne(id)))
     return async () => {
@@ -197,7 +200,9 @@ export class FaultWorker {
     }
   }
 
-  /** Backed up when the fault begins, restored when it ends: the broker goes on with it, and has to notice. */
+  /**
+   * Backs up a database now, and restores it when the fault is healed. The running broker must detect the data loss.
+   */
   async #restoreDatabase(id: number): Promise<Heal> {
     const { databases } = this.#cluster
     await databases.backUp(id)
@@ -211,18 +216,20 @@ export class FaultWorker {
     await until(
       () => this.#cluster.hasWholeDatabase(id),
       DATABASE_LIMIT_MS,
-      () => `the database of broker ${id} is not made whole`,
+      () => `the database of broker ${id} was not rebuilt`,
     )
   }
 
-  /** Beside another fault it may be added only when that one is over, and it is drained then. */
+  /**
+   * Adds a broker, and removes it when the fault is healed. A concurrent fault may delay the addition until it is over.
+   */
   #addBroker(): Promise<Heal> {
     const cluster = this.#cluster
     const adding = cluster.addBroker(MEMBERSHIP_LIMIT_MS)
     adding.catch(() => undefined)
     return Promise.resolve(async () => {
       const added = await adding
-      this.#note(`broker ${added.id} has come, and goes`)
+      this.#note(`broker ${added.id} has joined, and is being removed`)
       await cluster.removeBroker(added, MEMBERSHIP_LIMIT_MS)
     })
   }
@@ -267,8 +274,8 @@ export class FaultWorker {
   }
 
   /**
-   * The broker sets the damaged log aside by itself. Another one may be damaged only when this one knows again
-   * what it may have forgotten: else two of three would have.
+   * Damages a broker's log, which the broker must detect and set aside. Healing waits until the broker has recovered,
+   * because damaging a second log before then would affect a majority.
    */
   async #damageLog({ kind, seed }: Fault, id: number): Promise<Heal> {
     const cluster = this.#cluster
@@ -282,7 +289,7 @@ export class FaultWorker {
       await until(
         () => cluster.hasWholeLog(id),
         LOG_LIMIT_MS,
-        () => `broker ${id} does not take part again after ${done}`,
+        () => `broker ${id} did not rejoin after ${done}`,
       )
     }
   }

@@ -1,17 +1,17 @@
-/** What a fault breaks. Faults of one family never run together: the second would undo or hide the first. */
+/** The component that a fault affects. Faults of one family never overlap, because one would undo or mask the other. */
 export type FaultFamily = 'broker' | 'manager' | 'database' | 'link' | 'disk' | 'log' | 'clock' | 'membership'
 
-/** How many brokers a fault takes. A minority may always be lost, a majority never without refusals. */
+/** How many brokers a fault affects. The cluster stays available without a minority, but not without a majority. */
 export type FaultScope = 'one' | 'minority' | 'majority' | 'all'
 
 interface FaultKindFacts {
   readonly family: FaultFamily
-  /** Absent for faults of managers, and for those that choose their own brokers. */
+  /** Absent for manager faults, and for faults that choose their own brokers. */
   readonly scope?: FaultScope
   readonly does: string
 }
 
-/** Every fault the suite knows. */
+/** All fault kinds. */
 const FAULT_KINDS = {
   'kill-one': { family: 'broker', scope: 'one', does: 'kill -9 of a broker' },
   'kill-minority': { family: 'broker', scope: 'minority', does: 'kill -9 of a minority of the brokers' },
@@ -21,11 +21,11 @@ const FAULT_KINDS = {
   'pause-minority': { family: 'broker', scope: 'minority', does: 'SIGSTOP of a minority of the brokers' },
   'pause-majority': { family: 'broker', scope: 'majority', does: 'SIGSTOP of a majority of the brokers' },
   'pause-all': { family: 'broker', scope: 'all', does: 'SIGSTOP of all brokers' },
-  'rolling-restart': { family: 'broker', does: 'SIGTERM of one broker after the other' },
+  'rolling-restart': { family: 'broker', does: 'SIGTERM of each broker in turn' },
   'power-loss': {
     family: 'broker',
     scope: 'all',
-    does: 'kill -9 of all brokers, and what their logs had not synced is gone',
+    does: 'kill -9 of all brokers, losing log writes that were not fsynced',
   },
   'kill-write-manager': { family: 'manager', does: 'kill -9 of a write manager' },
   'kill-read-manager': { family: 'manager', does: 'kill -9 of a read manager' },
@@ -37,27 +37,35 @@ const FAULT_KINDS = {
   'postgres-stop': { family: 'database', scope: 'minority', does: 'PostgreSQL of a minority stopped' },
   'postgres-kill': { family: 'database', scope: 'one', does: 'kill -9 of a broker’s PostgreSQL' },
   'postgres-stop-all': { family: 'database', scope: 'all', does: 'PostgreSQL of every broker stopped' },
-  'postgres-emptied': { family: 'database', scope: 'one', does: 'everything in a broker’s database is gone' },
+  'postgres-emptied': { family: 'database', scope: 'one', does: 'all tables of a broker’s database dropped' },
   'postgres-restored': {
     family: 'database',
     scope: 'one',
-    does: 'a broker’s database comes back from a backup that is some seconds old',
+    does: 'a broker’s database restored from a backup that is a few seconds old',
   },
   'cut-both': { family: 'link', scope: 'one', does: 'a broker cut off from the others, both ways' },
-  'cut-outgoing': { family: 'link', scope: 'one', does: 'the others do not hear a broker, it hears them' },
-  'cut-incoming': { family: 'link', scope: 'one', does: 'a broker does not hear the others, they hear it' },
+  'cut-outgoing': {
+    family: 'link',
+    scope: 'one',
+    does: 'a broker’s outgoing traffic to other brokers blocked',
+  },
+  'cut-incoming': {
+    family: 'link',
+    scope: 'one',
+    does: 'a broker’s incoming traffic from other brokers blocked',
+  },
   'cut-half': {
     family: 'link',
     scope: 'minority',
-    does: 'the minority and the majority cut from each other',
+    does: 'a network partition between a minority and the majority',
   },
   'cut-write-manager': { family: 'link', does: 'a write manager cut off from all brokers' },
   'cut-read-manager': { family: 'link', does: 'a read manager cut off from all brokers' },
   'cut-managers': { family: 'link', scope: 'one', does: 'all managers cut off from one broker' },
-  'link-delay': { family: 'link', scope: 'all', does: 'every link between brokers 60 ms slower' },
+  'link-delay': { family: 'link', scope: 'all', does: '60 ms of extra latency between all brokers' },
   'link-loss': { family: 'link', scope: 'all', does: 'links between brokers stall and break at random' },
   'disk-full': { family: 'disk', does: 'no space left for one broker' },
-  'log-truncated': { family: 'log', scope: 'one', does: 'the end of a stopped broker’s log cut off' },
+  'log-truncated': { family: 'log', scope: 'one', does: 'a stopped broker’s write-ahead log truncated' },
   'clock-back': { family: 'clock', scope: 'minority', does: 'the wall clock of a minority an hour back' },
   'clock-ahead': { family: 'clock', scope: 'minority', does: 'the wall clock of a minority an hour ahead' },
   'clock-leap': {
@@ -76,12 +84,12 @@ export type FaultKind = keyof typeof FAULT_KINDS
 
 export const ALL_FAULT_KINDS = Object.keys(FAULT_KINDS) as readonly FaultKind[]
 
-/** One fault as it is to be applied. */
+/** One scheduled fault. */
 export interface Fault {
   readonly kind: FaultKind
-  /** The brokers it is done to, in order; for a manager its number from 1. */
+  /** The ids of the affected brokers, in order. For a manager fault, the manager's number, starting at 1. */
   readonly targets: readonly number[]
-  /** For what the fault decides by chance while it is applied. */
+  /** The seed for random choices made while the fault is injected. */
   readonly seed: number
 }
 
@@ -94,8 +102,8 @@ export function faultText({ kind, targets }: Fault): string {
 }
 
 /**
- * Kinds by name, or by what they begin with: `kill` is all that begin so, `link` is a whole family.
- * @throws Error that names what is not known
+ * Parses a comma-separated list of fault kinds, prefixes such as `kill`, and families such as `link`.
+ * @throws Error that names the unknown fault
  */
 export function parseFaultKinds(text: string): readonly FaultKind[] {
   const kinds = new Set<FaultKind>()
@@ -105,8 +113,7 @@ export function parseFaultKinds(text: string): readonly FaultKind[] {
       exact.length > 0
         ? exact
         : ALL_FAULT_KINDS.filter((kind) => factsOf(kind).family === word || kind.startsWith(`${word}-`))
-    if (found.length === 0)
-      throw new Error(`no fault is called ${word}; known: ${ALL_FAULT_KINDS.join(', ')}`)
+    if (found.length === 0) throw new Error(`unknown fault ${word}; known: ${ALL_FAULT_KINDS.join(', ')}`)
     for (const kind of found) kinds.add(kind)
   }
   return [...kinds]

@@ -1,111 +1,111 @@
-/** Where a message is: its partition by name, and its offset in it. */
+/** The position of a message: its partition name and offset. */
 export interface Place {
   readonly partition: string
   readonly offset: number
 }
 
-/** One message of a producer, with everything the cluster said about it. Times are of one clock, milliseconds. */
+/** A produced message and the outcomes of its attempts. All times are in milliseconds on one clock. */
 export interface SentMessage {
-  /** The stream it belongs to: within one the next message is sent when the one before is acknowledged. */
+  /** The producer lane. A lane sends its next message only after the previous one is acknowledged. */
   readonly lane: string
-  /** From 0, in the order of the lane. */
+  /** The message's sequence number in its lane, starting at 0. */
   readonly number: number
   readonly topic: string
   readonly key: string | undefined
   readonly value: string
   readonly sentMs: number
-  /** Attempts that ended without an answer, or with one that leaves open whether the message is stored. */
+  /** The number of attempts that got no response, or an error with an unknown outcome. */
   unknownAttempts: number
-  /** Attempts that were refused with the word that nothing was stored. */
+  /** The number of attempts that were rejected with the guarantee that nothing was stored. */
   refusedAttempts: number
   acknowledged: (Place & { readonly atMs: number }) | undefined
 }
 
-/** A produce call that succeeded. */
+/** A successful produce request. */
 export interface Acknowledgement {
   readonly lane: string
   readonly atMs: number
-  /** Messages in it. */
+  /** The number of messages in the request. */
   readonly count: number
 }
 
-/** What a consumer saw, in its order. */
+/** An event that a consumer observed. */
 export type ConsumerEvent =
   | ({
       readonly kind: 'delivered'
       readonly value: string
       readonly atMs: number
-      /** The call that brought it, in words. */
+      /** A description of the request that delivered the message. */
       readonly call?: string
     } & Place)
-  /** So many messages before those that are delivered next were deleted, as the cluster has said. */
+  /** The cluster reported that this many messages were deleted before the next delivery. */
   | { readonly kind: 'skipped'; readonly partition: string; readonly count: number }
-  /** The position was moved behind this offset, and the cluster has said so. */
+  /** The cluster confirmed the acknowledgement of this offset. */
   | ({ readonly kind: 'acknowledged' } & Place)
-  /** A call that began then was told that nothing is left. */
+  /** A request that started at this time returned no messages. */
   | { readonly kind: 'empty'; readonly startedMs: number }
 
 export interface ConsumerHistory {
   readonly name: string
   readonly topic: string
   readonly ack: 'auto' | 'manual'
-  /** It was registered when the oldest messages were deleted already. */
+  /** True if the consumer was registered after retention had started deleting messages. */
   readonly isLate: boolean
   readonly events: ConsumerEvent[]
   /**
-   * How it ended: told that nothing is left; told that messages were deleted before it read them, which it did not
-   * want; or cut off, by the end of the run or by an answer that is wrong itself.
+   * How the consumer ended. `nothing-left`: it read to the end. `refused`: it does not allow gaps, and unread messages
+   * were deleted. `cut-off`: the run ended, or a request failed unexpectedly.
    */
   end: 'nothing-left' | 'refused' | 'cut-off'
 }
 
-/** What a worker said about a message that it had, until it was told how that went. */
+/** A worker's ack, nack or lease extension, from request to response. */
 export interface Settlement {
   readonly kind: 'acknowledged' | 'extended' | 'returned'
   readonly startedMs: number
   readonly endedMs: number
-  /** False when the message was not the worker's any more. */
+  /** False if the worker's lease had expired, or no response arrived. */
   readonly done: boolean
 }
 
-/** A message that a worker was given under a lease. */
+/** The delivery of a message to a worker under a lease. */
 export interface LeasedDelivery extends Place {
   readonly value: string
   readonly ackId: string
-  /** How often it had been delivered then, as the cluster says. */
+  /** The delivery count that the cluster reported. */
   readonly deliveryCount: number
-  /** When the call began that brought it, and when its answer came. */
+  /** When the consume request was sent. `atMs` is when its response arrived. */
   readonly askedMs: number
   readonly atMs: number
-  /** In their order. Empty when the worker died before. */
+  /** The worker's settlements in order. Empty if the worker died first. */
   readonly settlements: Settlement[]
 }
 
-/** What the workers saw that share one consumer, each message acknowledged by itself. */
+/** The history of the workers that share one consumer with per-message acknowledgement. */
 export interface LeasedHistory {
   readonly name: string
   readonly topic: string
   readonly deadLetterTopic: string
   readonly order: 'any' | 'key'
   readonly leaseMs: number
-  /** As the answers came. */
+  /** The deliveries, in the order in which their responses arrived. */
   readonly deliveries: LeasedDelivery[]
-  /** Workers that ended with messages in their hands. */
+  /** The number of workers that died while holding messages. */
   deaths: number
 }
 
-/** A call that changes the metadata. */
+/** A request that changes the metadata. */
 export interface Registration {
   readonly kind: 'topic' | 'producer' | 'consumer'
   readonly topic: string
-  /** Absent for topics, and for calls whose outcome is not known. */
+  /** Absent for topics, and for requests with an unknown outcome. */
   readonly id?: number
   readonly startedMs: number
   readonly endedMs: number
   readonly outcome: 'acknowledged' | 'unknown'
 }
 
-/** A correct call that was answered with a failure which is said not to pass. */
+/** A valid request that failed with an error that is not retriable. */
 export interface WrongAnswer {
   readonly call: string
   readonly status: number
@@ -113,14 +113,14 @@ export interface WrongAnswer {
   readonly atMs: number
 }
 
-/** Everything the clients know when the run is over. */
+/** Everything that the clients observed during a run. */
 export interface History {
   readonly sent: readonly SentMessage[]
   readonly consumers: readonly ConsumerHistory[]
   readonly leased: readonly LeasedHistory[]
   readonly registrations: readonly Registration[]
   readonly wrongAnswers: readonly WrongAnswer[]
-  /** By topic: of how many messages at least each partition keeps the newest; topics that keep all are left out. */
+  /** The number of messages that each partition must retain, by topic. Topics without retention are omitted. */
   readonly kept: ReadonlyMap<string, number>
 }
 
@@ -129,12 +129,12 @@ export interface StoredMessage {
   readonly value: string
 }
 
-/** What one broker's database holds. */
+/** The messages in one broker's database. */
 export interface ReplicaContents {
   readonly brokerId: number
-  /** By the partition's name, in the order of the offsets. */
+  /** The messages by partition name, in offset order. */
   readonly partitions: ReadonlyMap<string, readonly StoredMessage[]>
-  /** Where the log of each partition starts: 0, or what was before is deleted. */
+  /** The log start offset of each partition. Earlier messages have been deleted. */
   readonly starts: ReadonlyMap<string, number>
 }
 
@@ -146,23 +146,23 @@ export interface MetadataContents {
   readonly consumers: ReadonlyMap<number, string>
 }
 
-/** What is left when everything is healed, from every source there is. */
+/** The final contents of the cluster after all faults are healed. */
 export interface Contents {
   readonly replicas: readonly ReplicaContents[]
-  /** What a new consumer reads through the public API. */
+  /** The messages that a new consumer reads through the public API. */
   readonly read: ReadonlyMap<string, readonly StoredMessage[]>
   readonly metadata: readonly MetadataContents[]
   /** Topics that the API lists. */
   readonly topics: readonly string[]
 }
 
-/** A broken promise. */
+/** A violated guarantee. */
 export interface Violation {
   readonly check: string
   readonly detail: string
 }
 
-/** Where a partition's log starts, by the replica that has deleted most; that they differ is another check's. */
+/** Returns the highest log start offset among a partition's replicas. `checkRetention` verifies that they agree. */
 export function logStartOf(partition: string, { replicas }: Contents): number {
   return Math.max(0, ...replicas.map(({ starts }) => starts.get(partition) ?? 0))
 }

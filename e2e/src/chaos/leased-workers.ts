@@ -12,9 +12,9 @@ export interface LeasedWorkersOptions {
   readonly order: LeasedHistory['order']
   readonly leaseMs: number
   readonly random: Random
-  /** Everything that was sent to the topic; complete when `drain` aborts. */
+  /** Returns all messages sent to the topic so far. The list is complete once `drain` aborts. */
   readonly sent: () => readonly SentMessage[]
-  /** Values in the dead-letter topic, as far as they were read. */
+  /** Returns the values read from the dead-letter topic so far. */
   readonly deadLetters: () => ReadonlySet<string>
   readonly onWrongAnswer: (answer: WrongAnswer) => void
 }
@@ -30,20 +30,19 @@ interface Delivered {
 const WORKERS = 3
 const MESSAGES_MAX = 8
 const WAIT_MS = 500
-/** Between two calls, so that messages gather and one call settles several. */
+/** The pause between requests, so that messages accumulate and one request settles several. */
 const PACE_MS = 100
-/** Of the calls that bring messages, the share whose worker dies before it is through with them. */
+/** The probability that a worker dies before it has settled all messages of a response. */
 const DEATH_SHARE = 0.03
-/** Of the messages that can be done, those that are given back at first, and those that take more time. */
+/** The probabilities that a processable message is nacked, and that its lease is extended. */
 const RETURN_SHARE = 0.02
 const EXTEND_SHARE = 0.05
 const REST_MS = 200
-/** In each lane a message of every so many makes all its workers fail. */
+/** Every nth message of a lane is a poison message, which every worker fails to process. */
 const POISON_EVERY = 150
 
 /**
- * Workers that share a consumer which acknowledges each message. Some die with messages in their hands, and others take
- * their place.
+ * Workers that share a consumer with per-message acknowledgement. Some die while holding messages, and are replaced.
  */
 export class LeasedWorkers {
   readonly history: LeasedHistory
@@ -56,14 +55,14 @@ export class LeasedWorkers {
     this.history = { name, topic, deadLetterTopic, order, leaseMs, deliveries: [], deaths: 0 }
   }
 
-  /** Messages that were acknowledged, each once. */
+  /** The number of distinct messages that were acknowledged. */
   get doneCount(): number {
     return this.#done.size
   }
 
   /**
-   * Works until `drain` aborts, and then until every message is done or a dead letter.
-   * @param giveUp ends also that
+   * Works until `drain` has aborted and every message is acknowledged or dead-lettered.
+   * @param giveUp stops the workers immediately
    */
   async run(drain: AbortSignal, giveUp: AbortSignal): Promise<void> {
     await Promise.all(Array.from({ length: WORKERS }, () => this.#work(drain, giveUp)))
@@ -76,7 +75,7 @@ export class LeasedWorkers {
       const { random } = this.#options
       const dies = deliveries.length > 0 && !drain.aborted && random.next() < DEATH_SHARE
       if (dies) this.history.deaths++
-      // It may have done some of them, and goes with the others; this one takes its place.
+      // A dying worker settles only some of its messages. This loop then continues as its replacement.
       await this.#settleAll(dies ? deliveries.slice(0, random.below(deliveries.length)) : deliveries, giveUp)
       await delay(PACE_MS, drain).catch(() => undefined)
     }
@@ -91,7 +90,7 @@ export class LeasedWorkers {
       )
   }
 
-  /** @returns undefined when it was given up, or refused for good */
+  /** @returns undefined if `giveUp` aborts, or the request fails permanently */
   async #take(giveUp: AbortSignal): Promise<readonly LeasedDelivery[] | undefined> {
     const askedMs = performance.now()
     const headers = repeatableAs(newRequestId(this.#options.random))
@@ -125,7 +124,7 @@ export class LeasedWorkers {
     await this.#settle('extended', slow, {}, giveUp)
     await this.#settle('returned', failing, { delay_ms: 0, error: 'cannot be done' }, giveUp)
     await this.#settle('acknowledged', good, {}, giveUp)
-    // These are given back last, so they show whether an acknowledgement took more than its own messages.
+    // Nack these last, which reveals an ack that wrongly covered other messages too.
     await this.#settle('returned', returned, { delay_ms: REST_MS }, giveUp)
   }
 
@@ -139,7 +138,7 @@ export class LeasedWorkers {
     const startedMs = performance.now()
     const path = { acknowledged: 'ack', extended: 'extend', returned: 'nack' }[kind]
     const ackIds = deliveries.map(({ ackId }) => ackId)
-    // Noted before: others may be given what is behind these messages as soon as the cluster knows.
+    // Record the settlement first, because the cluster may deliver the next messages before it responds.
     const begun = deliveries.map(({ settlements }) => {
       const open: Settlement = { kind, startedMs, endedMs: Infinity, done: false }
       return settlements.push(open) - 1

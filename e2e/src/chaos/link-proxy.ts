@@ -1,16 +1,16 @@
 import net from 'node:net'
 import { delay, type Random } from '@sluice/foundation'
 
-/** A broker by its id, a manager by its name. */
+/** One end of a link: a broker id or a manager name. */
 export type LinkEnd = number | string
 
-/** What happens to bytes on their way from one process to another. */
+/** The network condition of the link from one process to another. */
 export type LinkState =
   | { readonly kind: 'open' }
-  /** Nothing arrives; what is under way arrives when the link is open again, as TCP has it. */
+  /** Nothing is delivered. As with TCP, data in flight arrives when the link is restored. */
   | { readonly kind: 'cut' }
   | { readonly kind: 'slow'; readonly delayMs: number }
-  /** Each piece may be held up as by a lost packet, or end the connection. */
+  /** Each chunk may be stalled, as by packet loss, or may break the connection. */
   | {
       readonly kind: 'lossy'
       readonly stallShare: number
@@ -22,8 +22,8 @@ const OPEN: LinkState = { kind: 'open' }
 const RECHECK_MS = 20
 
 /**
- * Stands between the brokers, and between managers and brokers: each ordered pair has a listener of its own,
- * so that bytes from one to the other can be held, slowed or lost without touching those that come back.
+ * A TCP proxy for the links between brokers, and between managers and brokers. Each ordered pair of processes has its
+ * own listener, so each direction can be blocked, delayed or made lossy independently.
  */
 export class LinkProxy {
   readonly #servers: net.Server[] = []
@@ -39,8 +39,8 @@ export class LinkProxy {
   }
 
   /**
-   * @param portOf where a broker really listens; undefined while it is not known
-   * @param managers who connect to brokers too
+   * @param portOf returns a broker's real port, or undefined while it is unknown
+   * @param managers the names of the managers that also connect to brokers
    */
   static async open(
     brokerIds: readonly number[],
@@ -54,12 +54,12 @@ export class LinkProxy {
     return proxy
   }
 
-  /** `1>2=40001,…`: where broker 1 has to connect to instead of to broker 2. */
+  /** The proxy ports as `1>2=40001,…`, which means that broker 1 reaches broker 2 through port 40001. */
   get table(): string {
     return Array.from(this.#ports, ([link, port]) => `${link}=${port}`).join(',')
   }
 
-  /** For bytes from one end to another; what comes back is the other pair. */
+  /** Sets the state of one direction of a link. */
   set(from: LinkEnd, to: LinkEnd, state: LinkState): void {
     this.#states.set(name(from, to), state)
   }
@@ -113,12 +113,12 @@ export class LinkProxy {
         if (!sink.write(chunk)) await drained(sink)
       }
     } catch {
-      // One side is gone, and the other follows it.
+      // One side has closed. The other is closed below.
     }
     sink.destroy()
   }
 
-  /** Resolves when a piece may go on; false when the connection is to break. */
+  /** Resolves to true when a chunk may be forwarded, or to false if the connection should break. */
   async #passes(link: string, source: net.Socket): Promise<boolean> {
     let state = this.#states.get(link) ?? OPEN
     while (state.kind === 'cut' && !source.destroyed) {

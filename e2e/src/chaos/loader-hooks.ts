@@ -1,6 +1,6 @@
 import type { LoadHook } from 'node:module'
 
-/** Text in place of a file's, by the file's URL. */
+/** Replacement source code by module URL. */
 let sources: ReadonlyMap<string, string> = new Map()
 
 export function initialize(given: ReadonlyMap<string, string>): void {

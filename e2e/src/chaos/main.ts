@@ -12,17 +12,17 @@ import { drawTimeline } from './timeline.js'
 const USAGE = `usage: npm run test:chaos -- [--minutes N] [--seed S] [--brokers 3|5] [--faults a,b] [--report FILE]
        npm run test:chaos -- --mutant ID | --mutants [ID,ID]
 
-  --minutes  how long faults are made (default 2)
-  --seed     of the schedule (default 1)
+  --minutes  how long to inject faults (default 2)
+  --seed     seed of the fault schedule (default 1)
   --brokers  3 or 5 (default 3)
-  --faults   kinds, what they begin with, or families (default all)
-  --report   a Markdown file, in place of the report on the terminal; its timeline lies beside it as .svg,
-             and what the processes wrote when a promise was broken
-  --mutant   runs with a re-injected bug, with the faults that bring it out, and expects it to be caught
-  --mutants  all of them, or those named, one after the other
-  --list     faults and mutants`
+  --faults   fault kinds, prefixes or families (default all)
+  --report   write the report to this Markdown file instead of the terminal, with an .svg timeline next to it
+             and, if a check fails, the logs of all processes
+  --mutant   inject a known bug and the faults that expose it, and expect a check to catch it
+  --mutants  run all mutants, or the listed ones, in turn
+  --list     list the faults and mutants`
 
-/** A cluster, servers and perhaps a mount are to be put away first. */
+/** On a signal, cancel the run instead of exiting, so that the cluster, databases and mounts are cleaned up. */
 const stop = stopSignal(process)
 
 async function main(): Promise<number> {
@@ -56,7 +56,7 @@ async function main(): Promise<number> {
     return caughtAll ? 0 : 1
   }
   const brokers = integer('--brokers', values.brokers, 3)
-  if (brokers !== 3 && brokers !== 5) throw new Error('--brokers is 3 or 5')
+  if (brokers !== 3 && brokers !== 5) throw new Error('--brokers must be 3 or 5')
   if (values.faults !== '') parseFaultKinds(values.faults)
   const settings: RunSettings = { minutes: minutes ?? 2, seed, brokers, faults: values.faults, mutant: '' }
   const result = await new ChaosRun(settings, say, stop.signal, logsOf(values.report)).run()
@@ -97,13 +97,14 @@ function say(text: string): void {
 
 function integer(name: string, text: string, min: number): number {
   const value = number(name, text)
-  if (!Number.isSafeInteger(value) || value < min) throw new Error(`${name} is a whole number from ${min} on`)
+  if (!Number.isSafeInteger(value) || value < min)
+    throw new Error(`${name} must be an integer of at least ${min}`)
   return value
 }
 
 function number(name: string, text: string): number {
   const value = Number(text)
-  if (!(value > 0) && text !== '0') throw new Error(`${name} is a number, not ${text}`)
+  if (!(value > 0) && text !== '0') throw new Error(`${name} must be a non-negative number, not ${text}`)
   return value
 }
 

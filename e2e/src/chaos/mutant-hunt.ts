@@ -5,12 +5,12 @@ import { mutatedSources } from './mutant.js'
 import { table } from './report.js'
 
 const MINUTES_USUAL = 1
-/** A bug that needs a certain moment may miss it: a run that finds nothing is followed by one with another seed. */
+/** A timing-dependent bug can escape one run, so a run that finds nothing is repeated with another seed. */
 const RUNS_MAX = 3
 
 interface HuntOptions {
   readonly seed: number
-  /** Of each run; undefined for what is usual. */
+  /** The length of each run, or undefined for the default. */
   readonly minutes: number | undefined
   readonly stop: AbortSignal
 }
@@ -22,13 +22,13 @@ interface Verdict {
   readonly seconds: number
 }
 
-/** Runs the suite with each mutant; the table says which check caught it, or that none did. */
+/** Runs the chaos suite with each mutant, and returns a table of the checks that caught them. */
 export async function runMutants(
   mutants: readonly Mutant[],
   options: HuntOptions,
   say: (text: string) => void,
 ): Promise<{ readonly caughtAll: boolean; readonly text: string }> {
-  // All texts are looked for first: a mutant that does not fit the code is known before an hour has gone.
+  // Apply every mutant first, so that one that no longer matches the code fails now and not after an hour.
   for (const mutant of mutants) mutatedSources(mutant)
   const verdicts: Verdict[] = []
   for (const mutant of mutants) {
@@ -56,7 +56,7 @@ async function hunt(mutant: Mutant, options: HuntOptions, say: (text: string) =>
     const seconds = (performance.now() - startedMs) / 1000
     if (verdict.caught || run + 1 === RUNS_MAX) return { ...verdict, seconds }
     options.stop.throwIfAborted()
-    say(`${mutant.id} is not caught yet, ${verdict.by}: once more, with another seed`)
+    say(`${mutant.id} is not caught yet (${verdict.by}); retrying with another seed`)
   }
 }
 
@@ -84,6 +84,6 @@ async function huntOnce(
     const by = checks.length === 0 ? 'no check failed' : `only ${checks.join(', ')} failed`
     return { mutant, caught: false, by }
   } catch (error) {
-    return { mutant, caught: false, by: `the run ended: ${messageOf(error)}` }
+    return { mutant, caught: false, by: `the run failed: ${messageOf(error)}` }
   }
 }

@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url'
 import type { FaultKind } from './fault.js'
 
 interface Change {
-  /** From the root of the repository. */
+  /** The path of the built file, relative to the repository root. */
   readonly file: string
   /** Must occur in the built file exactly once. */
   readonly find: string
@@ -11,32 +11,32 @@ interface Change {
 }
 
 /**
- * A known kind of bug as a change of a built file of the broker, made when it is loaded. The source itself
- * knows nothing of it: a switch in code that must be right would be one more thing that can be wrong.
+ * A deliberate bug, injected by patching the broker's built files as they are loaded. This keeps fault switches out of
+ * the production code, where they could cause bugs of their own.
  */
 export interface Mutant {
   readonly id: string
-  /** What goes wrong. */
+  /** A description of the bug. */
   readonly bug: string
   readonly changes: readonly Change[]
-  /** Faults that bring it out. */
+  /** The faults that expose the bug. */
   readonly faults: readonly FaultKind[]
-  /** The checks of which one is to catch it. */
+  /** The checks that should catch the bug. One failing check is enough. */
   readonly caughtBy: readonly string[]
 }
 
-/** The same from the sources and from what is built of them. */
+/** The repository root. The relative path is the same from `src` and from `dist`. */
 const ROOT = new URL('../../../', import.meta.url)
 
-/** @throws Error when a text is not there exactly once: the code has moved on, and so must the mutant */
+/** @throws Error unless the text to replace occurs exactly once, which means that the mutant needs updating */
 export function mutate(source: string, id: string, { find, replace }: Omit<Change, 'file'>): string {
   const count = source.split(find).length - 1
   if (count !== 1) throw new Error(`mutant ${id}: its text occurs ${count} times: ${find}`)
-  // A function, so that a $ in the text is only a $.
+  // Use a function, so that `$` in the replacement has no special meaning.
   return source.replace(find, () => replace)
 }
 
-/** The changed texts by their files' URLs, for the loader. @throws as `mutate` */
+/** Returns the patched source code by module URL, for the loader. @throws Error like `mutate` */
 export function mutatedSources({ id, changes }: Pick<Mutant, 'id' | 'changes'>): ReadonlyMap<string, string> {
   const sources = new Map<string, string>()
   for (const change of changes) {

@@ -1,16 +1,16 @@
 import type { Mutant } from './mutant.js'
 
 const LOSSES = ['lost', 'invented', 'replicas-differ', 'offsets'] as const
-/** A broker that finds its state broken ends, and comes up no more. */
+/** The checks that fail when a broker detects corrupt state, exits, and cannot restart. */
 const STUCK = ['recovery', 'convergence'] as const
 
 const FORGET_RUNS = ['const position = this.#ring.find(id);', 'const position = undefined;'] as const
 
-/** Bugs that brokers have had, or might have; each is to be caught by the checks. */
+/** Bugs that brokers have had or could have. The checks must catch each of them. */
 export const MUTANTS: readonly Mutant[] = [
   {
     id: 'acknowledges-before-sync',
-    bug: 'The log says that bytes are durable as soon as they are written.',
+    bug: 'The write-ahead log reports writes as durable without an fsync.',
     changes: [
       { file: 'libs/raft/dist/wal/writer.js', find: 'await writeDurably(', replace: 'await writeWhole(' },
     ],
@@ -19,7 +19,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'acknowledges-before-commit',
-    bug: 'Produce is answered when the leader has taken the batch, not when a majority has it.',
+    bug: 'A publish is acknowledged when the leader has appended the batch, before a majority has it.',
     changes: [
       {
         file: 'libs/broker/dist/partition/partition-replica.js',
@@ -34,7 +34,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'commits-without-majority',
-    bug: 'The leader counts nobody but itself.',
+    bug: 'The leader commits entries without waiting for any follower.',
     changes: [
       {
         file: 'libs/raft/dist/core/replication.js',
@@ -47,7 +47,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'applies-twice',
-    bug: 'After a restart the last entries are applied once more.',
+    bug: 'After a restart, the last entries are applied twice.',
     changes: [
       {
         file: 'libs/partition/dist/state.js',
@@ -73,7 +73,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'purges-too-early',
-    bug: 'The log is freed up to what is committed, whatever the database has.',
+    bug: 'The log is truncated up to the commit index, even if the database does not have those entries.',
     changes: [
       {
         file: 'libs/broker/dist/upkeep/log-compaction.js',
@@ -91,7 +91,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'stale-leader-answers',
-    bug: 'A leader that was deposed, and does not know, answers consumers from what it had.',
+    bug: 'A deposed leader serves stale reads to consumers.',
     changes: [
       {
         file: 'libs/broker/dist/partition/partition-replica.js',
@@ -105,7 +105,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'reuses-offsets',
-    bug: 'A new leader gives out offsets before it has applied what earlier leaders committed.',
+    bug: 'A new leader assigns offsets before it has applied the entries of earlier leaders.',
     changes: [
       {
         file: 'libs/broker/dist/partition/partition-replica.js',
@@ -119,14 +119,14 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'forgets-producer-sequences',
-    bug: 'A batch that is sent again is stored again.',
+    bug: 'A resent batch is stored twice.',
     changes: [
       {
         file: 'libs/partition/dist/producer-sequence.js',
         find: 'if (known === undefined ||',
         replace: 'if (true ||',
       },
-      // Else the batch is known by the ids of its messages.
+      // Otherwise the message ids would still deduplicate the batch.
       { file: 'libs/partition/dist/duplicate-window.js', find: FORGET_RUNS[0], replace: FORGET_RUNS[1] },
     ],
     faults: ['kill-one', 'pause-one', 'cut-outgoing', 'cut-both'],
@@ -134,7 +134,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'forgets-message-ids',
-    bug: 'A message that is sent again through another write manager is stored again.',
+    bug: 'A message that is retried through another write manager is stored twice.',
     changes: [
       { file: 'libs/partition/dist/duplicate-window.js', find: FORGET_RUNS[0], replace: FORGET_RUNS[1] },
     ],
@@ -143,7 +143,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'forgets-cursors',
-    bug: 'A restarted replica knows no consumer’s position.',
+    bug: 'A restarted replica loses all consumer offsets.',
     changes: [
       {
         file: 'libs/persistence/dist/partition-store.js',
@@ -156,7 +156,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'forgets-grants',
-    bug: 'A consume call that is repeated after a lost answer gets the next messages, not the same.',
+    bug: 'A consume request that is retried after a lost response gets the next messages instead of the same ones.',
     changes: [
       {
         file: 'libs/partition/dist/cursor.js',
@@ -169,7 +169,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'releases-what-others-hold',
-    bug: 'Messages are given back by a read manager though another one has delivered them since.',
+    bug: 'A read manager requeues messages that another read manager has delivered since.',
     changes: [
       {
         file: 'libs/partition/dist/cursor.js',
@@ -182,7 +182,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'forgets-acknowledgements',
-    bug: 'An acknowledgement of single messages is answered, and changes nothing.',
+    bug: 'A per-message ack succeeds, but has no effect.',
     changes: [
       {
         file: 'libs/partition/dist/leases/lease-table.js',
@@ -197,7 +197,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'acknowledges-too-much',
-    bug: 'An acknowledgement of one message counts for its neighbours, which the worker has as well.',
+    bug: 'An ack of one message also acknowledges the adjacent messages of the same lease.',
     changes: [
       {
         file: 'libs/partition/dist/leases/lease-table.js',
@@ -211,7 +211,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'ends-leases-early',
-    bug: 'Messages are given to the next worker when most of their time is still left.',
+    bug: 'Messages are redelivered to another worker long before their lease expires.',
     changes: [
       {
         file: 'libs/partition/dist/leases/lease.js',
@@ -224,7 +224,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'forgets-open-keys',
-    bug: 'A message does not wait for the one before it that has its key.',
+    bug: 'A message does not wait for the previous message with the same key.',
     changes: [
       {
         file: 'libs/partition/dist/leases/consumer-leases.js',
@@ -237,7 +237,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'drops-what-the-database-refuses',
-    bug: 'A transaction that fails counts as written.',
+    bug: 'A failed database transaction is treated as flushed.',
     changes: [
       {
         file: 'libs/broker/dist/partition/partition-flusher.js',
@@ -255,7 +255,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'One batch in a hundred never reaches the database of one broker, and replicas are not compared.',
     changes: [
       {
-        // What compares replicas would repair them within seconds, and say so.
+        // The background replica check would repair the difference within seconds.
         file: 'libs/broker/dist/upkeep/replica-check-rounds.js',
         find: 'async checkNext() {',
         replace: 'async checkNext() {\n        return;',
@@ -274,7 +274,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'deletes-too-much',
-    bug: 'Half of what a topic keeps is deleted too.',
+    bug: 'Retention keeps only half of the configured messages.',
     changes: [
       {
         file: 'libs/persistence/dist/retention-start.js',
@@ -287,7 +287,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'believes-an-emptied-database',
-    bug: 'A database that lacks what the log was relieved of is taken as it is.',
+    bug: 'A broker accepts a database that lacks entries already truncated from the log.',
     changes: [
       {
         file: 'libs/broker/dist/copying/database-recovery.js',
@@ -313,10 +313,10 @@ export const MUTANTS: readonly Mutant[] = [
   },
 ]
 
-/** @throws Error that names the known ones */
+/** @throws Error that lists the known mutants */
 export function mutantById(id: string): Mutant {
   const mutant = MUTANTS.find((candidate) => candidate.id === id)
   if (mutant === undefined)
-    throw new Error(`no mutant is called ${id}; known: ${MUTANTS.map((known) => known.id).join(', ')}`)
+    throw new Error(`unknown mutant ${id}; known: ${MUTANTS.map((known) => known.id).join(', ')}`)
   return mutant
 }

@@ -10,9 +10,9 @@ import { mutantById } from './mutants.js'
 import { SyncJournal } from './sync-journal.js'
 
 /**
- * Loaded with `--import` into every process of a cluster under test. It sends connections of brokers and
- * managers to brokers through the proxy. In brokers it also holds them back while their gate is shut, notes which
- * bytes are not synced, shifts their clocks, and puts a re-injected bug in place of the code.
+ * Loaded with `--import` into every process of a cluster under test. It routes connections to brokers through the link
+ * proxy. In a broker it also waits while the gate file exists, records writes that are not fsynced, shifts the clocks,
+ * and injects the mutant.
  */
 const GATE_POLL_MS = 20
 
@@ -38,7 +38,7 @@ async function prepare(name: string): Promise<void> {
     })
 }
 
-/** Only the broker's log writes through file handles at positions. */
+/** Records positional writes and fsyncs of file handles. Only the broker's write-ahead log makes such writes. */
 async function journalSyncs(file: string): Promise<void> {
   const journal = new SyncJournal(file)
   const probe = await open(process.execPath)
@@ -78,7 +78,7 @@ function redirectLinks(self: string): void {
   const prototype = net.Socket.prototype as { connect: (...parameters: unknown[]) => net.Socket }
   const { connect } = prototype
   prototype.connect = function (this: net.Socket, ...parameters) {
-    // Called by `net.connect` with one array, which holds the options in front and a mark of its own.
+    // `net.connect` passes a single array that starts with the options and carries an internal marker.
     const [first] = parameters
     const options = (Array.isArray(first) ? (first as unknown[])[0] : first) as { port?: unknown } | undefined
     const instead = insteadOf(Number(options?.port))
@@ -89,7 +89,7 @@ function redirectLinks(self: string): void {
   }
 }
 
-/** The broker that said that it listens there. */
+/** Returns the id of the broker that listens on a port, according to the port files. */
 function brokerAt(directory: string, port: number): string | undefined {
   for (const file of readdirSync(directory)) {
     const id = /^broker-(\d+)\.port$/.exec(file)?.[1]

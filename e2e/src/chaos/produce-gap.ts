@@ -1,21 +1,21 @@
 import { groupBy } from './grouping.js'
 import type { Acknowledgement } from './history.js'
 
-/** A time during which faults held, until the cluster was whole again. Milliseconds of one clock. */
+/** The period from the injection of faults until the cluster has recovered. Times are milliseconds on one clock. */
 export interface FaultSpan {
   readonly name: string
   readonly fromMs: number
-  /** When the faults were taken back. */
+  /** When the faults were healed. */
   readonly healedMs: number
-  /** When every process served again. */
+  /** When every process was ready again. */
   readonly wholeMs: number
 }
 
 /**
- * The longest time without a successful produce that touches the span. What began before it counts from
- * there, and what ends after it to the end: a gap that a fault has opened is the fault's.
+ * Returns the longest time without a successful publish, measured from the start of the span. A gap that continues
+ * after the span counts in full, because the fault caused it.
  *
- * @param acknowledgedMs in rising order
+ * @param acknowledgedMs the acknowledgement times in ascending order
  */
 export function longestGapMs(
   span: Pick<FaultSpan, 'fromMs' | 'wholeMs'>,
@@ -33,8 +33,8 @@ export function longestGapMs(
 }
 
 /**
- * The same for the lane that had to wait longest. While one partition has no leader the others go on, and
- * hide the gap that its producers see. Lanes that send a single message have no gaps.
+ * Returns the longest gap of any single lane. The overall gap hides a leaderless partition, because the other
+ * partitions keep accepting messages. Lanes that send only one request are ignored.
  */
 export function longestLaneGapMs(
   span: Pick<FaultSpan, 'fromMs' | 'wholeMs'>,

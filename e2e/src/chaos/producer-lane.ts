@@ -9,15 +9,15 @@ export interface LaneOptions {
   readonly name: string
   readonly topic: string
   readonly producerId: number
-  /** Messages sent in one call; one call is under way at a time. */
+  /** The number of messages per request. Only one request is in flight at a time. */
   readonly messagesPerCall: number
-  /** Wait between an acknowledgement and the next call, milliseconds. */
+  /** The pause between an acknowledgement and the next request. */
   readonly paceMs: number
-  /** With a key all messages go to one partition while the topic does not grow. */
+  /** With a key, all messages go to one partition, unless partitions are added. */
   readonly key: string | undefined
-  /** So many keys that begin with `key` take turns; 1 when absent, and then the key is `key` itself. */
+  /** The number of keys to rotate through, each prefixed with `key`. By default, `key` itself is the only key. */
   readonly keyCount?: number
-  /** By what the cluster knows a message that is sent again. */
+  /** How the cluster deduplicates retries. */
   readonly knownBy: 'message-id' | 'idempotency-key'
   readonly onAcknowledged: (count: number, atMs: number) => void
   readonly onWrongAnswer: (answer: WrongAnswer) => void
@@ -27,8 +27,8 @@ const RETRY_MS = 50
 const PADDING = '.'.repeat(400)
 
 /**
- * A stream of numbered messages in order: each is tried until it is acknowledged, and only then the next
- * one is sent. Several lanes keep a producer's messages in flight.
+ * A sequential producer of numbered messages. It retries each request until it is acknowledged, and only then sends the
+ * next. Several lanes together keep multiple requests in flight.
  */
 export class ProducerLane {
   readonly sent: SentMessage[] = []
@@ -39,8 +39,8 @@ export class ProducerLane {
   }
 
   /**
-   * Sends until `stop` aborts, and then sees the last messages through.
-   * @param giveUp ends also that
+   * Sends until `stop` aborts, and then finishes the request in flight.
+   * @param giveUp abandons the request in flight
    */
   async run(stop: AbortSignal, giveUp: AbortSignal): Promise<void> {
     while (!stop.aborted && !giveUp.aborted) {
@@ -49,7 +49,7 @@ export class ProducerLane {
     }
   }
 
-  /** Sends one call's worth and no more. */
+  /** Sends a single request, with retries. */
   async runOnce(giveUp: AbortSignal): Promise<void> {
     await this.#sendOne(giveUp)
   }
@@ -73,7 +73,7 @@ export class ProducerLane {
         if (outcome.kind === 'unknown') message.unknownAttempts++
         else message.refusedAttempts++
       if (!outcome.retriable && outcome.answer !== undefined) {
-        // Said to be for good: asking again would only be told the same.
+        // The error is not retriable, so record it and move on.
         onWrongAnswer({
           call: `produce of ${messages[0]!.lane}#${messages[0]!.number}`,
           status: outcome.answer.status,

@@ -3,12 +3,12 @@ import { until } from '../local-cluster.js'
 import type { ChaosCluster } from './chaos-cluster.js'
 import type { Violation } from './history.js'
 
-/** Of every partition: one that was made while a broker was dead gets its third when that is back. */
+/** The expected replicas per partition. A partition created while a broker was down gets its third one later. */
 const REPLICAS = 3
 
 /**
- * Waits until every partition has a leader and all its replicas, each as a voter that knows everything committed
- * that any of them knew at first: a copy that is silently missing is seen only when the next broker fails.
+ * Waits until every partition has a leader and all its replicas, each a voter that has reached the initial commit
+ * index. Without this check, a missing replica would go unnoticed until the next broker fails.
  */
 export async function awaitRedundancy(
   cluster: ChaosCluster,
@@ -16,7 +16,7 @@ export async function awaitRedundancy(
   after: string,
 ): Promise<readonly Violation[]> {
   const goals = new Map<string, number>()
-  let missing: readonly string[] = ['nobody was asked']
+  let missing: readonly string[] = ['no broker was checked']
   try {
     await until(
       async () => {
@@ -35,16 +35,16 @@ export async function awaitRedundancy(
 }
 
 /**
- * What a partition lacks, as the brokers tell it themselves.
- * @param goals of each partition, the commit index that all are to know; noted at the first sight
+ * Describes the missing or lagging replicas, according to the brokers' own reports.
+ * @param goals the commit index that each partition's replicas must reach; set when the partition is first seen
  */
 export function missingCopies(
   views: readonly (RecoveryView | undefined)[],
   goals: Map<string, number>,
 ): readonly string[] {
   const answered = views.flatMap((view) => view ?? [])
-  if (answered.length < views.length) return [`${views.length - answered.length} brokers do not answer`]
-  // Who follows the metadata may be a little behind: what any of them knows is to be there.
+  if (answered.length < views.length) return [`${views.length - answered.length} brokers do not respond`]
+  // A broker's metadata may lag, so check every partition that any broker knows.
   const placed = new Map(answered.flatMap(({ partitions }) => partitions.map((one) => [one.name, one])))
   const missing: string[] = []
   for (const { name, replicas } of placed.values()) {

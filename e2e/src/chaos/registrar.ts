@@ -5,17 +5,17 @@ import type { Registration, WrongAnswer } from './history.js'
 
 export interface RegistrarOptions {
   readonly api: Api
-  /** Registers a producer and has it publish one message, which must work at once. */
+  /** Called for each new producer. It publishes one message, which must work immediately. */
   readonly onProducer: (topic: string, producerId: number) => Promise<void>
   readonly onWrongAnswer: (answer: WrongAnswer) => void
 }
 
 const PACE_MS = 300
 const TOPICS_MAX = 30
-/** Of every so many rounds one makes a topic. */
+/** Every nth round creates a topic. */
 const TOPIC_EVERY = 8
 
-/** Makes topics, producers and consumers all the time, and remembers what it was told. */
+/** Continuously creates topics, producers and consumers, and records the outcomes. */
 export class Registrar {
   readonly registrations: Registration[] = []
   readonly #options: RegistrarOptions
@@ -46,7 +46,7 @@ export class Registrar {
     if (kind === 'producer' && id !== undefined) await this.#options.onProducer(topic, id)
   }
 
-  /** One attempt: a call whose outcome is open is remembered as such, and not repeated. */
+  /** Sends one attempt. An unknown outcome is recorded, and not retried. */
   async #call(kind: Registration['kind'], topic: string, path: string): Promise<number | undefined> {
     const startedMs = performance.now()
     const outcome = await attempt(this.#options.api, path, { topic_name: topic })

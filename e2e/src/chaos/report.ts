@@ -6,13 +6,13 @@ export interface RunSettings {
   readonly minutes: number
   readonly seed: number
   readonly brokers: number
-  /** As given on the command line; empty for all. */
+  /** The `--faults` argument, or an empty string for all faults. */
   readonly faults: string
-  /** Empty for the code as it is. */
+  /** The id of the mutant to inject, or an empty string for none. */
   readonly mutant: string
 }
 
-/** Everything about a run that is told. */
+/** The data for a run's report. */
 export interface RunResult {
   readonly settings: RunSettings
   readonly startedMs: number
@@ -21,13 +21,13 @@ export interface RunResult {
   readonly acknowledged: readonly Acknowledgement[]
   readonly history: History
   readonly violations: readonly Violation[]
-  /** What faults did, what was left out and why. */
+  /** Notes on the effects of faults, and on faults that were skipped. */
   readonly notes: readonly string[]
 }
 
 const SHOWN_MAX = 10
 
-/** The command that plays the same schedule again. */
+/** Returns the command that replays the same fault schedule. */
 export function replayCommand({ minutes, seed, brokers, faults, mutant }: RunSettings): string {
   const words = ['npm run test:chaos --', `--minutes ${minutes}`, `--seed ${seed}`, `--brokers ${brokers}`]
   if (faults !== '') words.push(`--faults ${faults}`)
@@ -35,13 +35,13 @@ export function replayCommand({ minutes, seed, brokers, faults, mutant }: RunSet
   return words.join(' ')
 }
 
-/** What matters of a run in a few lines. */
+/** Summarises a run in a few lines. */
 export function verdictOf({ settings, violations, acknowledged, history, spans }: RunResult): string {
   const messages = acknowledged.reduce((total, { count }) => total + count, 0)
   const said =
     `${spans.length} episodes of faults, ${messages} messages acknowledged, ` +
     `${history.registrations.filter(({ outcome }) => outcome === 'acknowledged').length} registrations`
-  if (violations.length === 0) return `Chaos run, seed ${settings.seed}: every promise was kept (${said})`
+  if (violations.length === 0) return `Chaos run, seed ${settings.seed}: all checks passed (${said})`
   const shown = violations.slice(0, SHOWN_MAX).map(({ check, detail }) => `${check}: ${detail.slice(0, 500)}`)
   const more = violations.length > SHOWN_MAX ? ['…'] : []
   return [
@@ -51,19 +51,19 @@ export function verdictOf({ settings, violations, acknowledged, history, spans }
   ].join('\n')
 }
 
-/** @param picture name of the timeline's file, beside the report */
+/** @param picture the file name of the timeline image next to the report */
 export function writeReport(result: RunResult, picture: string | undefined): string {
   const { settings, violations, notes } = result
-  const verdict = violations.length === 0 ? 'every promise was kept' : `**${violations.length} violations**`
+  const verdict = violations.length === 0 ? 'all checks passed' : `**${violations.length} violations**`
   const sections = [
     `# Chaos run, seed ${settings.seed}: ${verdict}`,
     `\`\`\`sh\n${replayCommand(settings)}\n\`\`\``,
     violations.length === 0
       ? ''
       : `## Violations\n\n${violations.map(({ check, detail }) => `- \`${check}\`: ${detail}`).join('\n')}`,
-    `## What was done\n\n${table(['what', 'count'], countsOf(result))}`,
+    `## Workload\n\n${table(['metric', 'count'], countsOf(result))}`,
     picture === undefined ? '' : `![messages acknowledged per second, with the faults](${picture})`,
-    `## Faults\n\nGaps are the longest times without a successful produce, from the fault until every process served again: of all producers together, and of the one stream that waited longest.\n\n${faultTable(result)}`,
+    `## Faults\n\nA gap is the longest time without a successful publish, from the fault until every process was ready again. The overall gap covers all producers together, and the lane gap is that of the producer lane that waited longest.\n\n${faultTable(result)}`,
     `## By fault\n\n${gapTable(result)}`,
     notes.length === 0 ? '' : `## Notes\n\n${notes.map((note) => `- ${note}`).join('\n')}`,
   ]
@@ -83,8 +83,8 @@ function countsOf({ history, acknowledged, startedMs, endedMs }: RunResult): str
       'messages never acknowledged',
       String(sent.filter((message) => message.acknowledged === undefined).length),
     ],
-    ['attempts refused with nothing changed', String(sum((message) => message.refusedAttempts))],
-    ['attempts whose outcome was left open', String(sum((message) => message.unknownAttempts))],
+    ['attempts rejected without effect', String(sum((message) => message.refusedAttempts))],
+    ['attempts with unknown outcome', String(sum((message) => message.unknownAttempts))],
     [
       'deliveries',
       String(
@@ -107,7 +107,7 @@ function countsOf({ history, acknowledged, startedMs, endedMs }: RunResult): str
 
 function workOf(deliveries: readonly LeasedDelivery[], deaths: number): string {
   const messages = new Set(deliveries.map(({ partition, offset }) => `${partition}@${offset}`)).size
-  return `${deliveries.length} of ${messages} messages, ${deliveries.length - messages} of them again; ${deaths} workers died`
+  return `${deliveries.length} of ${messages} messages, including ${deliveries.length - messages} redeliveries; ${deaths} workers died`
 }
 
 function faultTable(result: RunResult): string {
@@ -120,17 +120,20 @@ function faultTable(result: RunResult): string {
     (longestGapMs(span, times) / 1000).toFixed(2),
     (longestLaneGapMs(span, result.acknowledged) / 1000).toFixed(2),
   ])
-  return table(['at s', 'faults', 'held s', 'whole again after s', 'gap of all s', 'gap of one s'], rows)
+  return table(
+    ['start (s)', 'faults', 'duration (s)', 'recovery (s)', 'overall gap (s)', 'lane gap (s)'],
+    rows,
+  )
 }
 
 function gapTable({ spans, acknowledged }: RunResult): string {
-  // Which brokers it was does not matter here.
+  // Group by fault kind, ignoring which brokers were affected.
   const groups = groupBy(spans, ({ name }) => name.replaceAll(/ [\d,]+/g, ''))
   const rows = Array.from(groups, ([kinds, group]) => {
     const gaps = group.map((span) => longestLaneGapMs(span, acknowledged) / 1000)
     return [kinds, String(gaps.length), median(gaps).toFixed(2), Math.max(...gaps).toFixed(2)]
   })
-  return table(['faults', 'times', 'median gap of one s', 'longest s'], rows)
+  return table(['faults', 'count', 'median lane gap (s)', 'longest lane gap (s)'], rows)
 }
 
 export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {

@@ -1,7 +1,7 @@
 import { invariant, type Random } from '@sluice/foundation'
 import { type Fault, type FaultFamily, type FaultKind, type FaultScope, factsOf } from './fault.js'
 
-/** Faults that hold together for a time, and the quiet after them. */
+/** A set of simultaneous faults, followed by a quiet period. */
 export interface Episode {
   readonly faults: readonly Fault[]
   readonly holdMs: number
@@ -11,10 +11,10 @@ export interface Episode {
 export interface ScheduleOptions {
   readonly random: Random
   readonly brokerCount: number
-  /** Of each kind: read managers, write managers, load balancers. */
+  /** The number of read managers, of write managers, and of load balancers. */
   readonly copies: number
   readonly kinds: readonly FaultKind[]
-  /** The episodes take at least this long together. */
+  /** The minimum total duration of the episodes. */
   readonly durationMs: number
 }
 
@@ -22,23 +22,23 @@ const COMBINED_SHARE = 0.4
 const QUIET_MS_MIN = 3000
 const QUIET_MS_SPREAD = 3000
 
-/** How long a kind holds: [least, spread]. Damage and a full disk need time to show. */
+/** The duration of a fault as [minimum, random spread]. Log damage and a full disk take longer to have an effect. */
 const HOLD_MS: Readonly<Record<FaultFamily, readonly [least: number, spread: number]>> = {
   broker: [2000, 3000],
   manager: [1000, 2000],
   database: [3000, 5000],
   link: [3000, 4000],
   disk: [8000, 3000],
-  // The others must have elected, and caught up, while the damaged one is away: else a majority is damaged.
+  // The other brokers must elect a leader and catch up while the damaged one is down, or a majority would lack data.
   log: [6000, 2000],
   clock: [2000, 3000],
-  // Long enough for some partitions to move to the broker that came.
+  // Long enough for some partitions to move to the new broker.
   membership: [5000, 4000],
 }
 
 /**
- * The whole run, decided before it starts: the same seed gives the same faults in the same order. Every
- * kind comes once before any comes twice, some alone and some with one of another family.
+ * Plans a whole run in advance, so that the same seed gives the same faults in the same order. Every kind occurs once
+ * before any is repeated, either alone or combined with a fault of another family.
  */
 export function planEpisodes(options: ScheduleOptions): readonly Episode[] {
   const { random, kinds, durationMs } = options
@@ -62,9 +62,9 @@ export function planEpisodes(options: ScheduleOptions): readonly Episode[] {
 }
 
 /**
- * Damage to a log takes acknowledged bytes from one broker: with another one hurt at the same time more
- * than a minority would be gone, and nothing could be promised. It goes with managers only. A broker that comes has its
- * database on a server of the others.
+ * Returns true if two faults may overlap. Log and disk faults combine only with manager faults, because harming a
+ * second broker would exceed what the cluster tolerates. Membership and database faults do not combine, because an
+ * added broker uses another broker's PostgreSQL server.
  */
 export function mayJoin(one: FaultKind, other: FaultKind): boolean {
   const [a, b] = [factsOf(one).family, factsOf(other).family]
@@ -75,7 +75,7 @@ export function mayJoin(one: FaultKind, other: FaultKind): boolean {
   return true
 }
 
-/** How many brokers a scope takes. */
+/** Returns the number of brokers that a scope affects. */
 export function scopeSize(scope: FaultScope, brokerCount: number): number {
   const majority = Math.floor(brokerCount / 2) + 1
   switch (scope) {
@@ -102,7 +102,7 @@ function planFault(kind: FaultKind, { random, brokerCount, copies }: ScheduleOpt
     return { kind, targets: targets.sort((a, b) => a - b), seed }
   }
   if (kind === 'rolling-restart') return { kind, targets: brokers, seed }
-  // The only broker whose directory lies on a file system of a size of its own.
+  // Only the last broker has its data directory on a file system that can be filled.
   if (kind === 'disk-full') return { kind, targets: [brokerCount], seed }
   if (kind === 'kill-front' || kind === 'broker-comes-and-goes') return { kind, targets: [], seed }
   return { kind, targets: [1 + random.below(copies)], seed }

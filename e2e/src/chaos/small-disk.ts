@@ -10,7 +10,7 @@ const run = promisify(execFile)
 const ROOMY = '1024m'
 const PAGE_BYTES = 4096
 
-/** A file system in memory over a broker's directory: it can be made full, and roomy again. */
+/** A tmpfs mounted over a broker's data directory. Resizing it simulates a full disk. */
 export class SmallDisk {
   readonly #directory: string
   #isMounted = false
@@ -19,7 +19,7 @@ export class SmallDisk {
     this.#directory = directory
   }
 
-  /** What keeps this machine from having one; undefined when nothing does. */
+  /** Returns the reason why this machine cannot mount a tmpfs, or undefined if it can. */
   static async obstacle(): Promise<string | undefined> {
     const probe = await mkdtemp(path.join(os.tmpdir(), 'sluice-mount-'))
     try {
@@ -33,7 +33,7 @@ export class SmallDisk {
     }
   }
 
-  /** Nothing may use the directory meanwhile; what it holds moves. */
+  /** Mounts the tmpfs and moves the directory's contents into it. The directory must not be in use. */
   async moveIn(): Promise<void> {
     const aside = `${this.#directory}.aside`
     await cp(this.#directory, aside, { recursive: true })
@@ -44,7 +44,7 @@ export class SmallDisk {
     await rm(aside, { recursive: true })
   }
 
-  /** From now on there is room for nothing more. */
+  /** Shrinks the file system to its current usage. */
   async fill(): Promise<void> {
     const { blocks, bavail, bsize } = await statfs(this.#directory)
     const usedBytes = (blocks - bavail) * bsize

@@ -2,8 +2,8 @@ import { closeSync, constants, fstatSync, openSync, readFileSync, writeSync } fr
 import type { FileHandle } from 'node:fs/promises'
 
 /**
- * Which bytes of which file were written and not synced: what a power failure may take, and a kill does
- * not. One slot for each file, overwritten in place; the page cache keeps it when the process is killed.
+ * The journal records the byte ranges that were written but not fsynced, which a power failure can lose but a kill
+ * cannot. Each file has one slot, overwritten in place. The page cache preserves the journal when the process is killed.
  *
  *     slot : inode f64 | from f64 | to f64        from = to: everything is synced
  */
@@ -16,7 +16,7 @@ export interface UnsyncedRange {
   readonly to: number
 }
 
-/** The ranges that a journal shows, empty ones left out. */
+/** Returns the non-empty ranges in a journal file. */
 export function unsyncedRanges(journalFile: string): readonly UnsyncedRange[] {
   const bytes = readFileSync(journalFile)
   const ranges: UnsyncedRange[] = []
@@ -31,13 +31,13 @@ export function unsyncedRanges(journalFile: string): readonly UnsyncedRange[] {
 interface OpenFile {
   readonly slot: number
   readonly inode: number
-  /** Opened with O_DSYNC: what is written is synced when the write returns. */
+  /** True if the file was opened with O_DSYNC, so that each write is durable when it returns. */
   readonly isWrittenThrough: boolean
   from: number
   to: number
 }
 
-/** Keeps the journal of one process. */
+/** Writes the sync journal of one process. */
 export class SyncJournal {
   readonly #descriptor: number
   readonly #files = new WeakMap<FileHandle, OpenFile>()
@@ -48,7 +48,7 @@ export class SyncJournal {
     this.#descriptor = openSync(journalFile, 'w')
   }
 
-  /** Before the bytes are written: what is written in part is not synced either. */
+  /** Records a write. Call it before writing, so that a partial write is covered too. */
   written(handle: FileHandle, from: number, to: number): void {
     const file = this.#fileOf(handle)
     if (file.from === file.to) file.from = from
@@ -57,7 +57,7 @@ export class SyncJournal {
     this.#note(file)
   }
 
-  /** @returns what to call when the sync is done: later writes are not part of it */
+  /** @returns a function to call when the fsync completes; writes made in the meantime stay unsynced */
   syncing(handle: FileHandle): () => void {
     const file = this.#fileOf(handle)
     const { to } = file
@@ -98,7 +98,7 @@ export class SyncJournal {
   }
 }
 
-/** As the file was opened. */
+/** Returns the flags that a file descriptor was opened with. */
 function flagsOf(descriptor: number): number {
   const flags = /^flags:\s*([0-7]+)$/m.exec(readFileSync(`/proc/self/fdinfo/${descriptor}`, 'utf8'))?.[1]
   return Number.parseInt(flags ?? '0', 8)

@@ -15,12 +15,12 @@ const LEFT = 60
 const RIGHT = 20
 const TOP = 130
 const BOTTOM = 40
-/** Rows for the names of faults, used in turn so that neighbours do not cover each other. */
+/** The number of rows for fault labels, used round robin so that adjacent labels do not overlap. */
 const NAME_ROWS = 5
 const BUCKET_MS_MIN = 250
 const BUCKETS_MAX = 600
 
-/** An SVG picture of the messages acknowledged per second, with the faults behind it. */
+/** Draws an SVG chart of the publish throughput, with the faults shaded in the background. */
 export function drawTimeline({ title, startedMs, endedMs, acknowledged, spans }: TimelineData): string {
   const durationMs = Math.max(1, endedMs - startedMs)
   const bucketMs = Math.max(BUCKET_MS_MIN, durationMs / BUCKETS_MAX)
@@ -46,7 +46,7 @@ export function drawTimeline({ title, startedMs, endedMs, acknowledged, spans }:
 <style>.hold{fill:#e4572e;opacity:.28}.recovery{fill:#f3a712;opacity:.22}.rate{fill:none;stroke:#1b4965;stroke-width:1.5}.grid{stroke:#ccc}.axis{fill:#555}.name{fill:#7a1f0a}</style>
 <rect width="${WIDTH}" height="${HEIGHT}" fill="#fff"/>
 <text x="${LEFT}" y="18" font-size="14">${escaped(title)}</text>
-<text class="axis" x="${LEFT}" y="36">messages acknowledged per second; red: faults hold, yellow: until every process serves again</text>
+<text class="axis" x="${LEFT}" y="36">messages acknowledged per second; red: fault active, yellow: recovery</text>
 ${faults.join('\n')}
 ${levels.join('\n')}
 ${ticks.join('\n')}
@@ -85,7 +85,7 @@ function ratesOf(
   return counts.map((count) => (count * 1000) / bucketMs)
 }
 
-/** 1, 2 or 5 times a power of ten, at least the value. */
+/** Rounds up to 1, 2 or 5 times a power of ten. */
 function niceCeiling(value: number): number {
   const power = 10 ** Math.floor(Math.log10(Math.max(1, value)))
   return [1, 2, 5, 10].map((factor) => factor * power).find((nice) => nice >= value)!

@@ -9,8 +9,8 @@ import { ProducerLane } from './producer-lane.js'
 import { Registrar } from './registrar.js'
 
 /**
- * With five partitions, read managers skip those that say they are empty. The last topic is quiet and has one partition: only
- * there a consumer is often told that nothing is left.
+ * The topic with five partitions exercises the read managers' skipping of empty partitions. The last topic has little
+ * traffic and one partition, so its consumers often get empty responses.
  */
 const TOPICS = [
   { topic: 'orders', partitions: 2, lanes: 4, paceMs: 20 },
@@ -18,29 +18,31 @@ const TOPICS = [
   { topic: 'audit', partitions: 5, lanes: 4, paceMs: 20 },
   { topic: 'alarms', partitions: 1, lanes: 1, paceMs: 250 },
 ] as const
-/** For workers that share it. Its messages have several keys a lane, since those of one key come one by one. */
+/**
+ * The topic for leased workers. Each lane uses several keys, because messages with one key are delivered one at a time.
+ */
 const WORK = { topic: 'work', partitions: 5, lanes: 2, paceMs: 100, keys: 5, leaseMs: 3000 } as const
-/** By count: an age would be at odds with clocks that jump. */
+/** The topic with retention. It limits the message count, because clock faults would disturb an age limit. */
 const KEPT = { topic: 'trail', partitions: 1, lanes: 3, paceMs: 40, messages: 300 } as const
-/** Slower than the topic grows: what deletes messages overtakes it again and again. */
+/** A consumer pace that is slower than the producers, so that retention repeatedly overtakes the consumer. */
 const SLOW_PACE_MS = 3000
-/** The lane of this number sends batches. */
+/** The number of the lane that sends batches. */
 const BATCH_LANE = 4
 const BATCH_MESSAGES = 8
 const BATCH_PACE_MS = 200
 const RETRY_MS = 200
-/** Between two looks whether the clients get further at the end. */
+/** The interval between progress checks while the clients finish. */
 const WATCH_MS = 1000
-/** Who gets further for so many times the limit, and does not come to an end, goes round in circles. */
+/** Clients that keep making progress for this multiple of the timeout without finishing are considered livelocked. */
 const FINISH_LIMITS_MAX = 5
 
-/** The clients of a run: all through both load balancers in turn, all remembering what they were told. */
+/** The clients of a run. They use both load balancers round robin, and record every outcome. */
 export class Workload {
   readonly #api: Api
   readonly #lanes: ProducerLane[] = []
   readonly #readers: ConsumerReader[] = []
   readonly #workers: LeasedWorkers[] = []
-  /** Of the dead-letter topics, which get their last messages when the workers are through. */
+  /** The consumers of the dead-letter topics, which must keep reading until the workers have finished. */
   readonly #deadLetterReaders: ConsumerReader[] = []
   readonly #registrar: Registrar
   readonly #wrongAnswers: WrongAnswer[] = []
@@ -55,7 +57,7 @@ export class Workload {
   #readingDeadLetters: Promise<unknown> = Promise.resolve()
 
   private constructor(api: Api) {
-    // Everybody waits on the same signals.
+    // All clients listen to the same signals.
     const ends = [this.#stopProducing, this.#drain, this.#worked, this.#giveUp]
     setMaxListeners(0, ...ends.map(({ signal }) => signal))
     this.#api = api
@@ -76,7 +78,7 @@ export class Workload {
     })
   }
 
-  /** Registers everybody, and starts. */
+  /** Creates the topics, registers all clients, and starts them. */
   static async start(ports: readonly number[], random: Random): Promise<Workload> {
     const api = new Api(...ports)
     for (const { topic, partitions } of TOPICS)
@@ -109,15 +111,15 @@ export class Workload {
     return workload
   }
 
-  /** In the order of time. */
+  /** The successful produce requests, in order of acknowledgement. */
   get acknowledged(): readonly Acknowledgement[] {
     return this.#acknowledged
   }
 
   /**
-   * Sends nothing new, sees what is under way through, and reads to the end, however far that is.
-   * @param limitMs for which nobody may wait without anybody getting further
-   * @returns false when it was given up
+   * Stops producing, completes the requests in flight, and lets all consumers read to the end.
+   * @param limitMs the longest allowed time without progress
+   * @returns false on timeout
    */
   async finish(limitMs: number): Promise<boolean> {
     const startedMs = performance.now()
@@ -126,7 +128,7 @@ export class Workload {
       const now = performance.now()
       if (this.#steps() > steps) [steps, steppedMs] = [this.#steps(), now]
       if (now - steppedMs > limitMs || now - startedMs > limitMs * FINISH_LIMITS_MAX)
-        this.#giveUp.abort(new Error('the clients do not finish'))
+        this.#giveUp.abort(new Error('the clients did not finish in time'))
     }, WATCH_MS)
     this.#stopProducing.abort(new Error('the run is over'))
     await this.#producing
@@ -138,7 +140,7 @@ export class Workload {
     return !this.#giveUp.signal.aborted
   }
 
-  /** Grows as long as anybody gets further; to be told that nothing is left is no step. */
+  /** Returns a counter that increases whenever a client makes progress. Empty responses do not count. */
   #steps(): number {
     let steps = this.#acknowledged.length
     for (const { doneCount } of this.#workers) steps += doneCount
@@ -199,7 +201,7 @@ export class Workload {
     }
   }
 
-  /** Two consumers of one topic, with a dead-letter topic each. */
+  /** Creates two leased consumers of one topic, each with its own dead-letter topic. */
   async #makeWorkers(random: Random): Promise<void> {
     const { topic, leaseMs, keys, lanes, paceMs } = WORK
     const producerId = await this.#api.registerProducer(topic)
@@ -258,7 +260,7 @@ export class Workload {
     }
   }
 
-  /** A consumer that wants no gap: each time that it is told of one, another takes its place. */
+  /** Runs a consumer that does not allow gaps, and replaces it each time retention overtakes it. */
   async #readStrictly(random: Random): Promise<void> {
     for (let number = 1; !this.#giveUp.signal.aborted; number++) {
       const body = { topic_name: KEPT.topic, auto_offset_reset: 'none' }

@@ -6,7 +6,7 @@ import { type DrillContext, type DrillResult, judgeMessages, withDrillCluster } 
 import { FixedRate, type TimedCall } from './fixed-rate.js'
 
 export interface DatabaseDrillOptions extends DrillContext {
-  /** Whose PostgreSQL is stopped. */
+  /** Whether to stop PostgreSQL for all brokers or for one. */
   readonly scope: 'all' | 'one'
   readonly stopMs: number
   readonly perSecond: number
@@ -19,8 +19,8 @@ const AFTER_MS = 3000
 const FINISH_LIMIT_MS = 60_000
 
 /**
- * Messages at a fixed rate over all partitions while databases are down: they are behind the acknowledgement,
- * so no call may fail, and afterwards they must have everything.
+ * Publishes at a fixed rate to all partitions while databases are down. Flushing happens after the acknowledgement, so
+ * no request may fail, and the databases must have every message afterwards.
  */
 export async function drillDatabases(options: DatabaseDrillOptions): Promise<DrillResult> {
   return withDrillCluster(options.brokers, async (cluster) => {
@@ -37,7 +37,7 @@ export async function drillDatabases(options: DatabaseDrillOptions): Promise<Dri
       const ids = scope === 'all' ? cluster.brokerIds : cluster.brokerIds.slice(0, 1)
       say(`PostgreSQL of ${scope === 'all' ? 'all brokers' : 'one broker'} is stopped`)
       const span = await stopDatabases(cluster, ids, stopMs, stop)
-      say('PostgreSQL is started again')
+      say('PostgreSQL is restarted')
       await delay(AFTER_MS, stop)
       end.abort(new Error('the drill is over'))
       const timer = setTimeout(() => giveUp.abort(new Error('too late')), FINISH_LIMIT_MS)
@@ -47,18 +47,18 @@ export async function drillDatabases(options: DatabaseDrillOptions): Promise<Dri
       const violations = await judgeMessages(cluster, stream.sent)
       const caughtUpS = ((performance.now() - endedMs) / 1000).toFixed(1)
       const failed = stream.calls.filter(({ failedAttempts }) => failedAttempts > 0)
-      say(`${stream.calls.length} calls, ${failed.length} failed`)
+      say(`${stream.calls.length} requests, ${failed.length} failed`)
       return {
         title: `PostgreSQL of ${scope === 'all' ? 'every broker' : 'one broker'} is stopped`,
         missed:
           failed.length === 0
             ? []
             : [
-                `${failed.length} produce calls failed while PostgreSQL of ${scope} was stopped: ${failed[0]!.failure}`,
+                `${failed.length} produce requests failed while PostgreSQL of ${scope} was stopped: ${failed[0]!.failure}`,
               ],
         violations,
         text: [
-          `${perSecond} messages a second over ${PARTITIONS} partitions; PostgreSQL of ${ids.length} of ${options.brokers} brokers is stopped for ${(stopMs / 1000).toFixed(0)} s. Times are from when a call was to be made to its answer. Everything was in the databases and read ${caughtUpS} s after the last call.`,
+          `${perSecond} msg/s over ${PARTITIONS} partitions; PostgreSQL of ${ids.length} of ${options.brokers} brokers is stopped for ${(stopMs / 1000).toFixed(0)} s. Latency is measured from a request's scheduled time to its response. All messages were flushed and read back ${caughtUpS} s after the last request.`,
           tell(stream.calls, span),
         ].join('\n\n'),
       }
@@ -97,7 +97,7 @@ function tell(calls: readonly TimedCall[], { fromMs, toMs }: Span): string {
     ...[0.5, 0.99, 1].map((share) => quantile(some, share).toFixed(0)),
   ]
   return table(
-    ['when', 'calls', 'calls that failed', 'attempts that failed', 'median ms', 'p99 ms', 'longest ms'],
+    ['phase', 'requests', 'failed requests', 'failed attempts', 'p50 ms', 'p99 ms', 'max ms'],
     [
       row(
         'before',

@@ -7,13 +7,13 @@ import { checkReplicas } from '../chaos/check-replicas.js'
 import { awaitConvergence, drain } from '../chaos/drain.js'
 import type { SentMessage, Violation } from '../chaos/history.js'
 
-/** What one drill found. */
+/** The result of one drill. */
 export interface DrillResult {
   readonly title: string
   /** Goals that were missed. */
   readonly missed: readonly string[]
   readonly violations: readonly Violation[]
-  /** Markdown. */
+  /** The drill's section of the report, in Markdown. */
   readonly text: string
 }
 
@@ -26,7 +26,7 @@ export interface DrillContext {
 const REPLICATION_FACTOR = 3
 const CONVERGENCE_LIMIT_MS = 90_000
 
-/** A cluster as `npm start` runs it, with nothing of the suite's between its processes, that lives for one drill. */
+/** Runs a drill on a temporary cluster that has no proxy between its processes. */
 export async function withDrillCluster<T>(
   brokers: number,
   run: (cluster: ChaosCluster) => Promise<T>,
@@ -37,7 +37,7 @@ export async function withDrillCluster<T>(
     hasSmallDisk: false,
     mutant: '',
     isBare: true,
-    // A topic that grows would move keys to other partitions while one is watched.
+    // Automatic partition growth would move keys away from the partition under observation.
     env: { SLUICE_PARTITION_MESSAGES_MAX: '10000000' },
   })
   try {
@@ -47,7 +47,7 @@ export async function withDrillCluster<T>(
   }
 }
 
-/** Nothing lost, doubled or reordered, and everything in every database. */
+/** Checks that no message was lost, duplicated or reordered, and that every replica's database has all of them. */
 export async function judgeMessages(
   cluster: ChaosCluster,
   sent: readonly SentMessage[],

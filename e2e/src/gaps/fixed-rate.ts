@@ -3,14 +3,14 @@ import type { Api } from '../api.js'
 import { attempt } from '../chaos/call-outcome.js'
 import type { SentMessage } from '../chaos/history.js'
 
-/** One call of the stream. Milliseconds. */
+/** The timing of one produce request, in milliseconds. */
 export interface TimedCall {
-  /** When it was to be made: what waits in the client counts as well. */
+  /** The scheduled send time. Latency is measured from here, so it includes queueing in the client. */
   readonly dueMs: number
   readonly latencyMs: number
   /** Attempts that did not succeed. */
   readonly failedAttempts: number
-  /** What the first of them was told; empty when there was none. */
+  /** The first error, or an empty string if no attempt failed. */
   readonly failure: string
 }
 
@@ -25,7 +25,7 @@ const TURN_MS = 10
 const RETRY_MS = 50
 const PADDING = '.'.repeat(400)
 
-/** Messages at a rate that does not follow the answers, each repeated under its id until it is acknowledged. */
+/** An open-loop producer: it sends at a fixed rate, and retries each message under its id until it is acknowledged. */
 export class FixedRate {
   readonly sent: SentMessage[] = []
   readonly calls: TimedCall[] = []
@@ -36,7 +36,7 @@ export class FixedRate {
     this.#options = options
   }
 
-  /** @param giveUp ends also what is not acknowledged yet */
+  /** @param giveUp abandons the requests in flight */
   async run(stop: AbortSignal, giveUp: AbortSignal): Promise<void> {
     const fromMs = performance.now()
     const { perSecond } = this.#options
@@ -56,7 +56,7 @@ export class FixedRate {
 
   async #send(dueMs: number, giveUp: AbortSignal): Promise<void> {
     const { api, topic, producerId } = this.#options
-    // Nothing is promised of the order of calls that are under way together: each is a stream of its own.
+    // Concurrent requests have no ordering guarantee, so each is its own lane.
     const lane = `call-${this.sent.length}`
     const message: SentMessage = {
       lane,
@@ -86,7 +86,7 @@ export class FixedRate {
       if (outcome.kind === 'unknown') message.unknownAttempts++
       else message.refusedAttempts++
       const { answer } = outcome
-      failure ||= answer === undefined ? 'no answer' : `${answer.status} ${JSON.stringify(answer.body)}`
+      failure ||= answer === undefined ? 'no response' : `${answer.status} ${JSON.stringify(answer.body)}`
       if (!outcome.retriable) break
       await delay(RETRY_MS, giveUp).catch(() => undefined)
     }

@@ -8,13 +8,13 @@ import { table } from '../chaos/report.js'
 import { until } from '../local-cluster.js'
 import { type DrillContext, type DrillResult, judgeMessages, withDrillCluster } from './drill.js'
 
-/** How the leader is taken away. */
+/** The fault that is applied to the leader. */
 export type LeaderFault = 'kill' | 'pause'
 
 export interface LeaderDrillOptions extends DrillContext {
   readonly fault: LeaderFault
   readonly rounds: number
-  /** How long a paused leader is paused. */
+  /** How long a `pause` fault lasts. */
   readonly pauseMs: number
 }
 
@@ -22,22 +22,22 @@ export const MEDIAN_GOAL_MS = 2000
 export const LONGEST_GOAL_MS = 4000
 const TOPIC = 'gaps'
 const PARTITIONS = 3
-/** All streams have this key, hence one partition. */
+/** All streams use this key, so they publish to the same partition. */
 const KEY = 'one-partition'
 const STREAMS = 4
 const PACE_MS = 20
 const WARM_UP_MS = 2000
 /**
- * A leadership may be handed back a little after everybody serves again: that belongs to the round. A broker that
- * ends sooner than 10 s after its start is taken for one that keeps failing, and started later each time.
+ * How long a round continues after recovery, to include the leadership transfer back. After a kill it exceeds 10 s,
+ * because the supervisor treats an earlier exit as a crash loop and backs off.
  */
 const AFTER_MS: Readonly<Record<LeaderFault, number>> = { kill: 10_500, pause: 1500 }
 const BACK_LIMIT_MS = 60_000
 const FINISH_LIMIT_MS = 60_000
 
 /**
- * A steady stream to one partition, whose leader is taken away again and again. A round's gap is the longest
- * time that one of the streams went without an acknowledgement, from the fault on.
+ * Publishes steadily to one partition while its leader is repeatedly failed. A round's gap is the longest time after
+ * the fault that any stream went without an acknowledgement.
  */
 export async function drillLeader(options: LeaderDrillOptions): Promise<DrillResult> {
   const { brokers, fault, rounds, say, stop } = options
@@ -56,10 +56,12 @@ export async function drillLeader(options: LeaderDrillOptions): Promise<DrillRes
       }
       const isDone = await streams.finish()
       const violations = [
-        ...(isDone ? [] : [{ check: 'recovery', detail: 'the streams did not get their last answers' }]),
+        ...(isDone
+          ? []
+          : [{ check: 'recovery', detail: 'the last requests of the streams did not complete' }]),
         ...streams.wrongAnswers.map(({ call, status, body }) => ({
           check: 'wrong-answer',
-          detail: `${call} was answered ${status} ${body.slice(0, 300)}`,
+          detail: `${call} failed with ${status} ${body.slice(0, 300)}`,
         })),
         ...(await judgeMessages(cluster, streams.sent)),
       ]
@@ -108,13 +110,15 @@ async function takeLeader(
       (fault === 'pause' || cluster.process('broker', leader)?.pid !== before) &&
       (await cluster.isReady('broker', leader)),
     BACK_LIMIT_MS,
-    () => `broker ${leader} does not serve again`,
+    () => `broker ${leader} did not become ready again`,
   )
   await delay(AFTER_MS[fault], stop)
   return { name: `broker ${leader}`, fromMs, healedMs, wholeMs: performance.now() }
 }
 
-/** The next fault comes when one broker leads and the others follow: each round is about one fault. */
+/**
+ * Waits until the partition has exactly one leader and all its replicas, so that each round measures a single fault.
+ */
 async function settledLeader(cluster: ChaosCluster, partition: string): Promise<number> {
   let leader: number | undefined
   await until(
@@ -129,7 +133,7 @@ async function settledLeader(cluster: ChaosCluster, partition: string): Promise<
       return leaders.length === 1 && replicas.length >= Math.min(3, cluster.brokerIds.length)
     },
     BACK_LIMIT_MS,
-    () => `nobody leads ${partition}`,
+    () => `no broker leads ${partition}`,
   )
   return leader!
 }
@@ -152,7 +156,13 @@ function tell(
   return [
     `The broker that leads the partition is ${what}, ${spans.length} times. A gap is the longest time that one of ${STREAMS} streams to the partition went without an acknowledged message.`,
     table(
-      ['median gap s', 'longest gap s', 'messages acknowledged', 'attempts refused', 'attempts left open'],
+      [
+        'median gap (s)',
+        'longest gap (s)',
+        'messages acknowledged',
+        'attempts rejected',
+        'attempts with unknown outcome',
+      ],
       [
         [
           seconds(median(gaps)),
@@ -163,11 +173,11 @@ function tell(
         ],
       ],
     ),
-    table(['round', 'leader', 'serves again after s', 'gap s'], rows),
+    table(['round', 'leader', 'recovery (s)', 'gap (s)'], rows),
   ].join('\n\n')
 }
 
-/** Streams of keyed messages to one partition, each of which waits for its acknowledgement before the next. */
+/** Sequential producers that all publish to one partition. */
 class Streams {
   readonly partition: string
   readonly acknowledged: Acknowledgement[]
@@ -214,7 +224,7 @@ class Streams {
         onWrongAnswer: (answer) => wrongAnswers.push(answer),
       })
     })
-    // The first message tells which partition the key means.
+    // The first message reveals which partition the key maps to.
     await lanes[0]!.runOnce(AbortSignal.timeout(BACK_LIMIT_MS))
     const partition = lanes[0]!.sent[0]!.acknowledged?.partition
     if (partition === undefined) throw new Error('the first message was not acknowledged')
@@ -225,7 +235,7 @@ class Streams {
     return this.#lanes.flatMap((lane) => lane.sent)
   }
 
-  /** Sees what is under way through; false when that took too long. */
+  /** Stops the streams and waits for the requests in flight. Returns false on timeout. */
   async finish(): Promise<boolean> {
     const timer = setTimeout(() => this.#giveUp.abort(new Error('too late')), FINISH_LIMIT_MS)
     this.#stop.abort(new Error('the drill is over'))

@@ -10,13 +10,13 @@ import { drillLeader, LONGEST_GOAL_MS, MEDIAN_GOAL_MS } from './leader-drill.js'
 const USAGE = `usage: npm run e2e:gaps -- [--kills N] [--pauses N] [--pause-seconds S] [--database-seconds S]
                          [--rate N] [--brokers 3|5] [--report FILE]
 
-  --kills             so often the leader is killed (default 30, 0 for not at all)
-  --pauses            so often the leader is paused (default 30)
-  --pause-seconds     for so long (default 8)
-  --database-seconds  so long PostgreSQL is stopped, of all brokers and of one (default 60, 0 for not at all)
-  --rate              messages a second meanwhile (default 500)
+  --kills             number of times to kill the leader (default 30; 0 skips this drill)
+  --pauses            number of times to pause the leader (default 30)
+  --pause-seconds     length of each pause (default 8)
+  --database-seconds  how long to stop PostgreSQL, for all brokers and then for one (default 60; 0 skips this drill)
+  --rate              publish rate in msg/s while PostgreSQL is stopped (default 500)
   --brokers           3 or 5 (default 3)
-  --report            a Markdown file`
+  --report            write the report to this Markdown file`
 
 const stop = stopSignal(process)
 
@@ -39,11 +39,11 @@ async function main(): Promise<number> {
   }
   const count = (name: 'kills' | 'pauses' | 'pause-seconds' | 'database-seconds' | 'rate'): number => {
     const value = Number(values[name])
-    if (!Number.isSafeInteger(value) || value < 0) throw new Error(`--${name} is a whole number from 0 on`)
+    if (!Number.isSafeInteger(value) || value < 0) throw new Error(`--${name} must be a non-negative integer`)
     return value
   }
   const brokers = Number(values.brokers)
-  if (brokers !== 3 && brokers !== 5) throw new Error('--brokers is 3 or 5')
+  if (brokers !== 3 && brokers !== 5) throw new Error('--brokers must be 3 or 5')
   const context: DrillContext = { brokers, say, stop: stop.signal }
   const pauseMs = count('pause-seconds') * 1000
   const stopMs = count('database-seconds') * 1000
@@ -72,9 +72,9 @@ function report(results: readonly DrillResult[], brokers: number): string {
     ...violations.map(({ check, detail }) => `\`${check}\`: ${detail}`),
   ])
   const sections = [
-    `# Gap drills: ${faults.length === 0 ? 'every goal was met, and every promise kept' : `**${faults.length} faults**`}`,
+    `# Gap drills: ${faults.length === 0 ? 'all goals were met, and all checks passed' : `**${faults.length} faults**`}`,
     `${brokers} brokers, ${os.cpus().length} cores, load average ${os.loadavg()[0]!.toFixed(1)} at the end, Node ${process.version}. ` +
-      `The goals: median gap below ${MEDIAN_GOAL_MS / 1000} s, longest below ${LONGEST_GOAL_MS / 1000} s; no produce call fails while PostgreSQL is stopped; nothing lost, doubled or reordered.`,
+      `The goals: median gap below ${MEDIAN_GOAL_MS / 1000} s, longest below ${LONGEST_GOAL_MS / 1000} s; no produce request fails while PostgreSQL is stopped; no message is lost, duplicated or reordered.`,
     ...(faults.length === 0 ? [] : [faults.map((fault) => `- ${fault}`).join('\n')]),
     ...results.map(({ title, text }) => `## ${title}\n\n${text}`),
   ]

@@ -19,7 +19,7 @@ import { buildSync } from 'esbuild'
 import { CLI } from '../cli-program.js'
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
-/** Below node_modules, so that its code finds the dependencies. */
+/** Builds are unpacked under node_modules, so that their code can resolve the dependencies. */
 const UNPACKED = path.join(ROOT, 'node_modules/.cache/sluice-builds')
 
 /** Every release, oldest first. `scripts/pack-build.js` archives each in `e2e/fixtures`. */
@@ -31,14 +31,14 @@ export const RELEASES = [
 export type Release = (typeof RELEASES)[number]
 
 const LATER_VERSION = '0.99.0'
-/** The feature level that `laterBuild` has reached. */
+/** The highest feature level that `laterBuild` supports. */
 export const LATER_LEVEL = 99
 
 const APPS = ['broker', 'write-manager', 'read-manager', 'load-balancer'] as const
 
 export type App = (typeof APPS)[number]
 
-/** One version of Sluice, compiled. */
+/** A compiled version of Sluice. */
 export interface Build {
   readonly version: string
   readonly root: string
@@ -48,12 +48,12 @@ export function scriptOf(build: Build, app: App): string {
   return path.join(build.root, 'apps', app, 'dist/main.js')
 }
 
-/** What the sources here compile to: the programs beside the command line that tests run. */
+/** Returns the build of the current sources that belongs to the CLI under test. */
 export function currentBuild(): Build {
   return { ...buildAt(ROOT), root: path.resolve(CLI, '../../../..') }
 }
 
-/** Unpacks and bundles the archived build of a release, unless an earlier test has. */
+/** Unpacks and bundles the archived build of a release, unless it is already cached. */
 export function releasedBuild(version: Release['version']): Build {
   const archive = path.join(ROOT, `e2e/fixtures/sluice-${version}.tgz`)
   const hash = createHash('sha256').update(readFileSync(archive)).digest('hex').slice(0, 16)
@@ -63,8 +63,8 @@ export function releasedBuild(version: Release['version']): Build {
 }
 
 /**
- * The bundled programs as if they were two versions later, with feature levels that bring nothing. The caller deletes
- * the copy.
+ * Copies the current bundles and patches them to claim a much later version and feature level, without new features.
+ * The caller must delete the copy.
  */
 export function laterBuild(): Build {
   mkdirSync(UNPACKED, { recursive: true })
@@ -79,7 +79,7 @@ export function laterBuild(): Build {
   return buildAt(root)
 }
 
-/** Changes a constant in the bundled code that the programs share. */
+/** Replaces a constant in the programs' shared bundles. */
 function rewrite(root: string, from: string | RegExp, to: string): void {
   const folder = path.join(root, 'apps/shared/dist')
   const found = readdirSync(folder)
@@ -101,7 +101,7 @@ function manifestAt(folder: string): { readonly name: string; readonly version: 
   }
 }
 
-/** Whole or not at all, also when two test runs do it at once. */
+/** Unpacks atomically, so that concurrent test runs are safe. */
 function unpack(archive: string, root: string): void {
   mkdirSync(UNPACKED, { recursive: true })
   const draft = mkdtempSync(path.join(UNPACKED, 'draft-'))
@@ -116,7 +116,7 @@ function unpack(archive: string, root: string): void {
   }
 }
 
-/** Replaces each program by a bundle, as the package of a release has them: they start in less than half the time. */
+/** Replaces each program with a bundle, as in a released package. Bundles start in less than half the time. */
 function bundle(build: Build): void {
   buildSync({
     entryPoints: APPS.map((app) => scriptOf(build, app)),

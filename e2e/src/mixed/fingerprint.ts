@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import path from 'node:path'
 
-/** Every file below a directory by its path and content: equal before and after when nothing was changed. */
+/** Returns the SHA-256 of every file under a directory, by path, to detect changes. */
 export function fingerprint(directory: string): Record<string, string> {
   const files = readdirSync(directory, { recursive: true, encoding: 'utf8' }).sort()
   return Object.fromEntries(

@@ -17,7 +17,7 @@ export interface LedPartition {
   readonly brokerId: number
 }
 
-/** A cluster whose processes are started one by one, each from the build that the test says. */
+/** A cluster whose processes are started individually, each from a build that the test chooses. */
 export class MixedCluster {
   readonly dataDirectory: string
   readonly brokers: readonly MixedProcess[]
@@ -56,7 +56,7 @@ export class MixedCluster {
             BROKER_PORT: String(port),
             BROKER_DATA_DIR: this.directoryOf(id),
             BROKER_DATABASE_URL: this.databaseUrl(id),
-            // The server of the tests is thrown away.
+            // The test server is not durable, because its data is thrown away.
             BROKER_DATABASE_MAY_BE_OFF: 'fsync,full_page_writes',
           },
         }),
@@ -144,7 +144,7 @@ export class MixedCluster {
     return url.href
   }
 
-  /** The process is replaced by one of the build, as an operator does it: one that serves, then the next. */
+  /** Stops a process, restarts it from another build, and waits until it is ready, as in a rolling upgrade. */
   async replace(
     process: MixedProcess,
     build: Build,
@@ -154,7 +154,7 @@ export class MixedCluster {
     await process.start(build, more)
   }
 
-  /** Who leads what, as the running brokers themselves say. */
+  /** Returns the partition leaders, as reported by the running brokers. */
   async led(): Promise<readonly LedPartition[]> {
     const led: LedPartition[] = []
     for (const [i, broker] of this.brokers.entries()) {

@@ -8,7 +8,7 @@ const LANES = 6
 const PACE_MS = 60
 const DRAIN_LIMIT_MS = 60_000
 
-/** Producers and consumers that go on whatever is restarted: what is not answered is sent again under its id. */
+/** Producers and consumers that keep running through restarts, by retrying failed requests idempotently. */
 export class MixedLoad {
   readonly #topic: string
   readonly #stop = new AbortController()
@@ -77,12 +77,12 @@ export class MixedLoad {
     return this.#acknowledged
   }
 
-  /** Messages delivered so far, to each reader. */
+  /** The number of messages delivered so far to each consumer. */
   get delivered(): readonly number[] {
     return this.#readers.map(({ history }) => deliveredOf(history).length)
   }
 
-  /** What was sent, by partition as it was acknowledged. */
+  /** Returns the number of messages that were acknowledged in a partition. */
   acknowledgedOn(partition: string): number {
     return this.#lanes.reduce(
       (sum, { sent }) => sum + sent.filter((message) => message.acknowledged?.partition === partition).length,
@@ -90,7 +90,7 @@ export class MixedLoad {
     )
   }
 
-  /** Ends producers, then readers once nothing is left. @returns what must not be, empty when all is well */
+  /** Stops the producers, lets the consumers read to the end, and returns the violations, if any. */
   async finish(): Promise<readonly string[]> {
     const timer = setTimeout(() => this.#giveUp.abort(), DRAIN_LIMIT_MS)
     this.#stop.abort()
@@ -101,7 +101,7 @@ export class MixedLoad {
     return this.#faults()
   }
 
-  /** Ends everything at once, for a test that has failed. */
+  /** Stops all clients immediately, after a test has failed. */
   async abort(): Promise<void> {
     this.#stop.abort()
     this.#drain.abort()
@@ -110,7 +110,7 @@ export class MixedLoad {
   }
 
   #faults(): readonly string[] {
-    const faults = this.#wrong.map(({ call, status, body }) => `${call} was answered ${status} ${body}`)
+    const faults = this.#wrong.map(({ call, status, body }) => `${call} failed with ${status} ${body}`)
     if (this.#giveUp.signal.aborted) faults.push(`${this.#topic} could not be read to its end`)
     const sent = this.#lanes.flatMap((lane) => lane.sent)
     for (const { value, acknowledged } of sent)
@@ -122,8 +122,8 @@ export class MixedLoad {
 }
 
 /**
- * The load balancer of version 0.1.0 answers in the words of its HTTP server what arrives while it stops. Nobody took the
- * call, as when there is no connection.
+ * While it shuts down, the load balancer of version 0.1.0 responds with its HTTP framework's default 503. The request
+ * was not processed, so this wrapper treats it like ECONNREFUSED.
  */
 function patient(api: Api): Pick<Api, 'raw'> {
   return {
@@ -131,7 +131,7 @@ function patient(api: Api): Pick<Api, 'raw'> {
       const answer = await api.raw(...call)
       const { status, error } = answer.body
       if (answer.status === 503 && status === undefined && error === 'Service Unavailable')
-        throw Object.assign(new Error('the load balancer stops'), { code: 'ECONNREFUSED' })
+        throw Object.assign(new Error('the load balancer is shutting down'), { code: 'ECONNREFUSED' })
       return answer
     },
   }
@@ -143,7 +143,7 @@ function deliveredOf({
   return events.flatMap((event) => (event.kind === 'delivered' ? [event] : []))
 }
 
-/** A lane's messages, sent one after the other, are in its partition in this order, each at a place of its own. */
+/** Checks that each lane's messages have increasing offsets, and that no two messages share an offset. */
 function placeFaults(sent: readonly SentMessage[]): readonly string[] {
   const faults: string[] = []
   const taken = new Map<string, SentMessage>()
@@ -153,7 +153,7 @@ function placeFaults(sent: readonly SentMessage[]): readonly string[] {
     const { partition, offset } = message.acknowledged
     const place = `${partition}@${offset}`
     const other = taken.get(place)
-    if (other !== undefined) faults.push(`${place} was given to ${other.lane}#${other.number} too`)
+    if (other !== undefined) faults.push(`${place} was also assigned to ${other.lane}#${other.number}`)
     taken.set(place, message)
     const lane = `${message.lane} in ${partition}`
     if (offset <= (last.get(lane) ?? -1)) faults.push(`${lane}: ${offset} comes after ${last.get(lane)}`)
@@ -162,7 +162,7 @@ function placeFaults(sent: readonly SentMessage[]): readonly string[] {
   return faults
 }
 
-/** Each message exactly once, where it was acknowledged, every partition in its order. */
+/** Checks that each message was delivered exactly once, at its acknowledged offset and in partition order. */
 function deliveryFaults(history: ConsumerHistory, sent: readonly SentMessage[]): readonly string[] {
   const faults: string[] = []
   const expected = new Map(sent.map((message) => [message.value, message]))
@@ -171,7 +171,7 @@ function deliveryFaults(history: ConsumerHistory, sent: readonly SentMessage[]):
   for (const { partition, offset, value } of deliveredOf(history)) {
     const what = `${history.name}: ${value.slice(0, 20)} at ${partition}@${offset}`
     const place = expected.get(value)?.acknowledged
-    if (seen.has(value)) faults.push(`${what} came twice`)
+    if (seen.has(value)) faults.push(`${what} was delivered twice`)
     seen.add(value)
     if (place === undefined) faults.push(`${what} was never sent`)
     else if (place.partition !== partition || place.offset !== offset)
@@ -180,6 +180,6 @@ function deliveryFaults(history: ConsumerHistory, sent: readonly SentMessage[]):
     ends.set(partition, offset)
   }
   for (const value of expected.keys())
-    if (!seen.has(value)) faults.push(`${history.name}: ${value.slice(0, 20)} never came`)
+    if (!seen.has(value)) faults.push(`${history.name}: ${value.slice(0, 20)} was never delivered`)
   return faults
 }

@@ -14,7 +14,7 @@ export interface ProcessPlan {
   readonly env: Readonly<Record<string, string>>
 }
 
-/** One process of a cluster, of one version now and of another one later. */
+/** One process of a cluster, which can be restarted from a different version. */
 export class MixedProcess {
   readonly plan: ProcessPlan
   build: Build | undefined
@@ -30,8 +30,8 @@ export class MixedProcess {
   }
 
   /**
-   * Starts it and waits until it serves.
-   * @param more settings beside those of the plan
+   * Starts the process and waits until it is ready.
+   * @param more extra environment variables
    */
   async start(build: Build, more: Readonly<Record<string, string>> = {}): Promise<void> {
     const child = this.#spawn(build, more)
@@ -39,24 +39,24 @@ export class MixedProcess {
     try {
       await until(
         async () => {
-          if (hasEnded(child)) throw new Error('it ended')
+          if (hasEnded(child)) throw new Error('the process exited')
           return (await api.get('/health/ready')).status === 200
         },
         READY_LIMIT_MS,
-        () => `${this.plan.name} of version ${build.version} does not start:\n${this.#output.slice(-5000)}`,
+        () => `${this.plan.name} of version ${build.version} did not start:\n${this.#output.slice(-5000)}`,
       )
     } finally {
       api.close()
     }
   }
 
-  /** Starts it without waiting for anything; resolves with its exit code once it has ended. */
+  /** Starts the process, waits for it to exit, and returns its exit code. */
   async runToEnd(build: Build): Promise<number | null> {
     const child = this.#spawn(build)
     await until(
       () => hasEnded(child),
       READY_LIMIT_MS,
-      () => `${this.plan.name} of version ${build.version} does not end:\n${this.#output.slice(-5000)}`,
+      () => `${this.plan.name} of version ${build.version} did not exit:\n${this.#output.slice(-5000)}`,
     )
     return child.exitCode
   }
@@ -76,7 +76,7 @@ export class MixedProcess {
   #spawn(build: Build, more: Readonly<Record<string, string>> = {}): ChildProcess {
     this.build = build
     this.#output = ''
-    // With a channel: it ends by itself when this process does.
+    // The IPC channel makes the child exit when this process does.
     const child = spawn(process.execPath, [scriptOf(build, this.plan.app)], {
       env: { PATH: process.env['PATH'], HOME: process.env['HOME'], ...this.plan.env, ...more },
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],

@@ -8,10 +8,10 @@ import type { GivenAnswer } from './sent-request.js'
 
 const DOCUMENT = 'openapi.json'
 
-/** Compares answers with the OpenAPI document. */
+/** Validates responses against the OpenAPI document. */
 export class AnswerCheck {
   readonly #ajv = new Ajv2020({ strict: false, allErrors: true })
-  /** Codes that only some operations have. */
+  /** The error codes that the document lists for specific operations. */
   readonly #listedCodes: ReadonlySet<string>
   readonly #validators = new Map<object, ValidateFunction>()
 
@@ -22,33 +22,33 @@ export class AnswerCheck {
     this.#ajv.addSchema({ $id: DOCUMENT, components: document.components })
   }
 
-  /** What an answer has that the document does not say, or an answer must not have at all; undefined when nothing. */
+  /** Describes how a response violates the document, or returns undefined if it is valid. */
   faultOf({ method, operation }: MadeRequest, answer: GivenAnswer): string | undefined {
     const { status, mediaType, text } = answer
-    if (status === 500) return 'an error of our own'
+    if (status === 500) return 'an internal server error'
     if (method === 'HEAD') return text === '' ? undefined : 'a HEAD request got a body'
     const isOther = method !== operation.method
-    if (isOther && status < 400) return 'a method that the document does not have was taken'
+    if (isOther && status < 400) return 'an undocumented method was accepted'
     const documented = responseOf(operation, status)
-    if (documented === undefined) return 'the document does not have this status'
+    if (documented === undefined) return 'the status is undocumented'
     const content = documented.content[mediaType]
-    if (content === undefined) return `the document does not have the media type ${mediaType}`
+    if (content === undefined) return `the media type ${mediaType} is undocumented`
     let body: unknown = text
     if (mediaType.endsWith('json'))
       try {
         body = JSON.parse(text)
       } catch {
-        return 'the answer is no JSON'
+        return 'the response is not valid JSON'
       }
     if (status >= 400) {
       const { code } = body as { readonly code?: unknown }
-      if (statusOf(code) !== status) return 'the status is not that of the error code'
+      if (statusOf(code) !== status) return 'the status does not match the error code'
       const isListed = documented['x-error-codes']?.includes(String(code)) === true
       if (!isOther && !isListed && this.#listedCodes.has(String(code)))
-        return `the document does not have ${String(code)} for this operation`
+        return `${String(code)} is undocumented for this operation`
     }
     const validate = this.#validatorOf(content.schema)
-    return validate(body) ? undefined : this.#ajv.errorsText(validate.errors, { dataVar: 'answer' })
+    return validate(body) ? undefined : this.#ajv.errorsText(validate.errors, { dataVar: 'response' })
   }
 
   #validatorOf(schema: object): ValidateFunction {
@@ -61,12 +61,12 @@ export class AnswerCheck {
   }
 }
 
-/** `default` is what failures are that have no entry of their own. */
+/** Returns the documented response for a status. Error statuses without an entry fall back to `default`. */
 function responseOf({ responses }: Operation, status: number): Operation['responses'][string] | undefined {
   return responses[status] ?? (status >= 400 ? responses['default'] : undefined)
 }
 
-/** As the table of error codes in docs/guides/http.md has it. */
+/** Returns the HTTP status that belongs to an error code. */
 function statusOf(code: unknown): number | undefined {
   return isErrorCode(code) ? PROBLEMS[code].status : undefined
 }

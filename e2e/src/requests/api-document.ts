@@ -40,20 +40,20 @@ interface OperationItem {
   readonly operationId: string
   readonly parameters: readonly Parameter[]
   readonly requestBody?: { readonly content: Readonly<Record<string, MediaType>> }
-  /** By status; `default` is for failures that any call can have. */
+  /** The responses by status. `default` covers the errors that any request can get. */
   readonly responses: Readonly<Record<string, ApiResponse>>
 }
 
-/** What `GET /openapi.json` answers. */
+/** The response of `GET /openapi.json`. */
 export interface ApiDocument {
   readonly paths: Readonly<Record<string, Readonly<Record<string, OperationItem>>>>
   readonly components: { readonly schemas: Readonly<Record<string, object>> }
 }
 
 export interface Operation extends OperationItem {
-  /** In capitals. */
+  /** The HTTP method in upper case. */
   readonly method: string
-  /** With names in braces. */
+  /** The path template, with parameter names in braces. */
   readonly path: string
 }
 

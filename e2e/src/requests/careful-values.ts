@@ -1,12 +1,12 @@
-/** The values that a field takes, and others that it refuses. */
+/** Valid and invalid values for a field. */
 export interface CarefulValues {
   readonly right: readonly unknown[]
   readonly wrong: readonly unknown[]
 }
 
 /**
- * Fields of which a request takes only these values, be it valid or not: a generated address would have the cluster call
- * strangers, a generated size would fill the machine, and brokers of the cluster stay.
+ * Returns fixed values for the fields that are unsafe to generate. A random address would make the cluster contact
+ * other hosts, a random size could exhaust the machine, and a random broker id could remove a real broker.
  */
 export function carefulValues(ownPorts: readonly number[]): Readonly<Record<string, CarefulValues>> {
   const deadAfter = { right: [60_000, '3600000', 86_400_000], wrong: [999, 86_400_001, -1, 'soon', []] }
@@ -22,7 +22,7 @@ export function carefulValues(ownPorts: readonly number[]): Readonly<Record<stri
     consumer: deadAfter,
     rebuild_after_ms: deadAfter,
     partitions: { right: [1, 2, '3'], wrong: [0, 1001, -1, 1.5, 'two', []] },
-    // Brokers that rest take no replicas, and most requests need some.
+    // Brokers in maintenance accept no replicas, which most requests need, so `true` is rare.
     enabled: { right: [false, 'false', false, true], wrong: ['yes', 1, null] },
     growth_limit: { right: [1000, '1000000000', Number.MAX_SAFE_INTEGER], wrong: [0, 2 ** 53, 'much'] },
     wait_ms: { right: [0, 1, '20', null], wrong: [30_001, -1, 0.5, 'long'] },

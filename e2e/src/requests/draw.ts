@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 
-/** Draws values one after the other: the same seed gives the same ones. */
+/** A seeded source of random values. The same seed gives the same sequence. */
 export class Draw {
   #seed: number
 
@@ -13,12 +13,12 @@ export class Draw {
     return fc.sample(values, { seed: this.#seed, numRuns: 1 })[0]!
   }
 
-  /** @param share from 0 to 1 */
+  /** Returns true with the probability `share`, from 0 to 1. */
   chance(share: number): boolean {
     return this.of(fc.noBias(fc.integer({ min: 0, max: 999 }))) < share * 1000
   }
 
-  /** @param items at least one */
+  /** @param items must not be empty */
   oneOf<T>(items: readonly T[]): T {
     return items[this.of(fc.noBias(fc.nat({ max: items.length - 1 })))]!
   }

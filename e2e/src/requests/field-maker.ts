@@ -9,13 +9,13 @@ export type Fields = Readonly<Record<string, unknown>>
 
 export interface FieldMakerParts {
   readonly known: KnownThings
-  /** Where brokers may be looked for. */
+  /** The only ports that generated broker addresses may use. */
   readonly ownPorts: readonly number[]
 }
 
-/** The brokers of a new cluster, which may rest for a while. */
+/** The ids of the cluster's real brokers, used only for maintenance requests. */
 const BROKER_IDS = [1, 2, '3']
-/** How often the name of a topic is one that nothing has yet. */
+/** The probability, by operation, that a request uses a random topic name instead of a known one. */
 const NEW_NAME_SHARE: Readonly<Record<string, number>> = {
   createTopic: 0.9,
   registerProducer: 0.2,
@@ -27,7 +27,7 @@ const FAMILIAR_SHARE = 0.92
 const OPTIONAL_FIELD_SHARE = 0.06
 const TOPIC_FIELDS = ['topic', 'topic_name', 'name']
 
-/** Chooses the values of a request: of an example, of the schema, or of things that are there. */
+/** Chooses a request's field values from the example, the schema, or existing resources. */
 export class FieldMaker {
   readonly #known: KnownThings
   readonly #careful: Readonly<Record<string, CarefulValues>>
@@ -37,7 +37,7 @@ export class FieldMaker {
     this.#careful = carefulValues(ownPorts)
   }
 
-  /** @param isSpoilt one field is wrong, missing, or not known */
+  /** @param options.isSpoilt makes one field invalid, missing or unknown */
   make(
     operation: Operation,
     draw: Draw,
@@ -119,7 +119,7 @@ function parametersOf({ parameters }: Operation, place: 'path' | 'query'): Place
   }
 }
 
-/** One of the forms that a body may have. */
+/** Picks one of a body's alternative schemas. */
 function anyOf(schema: Schema, draw: Draw): Schema {
   return schema.anyOf === undefined ? schema : draw.oneOf(schema.anyOf)
 }

@@ -12,15 +12,15 @@ interface KnownTopic {
   readonly consumers: KnownConsumer[]
 }
 
-/** How many of each kind are remembered, so that most requests are about things that are still there. */
+/** How many resources of each kind are remembered. A small limit means that most of them still exist. */
 const KEPT_MAX = 20
 
-/** What earlier requests have made, so that later ones can be about it. */
+/** Tracks the resources that earlier requests created, so that later requests can refer to them. */
 export class KnownThings {
   readonly #topics = new Map<string, KnownTopic>()
   readonly #keys: { readonly id: string; readonly key: string }[] = []
 
-  /** @param answer of a call that succeeded */
+  /** Records the resources in a successful response. */
   learn(operationId: string, answer: Readonly<Record<string, unknown>>): void {
     const name = String(answer['topic'])
     switch (operationId) {
@@ -49,7 +49,7 @@ export class KnownThings {
     }
   }
 
-  /** @param answer of a consume call */
+  /** Records the ack ids in a consume response. */
   learnDelivery(consumerId: unknown, answer: Readonly<Record<string, unknown>>): void {
     const messages = (answer['messages'] ?? [answer]) as readonly { readonly ack_id?: string }[]
     for (const { consumers } of this.#topics.values())
@@ -59,8 +59,8 @@ export class KnownThings {
   }
 
   /**
-   * Values by the name of the field, all about the same topic.
-   * @param path of the operation that they are for
+   * Returns field values that all refer to the same topic.
+   * @param path the path of the operation that they are for
    */
   fields(path: string, draw: Draw): Readonly<Record<string, unknown>> {
     const all = [...this.#topics.values()]
@@ -85,13 +85,13 @@ export class KnownThings {
       member: draw.oneOf(['worker-1', 'worker-2']),
       ...(producers.length === 0 ? {} : { producer_id: draw.oneOf(producers) }),
       ...(consumer === undefined ? {} : { consumer_id: consumer.id }),
-      // Once: what was settled is over.
+      // Use each ack id only once, because settling a message invalidates it.
       ...(consumer === undefined || consumer.ackIds.length === 0 ? {} : { ack_ids: [consumer.ackIds.pop()] }),
       ...(this.#keys.length === 0 ? {} : { key_id: draw.oneOf(this.#keys).id }),
     }
   }
 
-  /** Access keys that may do only some things, or nothing any more. */
+  /** The access keys that were created. They may be restricted or revoked. */
   get keys(): readonly string[] {
     return this.#keys.map(({ key }) => key)
   }

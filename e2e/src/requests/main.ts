@@ -20,6 +20,6 @@ if (faults.length > 0) process.exitCode = 1
 
 function numberOf(text: string, name: string): number {
   const value = Number(text)
-  if (!Number.isSafeInteger(value) || value < 0) throw new Error(`--${name} is a whole number`)
+  if (!Number.isSafeInteger(value) || value < 0) throw new Error(`--${name} must be a non-negative integer`)
   return value
 }

@@ -3,28 +3,28 @@ import type { Operation } from './api-document.js'
 import { Draw } from './draw.js'
 import { type Fields, FieldMaker, type FieldMakerParts } from './field-maker.js'
 
-/** `valid` fits the document, though it may be about things that do not exist, or have fields that exclude each other. */
+/** A `valid` request matches the schema, but may refer to missing resources or combine mutually exclusive fields. */
 const KINDS = ['valid', 'valid', 'valid', 'nearly valid', 'nearly valid', 'invalid'] as const
 
 export interface MadeRequest {
   readonly kind: (typeof KINDS)[number]
   readonly operation: Operation
-  /** Not that of the operation where the request is about a method that the path does not take. */
+  /** Differs from the operation's method when the request tests an unsupported method. */
   readonly method: string
   readonly url: string
   readonly headers: Readonly<Record<string, string>>
   readonly body: Buffer | undefined
-  /** What the query and the body say. */
+  /** The fields of the query and the body. */
   readonly fields: Fields
 }
 
 export interface RequestMakerParts extends FieldMakerParts {
   readonly operations: readonly Operation[]
-  /** May do everything. */
+  /** An access key with all permissions. */
   readonly adminKey: string
 }
 
-/** Without what these make, the others have nothing to be about. */
+/** Operations that are chosen more often, because other operations need their results. */
 const FREQUENT = ['registerConsumer', 'produce', 'produce', 'consumeByBody', 'consumeByBody']
 const METHODS = ['GET', 'POST', 'PUT', 'PATCH', 'DELETE', 'OPTIONS', 'HEAD']
 const JSON_TYPES = ['application/json', 'application/json; charset=utf-8', 'Application/JSON']
@@ -35,7 +35,7 @@ const OTHER_TYPES = [
   'x',
 ]
 const ACCEPTS = ['*/*', 'application/json', 'application/problem+json', 'text/event-stream', 'text/html', 'x']
-/** For headers that the document does not name. A header holds no more than one line of ASCII. */
+/** Headers that the document does not mention. Their values are generated as single lines of ASCII. */
 const OTHER_HEADERS = [
   'x-request-id',
   'traceparent',
@@ -46,7 +46,7 @@ const OTHER_HEADERS = [
 ]
 const lines = fc.string({ unit: 'grapheme-ascii', maxLength: 250 })
 
-/** Makes requests from the OpenAPI document: the same seed and the same answers give the same ones. */
+/** Generates requests from the OpenAPI document. The same seed and the same responses give the same requests. */
 export class RequestMaker {
   readonly #parts: RequestMakerParts
   readonly #fields: FieldMaker
@@ -111,7 +111,7 @@ export class RequestMaker {
 function pathWith(template: string, values: Fields): string {
   return template.replaceAll(/\{(\w+)\}/g, (_, name: string) => {
     const text = String(values[name])
-    // Without any text it would be another path.
+    // An empty segment would select a different route.
     return text === '' ? '%00' : encoded(text)
   })
 }
@@ -120,12 +120,12 @@ function encoded(text: string): string {
   try {
     return encodeURIComponent(text)
   } catch {
-    // Half a character, as bytes that are no UTF-8.
+    // The string has a lone surrogate. Send one as invalid UTF-8.
     return '%ED%A0%80'
   }
 }
 
-/** A parameter is text, and cannot be null. */
+/** Converts fields to query parameters, which are strings and cannot be null. */
 function textsOf(fields: Fields): Record<string, string> {
   return Object.fromEntries(
     Object.entries(fields).flatMap(([name, value]) =>
@@ -136,7 +136,7 @@ function textsOf(fields: Fields): Record<string, string> {
   )
 }
 
-/** What is no JSON, or no object, or not there. */
+/** Returns a body that may be missing, empty, truncated, not an object or not UTF-8. */
 function brokenBody(body: Buffer | undefined, draw: Draw): Buffer | undefined {
   const whole = body ?? Buffer.from('{}')
   switch (draw.of(fc.nat({ max: 5 }))) {
@@ -149,7 +149,7 @@ function brokenBody(body: Buffer | undefined, draw: Draw): Buffer | undefined {
     case 3:
       return Buffer.from(draw.of(fc.oneof(fc.json(), fc.string())))
     case 4:
-      // 0xff is nowhere in UTF-8.
+      // The byte 0xff never occurs in UTF-8.
       return Buffer.concat([whole.subarray(0, 1), Buffer.of(0xff), whole.subarray(1)])
     default:
       return whole

@@ -19,21 +19,21 @@ export interface RequestsOptions {
 
 export interface RequestsResult {
   readonly sent: number
-  /** How often each operation gave each answer, such as `createTopic 200` or `createTopic 409 TOPIC_EXISTS`. */
+  /** Response counts by operation and outcome, such as `createTopic 200` or `createTopic 409 TOPIC_EXISTS`. */
   readonly answers: ReadonlyMap<string, number>
   /** Operations of the document that never succeeded. */
   readonly neverDone: readonly string[]
   readonly slowestMs: number
-  /** Empty when every answer was as the document says. */
+  /** Empty if every response matched the document. */
   readonly faults: readonly string[]
 }
 
-/** Longer than any call may take, on a machine that is busy with other things as well. */
+/** The request timeout. It exceeds the longest legitimate latency, even on a busy machine. */
 const ANSWER_MS_MAX = 30_000
 const READY_CHECK_EVERY = 100
 const FAULTS_MAX = 100
 
-/** Sends generated requests to a cluster of its own, and compares every answer with the OpenAPI document. */
+/** Sends generated requests to a temporary cluster, and validates every response against the OpenAPI document. */
 export async function runRequests({
   requests,
   seed,
@@ -97,7 +97,7 @@ async function answerTo(
   try {
     return await send(request, { ...to, limitMs: ANSWER_MS_MAX })
   } catch (error) {
-    return `no answer: ${String(error)}`
+    return `no response: ${String(error)}`
   }
 }
 
@@ -126,7 +126,7 @@ function shown({ status, text }: GivenAnswer): string {
   return `${status} ${text.slice(0, 600)}`
 }
 
-/** Is asked whether it is a broker, and ends the connection. */
+/** Starts a server that closes every connection, to stand in for an unreachable broker. */
 async function closingServer(): Promise<net.Server> {
   const server = net.createServer((socket) => socket.destroy())
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))

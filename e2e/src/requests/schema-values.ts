@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import type { Schema } from './api-document.js'
 
-/** Texts that have broken programs before. None holds half a character, which JSON cannot carry as UTF-8. */
+/** Strings that commonly break parsers. None has a lone surrogate, which cannot be encoded as UTF-8. */
 const ODD_TEXTS = [
   '',
   ' ',
@@ -25,7 +25,7 @@ const ODD_TEXTS = [
   'é'.repeat(5000),
 ]
 
-/** What no field of the API takes, or only some do. */
+/** Values that most API fields reject. */
 const ODD_VALUES: readonly unknown[] = [
   null,
   true,
@@ -56,7 +56,7 @@ const oddValues: fc.Arbitrary<unknown> = fc.oneof(
   fc.jsonValue({ maxDepth: 2 }),
 )
 
-/** Values that a schema allows; those at its bounds come often. */
+/** Generates values that a schema allows, with a bias towards its bounds. */
 export function valuesOf(schema: Schema): fc.Arbitrary<unknown> {
   if (schema.const !== undefined) return fc.constant(schema.const)
   if (schema.enum !== undefined) return fc.constantFrom(...schema.enum)
@@ -91,7 +91,7 @@ export function valuesOf(schema: Schema): fc.Arbitrary<unknown> {
   }
 }
 
-/** What comes just outside the bounds that a schema sets, or is of another type. */
+/** Generates values that are just outside a schema's bounds, or have another type. */
 export function wrongValuesOf(schema: Schema): fc.Arbitrary<unknown> {
   const beyond = boundsOf(schema)
   return beyond.length === 0 ? oddValues : fc.oneof(fc.constantFrom(...beyond), oddValues)

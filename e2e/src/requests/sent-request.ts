@@ -7,7 +7,7 @@ const unzipped = promisify(gunzip)
 
 export interface GivenAnswer {
   readonly status: number
-  /** Without parameters, in small letters. */
+  /** The media type in lower case, without parameters. */
   readonly mediaType: string
   readonly text: string
   readonly tookMs: number
@@ -16,11 +16,11 @@ export interface GivenAnswer {
 export interface SendOptions {
   readonly port: number
   readonly agent: http.Agent
-  /** An answer that takes longer is none. */
+  /** The response timeout. */
   readonly limitMs: number
 }
 
-/** Sends a request. Of an answer that has no end it waits for the first piece. */
+/** Sends a request and reads the response. For an event stream, it reads only the first chunk. */
 export async function send(
   request: MadeRequest,
   { port, agent, limitMs }: SendOptions,

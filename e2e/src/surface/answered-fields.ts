@@ -1,11 +1,12 @@
 import { setTimeout } from 'node:timers/promises'
+import { RESPONSE_MARKER } from './public-surface.js'
 
-/** The URL is given where it is not the path. */
+/** A request. The URL is needed only if it differs from the path template. */
 type Call = readonly [method: string, path: string, body?: object | undefined, url?: string]
 
 /**
- * Calls that together get every answer with success but that of `POST /broker`, which needs one more process, in an order
- * that a new cluster of three brokers can follow.
+ * Requests that produce every kind of successful response, in an order that works on a new three-broker cluster. `POST
+ * /broker` is omitted, because it needs another process.
  */
 const CALLS: readonly Call[] = [
   [
@@ -72,20 +73,20 @@ const CALLS: readonly Call[] = [
   ['DELETE', '/topics/{topic}', undefined, '/topics/a'],
 ]
 
-/** Their fields are names that users choose. */
+/** Fields that are maps with variable keys, whose keys are not part of the API. */
 const MAPS = new Set(['headers', 'skipped', 'moves_by_state'])
 
-/** A plan begins a moment after the call that asks for it. */
+/** Requests are retried, because a rebalance plan starts shortly after the request that creates it. */
 const TRIES_MAX = 200
 const PAUSE_MS = 50
 
-/** The fields of the answers that a cluster really gives, written as those of the OpenAPI document are. */
+/** Returns the fields of a cluster's actual responses, in the same notation as the fields of the OpenAPI document. */
 export async function answeredFields(cluster: string): Promise<string[]> {
   const found: string[] = []
   for (const call of CALLS) {
     const [method, path] = call
     const answer = await answerTo(cluster, call)
-    found.push(`${method} ${path}`, ...fieldsOf(answer, `${method} ${path} answer `))
+    found.push(`${method} ${path}`, ...fieldsOf(answer, `${method} ${path} ${RESPONSE_MARKER} `))
   }
   return found
 }

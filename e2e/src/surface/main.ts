@@ -1,10 +1,10 @@
 /**
- * Writes down what a release promises its users, for the test that compares every later version with it:
+ * Records the public surface of a release, for the test that compares every later version with it:
  *
  *     node e2e/dist/surface/main.js <built checkout of the release> <its running cluster> <file>
  *
- * The cluster, such as http://127.0.0.1:8080, is new, has three brokers and is the release's own: its real answers say which
- * fields they have.
+ * The cluster, such as http://127.0.0.1:8080, must be new, have three brokers and run that release. Its actual responses
+ * supply the response fields.
  */
 import { writeFileSync } from 'node:fs'
 import { answeredFields } from './answered-fields.js'

@@ -31,14 +31,17 @@ interface Manifest {
   readonly bin?: Readonly<Record<string, string>>
 }
 
-/** Packages that programs outside this repository install: the others are built into the processes. */
+/** Marks a response field in the saved surfaces of the releases. */
+export const RESPONSE_MARKER = 'answer'
+
+/** The packages that external programs install. The others are bundled into the processes. */
 const PUBLISHED = ['libs/client', 'libs/foundation', 'libs/raft']
 
 /**
- * What users and their programs hold on to in a built checkout, a line for each thing: routes with their parameters and
- * fields, settings, commands with their flags, error codes, and exports. A line that is gone breaks somebody.
+ * Lists the public surface of a built checkout, one item per line: routes with their parameters and fields, settings,
+ * commands with their flags, error codes, and exports. Removing a line is a breaking change.
  *
- * @param bundles by command name, a bundle to run instead of the file that npm links, because it starts faster
+ * @param bundles bundles to run instead of the linked commands, by command name, because they start faster
  */
 export function publicSurface(root: string, bundles: Readonly<Record<string, string>> = {}): string[] {
   return [
@@ -70,13 +73,13 @@ function routes(document: string): string[] {
       return [
         route,
         ...[...places].flatMap(([place, schema]) => requestFields(schema, `${route} ${place} `)),
-        ...answerFields(schemaOf(responses['200']), `${route} answer `),
+        ...answerFields(schemaOf(responses['200']), `${route} ${RESPONSE_MARKER} `),
       ]
     }),
   )
 }
 
-/** Each body has one type: JSON, or a stream of events. */
+/** Returns a body's schema. Each body has a single media type: JSON or an event stream. */
 const schemaOf = ({ content }: Content): Schema => Object.values(content)[0]!.schema
 
 function parametersAsSchema(parameters: Operation['parameters'], place: string): Schema {
@@ -87,7 +90,7 @@ function parametersAsSchema(parameters: Operation['parameters'], place: string):
   }
 }
 
-/** Every field, whether it may be absent, and the words that have a meaning in it. */
+/** Lists every request field, whether it is optional, and its enum values. */
 function requestFields(schema: Schema, path: string): string[] {
   const words = schema.const === undefined ? (schema.enum ?? []) : [schema.const]
   return [
@@ -110,7 +113,7 @@ interface Part {
   readonly isOptional?: boolean
 }
 
-/** The schemas within a schema, with the path of each. */
+/** Returns a schema's direct subschemas with their paths. */
 function parts({ anyOf = [], items, properties = {}, required = [] }: Schema, path: string): Part[] {
   const prefix = path.endsWith(' ') ? path : `${path}.`
   return [
@@ -132,7 +135,7 @@ function errorCodes(source: string): string[] {
   return [...source.matchAll(/^ {2}([A-Z_]+): \{/gm)].map(([, code]) => `error code ${code!}`)
 }
 
-/** The programs that npm links, with their commands and flags, as their own help names them. */
+/** Lists the programs that npm links, with the commands and flags that their help shows. */
 function commands(root: string, bundles: Readonly<Record<string, string>>): string[] {
   const programs = ['libs', 'apps']
     .flatMap((parent) => readdirSync(join(root, parent)).map((name) => join(root, parent, name)))
@@ -158,7 +161,7 @@ function commandLine(name: string, args: readonly string[]): string[] {
   ]
 }
 
-/** The names that a package's doors give away. */
+/** Lists the names that a package's entry points export. */
 function exported(root: string, folder: string): string[] {
   const { name } = JSON.parse(read(root, `${folder}/package.json`)) as Manifest
   const doors = ['', '/testing'].filter((door) => existsSync(join(root, `${folder}/src${door}/index.ts`)))

@@ -3,9 +3,9 @@ const OFFSET = '"offset":'
 const ZERO = 0x30
 
 /**
- * Visits the place of every message in the answer to a consume call, and returns how many there are. It searches the
- * text, because parsing the JSON of 1000 messages would take processor time from the cluster that is measured. The
- * messages themselves must not contain the names of the fields.
+ * Visits the partition and offset of every message in a consume response, and returns the number of messages. It scans
+ * the text, because parsing the JSON of 1000 messages would take CPU time from the cluster under test. The message
+ * values must not contain the field names.
  */
 export function visitPlaces(answer: string, visit: (partition: string, offset: number) => void): number {
   let count = 0
@@ -14,12 +14,13 @@ export function visitPlaces(answer: string, visit: (partition: string, offset: n
     const nameAt = at + PARTITION.length
     const nameEnd = answer.indexOf('"', nameAt)
     const offsetAt = answer.indexOf(OFFSET, nameEnd) + OFFSET.length
-    if (nameEnd < 0 || offsetAt < OFFSET.length) throw new Error('the answer has a message without an offset')
+    if (nameEnd < 0 || offsetAt < OFFSET.length)
+      throw new Error('the response has a message without an offset')
     let offset = 0
     let digitAt = offsetAt
     for (; isDigit(answer.charCodeAt(digitAt)); digitAt++)
       offset = offset * 10 + (answer.charCodeAt(digitAt) - ZERO)
-    if (digitAt === offsetAt) throw new Error('the answer has a message whose offset is no number')
+    if (digitAt === offsetAt) throw new Error('the response has a message whose offset is not a number')
     visit(answer.slice(nameAt, nameEnd), offset)
     count++
     at = answer.indexOf(PARTITION, digitAt)

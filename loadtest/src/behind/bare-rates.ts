@@ -2,18 +2,18 @@ import { BareReference } from '../bare-reference.js'
 import { type ReadRow, readersOf } from './rows.js'
 import { LARGE_PRODUCERS, largeBody } from './store-large.js'
 
-/** Calls a second of a bare Fastify server. */
+/** The throughput of a bare Fastify server, in requests per second. */
 export interface BareRates {
-  /** With the body of a consume call, by number of connections. */
+  /** The throughput with a consume request's body, by number of connections. */
   readonly reading: ReadonlyMap<number, number>
-  /** With messages of 1 MB. */
+  /** The throughput with messages of 1 MB. */
   readonly storingLarge: number
 }
 
 const SECONDS_MAX = 3
 const CONSUME_BODY = JSON.stringify({ consumer_id: 1, topic_name: 'bare' })
 
-/** Measures the bare server for every number of connections that the rows have. */
+/** Measures the bare server at each number of connections that the rows use. */
 export async function measureBare(
   script: string,
   rows: readonly ReadRow[],

@@ -2,7 +2,7 @@ import { residentMb, type RunningCluster } from '../storage/cluster.js'
 
 const SAMPLE_MS = 200
 
-/** Runs something and looks at the brokers' memory meanwhile: the megabytes of the largest one. */
+/** Runs a function, and returns its result with the peak resident memory of any broker during the run. */
 export async function withBrokerMemory<T>(
   cluster: RunningCluster,
   run: () => Promise<T>,
@@ -13,7 +13,7 @@ export async function withBrokerMemory<T>(
       try {
         brokerMb = Math.max(brokerMb, residentMb(pid))
       } catch {
-        // The broker has ended, which its readers notice.
+        // The broker has exited. The failed requests will report that.
       }
   }
   look()

@@ -2,7 +2,7 @@ import { messageOf } from '@sluice/foundation'
 import type { Api } from '../api.js'
 import type { Reading, ReadingConsumer } from './reading.js'
 
-/** What is wrong with the messages that the consumers of one row received. */
+/** The delivery errors of the consumers in one row. */
 export interface DeliveryFaults {
   readonly missing: number
   readonly doubled: number
@@ -10,20 +10,20 @@ export interface DeliveryFaults {
 }
 
 const BATCH_MAX = 1000
-/** Empty answers in a row after which messages that have not come are called missing. */
+/** After this many consecutive empty responses, outstanding messages count as missing. */
 const EMPTY_ANSWERS_MAX = 20
 
 /**
- * Checks that every consumer received each message once, from the first to the last one that it got. What another
- * reader of the consumer would have got next is no gap: the check reads on until it has come.
+ * Checks that each consumer received every message exactly once, up to the last one that it read. If a consumer has
+ * gaps, it reads further first, because a shared consumer may simply not have delivered those messages yet.
  *
- * @param stored messages of the topic, which a consumer at its end must have received
+ * @param stored the number of messages in the topic, all of which a consumer that reached the end must have received
  */
 export async function checkConsumers(api: Api, reading: Reading, stored: number): Promise<DeliveryFaults> {
   const faults = { missing: 0, doubled: 0, disordered: 0 }
   const isShared = reading.groups.some(({ readers }) => readers > 1)
   for (const consumer of reading.consumers) {
-    // Readers of one consumer get their answers in any order.
+    // Connections that share a consumer can receive their responses in any order.
     if (!isShared) faults.disordered += consumer.received.check().disordered
     if (missingOf(consumer, stored) > 0) await readRest(api, reading, consumer, stored)
     faults.missing += missingOf(consumer, stored)

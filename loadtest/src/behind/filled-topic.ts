@@ -9,24 +9,24 @@ export interface FilledTopic {
 }
 
 export const MESSAGE_BYTES = 100
-/** More than any cluster takes: the brokers set the pace. */
+/** A rate above what any cluster can accept, so that the brokers set the pace. */
 const RATE = 10_000_000
-/** A topic gets another partition when its partitions hold more on average. */
+/** A topic gains a partition when its partitions hold more messages than this on average. */
 const PARTITION_MESSAGES = 100_000
 const LOOK_MS = 200
 const FLUSH_LIMIT_MS = 300_000
 
-/** Number of messages that take a multiple of the memory for recent messages. */
+/** Returns the number of messages that fill `times` multiples of a broker's recent-message cache. */
 export function messagesFor(times: number, recentBytes: number): number {
   return Math.ceil((times * recentBytes) / MESSAGE_BYTES)
 }
 
-/** Number of partitions that a topic has once it holds so many messages. */
+/** Returns the number of partitions that a topic grows to with this many messages. */
 export function partitionsFor(messages: number): number {
   return Math.max(1, Math.ceil(messages / PARTITION_MESSAGES))
 }
 
-/** Fills a new topic and waits until every broker has all of it in PostgreSQL. */
+/** Fills a new topic, and waits until every broker has flushed it to PostgreSQL. */
 export async function fillTopic(
   cluster: RunningCluster,
   fill: { readonly messages: number; readonly partitions: number; readonly batchMessages: number },
@@ -51,8 +51,8 @@ export async function fillTopic(
 }
 
 /**
- * Waits until every broker has a topic's messages in PostgreSQL.
- * @returns how many there are: at least those that were acknowledged
+ * Waits until every broker has flushed a topic's messages to PostgreSQL.
+ * @returns the number of stored messages, which is at least the number acknowledged
  */
 export async function untilFlushed(
   cluster: RunningCluster,

@@ -5,7 +5,7 @@ import type { ReaderGroup, Reading } from './reading.js'
 
 const CALL_TIMEOUT_MS = 30_000
 
-/** Reads many messages a call, or large ones, with a connection for each reader. */
+/** Consumes batches or large messages, with one connection per worker. */
 export async function readLargeAnswers(
   url: string,
   reading: Reading,
@@ -43,7 +43,7 @@ async function readOn(
     try {
       const answer = await postJson(pool, '/consumer/consume', body)
       reading.took(performance.now() - calledAt)
-      // These answers are ASCII.
+      // These responses are ASCII, and latin1 is the cheapest way to decode them.
       reading.answered(group, consumer, answer.status, answer.body.toString('latin1'))
     } catch (error) {
       reading.took(performance.now() - calledAt)

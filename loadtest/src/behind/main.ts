@@ -27,31 +27,31 @@ const MIB = 1024 ** 2
 
 const program = new Command('behind')
   .description(
-    'Starts clusters of its own and measures how fast consumers read old messages, before and after a restart, beside the same reads from memory. Ends with 1 when a call failed or a message was missing, doubled or out of order.',
+    'Measures the throughput of lagging consumers, before and after a restart, compared with the same reads from memory. Starts its own clusters. Exits with 1 if a request failed, or a message was missing, duplicated or out of order.',
   )
   .option(
     '--times <list>',
-    'stored data, in multiples of the memory that brokers have for recent messages',
+    "amounts of stored data, in multiples of a broker's recent-message cache",
     parseTimes,
     [1, 10, 100],
   )
-  .option('--recent-bytes <number>', 'that memory', parseWhole(1024, 64 * MIB), MIB)
-  .option('--batch <number>', 'messages in a stored batch', parseWhole(1, 1000), 500)
-  .option('--seconds <number>', 'length of each row', parseSeconds, 3)
-  .option('--rounds <number>', 'the median of so many counts', parseWhole(1, 100), 1)
+  .option('--recent-bytes <number>', 'size of the recent-message cache', parseWhole(1024, 64 * MIB), MIB)
+  .option('--batch <number>', 'messages per stored batch', parseWhole(1, 1000), 500)
+  .option('--seconds <number>', 'duration of each measurement', parseSeconds, 3)
+  .option('--rounds <number>', 'number of rounds; the median is reported', parseWhole(1, 100), 1)
   .option('--rows <list>', ROW_NAMES.join(', '), parseRows)
   .option(
     '--port <number>',
-    'public port of the measured cluster (default: a free one)',
+    'public port of the cluster under test (default: a free port)',
     parseWhole(1, 65_535),
   )
-  .option('--json <file>', 'writes the results there too')
+  .option('--json <file>', 'also write the results to this JSON file')
 
 try {
   const { batch, json, rows = rowsNamed(ROW_NAMES), ...flags } = program.parse().opts<Flags>()
   const startedAt = systemClock.now()
   if (json !== undefined) {
-    // A file that cannot be written ends the run before minutes of measuring, not after them.
+    // Fail now if the file cannot be written, not after minutes of measuring.
     mkdirSync(path.dirname(json), { recursive: true })
     appendFileSync(json, '')
   }
@@ -71,6 +71,6 @@ try {
   }
   process.exitCode = measurements.some((row) => faultsOf(row).length > 0) ? 1 : 0
 } catch (error) {
-  process.stderr.write(`The load test ended early: ${messageOf(error)}\n`)
+  process.stderr.write(`The load test was aborted: ${messageOf(error)}\n`)
   process.exitCode = 1
 }

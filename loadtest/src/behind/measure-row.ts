@@ -10,13 +10,13 @@ import { Reading } from './reading.js'
 import { describeRow, type ReadRow } from './rows.js'
 import { readSmallAnswers } from './small-answers.js'
 
-/** Messages that a row could read in a second at most: so much must be there for its readers. */
+/** Upper bounds on a row's throughput in msg/s, used to register enough consumers. */
 const RATE_MAX = { one: 10_000, many: 300_000 }
 const CONSUMERS_MAX = 200
 
 export type RowFigures = Omit<Measurement, 'place' | 'times' | 'bareCallsPerSecond'>
 
-/** Reads a topic from the beginning for some seconds, then checks what every consumer received. */
+/** Reads a topic from the beginning for a fixed time, and then checks what every consumer received. */
 export async function measureRow(
   row: ReadRow,
   run: {
@@ -58,7 +58,7 @@ export async function measureRow(
   }
 }
 
-/** The rates of the round in the middle, with the faults and the extremes of all rounds. */
+/** Returns the throughput of the median round, with the faults and extremes of all rounds. */
 export function medianRound(rounds: readonly RowFigures[]): RowFigures {
   const rate = median(rounds.map(({ messagesPerSecond }) => messagesPerSecond))
   const sum = (field: 'missing' | 'doubled' | 'disordered'): number =>
@@ -77,7 +77,7 @@ export function medianRound(rounds: readonly RowFigures[]): RowFigures {
   }
 }
 
-/** Consumers that read one after the other when the topic is read to its end before the time is over. */
+/** Returns how many consumers to register, including spares to replace those that reach the end of the topic early. */
 export function consumersFor(row: ReadRow, messages: number, seconds: number): number {
   const rateMax = row.messagesPerCall === 1 ? RATE_MAX.one : RATE_MAX.many
   const more = Math.ceil((rateMax * seconds) / messages)

@@ -3,44 +3,44 @@ import { percentile } from '../load-run.js'
 import { visitPlaces } from './answer-places.js'
 import { Received } from './received.js'
 
-/** A consumer that starts at the beginning of the topic, and what it received. */
+/** A consumer that starts at the beginning of the topic, with the offsets that it has received. */
 export interface ReadingConsumer {
   readonly id: number
   readonly received: Received
-  /** It was told that nothing is left. */
+  /** True once the consumer has received an empty response. */
   isAtEnd: boolean
 }
 
-/** Readers that share a consumer. At the end of the topic they go on with a new one, from the beginning. */
+/** Workers that share a consumer. At the end of the topic, they switch to a new consumer and start over. */
 export interface ReaderGroup {
   readonly readers: number
-  /** Undefined when no new consumer is left: the readers stop. */
+  /** The current consumer, or undefined when no spare is left and the workers must stop. */
   consumer: ReadingConsumer | undefined
 }
 
 export interface ReadingFigures {
   readonly messages: number
-  /** Answers with messages. */
+  /** The number of responses that contained messages. */
   readonly calls: number
   readonly seconds: number
   readonly longestMs: number
   readonly p50Ms: number
   readonly p99Ms: number
-  /** Number of failed calls, by reason. */
+  /** The number of failed requests by reason. */
   readonly failures: ReadonlyMap<string, number>
 }
 
 const REASON_LENGTH_MAX = 200
 
 /**
- * Counts what the readers of one row get. The rate is that of a fixed time; what arrives after it is checked, and does
- * not count.
+ * Records the responses of one row. Throughput is measured over a fixed time. Messages that arrive later are verified,
+ * but not counted.
  */
 export class Reading {
   readonly topic: string
   readonly seconds: number
   readonly groups: readonly ReaderGroup[]
-  /** All consumers that were read with. */
+  /** All consumers used so far. */
   readonly consumers: ReadingConsumer[] = []
   readonly #spare: ReadingConsumer[]
   readonly #failures = new Map<string, number>()
@@ -56,7 +56,7 @@ export class Reading {
     readonly seconds: number
     readonly groups: number
     readonly readersPerGroup: number
-    /** New consumers: at least one for each group. */
+    /** Unused consumers, at least one per group. */
     readonly consumerIds: readonly number[]
     readonly now?: () => number
   }) {
@@ -108,7 +108,7 @@ export class Reading {
     this.#failures.set(reason, (this.#failures.get(reason) ?? 0) + count)
   }
 
-  /** Called for every call with the time it took, whatever came of it. */
+  /** Records the latency of a request, whether it succeeded or not. */
   took(latencyMs: number): void {
     this.#latenciesMs.push(latencyMs)
   }
@@ -129,7 +129,7 @@ export class Reading {
 
   #reachedEnd(group: ReaderGroup, consumer: ReadingConsumer): void {
     consumer.isAtEnd = true
-    // Another reader of the group may have seen the end first.
+    // Another worker of the group may have reached the end first.
     if (group.consumer === consumer) group.consumer = this.#nextConsumer()
   }
 

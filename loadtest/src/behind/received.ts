@@ -1,22 +1,22 @@
-/** Messages that follow each other in a partition, as they arrived. */
+/** A run of consecutive offsets in a partition, in the order received. */
 interface Stretch {
   readonly first: number
-  /** Offset behind the last one. */
+  /** The offset after the last message of the run. */
   next: number
 }
 
 export interface ReceivedCheck {
-  /** Messages, each counted once. */
+  /** The number of distinct messages. */
   readonly distinct: number
-  /** Offsets without a message, below the highest one that arrived in their partition. */
+  /** The number of missing offsets below the highest offset received in each partition. */
   readonly gaps: number
-  /** Messages that arrived once more than they should. */
+  /** The number of duplicate deliveries. */
   readonly doubled: number
-  /** Times that a message arrived after one with a higher offset in the same partition. */
+  /** How often a message arrived after one with a higher offset in the same partition. */
   readonly disordered: number
 }
 
-/** Remembers which messages of a topic one consumer received, from the beginning of each partition on. */
+/** Tracks the offsets that one consumer has received, starting at offset 0 of each partition. */
 export class Received {
   readonly #partitions = new Map<string, Stretch[]>()
 

@@ -2,22 +2,22 @@ import { tableLines } from '../table.js'
 import { failedCalls, faultsOf, type Measurement, memoryRateOf, ratioOf } from './measurement.js'
 
 const HEADINGS = [
-  'readers',
+  'clients',
   'messages',
   'stored',
-  'messages/s',
-  'of memory',
+  'msg/s',
+  'vs memory',
   'MB/s',
-  'calls/s',
-  'of bare',
-  'longest ms',
+  'req/s',
+  'vs bare',
+  'max ms',
   'failed',
   'missing',
-  'doubled',
+  'duplicated',
   'broker MB',
 ]
 
-/** The table as lines, and under it what was wrong and the verdict. */
+/** Formats the results as a table, followed by a legend, the faults and the verdict. */
 export function describeBehind(rows: readonly Measurement[], recentBytes: number): readonly string[] {
   const cells = rows.map((row) => [
     row.what,
@@ -41,12 +41,12 @@ export function describeBehind(rows: readonly Measurement[], recentBytes: number
   return [
     ...tableLines(HEADINGS, cells),
     '',
-    `stored: in multiples of ${recentBytes} B, the memory that a broker has for recent messages`,
-    'of memory: messages a second, as a part of the same row in memory',
-    'of bare: calls a second, as a part of those of a bare Fastify server',
-    `largest broker while consumers were behind: ${brokerMb} MB`,
+    `stored: in multiples of ${recentBytes} B, the size of a broker's recent-message cache`,
+    'vs memory: throughput relative to the same workload served from memory',
+    'vs bare: request rate relative to a bare Fastify server',
+    `peak broker memory while consumers were lagging: ${brokerMb} MB`,
     ...faults,
-    faults.length === 0 ? 'passed: no call failed, and every message came once' : 'FAILED',
+    faults.length === 0 ? 'passed: no request failed, and every message was delivered once' : 'FAILED',
   ]
 }
 

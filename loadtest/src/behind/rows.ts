@@ -1,10 +1,10 @@
-/** One way of reading that is measured: so many consumers, each shared by so many readers. */
+/** A consume workload: a number of consumers, each shared by a number of workers. */
 export interface ReadRow {
   readonly name: string
   readonly consumers: number
   readonly readersPerConsumer: number
   readonly messagesPerCall: number
-  /** Which messages are read: 100 B each, or 1 MB each. */
+  /** The message size: 100 B or 1 MB. */
   readonly messages: 'small' | 'large'
 }
 
@@ -25,7 +25,7 @@ const ROWS: readonly ReadRow[] = [
 
 export const ROW_NAMES: readonly string[] = ROWS.map(({ name }) => name)
 
-/** Rows in the order in which they are measured, whatever the order of the names. */
+/** Returns the named rows in measurement order, regardless of the order of `names`. */
 export function rowsNamed(names: readonly string[]): readonly ReadRow[] {
   return ROWS.filter(({ name }) => names.includes(name))
 }
@@ -39,6 +39,6 @@ export function describeRow(row: ReadRow): string {
   const who =
     readersPerConsumer === 1
       ? `${consumers} consumer${consumers === 1 ? '' : 's'}`
-      : `${readersPerConsumer} readers of ${consumers === 1 ? 'one consumer' : `each of ${consumers} consumers`}`
-  return `${who}, ${messagesPerCall} a call${messages === 'large' ? ', 1 MB each' : ''}`
+      : `${readersPerConsumer} workers of ${consumers === 1 ? 'one consumer' : `each of ${consumers} consumers`}`
+  return `${who}, ${messagesPerCall} per request${messages === 'large' ? ', 1 MB each' : ''}`
 }

@@ -9,14 +9,14 @@ import { LARGE_BYTES, storeLarge } from './store-large.js'
 
 export interface BehindOptions {
   readonly rows: readonly ReadRow[]
-  /** Stored data, in multiples of the memory for recent messages. */
+  /** The amounts of stored data, in multiples of the recent-message cache. */
   readonly times: readonly number[]
   readonly recentBytes: number
   readonly batchMessages: number
   readonly seconds: number
-  /** Each row is read so often, by new consumers; the round with the median rate counts. */
+  /** How often each row is measured, with new consumers. The round with the median throughput is reported. */
   readonly rounds: number
-  /** Public port of the cluster with little memory; a free one if absent. */
+  /** The public port of the cluster with the small cache. Defaults to a free port. */
   readonly port?: number
   /** Absolute path of the compiled bare server. */
   readonly bareScript: string
@@ -24,18 +24,18 @@ export interface BehindOptions {
   readonly signal: AbortSignal
 }
 
-/** Memory for recent messages of the cluster that reads from memory: enough for everything that it stores. */
+/** The recent-message cache of the comparison cluster, large enough to hold everything that it stores. */
 const MEMORY_BYTES = 512 * 1024 ** 2
-/** Messages of a topic that is read from memory, at most. */
+/** The maximum number of messages in a topic of the comparison cluster. */
 const MEMORY_MESSAGES_MAX = 200_000
-/** A process that was just started has a third of its speed, until its compiler has seen the work. */
+/** A new process runs at a third of its speed until the JIT compiler has warmed up. */
 const WARM_UP = {
   messages: 30_000,
   partitions: 3,
   rows: rowsNamed(['single-1', 'single-64', 'bulk-16', 'single-60']),
 }
 
-/** One of something for each of the two clusters that are compared. */
+/** A value for each of the two clusters that are compared. */
 interface Pair<T> {
   readonly memory: T
   readonly behind: T
@@ -47,8 +47,9 @@ interface Target {
 }
 
 /**
- * Measures how fast consumers read that are behind: from PostgreSQL, in a cluster with little memory, before and after a
- * restart. A cluster with plenty of memory takes turns with it, so that other work on the machine strikes both.
+ * Measures the throughput of lagging consumers, which read from PostgreSQL in a cluster with a small cache, before and
+ * after a restart. Rounds alternate with a cluster that serves from memory, so that background load affects both
+ * equally.
  */
 export async function runBehind(options: BehindOptions): Promise<readonly Measurement[]> {
   const { rows, recentBytes, port, seconds, say, signal } = options
@@ -60,7 +61,7 @@ export async function runBehind(options: BehindOptions): Promise<readonly Measur
   let large: FilledTopic | undefined
 
   await withCluster({ recentBytes, port, signal }, async (behind) => {
-    // The cluster for comparison is as young as the other one.
+    // Start a new comparison cluster for each phase, so that both clusters are equally warm.
     const measure = (place: Place, run: (phase: Phase) => Promise<void>): Promise<void> =>
       withCluster({ recentBytes: MEMORY_BYTES, port: undefined, signal }, async (memory) => {
         const phase = new Phase({ memory, behind }, place, bare, options, measurements)
@@ -83,7 +84,7 @@ export async function runBehind(options: BehindOptions): Promise<readonly Measur
     await behind.up()
     await measure('after the restart', async (phase) => {
       for (const [multiple, topic] of stored) await phase.read(topic, multiple)
-      // Reading comes first: storing would bring messages into memory.
+      // Read first, because publishing would load messages into the cache.
       await phase.readLarge(large)
       await phase.storeLarge()
     })
@@ -91,7 +92,7 @@ export async function runBehind(options: BehindOptions): Promise<readonly Measur
   return measurements
 }
 
-/** What is measured from one start of the clusters to the next. */
+/** The measurements between two starts of the clusters. */
 class Phase {
   readonly #place: Place
   readonly #bare: BareRates
@@ -123,7 +124,7 @@ class Phase {
     return fillTopic(this.#targets[side].cluster, { messages, partitions, batchMessages }, signal)
   }
 
-  /** Reads a topic of its own, so that nothing of what is measured comes into memory. */
+  /** Warms up on a separate topic, so that none of the measured messages get cached. */
   async warmUp(): Promise<void> {
     this.#options.say('warming up')
     for (const side of ['memory', 'behind'] as const) {
@@ -135,13 +136,13 @@ class Phase {
 
   async read(behind: FilledTopic, times: number): Promise<void> {
     const messages = messagesFor(times, this.#options.recentBytes)
-    // A large topic is compared with one that has as many partitions, and fits into memory.
+    // Compare a large topic with one that has the same number of partitions, but fits in memory.
     const memory = await this.fill('memory', Math.min(messages, MEMORY_MESSAGES_MAX), partitionsFor(messages))
     for (const row of this.#options.rows)
       if (row.messages === 'small') await this.#compare(row, { memory, behind }, times)
   }
 
-  /** Undefined when no row reads large messages. */
+  /** Publishes large messages, or returns undefined if no row reads them. */
   async storeLarge(): Promise<FilledTopic | undefined> {
     if (!this.#options.rows.some(({ messages }) => messages === 'large')) return undefined
     const { topic, figures } = await this.#storeLargeIn('behind')
@@ -210,7 +211,7 @@ async function withCluster(
     env: {
       BROKER_RECENT_BYTES: String(recentBytes),
       BROKER_READ_CACHE_BYTES: String(recentBytes),
-      // The cluster has a PostgreSQL server of its own, whatever this process was told.
+      // Always use the cluster's own PostgreSQL server, even if this process has database settings.
       DATABASE_URL: undefined,
       SLUICE_DATABASE_URLS: undefined,
     },

@@ -3,7 +3,7 @@ import type { ReaderGroup, Reading } from './reading.js'
 
 const CALL_TIMEOUT_SECONDS = 30
 
-/** Reads one message a call, with a connection for each reader, and takes little processor time itself. */
+/** Consumes one message per request, with one connection per worker and little client CPU time. */
 export async function readSmallAnswers(url: string, reading: Reading): Promise<void> {
   const readers = reading.groups.flatMap((group) => Array.from({ length: group.readers }, () => group))
   const clients: AutocannonClient[] = []
@@ -28,15 +28,15 @@ export async function readSmallAnswers(url: string, reading: Reading): Promise<v
     reading.took(latencyMs)
   })
   instance.on('reqError', (error: Error) => reading.failed(error.message))
-  // Every call that is under way is answered before its connection ends, so that no message is lost on the way.
+  // Let each request in flight complete before its connection closes, so that no message is lost.
   const timer = setTimeout(() => clients.forEach(stopAfterCall), reading.seconds * 1000)
   const result = await instance
   clearTimeout(timer)
   const unanswered = result.requests.sent - answers - result.errors
-  if (unanswered > 0) reading.failed('the connection was closed without an answer', unanswered)
+  if (unanswered > 0) reading.failed('the connection was closed without a response', unanswered)
 }
 
-/** Lets a connection read with the consumer that its group has now. */
+/** Points a connection at its group's current consumer. */
 function ask(client: AutocannonClient, group: ReaderGroup, reading: Reading): void {
   const { consumer } = group
   if (consumer === undefined) {

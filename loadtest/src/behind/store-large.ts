@@ -12,7 +12,7 @@ export function largeBody(topic: string, producerId: number): string {
   return JSON.stringify({ producer_id: producerId, topic_name: topic, message: 'x'.repeat(LARGE_BYTES) })
 }
 
-/** Stores messages of 1 MB for some seconds, and waits until PostgreSQL has them: a topic to read, and its figures. */
+/** Publishes 1 MB messages for a fixed time and waits until they are flushed. Returns the topic and the results. */
 export async function storeLarge(
   run: { readonly url: string; readonly cluster: RunningCluster; readonly seconds: number },
   name: string,
@@ -33,7 +33,7 @@ export async function storeLarge(
   return {
     topic: { name, messages },
     figures: {
-      what: `${LARGE_PRODUCERS} producers, 1 a call, 1 MB each`,
+      what: `${LARGE_PRODUCERS} producers, 1 per request, 1 MB each`,
       messagesPerSecond: load.requestsPerSecond,
       megabytesPerSecond: (load.requestsPerSecond * LARGE_BYTES) / 1e6,
       callsPerSecond: load.requestsPerSecond,
@@ -47,15 +47,17 @@ export async function storeLarge(
   }
 }
 
-/** Number of failed calls by reason. Each connection may have one call under way when the load ends. */
+/**
+ * Counts failed requests by reason. One request per connection may still be in flight at the end, and is not a failure.
+ */
 export function failuresOf(load: LoadResult, connections: number): Readonly<Record<string, number>> {
   const counts = [
     ...Object.entries(load.statuses).flatMap(([status, count]) =>
       status.startsWith('2') ? [] : [[`status ${status}`, count] as const],
     ),
     ['connection error', load.errors],
-    ['no answer in time', load.timeouts],
-    ['the connection was closed without an answer', load.unanswered - connections],
+    ['timeout', load.timeouts],
+    ['the connection was closed without a response', load.unanswered - connections],
   ] as const
   return Object.fromEntries(counts.filter(([, count]) => count > 0))
 }

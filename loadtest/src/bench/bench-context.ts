@@ -1,11 +1,11 @@
 import type { Closers } from '@sluice/foundation'
 
-/** What the works of a run are made with. */
+/** The shared inputs for setting up the workloads of a run. */
 export interface BenchContext {
   /** Absolute path of the folder with the compiled programs of the load test. */
   readonly programs: string
-  /** How many the whole cluster has. */
+  /** The number of brokers in the full cluster. */
   readonly brokers: number
-  /** Closes what a work has opened. */
+  /** Collects the cleanup actions of the workloads. */
   readonly closers: Closers
 }

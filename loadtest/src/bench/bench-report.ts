@@ -2,9 +2,9 @@ import { tableLines } from '../table.js'
 import { median } from '../statistics.js'
 import type { BenchRow } from './bench-row.js'
 
-const HEADINGS = ['work', 'calls/s', 'messages/s', 'of bare', 'p50 ms', 'p99 ms', 'processor ms a call']
+const HEADINGS = ['workload', 'req/s', 'msg/s', 'vs bare', 'p50 ms', 'p99 ms', 'CPU ms/request']
 
-/** The table as lines, then what a call costs in each process, then what went wrong. */
+/** Formats the results as a table, followed by the CPU time per process and the faults. */
 export function describeBench(rows: readonly BenchRow[]): readonly string[] {
   const cells = rows.map((row) => [
     row.title,
@@ -21,13 +21,15 @@ export function describeBench(rows: readonly BenchRow[]): readonly string[] {
     ...tableLines(HEADINGS, cells),
     ...describeSecurity(rows),
     '',
-    'Processor time of a call, milliseconds',
+    'CPU time per request, in milliseconds',
     ...costs,
     ...(faults.length > 0 ? ['', ...faults] : []),
   ]
 }
 
-/** What a key and TLS leave of the rate: the middle of the rounds, so that a slow moment strikes both. */
+/**
+ * Reports the throughput with an access key and TLS relative to plain HTTP. Ratios are per round, to cancel out noise.
+ */
 function describeSecurity(rows: readonly BenchRow[]): readonly string[] {
   const [open, secure] = ['produce', 'produce-secure'].map((name) => rows.find((row) => row.name === name))
   if (open === undefined || secure === undefined) return []
@@ -35,7 +37,7 @@ function describeSecurity(rows: readonly BenchRow[]): readonly string[] {
   const [least, middle, most] = [Math.min(...shares), median(shares), Math.max(...shares)].map((share) =>
     (share * 100).toFixed(0),
   )
-  return ['', `${secure.title}: ${middle} % of the rate without (${least} to ${most} %)`]
+  return ['', `${secure.title}: ${middle} % of the throughput without them (${least} to ${most} %)`]
 }
 
 function total({ processorMs }: BenchRow): number {
@@ -44,5 +46,5 @@ function total({ processorMs }: BenchRow): number {
 
 function describeCosts({ processorMs }: BenchRow): string {
   const costs = Object.entries(processorMs).map(([process, ms]) => `${process} ${ms.toFixed(3)}`)
-  return costs.length > 0 ? costs.join(', ') : 'not known on this system'
+  return costs.length > 0 ? costs.join(', ') : 'not available on this system'
 }

@@ -2,21 +2,21 @@ import { median } from '../statistics.js'
 import type { Sample } from './sample.js'
 import type { Work } from './work.js'
 
-/** A work with the medians of its rounds. */
+/** A workload's results, as the medians of its rounds. */
 export interface BenchRow extends Pick<Work, 'name' | 'title'> {
   readonly callsPerSecond: number
   readonly messagesPerSecond: number
-  /** Messages for each request that bare Fastify answered in the same round. */
+  /** Message throughput divided by the request throughput of bare Fastify in the same round. */
   readonly ofBare: number
   readonly p50Ms: number
   readonly p99Ms: number
   readonly processorMs: Readonly<Record<string, number>>
-  /** Of all rounds. */
+  /** The faults of all rounds. */
   readonly faults: readonly string[]
   readonly rounds: readonly Sample[]
 }
 
-/** @param bare samples of bare Fastify, of the same rounds */
+/** @param bare the samples of bare Fastify from the same rounds */
 export function benchRow(
   { name, title }: Pick<Work, 'name' | 'title'>,
   rounds: readonly Sample[],

@@ -5,10 +5,10 @@ import { BARE } from './work-names.js'
 import { openWorks } from './works.js'
 
 export interface BenchOptions {
-  /** Of `WORK_NAMES`; bare Fastify is always measured. */
+  /** The workloads to run, from `WORK_NAMES`. Bare Fastify is always included. */
   readonly works: readonly string[]
   readonly rounds: number
-  /** Length of each work in each round. */
+  /** The duration of each workload in each round. */
   readonly seconds: number
   readonly brokers: number
   /** Absolute path of the folder with the compiled programs of the load test. */
@@ -17,10 +17,10 @@ export interface BenchOptions {
   readonly signal: AbortSignal
 }
 
-/** Before the first round: a process has twice its first speed once its compiler has seen the work. */
+/** The warm-up before the first round. JIT compilation doubles the speed of a new process. */
 const WARM_UP_SECONDS = 5
 
-/** Measures each work once in every round, so that whatever else the machine does strikes all alike. */
+/** Runs each workload once per round, so that background load affects all workloads equally. */
 export async function runBench(options: BenchOptions): Promise<readonly BenchRow[]> {
   const { rounds, seconds, say, signal } = options
   const closers = new Closers()

@@ -11,7 +11,7 @@ import type { MeasuredCluster } from './measured-cluster.js'
 import { type ConsumeShape, titleOfConsume } from './work-names.js'
 import type { Work } from './work.js'
 
-/** Reads a topic from its beginning through the public address, each consumer by itself, and checks what came. */
+/** A workload in which independent consumers read a topic through the public API. The deliveries are verified. */
 export function consumeWork(
   { url, processes }: Pick<MeasuredCluster, 'url' | 'processes'>,
   topic: FilledTopic,
@@ -43,9 +43,9 @@ export function consumeWork(
       )
       const { missing, doubled, disordered } = await checkConsumers(api, reading, topic.messages)
       const figures = reading.figures()
-      const faults = Array.from(figures.failures, ([reason, calls]) => `${calls} calls failed: ${reason}`)
+      const faults = Array.from(figures.failures, ([reason, calls]) => `${calls} requests failed: ${reason}`)
       if (missing + doubled + disordered > 0)
-        faults.push(`${missing} messages are missing, ${doubled} came twice, ${disordered} out of order`)
+        faults.push(`${missing} messages are missing, ${doubled} duplicated, ${disordered} out of order`)
       if (figures.calls === 0) faults.push(NO_SUCCESS)
       return {
         callsPerSecond: figures.calls / figures.seconds,

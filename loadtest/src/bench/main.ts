@@ -21,13 +21,13 @@ interface Flags {
 
 const program = new Command('bench')
   .description(
-    'Starts a cluster of its own and each of its layers by itself, and measures them in turn beside a bare Fastify server: rates, response times, and the processor time of a call in each process. Messages have 100 bytes. Three rounds of all works take about four minutes. Ends with 1 when a call failed.',
+    'Measures throughput, latency and CPU time per request for a full cluster and for each layer in isolation, compared with a bare Fastify server. Starts its own processes. Messages have 100 bytes. Three rounds of all workloads take about four minutes. Exits with 1 if a request failed.',
   )
-  .option('--works <list>', `what is measured: ${WORK_NAMES.join(', ')}`, parseWorks, DEFAULT_WORKS)
-  .option('--rounds <number>', 'the median of so many counts', parseWhole(1, 100), 3)
-  .option('--seconds <number>', 'length of each work in each round', parseShortSeconds, 3)
-  .option('--brokers <number>', 'brokers of the whole cluster', parseWhole(1, 9), 3)
-  .option('--json <file>', 'where the results are written', 'node_modules/.cache/bench.json')
+  .option('--works <list>', `workloads to run: ${WORK_NAMES.join(', ')}`, parseWorks, DEFAULT_WORKS)
+  .option('--rounds <number>', 'number of rounds; the median is reported', parseWhole(1, 100), 3)
+  .option('--seconds <number>', 'duration of each workload in each round', parseShortSeconds, 3)
+  .option('--brokers <number>', 'number of brokers in the full cluster', parseWhole(1, 9), 3)
+  .option('--json <file>', 'JSON file for the results', 'node_modules/.cache/bench.json')
   .addHelpText(
     'after',
     `
@@ -43,7 +43,7 @@ try {
   const { json, ...flags } = program.parse().opts<Flags>()
   const at = new Date(systemClock.now()).toISOString()
   const machine = thisMachine()
-  // A file that cannot be written ends the run before minutes of measuring, not after them.
+  // Fail now if the file cannot be written, not after minutes of measuring.
   mkdirSync(path.dirname(json), { recursive: true })
   appendFileSync(json, '')
   const rows = await runBench({
@@ -55,10 +55,10 @@ try {
   writeFileSync(json, `${JSON.stringify({ at, machine, ...flags, rows }, null, 2)}\n`)
   const lines = [describeMachine(machine), ...describeBench(rows), '', `Results are in ${json}.`]
   if (!syncsReachDisk())
-    lines.push('The data was in memory, where a sync does nothing: set TMPDIR to a disk.')
+    lines.push('The data was on tmpfs, where fsync has no effect. Set TMPDIR to a directory on a disk.')
   process.stdout.write(`\n${lines.join('\n')}\n`)
   process.exitCode = rows.some(({ faults }) => faults.length > 0) ? 1 : 0
 } catch (error) {
-  process.stderr.write(`The measurement ended early: ${messageOf(error)}\n`)
+  process.stderr.write(`The benchmark was aborted: ${messageOf(error)}\n`)
   process.exitCode = 1
 }

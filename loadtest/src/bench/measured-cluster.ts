@@ -6,13 +6,13 @@ import { findCluster, type RunningCluster } from '../storage/cluster.js'
 import type { BenchContext } from './bench-context.js'
 import type { Work } from './work.js'
 
-/** A cluster that runs for the measurement alone. */
+/** A temporary cluster for one benchmark run. */
 export interface MeasuredCluster {
-  /** Its public address. */
+  /** The cluster's public URL, for setup requests. */
   readonly url: string
-  /** The same, as the load uses it. */
+  /** The URL that the load is sent to. It uses HTTPS in a secure cluster. */
   readonly loadUrl: string
-  /** With a key, where the cluster asks for one. */
+  /** The request headers, with an access key if the cluster requires one. */
   readonly headers: Readonly<Record<string, string>>
   readonly running: RunningCluster
   readonly processes: Work['processes']
@@ -32,7 +32,7 @@ export function startMeasuredCluster(context: ClusterContext): Promise<MeasuredC
   return start(context, {})
 }
 
-/** Clients need a key, and everybody uses TLS. */
+/** Starts a cluster with access control and TLS. */
 export async function startSecureCluster(context: ClusterContext): Promise<MeasuredCluster> {
   const directory = await mkdtemp(path.join(tmpdir(), 'sluice-bench-'))
   context.closers.add('certificates', () => rm(directory, { recursive: true }))
@@ -46,14 +46,14 @@ async function start(
   settings: Readonly<Record<string, string>>,
   args: readonly string[] = [],
 ): Promise<MeasuredCluster> {
-  // The cluster has a PostgreSQL server of its own, whatever this process was told.
+  // Always use the cluster's own PostgreSQL server, even if this process has database settings.
   const local = await LocalCluster.start({
     brokers,
     args,
     env: { ...settings, DATABASE_URL: undefined, SLUICE_DATABASE_URLS: undefined },
   })
   closers.add('the cluster', () => local.destroy())
-  // Callers on this machine may do without TLS.
+  // Loopback clients may connect without TLS.
   const url = `http://127.0.0.1:${local.port}`
   const isSecure = args.length > 0
   return {
@@ -65,11 +65,11 @@ async function start(
   }
 }
 
-/** A key as producers have it. */
+/** Creates an access key that can only publish. */
 async function keyOf({ dataDirectory, api }: LocalCluster): Promise<string> {
   const adminKey = await readFile(path.join(dataDirectory, 'admin.key'), 'utf8')
   const headers = { authorization: `Bearer ${adminKey.trim()}` }
   const { status, body } = await api.raw('POST', '/access-keys', '{"scopes":["publish:*"]}', headers)
-  if (status !== 200) throw new Error(`no key was made: ${JSON.stringify(body)}`)
+  if (status !== 200) throw new Error(`could not create an access key: ${JSON.stringify(body)}`)
   return String(body['key'])
 }

@@ -6,7 +6,7 @@ import { type ProduceShape, titleOfProduce } from './work-names.js'
 import { resultOfLoad, type Work } from './work.js'
 import type { MeasuredCluster } from './measured-cluster.js'
 
-/** Publishes through the public address, into a new topic each time. */
+/** A workload that publishes through the public API, to a new topic in each round. */
 export function produceWork(
   { url, loadUrl, headers, processes }: Omit<MeasuredCluster, 'running'>,
   shape: ProduceShape,

@@ -3,16 +3,16 @@ import { processorMs } from '../cpu-meter.js'
 import { NO_SUCCESS } from '../scenario.js'
 import type { Metered, Work, WorkResult } from './work.js'
 
-/** A work in one round. */
+/** The results of one workload in one round. */
 export interface Sample extends WorkResult {
-  /** Processor time of a call, by process, milliseconds; empty where the system does not tell. */
+  /** CPU milliseconds per request, by process. Empty on systems without /proc. */
   readonly processorMs: Readonly<Record<string, number>>
 }
 
-/** A run of this length has failed when no call was answered. */
+/** A run of this length counts as failed if it gets no response. */
 const SILENT_SECONDS_MAX = 8
 
-/** Measures a work. A short run that ended before the first answer, as on a busy machine, is repeated with twice the time. */
+/** Measures a workload. If a short run gets no response, as on a busy machine, it is repeated for twice as long. */
 export async function sampleOf(work: Work, seconds: number): Promise<Sample> {
   const sample = await runOnce(work, seconds)
   const wasTooShort = sample.calls === 0 && sample.faults.every((fault) => fault === NO_SUCCESS)

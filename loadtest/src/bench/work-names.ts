@@ -1,7 +1,7 @@
-/** The reference of every other rate, so it is always measured. */
+/** The baseline for all other workloads. It is always measured. */
 export const BARE = 'bare'
 
-/** Works with processes of their own, of which one layer of the broker is real. */
+/** The workloads that measure a single layer in isolation, each with its own processes. */
 export const LAYERS = [BARE, 'raft', 'write-manager', 'load-balancer'] as const
 export type Layer = (typeof LAYERS)[number]
 
@@ -9,9 +9,9 @@ export interface ProduceShape {
   readonly name: string
   readonly connections: number
   readonly messagesPerCall: number
-  /** Absent: what a topic does by default. */
+  /** Defaults to the topic's setting. */
   readonly acks?: 'leader'
-  /** At a cluster with access control, whose clients and processes use TLS. */
+  /** Runs against a cluster with access control and TLS. */
   readonly isSecure?: true
 }
 
@@ -21,7 +21,7 @@ export interface ConsumeShape {
   readonly messagesPerCall: number
 }
 
-/** What clients of a whole cluster do; other brokers get the same work. */
+/** The produce workloads for a full cluster. */
 export const PRODUCE_SHAPES: readonly ProduceShape[] = [
   { name: 'produce', connections: 64, messagesPerCall: 1 },
   { name: 'produce-secure', connections: 64, messagesPerCall: 1, isSecure: true },
@@ -34,26 +34,26 @@ export const CONSUME_SHAPES: readonly ConsumeShape[] = [
   { name: 'consume-batches', consumers: 16, messagesPerCall: 1000 },
 ]
 
-/** In the order of the report. */
+/** All workload names, in the order of the report. */
 export const WORK_NAMES: readonly string[] = [
   ...LAYERS,
   'broker',
   ...[...PRODUCE_SHAPES, ...CONSUME_SHAPES].map(({ name }) => name),
 ]
 
-/** Without those that need a cluster of their own beside the other one, which takes a little of its time. */
+/** Excludes the secure workloads, because their second cluster takes some CPU time from the first. */
 export const DEFAULT_WORKS = WORK_NAMES.filter(
   (name) => !PRODUCE_SHAPES.some((shape) => shape.name === name && shape.isSecure === true),
 )
 
 export function titleOfProduce({ connections, messagesPerCall, acks, isSecure }: ProduceShape): string {
-  const title = `produce, ${amount(messagesPerCall)} a call, ${connections} connection${connections === 1 ? '' : 's'}`
+  const title = `produce, ${amount(messagesPerCall)} per request, ${connections} connection${connections === 1 ? '' : 's'}`
   if (isSecure === true) return `${title}, with a key and TLS`
   return acks === undefined ? title : `${title}, acks ${acks}`
 }
 
 export function titleOfConsume({ consumers, messagesPerCall }: ConsumeShape): string {
-  return `consume, ${amount(messagesPerCall)} a call, ${consumers} consumers`
+  return `consume, ${amount(messagesPerCall)} per request, ${consumers} consumers`
 }
 
 function amount(messages: number): string {

@@ -2,27 +2,27 @@ import type { LoopResult } from '../closed-loop.js'
 import { faultsOf, NO_SUCCESS } from '../scenario.js'
 import type { LoadResult } from '../load-run.js'
 
-/** What one run of a work came to. */
+/** The results of one run of a workload. */
 export interface WorkResult {
   readonly callsPerSecond: number
   readonly messagesPerSecond: number
-  /** Calls that were answered: what the processor time is divided by. */
+  /** The number of successful requests, by which the CPU time is divided. */
   readonly calls: number
   readonly p50Ms: number
   readonly p99Ms: number
-  /** Reasons why the figures do not count. */
+  /** The errors that invalidate the results. */
   readonly faults: readonly string[]
 }
 
-/** Runs the load itself: what comes before and after it in a work does not count. */
+/** Wraps the measured part of a workload, so that setup and verification are excluded from the CPU time. */
 export type Metered = <T>(load: () => Promise<T>) => Promise<T>
 
-/** One kind of call that is measured, once in every round. */
+/** A benchmark workload, which runs once per round. */
 export interface Work {
-  /** Names it on the command line and in JSON. */
+  /** The name used on the command line and in the JSON results. */
   readonly name: string
   readonly title: string
-  /** Processes whose time it takes, by their name in the report. Those of one name are added up. */
+  /** The processes whose CPU time is measured. Processes with the same name are summed in the report. */
   readonly processes: readonly { readonly name: string; readonly pid: number }[]
   run(seconds: number, metered: Metered): Promise<WorkResult>
 }
@@ -40,7 +40,9 @@ export function resultOfLoad(load: LoadResult, connections: number, messagesPerC
 
 export function resultOfLoop(loop: LoopResult, messagesPerCall = 1): WorkResult {
   const callsPerSecond = loop.calls / loop.seconds
-  const failures = Object.entries(loop.failures).map(([reason, count]) => `${count} calls failed: ${reason}`)
+  const failures = Object.entries(loop.failures).map(
+    ([reason, count]) => `${count} requests failed: ${reason}`,
+  )
   return {
     callsPerSecond,
     messagesPerSecond: callsPerSecond * messagesPerCall,

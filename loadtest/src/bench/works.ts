@@ -21,10 +21,10 @@ const OPENERS: Readonly<Record<Layer, (context: BenchContext) => Promise<Work>>>
 }
 
 const BARE_CONNECTIONS = 64
-/** Of the topic that consumers read. */
+/** The contents of the topic that the consume workloads read. */
 const STORED = { messages: 100_000, partitions: 1, batchMessages: 500 }
 
-/** Starts what the named works need, and gives the works in the order of the report. */
+/** Starts the processes for the named workloads, and returns the workloads in the order of the report. */
 export async function openWorks(
   names: readonly string[],
   context: BenchContext,

@@ -7,7 +7,7 @@ import { type GrowthOptions, runGrowth } from './run.js'
 
 const program = new Command('loadtest:growth')
   .description(
-    'Starts two clusters of its own and fills one of them with topics, consumers and messages. Tells what its idle brokers cost, and how fast it is beside the small one. Ends with 1 when a call failed.',
+    'Starts two clusters and fills one with topics, consumers and messages. Reports the idle CPU and memory use of its brokers, and its throughput relative to the small cluster. Exits with 1 if a request failed.',
   )
   .option(
     '--times <list>',
@@ -15,8 +15,8 @@ const program = new Command('loadtest:growth')
     parseTimes,
     [1, 10, 100],
   )
-  .option('--rounds <number>', 'the median of so many counts', parseWhole(1, 100), 3)
-  .option('--seconds <number>', 'length of each work in each round', parseSeconds, 3)
+  .option('--rounds <number>', 'number of rounds; the median is reported', parseWhole(1, 100), 3)
+  .option('--seconds <number>', 'duration of each workload in each round', parseSeconds, 3)
 
 const flags = program.parse().opts<Pick<GrowthOptions, 'times' | 'rounds' | 'seconds'>>()
 const closers = new Closers()
@@ -28,7 +28,7 @@ try {
     signal: interruptionSignal(),
   })
 } catch (error) {
-  process.stderr.write(`The measurement ended early: ${messageOf(error)}\n`)
+  process.stderr.write(`The benchmark was aborted: ${messageOf(error)}\n`)
   process.exitCode = 1
 } finally {
   await closers.closeAll()

@@ -10,7 +10,7 @@ import { median } from '../statistics.js'
 import { residentMb } from '../storage/cluster.js'
 
 export interface GrowthOptions {
-  /** Multiples of the usual size, in rising order. */
+  /** The sizes to measure, as multiples of the base size in ascending order. */
   readonly times: readonly number[]
   readonly rounds: number
   readonly seconds: number
@@ -19,16 +19,16 @@ export interface GrowthOptions {
   readonly signal: AbortSignal
 }
 
-/** Each topic has one partition and one registered consumer; the messages are in a topic of their own. */
+/** The base size. Each topic has one partition and one consumer, and the messages are in a separate topic. */
 const USUAL = { topics: 100, messages: 50_000, connections: 16 }
 const CALLERS = 64
 const CREATED_AT_ONCE = 50
 const READ_TOPIC = { messages: 20_000, partitions: 1, batchMessages: 500 }
-/** New partitions are flushed and fall asleep meanwhile, and V8 collects the garbage of the load. */
+/** The wait for new partitions to be flushed and go idle, and for V8 to collect garbage. */
 const SETTLE_MS = 90_000
 const IDLE_MS = 30_000
 
-/** Grows one cluster step by step, and measures it in turn with one that stays small. */
+/** Grows one cluster in steps, and measures it alternately with a cluster that stays small. */
 export async function runGrowth(options: GrowthOptions): Promise<void> {
   const { closers, say, signal } = options
   const small = await startMeasuredCluster({ brokers: 3, closers })
@@ -86,10 +86,10 @@ async function describeIdle({ running }: MeasuredCluster, signal: AbortSignal): 
   const before = pids.map(processorMs)
   await delay(IDLE_MS, signal)
   const shares = pids.map((pid, i) => (((processorMs(pid) - before[i]!) / IDLE_MS) * 100).toFixed(1))
-  return `the brokers take ${shares.join(', ')} % of a core, and ${Math.max(...pids.map(residentMb))} MB at most`
+  return `the brokers use ${shares.join(', ')} % of a core, and at most ${Math.max(...pids.map(residentMb))} MB`
 }
 
-/** Describes the rate of the second work as a part of that of the first. A round ahead of the others warms both up. */
+/** Describes the second workload's throughput as a percentage of the first's, after one warm-up round. */
 async function compare(
   [reference, work]: readonly [Work, Work],
   { rounds, seconds, signal }: GrowthOptions,

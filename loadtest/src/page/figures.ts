@@ -5,7 +5,7 @@ export function rateText(perSecond: number): string {
   return whole.format(perSecond)
 }
 
-/** Two digits are what a response time is good for; more would say that the next run gives them again. */
+/** Formats a latency. Below 100 ms it has two significant digits, because more would not be reproducible. */
 export function millisecondsText(milliseconds: number): string {
   return milliseconds < 100 ? short.format(milliseconds) : whole.format(milliseconds)
 }

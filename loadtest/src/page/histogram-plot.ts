@@ -17,15 +17,15 @@ const TEXT_HEIGHT = 28
 const BARS_HEIGHT = 56
 const AXIS_HEIGHT = 38
 
-/** Response times, a histogram for each number of connections, one below the other along the same axis. */
+/** Draws a latency histogram for each number of connections, stacked along a shared axis. */
 export function histogramPlot(name: string, series: readonly HistogramSeries[]): Markup {
   const buckets = series.flatMap(({ load }) => load.histogram)
   const from = Math.min(...buckets.map(({ fromMs }) => fromMs))
   const to = Math.max(...buckets.map(({ toMs }) => toMs))
-  if (buckets.length === 0) return markup`<p>No call succeeded.</p>`
+  if (buckets.length === 0) return markup`<p>No request succeeded.</p>`
   const x = scaleLog([from, to], [LEFT, RIGHT])
   const bottom = series.length * (TEXT_HEIGHT + BARS_HEIGHT)
-  return markup`<svg viewBox="0 0 ${WIDTH} ${bottom + AXIS_HEIGHT}" role="img" aria-label="${name}: response times">
+  return markup`<svg viewBox="0 0 ${WIDTH} ${bottom + AXIS_HEIGHT}" role="img" aria-label="${name}: latency">
 ${ticksOf(from, to).map(
   (at) => markup`<line class="grid" x1="${x(at)}" x2="${x(at)}" y1="${TEXT_HEIGHT}" y2="${bottom}"/>
 <text x="${x(at)}" y="${bottom + 16}" text-anchor="middle">${at}</text>`,
@@ -61,7 +61,7 @@ function bars(
     })
 }
 
-/** 1, 10, 100 …; between them also 2 and 5 when there are few. */
+/** Returns the ticks of a log axis: powers of ten, plus their multiples by 2 and 5 if the range is small. */
 export function ticksOf(from: number, to: number): number[] {
   const first = Math.floor(Math.log10(from))
   const decades = Array.from({ length: Math.ceil(Math.log10(to)) - first + 1 }, (_, index) => first + index)

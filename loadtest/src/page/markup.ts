@@ -1,4 +1,4 @@
-/** HTML or SVG whose text is escaped already. */
+/** HTML or SVG that is already escaped. */
 export class Markup {
   readonly source: string
 
@@ -10,8 +10,8 @@ export class Markup {
 export type Part = string | number | Markup | readonly Part[]
 
 /**
- * Markup from a template. What is filled in is text, also within an attribute in double quotes; only other markup stays
- * markup. So nothing that a server, a file name or a user says can become a part of the page.
+ * A template tag that escapes every interpolated value except other `Markup`, also inside double-quoted attributes.
+ * Text from a server, a file name or a user therefore cannot inject HTML.
  */
 export function markup(template: TemplateStringsArray, ...parts: readonly Part[]): Markup {
   return new Markup(String.raw({ raw: template }, ...parts.map(sourceOf)))

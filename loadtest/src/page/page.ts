@@ -8,20 +8,20 @@ import { progressPlot } from './progress-plot.js'
 import { STYLE } from './style.js'
 import { table } from './table.js'
 
-/** The cluster that was loaded, as it describes itself. */
+/** The cluster under test, as reported by its API. */
 interface ClusterFacts {
-  /** A version for each broker. */
+  /** The version of each broker. */
   readonly brokerVersions: readonly string[]
   readonly replicationFactor: number
 }
 
 export interface PageFacts {
-  /** ISO 8601. */
+  /** The start time in ISO 8601. */
   readonly at: string
   readonly url: string
   readonly seconds: number
   readonly machine: Machine
-  /** Programs that wanted a processor in the minute before the run, on average. */
+  /** The one-minute load average before the run. */
   readonly loadBefore: number
   readonly cluster: ClusterFacts
   readonly rows: readonly ReportRow[]
@@ -35,14 +35,14 @@ const TITLES: Readonly<Record<ScenarioName, string>> = {
   'add-topic': 'Add topic',
 }
 
-/** The report as one HTML document that needs nothing else. */
+/** Renders the report as a self-contained HTML document. */
 export function reportPage(facts: PageFacts): string {
   const { rows } = facts
   const measured = SCENARIO_NAMES.map((name) => ({
     title: TITLES[name],
     rows: rows.filter(({ scenario }) => scenario === name),
   })).filter((scenario) => scenario.rows.length > 0)
-  // A number of connections has the same colour in every plot.
+  // Each number of connections has the same colour in every chart.
   const connections = [...new Set(rows.map((row) => row.connections))]
   return markup`<!doctype html>
 <html lang="en">
@@ -57,7 +57,7 @@ export function reportPage(facts: PageFacts): string {
 <h1>Sluice load test</h1>
 ${conditions(facts)}
 ${failures(rows)}
-<h2>Calls a second over time</h2>
+<h2>Throughput over time</h2>
 <ul class="key">${connections.map(
     (count, index) => markup`<li class="colour-${index % 6}">${connectionsText(count)}</li>`,
   )}</ul>
@@ -68,16 +68,16 @@ ${progressPlot(
   own.map((row) => ({ connections: row.connections, progress: row.load.progress })),
 )}</figure>`,
   )}</div>
-<h2>Response times</h2>
+<h2>Latency</h2>
 ${responseTimes(rows)}
-<p>Times are of successful calls, in milliseconds. A connection makes its next call when the last one is answered.
-Clients that call at a fixed rate would wait longer than this while the cluster is slow. “Of bare” is the rate as a share of a
-Fastify server that does nothing, with as many connections, in the same run.</p>
+<p>Latencies are in milliseconds, and cover successful requests only. Each connection sends its next request when the previous one completes.
+Clients that send at a fixed rate would see higher latencies while the cluster is slow. “vs bare” is the throughput relative to a
+Fastify server that does nothing, with the same number of connections, in the same run.</p>
 <div class="plots">${measured.map(
     ({ title, rows: own }) => markup`<figure><h3>${title}</h3>
 ${histogramPlot(title, own)}</figure>`,
   )}</div>
-<h2>Beside the original</h2>
+<h2>Comparison with the predecessor</h2>
 ${besideOriginal(rows)}
 <h2>Notes</h2>
 <ul>${rows.flatMap((row) => row.notes.map((note) => markup`<li>${placeOf(row)}: ${note}</li>`))}</ul>
@@ -86,7 +86,7 @@ ${besideOriginal(rows)}
 `.source
 }
 
-/** Load for each core from which on a machine counts as busy. An idle cluster stays well below it. */
+/** The load average per core above which a machine counts as busy. An idle cluster stays well below it. */
 const BUSY_SHARE = 0.5
 
 function conditions({ at, url, seconds, machine, cluster, loadBefore }: PageFacts): Markup {
@@ -94,26 +94,26 @@ function conditions({ at, url, seconds, machine, cluster, loadBefore }: PageFact
   const versions = [...new Set(brokerVersions)].join(' and ')
   const replicas = Math.min(replicationFactor, brokerVersions.length)
   const majority = Math.floor(replicas / 2) + 1
-  const durability = `A call is answered when a majority of the replicas have synced the change to disk (fdatasync), for messages ${majority} of ${replicas}.`
+  const durability = `A request is acknowledged when a majority of the replicas have synced the change to disk (fdatasync), for messages ${majority} of ${replicas}.`
   const busy = loadBefore > machine.cores * BUSY_SHARE
   return markup`<dl>
-<dt>Measured</dt><dd>${at.slice(0, 16).replace('T', ' ')} UTC, ${seconds} s for each line</dd>
+<dt>Measured</dt><dd>${at.slice(0, 16).replace('T', ' ')} UTC, ${seconds} s per run</dd>
 <dt>Cluster</dt><dd>${brokerVersions.length} brokers of version ${versions} at ${url}</dd>
 <dt>Durability</dt><dd>${durability}</dd>
 <dt>Machine</dt><dd>${describeMachine(machine)}. The clients run on it, too.</dd>
-<dt>Other work</dt><dd>${
+<dt>Background load</dt><dd>${
     busy
       ? markup`<strong>The machine was busy before the run</strong> (load ${loadBefore.toFixed(1)}). Compare these figures with each other only.`
-      : `Little before the run (load ${loadBefore.toFixed(1)})`
+      : `Low before the run (load ${loadBefore.toFixed(1)})`
   }</dd>
-<dt>Messages</dt><dd>100 bytes, one a call</dd>
+<dt>Messages</dt><dd>100 bytes, one per request</dd>
 </dl>`
 }
 
 function failures(rows: readonly ReportRow[]): Markup {
   const faults = rows.flatMap((row) => row.faults.map((fault) => `${placeOf(row)}: ${fault}`))
-  if (faults.length === 0) return markup`<p>Every run passed: no call failed.</p>`
-  return markup`<p class="failed">These runs failed, and their figures do not count:</p>
+  if (faults.length === 0) return markup`<p>Every run passed: no request failed.</p>`
+  return markup`<p class="failed">These runs failed, so their results are invalid:</p>
 <ul>${faults.map((fault) => markup`<li class="failed">${fault}</li>`)}</ul>`
 }
 
@@ -123,7 +123,7 @@ function placeOf({ scenario, connections }: ReportRow): string {
 
 function responseTimes(rows: readonly ReportRow[]): Markup {
   return table(
-    ['', 'connections', 'calls/s', 'p50', 'p90', 'p99', 'slowest', 'failed', 'of bare'],
+    ['', 'connections', 'req/s', 'p50', 'p90', 'p99', 'max', 'failed', 'vs bare'],
     rows.map(({ scenario, connections, load, bareRatio }) => [
       TITLES[scenario],
       connections,
@@ -141,9 +141,9 @@ function responseTimes(rows: readonly ReportRow[]): Markup {
 function besideOriginal(rows: readonly ReportRow[]): Markup {
   const compared = rows.filter(({ connections }) => connections === ORIGINAL_CONNECTIONS)
   if (compared.length === 0)
-    return markup`<p>Its rates are of ${ORIGINAL_CONNECTIONS} connections, which this run did not have.</p>`
+    return markup`<p>The predecessor was measured with ${ORIGINAL_CONNECTIONS} connections, which this run did not include.</p>`
   return markup`${table(
-    ['calls/s', 'its report', 'measured again', 'Sluice'],
+    ['req/s', 'published', 'remeasured', 'Sluice'],
     compared.map((row) => [
       TITLES[row.scenario],
       ORIGINAL[row.scenario].published ?? '–',
@@ -151,6 +151,6 @@ function besideOriginal(rows: readonly ReportRow[]): Markup {
       rateText(row.load.requestsPerSecond),
     ]),
   )}
-<p>Sluice grew from a distributed queue. Its report gives rates without saying on which machine. “Measured again” is the same
+<p>Sluice grew from an earlier distributed queue. “Published” is from its report, which does not name the hardware. “Remeasured” is the same
 program on two cores with 4 brokers and ${ORIGINAL_CONNECTIONS} connections: the lowest and the highest run.</p>`
 }

@@ -16,7 +16,7 @@ const RIGHT = WIDTH - 10
 const TOP = 10
 const BOTTOM = HEIGHT - 36
 
-/** Calls a second over the time of a run, a line for each number of connections. The first is the first colour. */
+/** Draws the throughput over time, with one line per number of connections. Colours follow the order of the series. */
 export function progressPlot(name: string, series: readonly ProgressSeries[]): Markup {
   const lines = series.map(({ progress: { intervalSeconds, counts } }) =>
     counts.map((count, interval): [number, number] => [
@@ -35,7 +35,7 @@ export function progressPlot(name: string, series: readonly ProgressSeries[]): M
     ([at]) => x(at),
     ([, rate]) => y(rate),
   )
-  return markup`<svg viewBox="0 0 ${WIDTH} ${HEIGHT}" role="img" aria-label="${name}: calls a second over time">
+  return markup`<svg viewBox="0 0 ${WIDTH} ${HEIGHT}" role="img" aria-label="${name}: requests per second over time">
 ${y.ticks(4).map(
   (rate) => markup`<line class="grid" x1="${LEFT}" x2="${RIGHT}" y1="${y(rate)}" y2="${y(rate)}"/>
 <text x="${LEFT - 6}" y="${y(rate) + 4}" text-anchor="end">${rateText(rate)}</text>`,

@@ -1,6 +1,6 @@
 import { Markup } from './markup.js'
 
-/** Everything that the page looks like. It asks for no font, script or image. */
+/** The report's stylesheet. It loads no fonts, scripts or images. */
 export const STYLE = new Markup(`
 :root { color-scheme: light dark; --ink: #1d2329; --soft: #59636e; --line: #d5dbe1; --ground: #fff; --bad: #b3261e;
   --c0: #1f6fb2; --c1: #c2570c; --c2: #2b8a3e; --c3: #8e44ad; --c4: #a8326e; --c5: #6b7280 }

@@ -2,9 +2,9 @@ import { accessSync, constants } from 'node:fs'
 import path from 'node:path'
 
 /**
- * The program of this name in the first folder that has one.
+ * Returns the path of a program in the first folder that contains it.
  *
- * @throws Error that says what to install when none has
+ * @throws Error that names the package to install
  */
 export function findProgram(name: string, folders: readonly string[], debianPackage = name): string {
   const found = folders.map((folder) => path.join(folder, name)).find(isExecutable)

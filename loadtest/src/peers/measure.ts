@@ -2,32 +2,32 @@ import { Closers, messageOf } from '@sluice/foundation'
 import { closedLoop, type LoopResult } from '../closed-loop.js'
 import type { RunningSystem, System } from './system.js'
 
-/** One work of one system in one round. */
+/** The results of one workload on one system in one round. */
 export interface PeerSample {
   readonly system: string
   readonly version: string
   readonly work: string
   readonly messagesPerSecond: number
-  /** Of a call that waits until its messages are stored; null for reading. */
+  /** The publish latency, or null for the consume workload. */
   readonly p50Ms: number | null
   readonly p99Ms: number | null
 }
 
 export interface PeerWorkload {
-  /** Connections that publish one message at a time: a run for each number. */
+  /** The connection counts for single-message publishing, with one run each. */
   readonly connections: readonly number[]
   readonly seconds: number
 }
 
 const WARM_UP_SECONDS_MAX = 1
-/** A system that has just started warms up for so many lengths of a work: Node compiles what is called often. */
+/** The warm-up of a newly started system, in multiples of a workload's duration. Node needs it for JIT compilation. */
 const FIRST_WARM_UP_LENGTHS = 2
 const BULK_CONNECTIONS = 4
 const BULK_MESSAGES = 500
-/** Answers without a message in a row after which the rest counts as lost. */
+/** After this many consecutive empty reads, the remaining messages count as lost. */
 const EMPTY_READS_MAX = 20
 
-/** Starts one system, measures every work and stops it, so that no other system runs beside it. */
+/** Starts one system, runs every workload and stops it, so that no two systems run at the same time. */
 export async function measureSystem(
   system: System,
   { connections, seconds }: PeerWorkload,
@@ -67,7 +67,7 @@ export async function measureSystem(
 interface ProduceWork {
   readonly topic: string
   readonly connections: number
-  /** Messages that a connection sends together, before it waits for all of them. */
+  /** The number of messages that a connection sends before it waits for their acknowledgements. */
   readonly messages: number
   readonly seconds: number
 }
@@ -99,7 +99,7 @@ function ratesOf(
   return { messagesPerSecond: (calls * messages) / seconds, p50Ms, p99Ms }
 }
 
-/** Reads every stored message. @throws Error when one is missing, or one too many comes */
+/** Reads every stored message, and returns the throughput. @throws Error when it reads too few or too many */
 async function readAll(
   running: RunningSystem,
   topic: string,
@@ -116,6 +116,6 @@ async function readAll(
     count += read
   }
   const seconds = (performance.now() - beganAt) / 1000
-  if (count !== stored) throw new Error(`${stored} messages were stored, and ${count} could be read`)
+  if (count !== stored) throw new Error(`${stored} messages were stored, but ${count} were read`)
   return count / seconds
 }

@@ -54,7 +54,7 @@ cluster { name: loadtest, listen: "127.0.0.1:${routePorts[node]}", routes: [${ro
         storage: StorageType.File,
       })
     }
-    // A stream with three replicas needs all three servers to have found each other.
+    // A stream with three replicas can be created only after all three servers have joined.
     await servers[0]!.ready(() => createStream('ready'), signal)
     return {
       version: connection.info?.version ?? 'unknown',
@@ -74,7 +74,7 @@ cluster { name: loadtest, listen: "127.0.0.1:${routePorts[node]}", routes: [${ro
 
 async function openReader(connection: NatsConnection, topic: string): Promise<Reader> {
   const manager = await jetstreamManager(connection)
-  // An acknowledgement covers all messages before it, as a consumer's position does in Sluice.
+  // Use cumulative acknowledgement, which matches a consumer offset in Sluice.
   await manager.consumers.add(topic, {
     durable_name: 'reader',
     ack_policy: AckPolicy.All,

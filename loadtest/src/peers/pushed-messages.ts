@@ -2,7 +2,7 @@ import { once } from 'node:events'
 
 const WAIT_MS = 1000
 
-/** Messages that a server sends by itself, until a reader takes all that have come. */
+/** Counts the messages that a server pushes, until the consumer takes them. */
 export class PushedMessages<Message> {
   readonly #arrivals = new EventTarget()
   #count = 0
@@ -14,7 +14,7 @@ export class PushedMessages<Message> {
     if (this.#count === 1) this.#arrivals.dispatchEvent(new Event('message'))
   }
 
-  /** Waits for a message if there is none, for a second at most. An acknowledgement of the last covers them all. */
+  /** Waits up to a second for a message, acknowledges all received messages cumulatively, and returns their number. */
   async take(acknowledge: (last: Message) => void): Promise<number> {
     if (this.#count === 0)
       await once(this.#arrivals, 'message', { signal: AbortSignal.timeout(WAIT_MS) }).catch(() => undefined)

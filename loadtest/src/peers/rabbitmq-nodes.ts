@@ -13,11 +13,11 @@ import { temporaryFolder } from './temporary-folder.js'
 interface Programs {
   readonly server: string
   readonly control: string
-  /** Tells Erlang's nodes each other's ports. */
+  /** The Erlang port mapper daemon (epmd), through which the nodes find each other. */
   readonly portMapper: string
 }
 
-/** Debian's commands on PATH change to a user of their own; those in this folder run as whoever calls them. */
+/** Debian's wrappers on PATH switch to the rabbitmq user. The programs in this folder run as the current user. */
 const DEBIAN_FOLDER = '/usr/lib/rabbitmq/bin'
 const DEBIAN_WRAPPERS = ['/usr/sbin', '/sbin']
 
@@ -31,7 +31,7 @@ export function rabbitmqPrograms(): Programs {
   }
 }
 
-/** Starts a node for each port, one after the other: the first is the cluster that the others join. */
+/** Starts one node per port in turn. The other nodes join the first. */
 export async function startRabbitmqNodes(
   ports: readonly number[],
   connect: (port: number) => Promise<unknown>,
@@ -43,7 +43,7 @@ export async function startRabbitmqNodes(
   const mapperPort = await freePort()
   const common: NodeJS.ProcessEnv = {
     PATH: process.env['PATH'],
-    // Erlang keeps the secret that nodes share in the home folder.
+    // Erlang reads the nodes' shared cookie from the home folder.
     HOME: folder,
     LANG: 'C.UTF-8',
     ERL_EPMD_PORT: String(mapperPort),
@@ -54,7 +54,7 @@ export async function startRabbitmqNodes(
   await writeFile(path.join(folder, '.erlang.cookie'), 'loadtest', { mode: 0o400 })
   await writeFile(path.join(folder, 'environment'), '')
   await writeFile(path.join(folder, 'plugins'), '[].')
-  // A node that finds none starts one, which would go on after the node.
+  // Start epmd here. Otherwise the first node starts one that outlives it.
   const mapper = new ServerProcess(portMapper, ['-address', '127.0.0.1', '-port', String(mapperPort)], common)
   closers.add('epmd', () => mapper.stop())
   await mapper.ready(() => checkListens(mapperPort), signal)
@@ -71,14 +71,14 @@ export async function startRabbitmqNodes(
       RABBITMQ_MNESIA_BASE: path.join(own, 'data'),
       RABBITMQ_LOG_BASE: path.join(own, 'log'),
       RABBITMQ_PID_FILE: path.join(own, 'pid'),
-      // The script becomes the server with this, in place of a shell that waits for it, and can be stopped itself.
+      // This makes the script exec the server instead of waiting for it, so that the server can be stopped directly.
       RABBITMQ_ALLOW_INPUT: '1',
       RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: '-noinput -kernel inet_dist_use_interface {127,0,0,1}',
     })
     closers.add(nodeName(index), () => node.stop())
     await node.ready(() => connect(port), signal)
   }
-  // A node that did not find the first one would run alone, and a queue on it would have one replica.
+  // A node that failed to join would run alone, and its queues would have only one replica.
   const wait = ['-n', nodeName(0), 'await_online_nodes', String(ports.length), '--timeout', '30']
   await promisify(execFile)(control, wait, { env: common, signal })
 }

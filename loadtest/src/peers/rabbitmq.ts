@@ -13,7 +13,7 @@ export const rabbitmq: System = {
     const ports = await Promise.all([freePort(), freePort(), freePort()])
     const open = async (port: number): Promise<ChannelModel> => {
       const connection = await connect(`amqp://guest:guest@127.0.0.1:${port}`)
-      // The servers are killed at the end, connections and all.
+      // The servers are killed at the end, which breaks open connections.
       connection.on('error', () => undefined)
       closers.add('a connection', () => connection.close())
       return connection

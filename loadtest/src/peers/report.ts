@@ -2,9 +2,9 @@ import { median } from '../statistics.js'
 import { tableLines } from '../table.js'
 import type { PeerSample } from './measure.js'
 
-const HEADINGS = ['work', 'system', 'messages/s', 'lowest–highest', 'beside sluice', 'p50 ms', 'p99 ms']
+const HEADINGS = ['workload', 'system', 'msg/s', 'lowest–highest', 'vs sluice', 'p50 ms', 'p99 ms']
 
-/** The medians of all rounds. The ratio is taken in each round by itself, where both systems had the same machine. */
+/** Formats the medians of all rounds. Ratios are computed per round, when both systems had similar background load. */
 export function describePeers(samples: readonly PeerSample[]): string[] {
   const works = [...new Set(samples.map(({ work }) => work))]
   const systems = [...new Set(samples.map(({ system }) => system))]

@@ -9,7 +9,7 @@ const PEERS: Readonly<Record<PeerName, System>> = { nats, rabbitmq }
 
 export interface PeerRun {
   readonly samples: readonly PeerSample[]
-  /** What "stored" means in each system, in sentences. */
+  /** A description of each system's durability guarantee. */
   readonly meanings: readonly string[]
 }
 
@@ -20,7 +20,7 @@ export interface PeerOptions extends PeerWorkload {
   readonly signal: AbortSignal
 }
 
-/** Measures our system and its peers in turn, one running at a time, so that other work on the machine strikes all. */
+/** Measures Sluice and its peers alternately, one at a time, so that background load affects all of them equally. */
 export async function runPeers({ peers, rounds, say, signal, ...workload }: PeerOptions): Promise<PeerRun> {
   const systems = [sluice, ...peers.map((name) => PEERS[name])]
   for (const system of systems) system.checkInstalled()

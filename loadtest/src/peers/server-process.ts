@@ -8,8 +8,8 @@ const PROBE_INTERVAL_MS = 100
 const OUTPUT_LENGTH_MAX = 2000
 
 /**
- * A server of another system, with all processes that it starts. It has a process group of its own, so Ctrl-C reaches
- * only this program, which then stops it.
+ * A peer system's server and its child processes. It runs in its own process group, so that Ctrl-C reaches only this
+ * program, which then stops the server.
  */
 export class ServerProcess {
   readonly #name: string
@@ -27,13 +27,13 @@ export class ServerProcess {
       })
   }
 
-  /** Tries until an attempt succeeds. @throws Error when the server ends before, or takes too long */
+  /** Retries `attempt` until it succeeds. @throws Error when the server exits or does not become ready in time */
   async ready<T>(attempt: () => Promise<T>, signal: AbortSignal): Promise<T> {
     const endsAt = performance.now() + READY_LIMIT_MS
     for (;;) {
       signal.throwIfAborted()
       if (this.#failure !== undefined) throw this.#failure
-      if (this.#hasEnded) throw new Error(`${this.#name} ended before it was ready:\n${this.#output}`)
+      if (this.#hasEnded) throw new Error(`${this.#name} exited before it was ready:\n${this.#output}`)
       try {
         return await attempt()
       } catch (cause) {
@@ -44,7 +44,7 @@ export class ServerProcess {
     }
   }
 
-  /** Its data is thrown away, so it need not end in order. */
+  /** Kills the process group. No graceful shutdown is needed, because the data is thrown away. */
   async stop(): Promise<void> {
     const { pid } = this.#child
     if (pid === undefined) return
@@ -52,7 +52,7 @@ export class ServerProcess {
     try {
       process.kill(-pid, 'SIGKILL')
     } catch {
-      // The whole group has ended already.
+      // The whole process group has already exited.
     }
     await exited
   }

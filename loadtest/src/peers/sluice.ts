@@ -10,7 +10,7 @@ export const sluice: System = {
   stored: 'a majority of the three brokers have synced the message to disk',
   checkInstalled: () => undefined,
   async start(closers: Closers): Promise<RunningSystem> {
-    // The cluster has a PostgreSQL server of its own, whatever this process was told.
+    // Always use the cluster's own PostgreSQL server, even if this process has database settings.
     const cluster = await LocalCluster.start({
       env: { DATABASE_URL: undefined, SLUICE_DATABASE_URLS: undefined },
     })
@@ -60,6 +60,6 @@ function readerOf(client: Client, topic: string, consumerId: number): Reader {
 
 async function post(client: Client, path: string, body: string): Promise<unknown> {
   const answer = await postJson(client, path, body)
-  if (answer.status !== 200) throw new Error(`${path} answered ${answer.status}`)
+  if (answer.status !== 200) throw new Error(`${path} failed with status ${answer.status}`)
   return JSON.parse(answer.body.toString())
 }

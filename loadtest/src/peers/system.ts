@@ -2,20 +2,20 @@ import type { Closers } from '@sluice/foundation'
 
 /** A connection that publishes. */
 export interface Producer {
-  /** Resolves once the system has stored as many messages as it promises to (`System.stored`). */
+  /** Publishes `count` messages, and resolves once all are acknowledged as described by `System.stored`. */
   send(count: number): Promise<void>
 }
 
-/** A connection that reads all messages of a topic, from the first one on. */
+/** A connection that consumes a topic from the beginning. */
 export interface Reader {
-  /** Takes the next messages and acknowledges them. None when it waited for a second in vain. */
+  /** Reads and acknowledges the next messages, and returns their number. Returns 0 if none arrive within a second. */
   read(): Promise<number>
 }
 
-/** A system that runs for the measurement alone. Whatever is opened closes with it. */
+/** A system that was started for a benchmark. Its connections are closed when it stops. */
 export interface RunningSystem {
   readonly version: string
-  /** A topic with one partition, stream or queue, on all three nodes. */
+  /** Creates a single partition, stream or queue, replicated on all three nodes. */
   createTopic(name: string): Promise<void>
   openProducer(topic: string): Promise<Producer>
   openReader(topic: string): Promise<Reader>
@@ -23,16 +23,16 @@ export interface RunningSystem {
 
 export interface System {
   readonly name: string
-  /** What an acknowledgement to a producer means. */
+  /** A description of what a publish acknowledgement guarantees. */
   readonly stored: string
-  /** @throws Error that names what to install when its programs are missing */
+  /** @throws Error that names the package to install if the system's programs are missing */
   checkInstalled(): void
   /** Starts three nodes on this machine, on free ports of 127.0.0.1, with their data in a temporary folder. */
   start(closers: Closers, signal: AbortSignal): Promise<RunningSystem>
 }
 
-/** What every message holds. */
+/** The payload of every message. */
 export const MESSAGE = 'x'.repeat(100)
 
-/** Messages that a reader is sent, or takes, before it acknowledges them. */
+/** The maximum number of messages that a consumer receives before it acknowledges them. */
 export const PREFETCH = 1000

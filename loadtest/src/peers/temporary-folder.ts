@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { Closers } from '@sluice/foundation'
 
-/** An empty folder that is gone once everything is closed. */
+/** Creates an empty folder that `closers` deletes. */
 export async function temporaryFolder(name: string, closers: Closers): Promise<string> {
   const folder = await mkdtemp(path.join(tmpdir(), `sluice-loadtest-${name}-`))
   closers.add(folder, () => rm(folder, { recursive: true, force: true, maxRetries: 5 }))

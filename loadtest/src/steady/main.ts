@@ -10,10 +10,10 @@ const PEAK_SECONDS = 15
 
 const program = new Command('loadtest:steady')
   .description(
-    'Starts a cluster of its own, finds the peak rate of 32 publishers beside 16 consumers that keep up, and holds a part of that rate. Prints rate, response times and memory for every minute. Ends with 1 when a call failed, or a message came twice or not at all.',
+    'Starts a cluster, finds the peak throughput of 32 producers with 16 consumers that keep up, and then sustains a percentage of it. Prints throughput, latency and memory every minute. Exits with 1 if a request failed, or a message was duplicated or lost.',
   )
-  .option('--minutes <number>', 'how long the rate is held', parseWhole(1, 10_080), 30)
-  .option('--percent <number>', 'the part of the peak rate', parseWhole(1, 100), 70)
+  .option('--minutes <number>', 'how long to sustain the rate', parseWhole(1, 10_080), 30)
+  .option('--percent <number>', 'the sustained rate, as a percentage of the peak', parseWhole(1, 100), 70)
 
 const { minutes, percent } = program.parse().opts<{ minutes: number; percent: number }>()
 const signal = interruptionSignal()
@@ -39,7 +39,7 @@ try {
   const rate = ((await measure('peak', fullSpeed)) * percent) / 100
   for (let minute = 1; minute <= minutes; minute++) await measure(`minute ${minute}`, { seconds: 60, rate })
   await measure('peak at the end', fullSpeed)
-  process.stdout.write('passed: no call failed, and every message came once\n')
+  process.stdout.write('passed: no request failed, and every message was delivered once\n')
 } catch (error) {
   process.stderr.write(`FAILED: ${messageOf(error)}\n`)
   process.exitCode = 1

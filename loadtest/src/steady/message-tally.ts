@@ -1,8 +1,8 @@
-/** Numbers the messages of one topic, and compares those that its consumer got with those that were published. */
+/** Numbers the messages of one topic, and compares the received messages with the published ones. */
 export class MessageTally {
   #published = 0
   #unexpected = 0
-  /** It stays small while the consumer keeps up. */
+  /** The numbers of unread messages. The set stays small while the consumer keeps up. */
   readonly #unread = new Set<number>()
 
   /** Messages that were published and have not been read. */
@@ -10,12 +10,12 @@ export class MessageTally {
     return this.#unread.size
   }
 
-  /** Messages that came a second time, or that nobody had published. */
+  /** The number of received messages that were duplicates or were never published. */
   get unexpected(): number {
     return this.#unexpected
   }
 
-  /** Makes the next message to publish. */
+  /** Returns the next message to publish. */
   next(sizeBytes: number): string {
     this.#unread.add(++this.#published)
     return String(this.#published).padEnd(sizeBytes, 'x')

@@ -15,10 +15,10 @@ interface LoadedTopic {
 
 export interface Interval {
   readonly publishedPerSecond: number
-  /** Response times of produce calls. */
+  /** The publish latency. */
   readonly p50Ms: number
   readonly p99Ms: number
-  /** Failed calls, and messages that came twice or not at all, in sentences. */
+  /** Descriptions of failed requests, and of duplicated or lost messages. */
   readonly faults: readonly string[]
 }
 
@@ -27,7 +27,7 @@ const TOPICS = 16
 const MESSAGE_BYTES = 200
 const WAIT_MS = 200
 
-/** Publishers that send one message a call, and for each topic a consumer that keeps up by long polling. */
+/** Producers that send one message per request, and one long-polling consumer per topic. */
 export class SteadyLoad {
   readonly #pool: Pool
   readonly #topics: readonly LoadedTopic[]
@@ -54,8 +54,8 @@ export class SteadyLoad {
   }
 
   /**
-   * Publishes for some seconds, and reads until the cluster says that nothing is left.
-   * @param rate messages a second; `Infinity` for as many as the cluster takes
+   * Publishes for a fixed time, and consumes until no messages remain.
+   * @param rate the target in msg/s, or `Infinity` for the maximum throughput
    */
   async run(
     { seconds, rate }: { readonly seconds: number; readonly rate: number },
@@ -79,12 +79,12 @@ export class SteadyLoad {
     ])
     signal.throwIfAborted()
     const faults = Object.entries(published.failures).map(
-      ([reason, calls]) => `${calls} calls failed: ${reason}`,
+      ([reason, calls]) => `${calls} requests failed: ${reason}`,
     )
     for (const { name, tally } of this.#topics)
       if (tally.unread + tally.unexpected > 0)
         faults.push(
-          `${name}: ${tally.unread} messages are missing, ${tally.unexpected} came twice or were never published`,
+          `${name}: ${tally.unread} messages are missing, ${tally.unexpected} were duplicated or never published`,
         )
     const sorted = Float64Array.from(latencies).sort()
     return {
@@ -133,7 +133,7 @@ export class SteadyLoad {
       body: JSON.stringify(fields),
     })
     const answer = await body.text()
-    if (statusCode !== 200) throw new Error(`${path} answered with status ${statusCode}`)
+    if (statusCode !== 200) throw new Error(`${path} failed with status ${statusCode}`)
     return answer
   }
 }

@@ -1,10 +1,10 @@
 import type { CatchUpOptions, CatchUpResult } from './catch-up.js'
 
 const SECONDS_MAX = 30
-/** Of the rate before. */
+/** The minimum throughput during catch-up, as a fraction of the throughput before. */
 const RATE_MIN = 0.9
 
-/** What was measured, and whether it is what is wanted. */
+/** Formats the results, and checks them against the goals. */
 export function catchUpReport(
   by: CatchUpOptions['by'],
   result: CatchUpResult,
@@ -12,13 +12,16 @@ export function catchUpReport(
   const { seconds, rateBefore, rateDuring, missed, stored, acknowledged, failed } = result
   const part = rateDuring / rateBefore
   const goals = [
-    { what: `caught up in ${seconds.toFixed(1)} s, of ${SECONDS_MAX} at most`, isMet: seconds < SECONDS_MAX },
     {
-      what: `${Math.round(rateDuring)}/s meanwhile of ${Math.round(rateBefore)}/s before: ${(part * 100).toFixed(0)} %, of ${RATE_MIN * 100} at least`,
+      what: `caught up in ${seconds.toFixed(1)} s (goal: under ${SECONDS_MAX} s)`,
+      isMet: seconds < SECONDS_MAX,
+    },
+    {
+      what: `${Math.round(rateDuring)} msg/s during catch-up, ${Math.round(rateBefore)} msg/s before: ${(part * 100).toFixed(0)} % (goal: at least ${RATE_MIN * 100} %)`,
       isMet: part >= RATE_MIN,
     },
     {
-      what: `${stored} messages in its database, of ${acknowledged} that were acknowledged`,
+      what: `${stored} of ${acknowledged} acknowledged messages are in the broker's database`,
       isMet: stored >= acknowledged,
     },
   ]

@@ -13,11 +13,11 @@ import { Feed } from './feed.js'
 import { readDatabase } from './read-database.js'
 
 export interface CatchUpOptions {
-  /** How what was missed comes: from the others' logs, or in a snapshot because their logs are gone. */
+  /** How the broker catches up: from the other brokers' logs, or from a snapshot because those logs were truncated. */
   readonly by: 'log' | 'snapshot'
-  /** Messages that are produced while the broker is away. */
+  /** The number of messages published while the broker is down. */
   readonly missed: number
-  /** Messages a second that are offered, all the time. */
+  /** The offered load throughout the run, in msg/s. */
   readonly rate: number
   readonly batchMessages: number
   readonly messageBytes: number
@@ -25,13 +25,13 @@ export interface CatchUpOptions {
 }
 
 export interface CatchUpResult {
-  /** From its start on. */
+  /** The time from the broker's restart until it has caught up. */
   readonly seconds: number
-  /** Messages acknowledged a second: with all brokers, and while one catches up. */
+  /** The throughput in msg/s while all brokers are up. `rateDuring` is measured during catch-up. */
   readonly rateBefore: number
   readonly rateDuring: number
   readonly missed: number
-  /** Messages that its database has in the end, and those that were acknowledged. */
+  /** The number of messages in the broker's database at the end. */
   readonly stored: number
   readonly acknowledged: number
   readonly failed: number
@@ -40,15 +40,17 @@ export interface CatchUpResult {
 const WARM_UP_MS = 5000
 const MEASURED_MS = 10_000
 const LOOK_MS = 100
-/** So far behind is a broker that was never away. */
+/** The normal lag of a healthy broker's database. */
 const BEHIND_MS_MAX = 1000
 const LIMIT_MS = 180_000
-/** Shorter than what is missed, longer than what comes while a snapshot is sent. */
+/**
+ * A log that is too short for the missed messages, but long enough for those that arrive during a snapshot transfer.
+ */
 const SHORT_LOG = { BROKER_LOG_SEGMENT_BYTES: String(1024 ** 2), BROKER_LOG_BYTES: String(8 * 1024 ** 2) }
 
 /**
- * Kills a broker of a cluster of its own, starts it again when it has missed enough, and measures how long it
- * takes until its database has what the others have, while messages keep coming.
+ * Starts a cluster under continuous load, kills a broker, and restarts it once it has missed enough messages. Measures
+ * how long its database takes to catch up.
  */
 export async function measureCatchUp(options: CatchUpOptions): Promise<CatchUpResult> {
   const local = await LocalCluster.start(options.by === 'snapshot' ? { env: SHORT_LOG } : {})
@@ -87,13 +89,13 @@ async function measure(run: {
 
   const atKill = feed.acknowledged
   const left = await partitionsOf(away.port, topic)
-  // Else it would start the broker again at once.
+  // Pause the supervisor, which would otherwise restart the broker immediately.
   process.kill(local.supervisorPid, 'SIGSTOP')
   try {
     process.kill(away.pid, 'SIGKILL')
-    await reached('messages that are missed', () => feed.acknowledged >= atKill + options.missed)
+    await reached('the broker to miss enough messages', () => feed.acknowledged >= atKill + options.missed)
     if (options.by === 'snapshot')
-      await reached('logs that are gone', async () => isLogGone(left, await statuses(others, topic)))
+      await reached('the logs to be truncated', async () => isLogGone(left, await statuses(others, topic)))
   } finally {
     process.kill(local.supervisorPid, 'SIGCONT')
   }
@@ -102,7 +104,7 @@ async function measure(run: {
   const during = await paceOf(feed, () => caughtUp(away, others, topic))
   feed.stop()
   await fed
-  await reached('everything in its database', async () => {
+  await reached('the broker to flush all messages', async () => {
     const own = await partitionsOf(away.port, topic)
     const stored = own.reduce((sum, { materialised }) => sum + materialised, 0)
     return stored >= feed.acknowledged && own.every(({ materialised, end }) => materialised === end)
@@ -131,10 +133,10 @@ async function paceOf(
   return { seconds, perSecond: (feed.acknowledged - first) / seconds }
 }
 
-/** Resolves when the broker's database has what the others had a moment ago, of every partition. */
+/** Resolves when the broker's database has reached the other brokers' recent end offset in every partition. */
 async function caughtUp(away: BrokerProcess, others: readonly BrokerProcess[], topic: string): Promise<void> {
   let seen: { readonly at: number; readonly ends: ReadonlyMap<string, number> }[] = []
-  await reached('the end of catching up', async () => {
+  await reached('the broker to catch up', async () => {
     seen.push({ at: performance.now(), ends: endsOf(await statuses(others, topic)) })
     const due = seen.findLast(({ at }) => at < performance.now() - BEHIND_MS_MAX)
     if (due === undefined) return false
@@ -157,7 +159,7 @@ function endsOf(all: readonly PartitionStatus[]): ReadonlyMap<string, number> {
   return ends
 }
 
-/** Nobody's log goes back to where the broker left. */
+/** Returns true once every remaining log has been truncated past the killed broker's position. */
 function isLogGone(left: readonly PartitionStatus[], now: readonly PartitionStatus[]): boolean {
   const applied = new Map(left.map((one) => [one.name, one.applied]))
   return now.every(({ name, compacted }) => compacted > (applied.get(name) ?? 0))
@@ -170,6 +172,6 @@ function reached(what: string, probe: () => boolean | Promise<boolean>): Promise
       return probe()
     },
     LIMIT_MS,
-    () => `after ${LIMIT_MS / 1000} s there is not yet what was waited for: ${what}`,
+    () => `timed out after ${LIMIT_MS / 1000} s waiting for ${what}`,
   )
 }

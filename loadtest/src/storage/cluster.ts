@@ -15,24 +15,24 @@ export interface RunningCluster {
   readonly brokers: readonly BrokerProcess[]
 }
 
-/** What brokers say of themselves, and the system of them. */
+/** A snapshot of a topic's replication progress and the brokers' memory. */
 export interface Sample {
-  /** Messages in the partitions' leaders. */
+  /** The number of messages in the topic's partitions. */
   readonly stored: number
-  /** Messages that are in a database, of the broker that has fewest. */
+  /** The number of messages that have been flushed to every replica's database. */
   readonly materialised: number
-  /** Megabytes of the largest broker. */
+  /** The resident memory of the largest broker. */
   readonly residentMb: number
   readonly residentMbAll: readonly number[]
 }
 
-/** What a broker says of its replica of a partition. */
+/** The status of a partition's replica, as reported by its broker. */
 export interface PartitionStatus {
   readonly name: string
   readonly role: 'leader' | 'follower'
   readonly end: number
   readonly materialised: number
-  /** Its log has entries from behind here on. */
+  /** The index up to which the Raft log has been truncated. */
   readonly compacted: number
   readonly applied: number
 }
@@ -51,7 +51,8 @@ export function findCluster(dataDirectory: string): RunningCluster {
   const brokers = file.processes.flatMap(({ kind, id, pid, port }) =>
     kind === 'broker' && pid !== null && port !== null ? [{ id, pid, port }] : [],
   )
-  if (brokers.length === 0) throw new Error(`no broker runs in ${dataDirectory}: start a cluster there first`)
+  if (brokers.length === 0)
+    throw new Error(`no broker is running in ${dataDirectory}: start a cluster there first`)
   return { clusterId: file.clusterId, postgresUrl: file.postgresUrl, brokers }
 }
 
@@ -60,7 +61,7 @@ function readClusterFile(dataDirectory: string): string {
     return readFileSync(path.join(dataDirectory, 'cluster.json'), 'utf8')
   } catch (cause) {
     throw new Error(
-      `there is no cluster in ${path.resolve(dataDirectory)} (${messageOf(cause)}): start one with npm start, or name its data directory with --data-dir`,
+      `there is no cluster in ${path.resolve(dataDirectory)} (${messageOf(cause)}): start one with npm start, or pass its data directory with --data-dir`,
       { cause },
     )
   }
@@ -85,21 +86,21 @@ export async function sample(cluster: RunningCluster, topic: string): Promise<Sa
   }
 }
 
-/** A topic's partitions, as the broker at a port has them. */
+/** Returns a broker's replicas of a topic's partitions. */
 export async function partitionsOf(port: number, topic: string): Promise<readonly PartitionStatus[]> {
   const response = await fetch(`http://127.0.0.1:${port}/status`)
   const { partitions } = (await response.json()) as { readonly partitions: readonly PartitionStatus[] }
   return partitions.filter(({ name }) => name.startsWith(`${topic}.`))
 }
 
-/** Where a broker's database is reached. */
+/** Returns the URL of a broker's database. */
 export function databaseUrl(cluster: RunningCluster, brokerId: number): string {
   const url = new URL(cluster.postgresUrl)
   url.pathname = `/sluice_broker_${brokerId}`
   return url.href
 }
 
-/** Megabytes of memory that a process takes now. */
+/** Returns a process's current resident memory in megabytes. */
 export function residentMb(pid: number): number {
   const match = /^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))
   return match === null ? 0 : Math.round(Number(match[1]) / 1024)

@@ -6,14 +6,14 @@ import type { RunningCluster } from './cluster.js'
 
 const CREATE_TIMEOUT_MS = 60_000
 
-/** A new topic of a cluster, and a client that knows who leads its partitions. */
+/** A new topic, with an RPC client that tracks the leaders of its partitions. */
 export interface FedTopic {
   readonly client: ClusterClient
   readonly topic: string
   readonly groupIds: readonly GroupId[]
 }
 
-/** Runs with a topic of its own. */
+/** Creates a topic and runs a function with it. */
 export async function withTopic<T>(
   cluster: RunningCluster,
   partitions: number,

@@ -6,23 +6,23 @@ export interface FeedOptions {
   readonly groupIds: readonly GroupId[]
   readonly batchMessages: number
   readonly messageBytes: number
-  /** Messages per second, of all partitions together. */
+  /** The total rate over all partitions, in msg/s. */
   readonly rate: number
-  /** In all; absent: until it is stopped. */
+  /** The total number of messages to send. If absent, the feed runs until it is stopped. */
   readonly messages?: number
-  /** Sends a batch again that a broker had no room for; one whose outcome is not known may then be stored twice. */
+  /** Retries a batch that was rejected with OVERLOADED. A batch with an unknown outcome may then be stored twice. */
   readonly waitsForRoom?: boolean
 }
 
-/** Batches under way to one partition at a time. */
+/** The maximum number of batches in flight per partition. */
 const IN_FLIGHT_MAX = 4
 const TURN_MS = 10
-/** How long a broker is left alone that has no room. */
+/** The backoff after OVERLOADED. */
 const PAUSE_MS = 200
 
 /**
- * Gives partitions batches at a steady rate, over the brokers' own protocol, as fast as they take them when
- * they do not keep up. Every batch has the same content, so that making them costs nothing.
+ * Publishes batches directly to the brokers over RPC, at a steady rate or as fast as they accept them if that is
+ * slower. All batches have the same content, so that encoding costs nothing.
  */
 export class Feed {
   readonly #client: ClusterClient
@@ -61,7 +61,7 @@ export class Feed {
     } while (this.#started + batchMessages <= messages && !this.#isStopped)
   }
 
-  /** Sends nothing more; `run` ends when what is under way is answered. */
+  /** Stops sending. `run` resolves when the batches in flight have completed. */
   stop(): void {
     this.#isStopped = true
   }

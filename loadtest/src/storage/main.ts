@@ -21,46 +21,51 @@ interface Flags {
 
 const SAMPLE_MS = 1000
 const SETTLE_LIMIT_MS = 120_000
-/** What two cores have room for beside a broker that catches up. */
+/** A rate that two cores can sustain while a broker catches up. */
 const CATCH_UP_RATE = 20_000
 const STEADY_RATE = 50_000
 
 const program = new Command('storage')
   .description(
-    'Feeds a cluster that runs on this machine at a steady rate, shows how far the databases are behind and what memory the brokers take, and reads messages back from PostgreSQL.',
+    "Publishes to a running local cluster at a steady rate, shows the flush lag and the brokers' memory, and reads the messages back from PostgreSQL.",
   )
   .option('--data-dir <path>', 'data directory of the cluster', './.sluice')
   .option(
     '--rate <number>',
-    `messages a second (default: ${STEADY_RATE}, with --catch-up ${CATCH_UP_RATE})`,
+    `publish rate in msg/s (default: ${STEADY_RATE}, or ${CATCH_UP_RATE} with --catch-up)`,
     positive,
   )
-  .option('--messages <number>', 'messages in all', positive, 1_500_000)
+  .option('--messages <number>', 'total number of messages', positive, 1_500_000)
   .option('--message-bytes <number>', 'size of a message', positive, 100)
-  .option('--batch <number>', 'messages in a batch', positive, 100)
+  .option('--batch <number>', 'messages per batch', positive, 100)
   .option('--partitions <number>', 'partitions of the topic', positive, 6)
   .option('--read-back <number>', 'messages to read back from a database', positive, 1_000_000)
   .addOption(
     new Option(
       '--catch-up [way]',
-      'starts a cluster of its own and measures how a broker that was away catches up, one way or both',
+      'start a cluster and measure how a restarted broker catches up (default: both ways)',
     ).choices(['log', 'snapshot']),
   )
-  .option('--missed <number>', 'with --catch-up: messages that it misses', positive, 200_000)
+  .option(
+    '--missed <number>',
+    'with --catch-up: number of messages that the broker misses',
+    positive,
+    200_000,
+  )
 
 try {
   const flags = program.parse().opts<Flags>()
   if (flags.catchUp !== undefined) await catchUp(flags)
   else await run(flags)
 } catch (error) {
-  process.stderr.write(`The load test ended early: ${messageOf(error)}\n`)
+  process.stderr.write(`The load test was aborted: ${messageOf(error)}\n`)
   process.exitCode = 1
 }
 
 async function catchUp(flags: Flags): Promise<void> {
   const { rate = CATCH_UP_RATE, batch: batchMessages, messageBytes, partitions, missed } = flags
   say(
-    `${missed} messages of ${messageBytes} B in batches of ${batchMessages} are missed; ${rate}/s are offered`,
+    `the broker misses ${missed} messages of ${messageBytes} B in batches of ${batchMessages}, at ${rate} msg/s`,
   )
   let isMissed = false
   const ways = flags.catchUp === true ? (['log', 'snapshot'] as const) : [flags.catchUp!]
@@ -91,7 +96,7 @@ async function report(cluster: RunningCluster, fed: FedTopic, flags: Flags): Pro
   say(
     `${flags.messages} messages of ${flags.messageBytes} B in batches of ${flags.batch}, ${rate}/s, ${groupIds.length} partitions, ${cluster.brokers.length} brokers`,
   )
-  say('seconds  acknowledged/s  acknowledged  behind in the slowest database  memory of the brokers, MB')
+  say('seconds  acknowledged/s  acknowledged  flush lag of the slowest broker  memory of the brokers, MB')
   const began = performance.now()
   const elapsed = (): number => (performance.now() - began) / 1000
   const state: { doneAt?: number } = {}
@@ -108,14 +113,15 @@ async function report(cluster: RunningCluster, fed: FedTopic, flags: Flags): Pro
         elapsed().toFixed(1).padStart(7),
         String(acknowledged - before).padStart(14),
         String(acknowledged).padStart(12),
-        String(now.stored - now.materialised).padStart(30),
+        String(now.stored - now.materialised).padStart(31),
         now.residentMbAll.join(' ').padStart(25),
       ].join('  '),
     )
     before = acknowledged
     if (state.doneAt === undefined) continue
     if (now.stored === now.materialised && now.stored >= acknowledged) break
-    if ((elapsed() - state.doneAt) * 1000 > SETTLE_LIMIT_MS) throw new Error('the databases do not catch up')
+    if ((elapsed() - state.doneAt) * 1000 > SETTLE_LIMIT_MS)
+      throw new Error('the databases did not catch up in time')
   }
   await feeding
   const doneAt = state.doneAt
@@ -127,10 +133,10 @@ async function report(cluster: RunningCluster, fed: FedTopic, flags: Flags): Pro
     `acknowledged        ${feed.acknowledged}, ${Math.round(feed.acknowledged / doneAt)}/s; failed ${feed.failed} ${feed.firstFailure ?? ''}`,
   )
   say(
-    `behind, at most     ${Math.max(...lags)} messages, ${(Math.max(...lags) / rate).toFixed(2)} s of the rate`,
+    `maximum flush lag   ${Math.max(...lags)} messages, or ${(Math.max(...lags) / rate).toFixed(2)} s at this rate`,
   )
-  say(`in every database   ${settledAfter.toFixed(1)} s after the last acknowledgement`)
-  say(`memory, at most     ${Math.max(...samples.map(({ residentMb }) => residentMb))} MB of one broker`)
+  say(`fully flushed       ${settledAfter.toFixed(1)} s after the last acknowledgement`)
+  say(`peak broker memory  ${Math.max(...samples.map(({ residentMb }) => residentMb))} MB`)
   say(`read back           ${read.messages} messages from PostgreSQL, ${Math.round(read.perSecond)}/s`)
 }
 
@@ -140,6 +146,7 @@ function say(text: string): void {
 
 function positive(text: string): number {
   const value = Number(text)
-  if (!Number.isSafeInteger(value) || value < 1) throw new InvalidArgumentError('a positive number')
+  if (!Number.isSafeInteger(value) || value < 1)
+    throw new InvalidArgumentError('Expected a positive integer.')
   return value
 }

@@ -1,10 +1,10 @@
 import { decodeRecords, type GroupId, readBatchHeader } from '@sluice/domain'
 import { BatchReader } from '@sluice/persistence'
 
-/** As a broker reads for one answer. */
+/** The page size with which a broker reads from its database. */
 const READ_BYTES = 1024 * 1024
 
-/** Reads messages of partitions back from a broker's database, record by record. */
+/** Reads partitions back from a broker's database, and decodes every record. */
 export async function readDatabase(
   url: string,
   groupIds: readonly GroupId[],

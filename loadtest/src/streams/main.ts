@@ -5,13 +5,13 @@ import { runStreams } from './run.js'
 
 const program = new Command('loadtest:streams')
   .description(
-    'Starts a cluster of its own, opens streams on one topic, each of a consumer of its own, and publishes at a steady rate. Tells how long a message takes from the call of its producer to each stream. Ends with 1 when a stream did not get every message.',
+    'Starts a cluster, opens streams on one topic with one consumer each, and publishes at a steady rate. Reports the end-to-end latency from publish to delivery. Exits with 1 if a stream missed a message.',
   )
-  .option('--streams <number>', 'streams that are open at once', parseWhole(1, 10_000), 1000)
-  .option('--rate <number>', 'messages a second', parseWhole(1, 10_000), 50)
+  .option('--streams <number>', 'number of concurrent streams', parseWhole(1, 10_000), 1000)
+  .option('--rate <number>', 'publish rate in msg/s', parseWhole(1, 10_000), 50)
   .option(
     '--seconds <number>',
-    'how long messages are published; the first five do not count',
+    'how long to publish, including five seconds of warm-up',
     parseWhole(6, 3600),
     15,
   )
@@ -22,11 +22,11 @@ try {
   process.stdout.write(
     `${options.streams} streams, ${sent} messages: p50 ${p50Ms} ms, p99 ${p99Ms} ms, longest ${maxMs} ms\n` +
       (incomplete === 0
-        ? 'passed: every stream got every message\n'
-        : `FAILED: ${incomplete} streams did not get every message\n`),
+        ? 'passed: every stream received every message\n'
+        : `FAILED: ${incomplete} streams did not receive every message\n`),
   )
   process.exitCode = incomplete === 0 ? 0 : 1
 } catch (error) {
-  process.stderr.write(`The measurement ended early: ${messageOf(error)}\n`)
+  process.stderr.write(`The benchmark was aborted: ${messageOf(error)}\n`)
   process.exitCode = 1
 }

@@ -1,25 +1,25 @@
 import http from 'node:http'
 
 const EVENT_END = '\n\n'
-/** Messages say when they were sent, in so many digits. */
+/** Each message starts with its send time, as a fixed number of digits. */
 const MARK = '"message":"'
 const DIGITS = 13
 
-/** What one stream has got. */
+/** An open stream, with the number of messages that it has received. */
 export interface StreamReader {
   readonly count: () => number
   readonly close: () => void
 }
 
 /**
- * Opens a stream and resolves once it has begun.
- * @param onMessage gets the time at which the message was sent, milliseconds since 1970
+ * Opens a stream, and resolves once it is ready.
+ * @param onMessage receives each message's send time, in milliseconds since the epoch
  */
 export function openStream(url: string, onMessage: (sentAt: number) => void): Promise<StreamReader> {
   return new Promise((resolve, reject) => {
     const request = http.get(url, { agent: false }, (response) => {
       if (response.statusCode !== 200) {
-        reject(new Error(`a stream was answered with status ${response.statusCode}`))
+        reject(new Error(`opening a stream failed with status ${response.statusCode}`))
         return
       }
       let count = 0

@@ -6,7 +6,7 @@ import { openStream, type StreamReader } from './open-stream.js'
 
 export interface StreamsOptions {
   readonly streams: number
-  /** Messages a second. */
+  /** The publish rate in msg/s. */
   readonly rate: number
   readonly seconds: number
   readonly clock: Clock
@@ -14,7 +14,7 @@ export interface StreamsOptions {
 
 export interface StreamsResult {
   readonly sent: number
-  /** Streams that did not get every message. */
+  /** The number of streams that did not receive every message. */
   readonly incomplete: number
   readonly p50Ms: number
   readonly p99Ms: number
@@ -24,11 +24,11 @@ export interface StreamsResult {
 const TOPIC = 'streams'
 const MESSAGE_BYTES = 100
 const OPENED_AT_ONCE = 50
-/** Until the compilers of all processes have seen the work, nothing counts. */
+/** Latencies are not recorded until the JIT compilers have warmed up. */
 const WARM_UP_MS = 5000
 const LAST_MESSAGES_MS = 10_000
 
-/** Starts a cluster, opens streams of as many consumers on one topic, and publishes at a steady rate. */
+/** Starts a cluster, opens one stream per consumer on one topic, and publishes at a steady rate. */
 export async function runStreams({ streams, rate, seconds, clock }: StreamsOptions): Promise<StreamsResult> {
   const cluster = await LocalCluster.start()
   const readers: StreamReader[] = []

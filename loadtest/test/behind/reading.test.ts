@@ -66,7 +66,7 @@ describe('a reading', () => {
     expect([...reading.figures().failures]).toEqual([
       ['status 504: late', 2],
       ['status 404: {"code":"TOPIC_NOT_FOUND"}', 1],
-      ['the answer has a message without an offset', 1],
+      ['the response has a message without an offset', 1],
     ])
   })
 })
@@ -120,7 +120,7 @@ describe.each([
     expect(faults.doubled).toBeGreaterThanOrEqual(3)
   })
 
-  test('count calls whose connection is closed without an answer', async () => {
+  test('count calls whose connection is closed without a response', async () => {
     cluster.dropsCalls = true
     const reading = new Reading({ topic: 't', seconds: 0.2, groups: 1, readersPerGroup: 1, consumerIds: [1] })
     await read(cluster.url, reading)

@@ -75,6 +75,6 @@ describe('the places in an answer', () => {
 
   test('are an error where a message has none', () => {
     expect(() => placesOf('{"partition":"orders.1"}')).toThrow('a message without an offset')
-    expect(() => placesOf('{"partition":"orders.1","offset":null}')).toThrow('offset is no number')
+    expect(() => placesOf('{"partition":"orders.1","offset":null}')).toThrow('offset is not a number')
   })
 })

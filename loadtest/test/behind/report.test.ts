@@ -8,7 +8,7 @@ import { describeRow, readersOf, ROW_NAMES, rowsNamed } from '../../src/behind/r
 import { failuresOf } from '../../src/behind/store-large.js'
 
 const behind: Measurement = {
-  what: '8 consumers, 1 a call',
+  what: '8 consumers, 1 per request',
   place: 'after the restart',
   times: 10,
   messagesPerSecond: 300,
@@ -33,10 +33,10 @@ describe('the report', () => {
   test('shows a rate as a part of the same row in memory, and of the bare server', () => {
     const text = describeBehind([inMemory, behind], 1024).join('\n')
     expect(text).toMatch(
-      /8 consumers, 1 a call +after the restart +10x +300 +75\.0 % +0\.0 +300 +5\.0 % +82 +0 +0 +0 +150/,
+      /8 consumers, 1 per request +after the restart +10x +300 +75\.0 % +0\.0 +300 +5\.0 % +82 +0 +0 +0 +150/,
     )
     expect(text).toContain('multiples of 1024 B')
-    expect(text).toContain('largest broker while consumers were behind: 150 MB')
+    expect(text).toContain('peak broker memory while consumers were lagging: 150 MB')
     expect(text).toMatch(/\npassed: .*$/)
   })
 
@@ -44,9 +44,9 @@ describe('the report', () => {
     const bad = { ...behind, failures: { 'status 504': 3 }, missing: 1, doubled: 2 }
     const text = describeBehind([inMemory, bad], 1024).join('\n')
     expect(text).toContain(
-      'FAILED 8 consumers, 1 a call, 10x after the restart: 3 calls failed: status 504\n',
+      'FAILED 8 consumers, 1 per request, 10x after the restart: 3 requests failed: status 504\n',
     )
-    expect(text).toMatch(/: 1 messages are missing\n.*: 2 messages came twice\nFAILED$/)
+    expect(text).toMatch(/: 1 messages are missing\n.*: 2 messages were delivered twice\nFAILED$/)
   })
 
   test('has no ratio without a rate to compare with', () => {
@@ -62,7 +62,7 @@ describe('the report', () => {
 
   test('does not let a row pass in which nothing came', () => {
     expect(faultsOf(behind)).toEqual([])
-    expect(faultsOf({ ...behind, messagesPerSecond: 0 })).toEqual(['no message came'])
+    expect(faultsOf({ ...behind, messagesPerSecond: 0 })).toEqual(['no message was delivered'])
     expect(faultsOf({ ...behind, disordered: 1 })).toHaveLength(1)
   })
 
@@ -85,8 +85,8 @@ describe('the report', () => {
     }
     expect(failuresOf(load, 4)).toEqual({
       'status 503': 2,
-      'no answer in time': 1,
-      'the connection was closed without an answer': 2,
+      timeout: 1,
+      'the connection was closed without a response': 2,
     })
     expect(failuresOf({ ...load, statuses: { 200: 5 }, timeouts: 0, unanswered: 4 }, 4)).toEqual({})
   })
@@ -95,8 +95,8 @@ describe('the report', () => {
 describe('an option', () => {
   test('names rows, which are measured in their own order', () => {
     expect(parseRows('bulk-16, single-1').map(({ name }) => name)).toEqual(['single-1', 'bulk-16'])
-    expect(() => parseRows('single-2')).toThrow('there is no row "single-2": rows are single-1')
-    expect(() => parseRows('')).toThrow('there is no row ""')
+    expect(() => parseRows('single-2')).toThrow('Unknown row "single-2". The rows are single-1')
+    expect(() => parseRows('')).toThrow('Unknown row ""')
   })
 
   test('takes multiples once each, the smallest first', () => {
@@ -116,15 +116,15 @@ describe('a row', () => {
   test('says who reads and how much', () => {
     const rows = rowsNamed(ROW_NAMES)
     expect(rows.map(describeRow)).toEqual([
-      '1 consumer, 1 a call',
-      '8 consumers, 1 a call',
-      '64 consumers, 1 a call',
-      '1 consumer, 1000 a call',
-      '4 readers of one consumer, 1000 a call',
-      '16 consumers, 1000 a call',
-      '60 readers of one consumer, 1 a call',
-      '60 consumers, 1 a call',
-      '1 consumer, 1 a call, 1 MB each',
+      '1 consumer, 1 per request',
+      '8 consumers, 1 per request',
+      '64 consumers, 1 per request',
+      '1 consumer, 1000 per request',
+      '4 workers of one consumer, 1000 per request',
+      '16 consumers, 1000 per request',
+      '60 workers of one consumer, 1 per request',
+      '60 consumers, 1 per request',
+      '1 consumer, 1 per request, 1 MB each',
     ])
     expect(rows.map(readersOf)).toEqual([1, 8, 64, 1, 4, 16, 60, 60, 1])
   })

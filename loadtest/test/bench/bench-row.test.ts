@@ -45,9 +45,9 @@ describe('a row', () => {
   })
 
   test('keeps the faults of every round, and the report names them', () => {
-    const row = benchRow(work, [sample(1, { faults: ['2 calls failed'] }), sample(1), sample(1)], bare)
-    expect(row.faults).toEqual(['2 calls failed'])
-    expect(describeBench([row])).toContain('FAILED produce something: 2 calls failed')
+    const row = benchRow(work, [sample(1, { faults: ['2 requests failed'] }), sample(1), sample(1)], bare)
+    expect(row.faults).toEqual(['2 requests failed'])
+    expect(describeBench([row])).toContain('FAILED produce something: 2 requests failed')
   })
 })
 
@@ -61,5 +61,5 @@ test('the report has a line for each work, and what a call costs in each process
 
 test('the report says when the system does not tell processor time', () => {
   const row = benchRow({ name: 'consume', title: 'consume' }, [sample(500, { processorMs: {} })], bare)
-  expect(describeBench([row])).toContain('consume: not known on this system')
+  expect(describeBench([row])).toContain('consume: not available on this system')
 })

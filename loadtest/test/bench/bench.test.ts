@@ -48,6 +48,6 @@ test('the bench measures every work on a real cluster, without a failed call', a
     expect(callsPerSecond).toBeGreaterThan(0)
     expect(ofBare).toBeGreaterThan(0)
   }
-  expect(stdout).toContain('Processor time of a call')
-  expect(stdout).toMatch(/with a key and TLS: \d+ % of the rate without/)
+  expect(stdout).toContain('CPU time per request')
+  expect(stdout).toMatch(/with a key and TLS: \d+ % of the throughput without them/)
 }, 300_000)

@@ -3,7 +3,9 @@ import { parseShortSeconds, parseWorks } from '../../src/bench/options.js'
 
 test('works are chosen by name', () => {
   expect(parseWorks('raft, produce')).toEqual(['raft', 'produce'])
-  expect(() => parseWorks('raft,everything')).toThrow('there is no work "everything": works are bare, raft')
+  expect(() => parseWorks('raft,everything')).toThrow(
+    'Unknown workload "everything". The workloads are bare, raft',
+  )
 })
 
 test('a work is measured for a part of a second up to ten minutes', () => {

@@ -80,8 +80,8 @@ describe('the page', () => {
   })
 
   test('says which runs failed, and why', () => {
-    expect(pageOf({ faults: ['2 answers with status 503'] })).toContain(
-      'Produce, 60 connections: 2 answers with status 503',
+    expect(pageOf({ faults: ['2 responses with status 503'] })).toContain(
+      'Produce, 60 connections: 2 responses with status 503',
     )
   })
 
@@ -90,10 +90,10 @@ describe('the page', () => {
     expect(pageOf()).not.toContain('was busy')
   })
 
-  test('has plots without a number that is none when no call succeeded', () => {
+  test('has plots without a number that is none when no request succeeded', () => {
     const nothing = { ...load, histogram: [], progress: { intervalSeconds: 0.5, counts: [] } }
-    const page = pageOf({ load: nothing, faults: ['no call succeeded'] })
-    expect(page).toContain('No call succeeded.')
+    const page = pageOf({ load: nothing, faults: ['no request succeeded'] })
+    expect(page).toContain('No request succeeded.')
     expect(page).not.toMatch(/NaN|Infinity|undefined/)
   })
 })

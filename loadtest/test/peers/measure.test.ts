@@ -67,12 +67,14 @@ test('every work of a system is measured, and the system is stopped', async () =
 test('a system that loses an acknowledged message has no figures', async () => {
   const system = new FakeSystem({ loses: 1 })
   await expect(measureSystem(system, workload, signal)).rejects.toThrow(
-    /^fake: \d+ messages were stored, and \d+ could be read$/,
+    /^fake: \d+ messages were stored, but \d+ were read$/,
   )
   expect(system.isRunning).toBe(false)
 })
 
 test('an interrupted measurement says why it ended', async () => {
-  const interruption = AbortSignal.abort(new Error('it got SIGINT'))
-  await expect(measureSystem(new FakeSystem(), workload, interruption)).rejects.toThrow('it got SIGINT')
+  const interruption = AbortSignal.abort(new Error('interrupted by SIGINT'))
+  await expect(measureSystem(new FakeSystem(), workload, interruption)).rejects.toThrow(
+    'interrupted by SIGINT',
+  )
 })

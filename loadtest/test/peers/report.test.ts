@@ -21,5 +21,5 @@ test('a work without response times has none in the table', () => {
 
 test('peers are known by name, and each is measured once', () => {
   expect(parsePeers('rabbitmq, nats,rabbitmq')).toEqual(['rabbitmq', 'nats'])
-  expect(() => parsePeers('kafka')).toThrow('peers are nats, rabbitmq')
+  expect(() => parsePeers('kafka')).toThrow('The peers are nats, rabbitmq')
 })

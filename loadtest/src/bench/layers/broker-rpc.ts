@@ -9,14 +9,14 @@ import { resultOfLoop, type Work } from '../work.js'
 const IN_FLIGHT = 64
 const TIMEOUT_MS = 30_000
 
-/** The brokers of a cluster, called in their own protocol: neither load balancer nor write manager take part. */
+/** A workload that publishes directly to the brokers over RPC, bypassing the load balancer and write manager. */
 export function brokerWork({ running, processes }: MeasuredCluster): Work {
   const value = Buffer.from(sampleMessage)
   const timestamp = systemClock.now()
   const batch = encodeRecordBatch({ records: [{ timestamp, key: null, value, headers: [] }] })
   return {
     name: 'broker',
-    title: `the brokers by rpc, ${IN_FLIGHT} batches of one message in flight`,
+    title: `brokers over RPC, ${IN_FLIGHT} single-message batches in flight`,
     processes: processes.filter(({ name }) => name === 'brokers' || name === 'PostgreSQL'),
     run: (seconds, metered) =>
       withTopic(running, 1, ({ client, groupIds }) =>

@@ -1,14 +1,14 @@
-/** What a process of the Raft layer is started with, as JSON. */
+/** The settings of a Raft benchmark process, passed as a JSON argument. */
 export interface RaftMemberSettings {
-  /** Which of the nodes it is, from 0. */
+  /** This node's index, starting at 0. */
   readonly index: number
-  /** Where each of them listens. */
+  /** The ports of all nodes. */
   readonly ports: readonly number[]
-  /** For its log. */
+  /** The directory of the write-ahead log. */
   readonly directory: string
 }
 
-/** Calls that a process is asked to make. */
+/** The load that a benchmark process is asked to generate. */
 export interface LayerLoad {
   readonly inFlight: number
   readonly seconds: number

@@ -9,7 +9,7 @@ import { startService } from './service-program.js'
 
 const CONNECTIONS = 64
 
-/** A load balancer in front of a manager that answers at once. */
+/** A workload for a load balancer in front of a stub manager that responds immediately. */
 export async function loadBalancerWork({ programs, closers }: BenchContext): Promise<Work> {
   const stub = new ChildProgram(path.join(programs, 'bench/layers/stub-manager.js'))
   closers.add('the stub of a manager', () => stub.stop())
@@ -25,7 +25,7 @@ export async function loadBalancerWork({ programs, closers }: BenchContext): Pro
   const body = produceBody('bench', 1)
   return {
     name: 'load-balancer',
-    title: `the load balancer before a stub, ${CONNECTIONS} connections`,
+    title: `load balancer with a stub manager, ${CONNECTIONS} connections`,
     processes: [{ name: 'load balancer', pid: service.pid }],
     run: (seconds, metered) =>
       metered(async () => {

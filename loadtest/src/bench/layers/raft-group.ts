@@ -10,7 +10,7 @@ import type { LayerLoad, RaftMemberSettings } from './layer-load.js'
 
 const IN_FLIGHT = 64
 
-/** One Raft group on three nodes with logs on disk, and nothing else of the broker. */
+/** A workload for one three-node Raft group with logs on disk, without the rest of the broker. */
 export async function raftGroupWork({ programs, closers }: BenchContext): Promise<Work> {
   const directory = await mkdtemp(path.join(tmpdir(), 'sluice-bench-raft-'))
   closers.add('the logs of the Raft group', () => rm(directory, { recursive: true, force: true }))

@@ -14,11 +14,13 @@ import { until } from '@sluice/e2e'
 import { closedLoop } from '../../closed-loop.js'
 import type { LayerLoad, RaftMemberSettings } from './layer-load.js'
 
-/** One of three nodes with a group whose machine does nothing. The first leads it, and has the callers. */
+/**
+ * One node of a three-node Raft group with an empty state machine. The first node is the leader and generates the load.
+ */
 
 const LIMIT_MS = 30_000
 const COMMAND_BYTES = 100
-/** The log is compacted when it holds so many applied entries, and keeps a part of them. */
+/** The log is truncated to `LOG_ENTRIES_KEPT` applied entries when it holds more than this many. */
 const LOG_ENTRIES_MAX = 32_768
 const LOG_ENTRIES_KEPT = 8192
 
@@ -30,7 +32,7 @@ const fail = (error: Error): never => {
   throw error
 }
 
-/** Callers that wait for their entry, by its index. */
+/** The callers that are waiting for a commit, by log index. */
 const waiting = new Map<number, Deferred<undefined>>()
 const machine: StateMachine = {
   apply(entries: readonly Entry[]) {
@@ -71,7 +73,7 @@ for (const [i, port] of ports.entries())
 await until(
   () => transport.status().every(({ connected }) => connected),
   LIMIT_MS,
-  () => 'the nodes of the Raft group do not find each other',
+  () => 'the nodes of the Raft group did not connect to each other',
 )
 const group: RaftGroup = host.openGroup({
   id: 1 as RaftGroupId,
@@ -88,7 +90,7 @@ if (index === 0) {
   await until(
     () => group.isLeader,
     LIMIT_MS,
-    () => 'the first node of the Raft group does not lead',
+    () => 'the first node of the Raft group did not become the leader',
   )
 }
 
@@ -102,7 +104,7 @@ async function answer(load: LayerLoad): Promise<void> {
 
 function commit(): Promise<undefined> {
   const outcome = group.propose([Buffer.allocUnsafe(COMMAND_BYTES)])
-  if (outcome.kind !== 'accepted') throw new Error(`a command was refused: ${outcome.kind}`)
+  if (outcome.kind !== 'accepted') throw new Error(`a command was rejected: ${outcome.kind}`)
   const committed = deferred<undefined>()
   waiting.set(outcome.firstIndex, committed)
   return committed.promise

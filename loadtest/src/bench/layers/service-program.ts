@@ -4,7 +4,7 @@ import { ChildProgram } from '../../child-program.js'
 
 const READY_LIMIT_MS = 30_000
 
-/** A load balancer or a write manager by itself. Resolves when it is ready. */
+/** Starts a standalone load balancer or write manager, and resolves when it is ready. */
 export async function startService(
   app: 'load-balancer' | 'write-manager',
   port: number,
@@ -16,9 +16,9 @@ export async function startService(
     await until(
       async () => program.hasEnded || (await fetch(`http://127.0.0.1:${port}/health/ready?publish=false`)).ok,
       READY_LIMIT_MS,
-      () => `the ${app} does not become ready`,
+      () => `the ${app} did not become ready`,
     )
-    if (program.hasEnded) throw new Error(`the ${app} ended while it started`)
+    if (program.hasEnded) throw new Error(`the ${app} exited during startup`)
     return program
   } catch (error) {
     await program.stop()

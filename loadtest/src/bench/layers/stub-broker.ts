@@ -2,12 +2,12 @@ import { TestCluster } from '@sluice/broker/testing'
 import { decodeProduceCall, encodeProduceAnswer, RpcMethod } from '@sluice/contracts'
 import { readBatchHeader } from '@sluice/domain'
 
-/** A broker that takes every batch and forgets it, so that only the write manager in front of it works. */
+/** A stub broker that acknowledges and discards every batch, to measure the write manager in isolation. */
 
 const cluster = await TestCluster.start(1)
 const ends = new Map<number, number>()
 cluster.script = ({ method, payload }, next) => {
-  // The cluster remembers its calls, for tests.
+  // The test cluster records every call. Clear the list so that it does not grow.
   cluster.calls.length = 0
   if (method !== RpcMethod.PRODUCE) return next()
   const { groupId, batch } = decodeProduceCall(payload)

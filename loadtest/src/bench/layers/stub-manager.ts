@@ -3,7 +3,7 @@ import type { AddressInfo } from 'node:net'
 import { encodeJson } from '@sluice/contracts'
 import { RelayServer } from '@sluice/relay'
 
-/** A manager that answers every call at once, so that only the load balancer in front of it works. */
+/** A stub manager that responds to every request immediately, to measure the load balancer in isolation. */
 
 const READY = JSON.stringify({ status: 'success', component: 'write-manager', message: 'ready' })
 const answer = {

@@ -15,7 +15,7 @@ const IN_FLIGHT = 64
 const LIMIT_MS = 30_000
 const TOPIC = 'bench'
 
-/** A write manager that gets calls as a load balancer sends them, in front of a broker that answers at once. */
+/** A workload that sends relayed requests to a write manager, in front of a stub broker that responds immediately. */
 export async function writeManagerWork({ programs, closers }: BenchContext): Promise<Work> {
   const stub = new ChildProgram(path.join(programs, 'bench/layers/stub-broker.js'))
   closers.add('the stub of a broker', () => stub.stop())
@@ -26,7 +26,7 @@ export async function writeManagerWork({ programs, closers }: BenchContext): Pro
     WRITE_MANAGER_PORT: String(port),
     SLUICE_CLUSTER_ID: broker.clusterId,
     SLUICE_BROKERS: `127.0.0.1:${broker.port}`,
-    // The topic keeps its one partition, however much is published.
+    // Keep the topic at one partition, however much is published.
     SLUICE_TOPIC_PARTITIONS_MAX: '1',
   })
   closers.add('the write manager', () => service.stop())
@@ -36,7 +36,7 @@ export async function writeManagerWork({ programs, closers }: BenchContext): Pro
   await until(
     () => link.connected,
     LIMIT_MS,
-    () => 'the write manager takes no relayed calls',
+    () => 'the write manager did not accept a relay connection',
   )
   const body = Buffer.from(produceBody(TOPIC, producerId))
   const idPrefix = randomBytes(8).toString('hex')
@@ -57,7 +57,7 @@ export async function writeManagerWork({ programs, closers }: BenchContext): Pro
   }
   return {
     name: 'write-manager',
-    title: `the write manager before a stub, ${IN_FLIGHT} calls in flight`,
+    title: `write manager with a stub broker, ${IN_FLIGHT} requests in flight`,
     processes: [{ name: 'write manager', pid: service.pid }],
     run: (seconds, metered) =>
       metered(async () => resultOfLoop(await closedLoop({ inFlight: IN_FLIGHT, seconds }, produce))),

@@ -1,30 +1,30 @@
-/** Marks within one retention time; they tell the age of messages to this part of it. */
+/** Number of marks per retention period. Message ages are known to within this fraction of the period. */
 const MARKS_PER_AGE = 16
 
-/** What is known of the age of a partition's messages. */
+/** The offsets that are known to be older or newer than a given age. */
 export interface ArrivalBounds {
-  /** Messages before this offset are older than the age that was asked for. */
+  /** Messages before this offset are older than the given age. */
   readonly olderBefore: number
-  /** Messages from this offset on are younger. */
+  /** Messages from this offset on are newer than the given age. */
   readonly youngerFrom: number
 }
 
 /**
- * Where a partition ended at moments of this process, by a clock that nobody sets: messages before a mark came before
- * its moment, those behind it later. So messages are neither kept for ever nor deleted early when the clock of a
- * client or of a server was wrong.
+ * Records a partition's end offset over time, on this process's monotonic clock. Messages before a mark arrived before
+ * it was taken, and the others later. Retention uses the marks so that a wrong client or server clock neither keeps
+ * messages forever nor deletes them early.
  */
 export class ArrivalMarks {
-  /** Oldest first. */
+  /** The marks, oldest first. */
   #marks: { readonly end: number; readonly atMs: number }[] = []
 
   /**
-   * Notes where the partition ends now.
-   * @param nowMs monotonic milliseconds
-   * @param ageMs the age that will be asked for
+   * Records the partition's current end offset.
+   * @param nowMs the current monotonic time
+   * @param ageMs the retention period that `bounds` will be called with
    */
   note(end: number, nowMs: number, ageMs: number): void {
-    // The partition lost messages, and was restored: the marks are about others.
+    // The partition was restored to an earlier state, so the marks no longer describe its messages.
     if (end < (this.#marks.at(-1)?.end ?? 0)) this.#marks = []
     const newest = this.#marks.at(-1)
     if (newest !== undefined && nowMs - newest.atMs < ageMs / MARKS_PER_AGE) return

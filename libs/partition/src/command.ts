@@ -6,34 +6,36 @@ import { decodeLeases, LEASE, LEASES } from './leases/lease-entry.js'
 import { readRequestId, REQUEST_ID_BYTES as ID_BYTES, writeRequestId } from './request-id.js'
 
 /**
- * What a partition's Raft entries say. The first byte tells the kind:
+ * A command in a partition's Raft log. The first byte is the kind:
  *
  *     append  : 1 | one record batch, base offset and leader epoch filled in
  *     trim    : 3 | log start f64
  *     cursors : 4 | count u32 | count × (op u8 | consumer u32 | request 16 bytes | a f64 | b f64 | holder f64)
- *               op 1, grant: a = from, b = to        op 2, set: a = offset, b = 1 when only forwards
- *               op 3, hold: nothing in a, b          op 4, release: a = from, b = 1 when of this holder only
- *     void    : 5 | ids, 16 bytes each
- *     cursors : 2 | the same without holders, ops 1 and 2 only; read, no longer written
- *     cursors : 6 | the same operations in a compact form, see `compact-cursors.ts`
- *     return  : 7 | one operation of a kind of its own, see there
- *     lease   : 8 | one operation for a consumer that acknowledges each message, see `leases/lease-entry.ts`
- *     compact : 9 | one record batch, in the place of all that have its offsets
- *     leases  : 10 | several such operations
- *     close   : 16 | nothing
+ *               op 1, grant: a = from, b = to        op 2, set: a = offset, b = 1 if forward only
+ *               op 3, hold: a and b are unused       op 4, release: a = from, b = 1 if for this attempt only
+ *     void    : 5 | idempotency keys to fence, 16 bytes each
+ *     cursors : 2 | like 4 without holders, ops 1 and 2 only; still read, but no longer written
+ *     cursors : 6 | the operations of 4 in a compact encoding, see `compact-cursors.ts`
+ *     return  : 7 | requeues a delivery that is no longer tracked, see `compact-cursors.ts`
+ *     lease   : 8 | one operation for a consumer with per-message acknowledgement, see `leases/lease-entry.ts`
+ *     compact : 9 | one record batch, which replaces all batches in its offset range
+ *     leases  : 10 | several lease operations
+ *     close   : 16 | no fields
  *
- * Little endian. Each kind has the feature level that it came with: see `entry-level.ts`.
+ * Numbers are little endian. `entry-level.ts` lists the feature level that each kind requires.
  */
 export type PartitionCommand =
   | { readonly kind: 'append'; readonly batch: Uint8Array }
-  /** What compaction leaves of batches: see `BatchCompactor`. */
+  /** Replaces batches with their compacted form. See `BatchCompactor`. */
   | { readonly kind: 'compact'; readonly batch: Uint8Array }
   | { readonly kind: 'cursors'; readonly operations: readonly CursorOperation[] }
-  /** Everything before `logStart` is deleted, on every replica at this place of the log. */
+  /** Deletes all messages before `logStart`, at the same log position on every replica. */
   | { readonly kind: 'trim'; readonly logStart: number }
-  /** What was sent under these ids and is not stored here by now is never stored here. */
+  /**
+   * Fences idempotency keys: a message with one of them that is not stored yet will never be stored in this partition.
+   */
   | { readonly kind: 'fence'; readonly ids: readonly string[] }
-  /** From here on the partition takes no messages, for good. */
+  /** Permanently closes the partition to new messages. */
   | { readonly kind: 'close' }
 
 const APPEND = 1
@@ -52,10 +54,10 @@ const OPERATION_BYTES = OPERATION_BYTES_WITHOUT_HOLDER + 8
 const CURSORS_HEADER_BYTES = 5
 const TRIM_BYTES = 1 + 8
 
-/** Bytes of room that an append command needs in front of its batch. */
+/** Size of the header that precedes the batch in an append command. */
 export const APPEND_HEADER_BYTES = 1
 
-/** The command for one batch; copies the batch once, so that the caller's buffer is free again. */
+/** Encodes an append command. The batch is copied, so the caller may reuse its buffer. */
 export function encodeAppend(batch: Uint8Array): Uint8Array {
   const command = unwrittenBytes(APPEND_HEADER_BYTES + batch.length)
   command[0] = APPEND
@@ -63,7 +65,7 @@ export function encodeAppend(batch: Uint8Array): Uint8Array {
   return command
 }
 
-/** The command that replaces all batches of the same offsets by one; copies the batch. */
+/** Encodes a command that replaces all batches in an offset range with one compacted batch. The batch is copied. */
 export function encodeCompacted(batch: Uint8Array): Uint8Array {
   const command = unwrittenBytes(APPEND_HEADER_BYTES + batch.length)
   command[0] = COMPACT
@@ -71,12 +73,12 @@ export function encodeCompacted(batch: Uint8Array): Uint8Array {
   return command
 }
 
-/** The batch inside an append command: a view, which shares the command's memory. */
+/** Returns the batch inside an append command, as a view that shares the command's memory. */
 export function batchOf(command: Uint8Array): Uint8Array {
   return command.subarray(APPEND_HEADER_BYTES)
 }
 
-/** In the form that brokers of the version before read too. */
+/** Encodes cursor operations in the fixed-width format, which brokers below `COMPACT_CURSORS_LEVEL` can read. */
 export function encodeCursors(operations: readonly FirstCursorOperation[]): Uint8Array {
   const command = new Uint8Array(CURSORS_HEADER_BYTES + operations.length * OPERATION_BYTES)
   const view = new DataView(command.buffer)
@@ -137,16 +139,16 @@ export function encodeClose(): Uint8Array {
   return Uint8Array.of(CLOSE)
 }
 
-/** @throws BrokerError CORRUPT_BATCH when the bytes are no command; never reads past their end */
+/** Decodes a log entry, without reading past its end. @throws BrokerError CORRUPT_BATCH if it is not a valid command */
 export function decodePartitionCommand(bytes: Uint8Array): PartitionCommand {
-  if (bytes.length < 1) throw new BrokerError('CORRUPT_BATCH', 'an empty entry is no partition command')
+  if (bytes.length < 1) throw new BrokerError('CORRUPT_BATCH', 'a partition command cannot be empty')
   if (bytes[0] === APPEND) return { kind: 'append', batch: batchOf(bytes) }
   if (bytes[0] === COMPACT) return { kind: 'compact', batch: batchOf(bytes) }
   if (bytes[0] === CLOSE && bytes.length === 1) return { kind: 'close' }
   if (bytes[0] === COMPACT_CURSORS) return { kind: 'cursors', operations: decodeCompactCursors(bytes) }
   if (bytes[0] === RETURN) return { kind: 'cursors', operations: [decodeReturn(bytes)] }
   if (bytes[0] === LEASE || bytes[0] === LEASES) return { kind: 'cursors', operations: decodeLeases(bytes) }
-  // The frequent kinds come first: a view of a small array makes V8 move its bytes out of the heap.
+  // The frequent kinds are handled above, because creating a DataView on a small array makes V8 move it off the heap.
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   if (bytes[0] === TRIM && bytes.length === TRIM_BYTES)
     return { kind: 'trim', logStart: position(view.getFloat64(1, true)) }
@@ -161,7 +163,10 @@ export function decodePartitionCommand(bytes: Uint8Array): PartitionCommand {
   const count = view.getUint32(1, true)
   const sizeBytes = hasHolders ? OPERATION_BYTES : OPERATION_BYTES_WITHOUT_HOLDER
   if (bytes.length !== CURSORS_HEADER_BYTES + count * sizeBytes)
-    throw new BrokerError('CORRUPT_BATCH', `${count} cursor operations do not take ${bytes.length} bytes`)
+    throw new BrokerError(
+      'CORRUPT_BATCH',
+      `an entry of ${bytes.length} bytes has the wrong size for ${count} cursor operations`,
+    )
   const operations: CursorOperation[] = []
   for (let i = 0, at = CURSORS_HEADER_BYTES; i < count; i++, at += sizeBytes) {
     const ids = { consumerId: view.getUint32(at + 1, true), requestId: readRequestId(bytes, at + 5) }
@@ -194,19 +199,19 @@ function operationOf(
   }
 }
 
-/** A kind never changes its form: what is new has another number. */
+/** A kind's format never changes, so a known kind is corrupt and an unknown kind comes from a newer version. */
 function unreadable(kind: number): BrokerError {
   return [CURSORS, CURSORS_WITHOUT_HOLDER, TRIM, VOID, CLOSE].includes(kind)
     ? new BrokerError('CORRUPT_BATCH', `a partition command of kind ${kind} has the wrong size`)
     : new BrokerError(
         'UNSUPPORTED_VERSION',
-        `a partition command of kind ${kind}, which a later version than ${BUILD_VERSION} wrote: start that one`,
+        `a partition command of kind ${kind} was written by a later version than ${BUILD_VERSION}: start that version`,
         { component: 'broker', outcome: 'no' },
       )
 }
 
 function position(value: number): number {
   if (!Number.isSafeInteger(value) || value < 0)
-    throw new BrokerError('CORRUPT_BATCH', `${value} is no position in a partition`)
+    throw new BrokerError('CORRUPT_BATCH', `${value} is not a valid position in a partition`)
   return value
 }

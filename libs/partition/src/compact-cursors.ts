@@ -6,20 +6,20 @@ import { VARINT_BYTES_MAX, VarintReader, writeVarint } from './varint.js'
 
 /*
  *     cursors : 6 | count | count × (op u8 | consumer | request 16 bytes | fields of the op)
- *               op 1, grant: from, to, holder         op 2, set: offset      op 3, set, only forwards: offset
+ *               op 1, grant: from, to, holder         op 2, set: offset      op 3, set, forward only: offset
  *               op 4, hold: holder                    op 5, release: from, holder
- *               op 6, release, also of an earlier holder: from, holder
+ *               op 6, release, including an earlier attempt's delivery: from, holder
  *     return  : 7 | consumer | request 16 bytes | from | to
  *
- * Every number is a varint: a grant takes 26 to 45 bytes where the wide form takes 45, and every call of a
- * consumer is an operation on the disks of all replicas.
+ * Every number is a varint, so a delivery takes 26 to 45 bytes instead of the fixed-width format's 45. This matters
+ * because every consume request writes an operation to the disks of all replicas.
  */
 export const COMPACT_CURSORS = 6
 export const RETURN = 7
 
 const Op = { GRANT: 1, SET: 2, SET_FORWARD: 3, HOLD: 4, RELEASE: 5, RELEASE_EARLIER: 6 } as const
 const OPERATION_BYTES_MAX = 1 + REQUEST_ID_BYTES + 4 * VARINT_BYTES_MAX
-/** The kind, and a count of 1. */
+/** Header size of a single-operation entry: one byte for the kind, and one for the count. */
 const SINGLE_HEADER_BYTES = 2
 
 export function encodeCompactCursors(operations: readonly FirstCursorOperation[]): Uint8Array {
@@ -34,16 +34,16 @@ export function encodeCompactCursors(operations: readonly FirstCursorOperation[]
     at += REQUEST_ID_BYTES
     for (const number of numbers) at = writeVarint(bytes, at, number)
   }
-  // Cut to size: the log keeps what it is given, and with a view all that lies behind it.
+  // Copied to its exact size, because the log retains the entry, and a view would retain the whole buffer.
   return bytes.slice(0, at)
 }
 
-/** The most bytes that an entry with so many operations takes. */
+/** Returns the maximum size of an entry with `count` operations. */
 export function compactCursorsBytesMax(count: number): number {
   return 1 + VARINT_BYTES_MAX + count * OPERATION_BYTES_MAX
 }
 
-/** One entry with the operations of several, in their order. @param entries each with one operation */
+/** Merges single-operation entries into one entry, preserving their order. */
 export function joinCompactCursors(entries: readonly Uint8Array[]): Uint8Array {
   if (entries.length === 1) return entries[0]!
   const bytes = new Uint8Array(compactCursorsBytesMax(entries.length))
@@ -86,7 +86,10 @@ export function decodeReturn(bytes: Uint8Array): ReturnOperation {
   const requestId = readRequestId(bytes, reader.skip(REQUEST_ID_BYTES))
   const [from, to] = [reader.number(), reader.number()]
   if (!reader.isAtEnd || from >= to)
-    throw new BrokerError('CORRUPT_BATCH', `${bytes.length} bytes give back no messages ${from} to ${to}`)
+    throw new BrokerError(
+      'CORRUPT_BATCH',
+      `a requeue entry of ${bytes.length} bytes for offsets ${from} to ${to} is malformed`,
+    )
   return { kind: 'return', consumerId, requestId, from, to }
 }
 
@@ -97,7 +100,10 @@ export function decodeCompactCursors(bytes: Uint8Array): readonly CursorOperatio
   const operations: CursorOperation[] = []
   while (operations.length < count) operations.push(readOperation(bytes, reader))
   if (!reader.isAtEnd)
-    throw new BrokerError('CORRUPT_BATCH', `${count} cursor operations do not take ${bytes.length} bytes`)
+    throw new BrokerError(
+      'CORRUPT_BATCH',
+      `an entry of ${bytes.length} bytes has the wrong size for ${count} cursor operations`,
+    )
   return operations
 }
 

@@ -14,22 +14,22 @@ import {
 import { invariant } from '@sluice/foundation'
 import type { NewestOfKeys } from './newest-of-keys.js'
 
-/** What stays of batches is joined up to this size; a batch that is larger by itself stays one. */
+/** Surviving messages are merged into batches of up to this size. A single larger batch is not split. */
 const BATCH_BYTES = 256 * 1024
-/** One batch takes the place of so many at most: they are replaced in one transaction. */
+/** Maximum number of batches that one compacted batch replaces, because they are replaced in one transaction. */
 const REPLACED_MAX = 4096
-/** What a batch takes of the database besides its bytes, about. */
+/** Approximate database overhead per batch row. */
 const ROW_BYTES = 250
-/** Batches are replaced when this part of their room is enough for what stays of them. */
+/** Batches are replaced only if the compacted batch takes at most this fraction of their space. */
 const WORTH_BELOW = 0.75
-/** Places in a batch are written as 32-bit numbers. */
+/** Maximum offset range of one batch, because offset deltas are 32-bit numbers. */
 const OFFSETS_MAX = 2 ** 30
-/** Timestamps are written as differences from the first one. Clients may send any number. */
+/** Maximum spread of timestamps in one batch. They are stored as deltas, and clients can send any value. */
 const TIMES_APART_MAX = 2 ** 50
-/** Of no call: stands in the entry that says when the newest message of a compacted batch arrived. */
+/** A placeholder idempotency key for the entry that records when a compacted batch's newest message arrived. */
 const NO_CALL = '0'.repeat(32)
 
-/** When the newest messages of a batch arrived, by the clock of a broker or a write manager. Milliseconds since 1970. */
+/** Returns when a batch's newest messages arrived at the broker or write manager, in milliseconds since the epoch. */
 export function arrivalOf(bytes: Uint8Array): number {
   return appendTimeOf(bytes) ?? readDedupEntries(bytes).at(-1)?.at ?? readBatchHeader(bytes).maxTimestamp
 }
@@ -39,14 +39,14 @@ interface KeptRecord {
   readonly record: RecordData
 }
 
-/** Batches that follow one another, and what stays of them. */
+/** Consecutive batches that are being merged, and their surviving messages. */
 interface Group {
   readonly from: number
   readonly kept: KeptRecord[]
-  /** One past the last offset. */
+  /** The offset after the last batch. */
   to: number
   batchCount: number
-  /** Bytes of the database that the batches take. */
+  /** The database space that the original batches take. */
   roomBytes: number
   keptBytes: number
   arrivedAt: number
@@ -56,10 +56,10 @@ interface Group {
 }
 
 /**
- * Makes one batch out of several that follow one another, without the messages that have a newer one of their key.
+ * Merges consecutive batches into one, dropping the messages that are superseded by a newer message with the same key.
  *
- * Every batch that it makes takes the place of whole batches. So of any two batches that a partition ever had, either one
- * has all offsets of the other, or they have none in common. Replicas rely on that where they copy from one another.
+ * A compacted batch always replaces whole batches. The offset ranges of any two batches that a partition has ever had
+ * are therefore either nested or disjoint. Replicas rely on this when they copy from each other.
  */
 export class BatchCompactor {
   readonly #newest: Pick<NewestOfKeys, 'offsetOf'>
@@ -70,8 +70,9 @@ export class BatchCompactor {
   }
 
   /**
-   * Takes the next batch.
-   * @returns what is to take the place of those before it, when that saves enough room
+   * Adds the next batch.
+   * @returns a compacted batch that replaces the preceding batches, if their group is full and compaction saves enough
+   * space
    */
   add(bytes: Uint8Array): Uint8Array | undefined {
     const header = readBatchHeader(bytes)
@@ -123,7 +124,7 @@ export class BatchCompactor {
     return made
   }
 
-  /** What is to take the place of the last batches, when that saves enough room. The next one begins anew. */
+  /** Ends the current group, and returns its compacted batch if that saves enough space. */
   finish(): Uint8Array | undefined {
     const group = this.#group
     this.#group = undefined
@@ -140,7 +141,7 @@ export class BatchCompactor {
 }
 
 function batchOf({ from, to, kept, arrivedAt, leaderEpoch }: Group): Uint8Array {
-  // Retention goes by the time at which messages arrived, also where their clients dated them otherwise.
+  // Keeps the arrival time, which retention uses when the clients' timestamps are wrong.
   const arrival = { id: NO_CALL, at: arrivedAt, first: 0, count: 1 }
   const records = withDedupEntries(
     kept.map(({ record }) => record),
@@ -155,7 +156,7 @@ function batchOf({ from, to, kept, arrivedAt, leaderEpoch }: Group): Uint8Array 
   return bytes
 }
 
-/** What is read from the database comes in large pieces, which a message that stays would keep in memory. */
+/** Copies a record, so that a surviving message does not keep a whole database read buffer in memory. */
 function copyOf({ timestamp, key, value, headers }: RecordData): RecordData {
   const copy = (bytes: Uint8Array | null): Uint8Array | null =>
     bytes === null ? null : Uint8Array.from(bytes)

@@ -14,13 +14,13 @@ import { LeaseTable } from './leases/lease-table.js'
 import { countOf } from './leases/lease.js'
 import type { CursorRow } from './rows.js'
 
-/** What an operation gave to its request: the messages [from, to), after `skipped` deleted ones. */
+/** The result of a cursor operation: the request received offsets [from, to), after `skipped` deleted messages. */
 export interface MoveOutcome extends Omit<CursorOutcome, 'row'> {
-  /** Messages of a settlement that the request no longer holds, and that are not finished. */
+  /** Unfinished messages that were left unchanged because they are no longer leased to the request. */
   readonly refused?: readonly LeasedMessages[]
 }
 
-/** One consumer in one partition: its cursor, and its leases if it acknowledges each message. */
+/** One consumer's state in one partition: its cursor, and its leases if it uses per-message acknowledgement. */
 export class Consumer {
   #row: CursorRow
   #table: LeaseTable | undefined
@@ -38,7 +38,7 @@ export class Consumer {
     return this.#table
   }
 
-  /** Takes constant time. */
+  /** Returns an independent copy in constant time. */
   copy(): Consumer {
     return new Consumer(this.#row, this.#table && new LeaseTable(this.#table))
   }
@@ -49,7 +49,7 @@ export class Consumer {
     return first === undefined ? unread : { ...unread, position: first, from: Math.max(first, logStart) }
   }
 
-  /** Counts the messages before `end` that are kept and not finished. */
+  /** Counts the retained messages before `end` that the consumer has not finished. */
   countUnread(bounds: { readonly logStart: number; readonly end: number }): number {
     const unread = countUnread(this.#row, bounds)
     if (this.#table === undefined) return unread
@@ -59,7 +59,7 @@ export class Consumer {
     return unread + ready + leased + backingOff + blocked + parked - deleted
   }
 
-  /** Applies retention to the leases. @returns whether any of them was deleted */
+  /** Applies retention to the leases, and returns true if any lease was affected. */
   trim(logStart: number): boolean {
     if (this.#table === undefined || (this.#table.index.firstOffset ?? logStart) >= logStart) return false
     this.#table.skipped += this.#table.dropBefore(logStart)
@@ -136,7 +136,7 @@ export class Consumer {
     }
   }
 
-  /** Moves the cursor over [from, to). @returns false, without a change, unless those are the next messages */
+  /** Moves the cursor past [from, to). Returns false, without a change, unless those are the next messages. */
   #pass({ from, to }: { readonly from: number; readonly to: number }, logStart: number): boolean {
     if (from >= to || from !== Math.max(this.#row.cursor, logStart)) return false
     this.#moveTo(to, logStart)

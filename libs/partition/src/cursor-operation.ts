@@ -1,9 +1,9 @@
 import type { LeaseOperation } from './leases/lease-operation.js'
 
-/** What an entry does to the cursor of one consumer. */
+/** An operation on one consumer's cursor or leases. */
 export type CursorOperation = FirstCursorOperation | ReturnOperation | LeaseOperation
 
-/** Those that brokers know which run at feature level 3 or lower. */
+/** The cursor operations that exist at feature level 3 and below. */
 export type FirstCursorOperation =
   | {
       readonly kind: 'grant'
@@ -11,24 +11,24 @@ export type FirstCursorOperation =
       readonly requestId: string
       readonly from: number
       readonly to: number
-      /** Who has the messages and answers the caller: see `CursorGrant`. */
+      /** The attempt that receives the messages and responds to the client. See `CursorGrant`. */
       readonly holder: number
     }
-  /** The same request came again by another holder, who has what it was given from now on. */
+  /** Transfers a request's delivery to a later attempt of the same request. */
   | {
       readonly kind: 'hold'
       readonly consumerId: number
       readonly requestId: string
       readonly holder: number
     }
-  /** What the request was given reached nobody, from this offset on: the next who ask get it. */
+  /** Requeues the messages of a request's delivery from offset `from`, because they never reached the client. */
   | {
       readonly kind: 'release'
       readonly consumerId: number
       readonly requestId: string
       readonly from: number
       readonly holder: number
-      /** Also when an earlier holder has it; never when a later one has. */
+      /** If true, an earlier attempt's delivery is also requeued. A later attempt's never is. */
       readonly orEarlier: boolean
     }
   | {
@@ -36,11 +36,11 @@ export type FirstCursorOperation =
       readonly consumerId: number
       readonly requestId: string
       readonly offset: number
-      /** An acknowledgement: never moves the cursor back. */
+      /** True for an acknowledgement, which never moves the cursor backwards. */
       readonly forwardOnly: boolean
     }
 
-/** Messages that a delivery had which the partition has forgotten reached nobody: the next who ask get them. */
+/** Requeues a failed delivery that the partition no longer tracks. */
 export interface ReturnOperation {
   readonly kind: 'return'
   readonly consumerId: number

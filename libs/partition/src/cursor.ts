@@ -4,12 +4,12 @@ import { IndexedCursor } from './indexed-cursor.js'
 import type { CursorGrant, CursorRow } from './rows.js'
 
 /**
- * How many grants of one consumer are remembered in one partition, to answer a repeated request alike. The leader
- * remembers more of them for a while, which come back with an operation of their own.
+ * Number of deliveries that a partition remembers per consumer, so that a retried request gets the same messages. The
+ * leader keeps older deliveries in memory for a while, and requeues them with a `return` operation.
  */
 const REMEMBERED_GRANTS_MAX = 64
 
-/** The position of a consumer that was given nothing yet, or was forgotten. */
+/** Returns the cursor of a consumer that has received nothing yet, or whose state was deleted. */
 export function blankCursor(consumerId: number): CursorRow {
   return { consumerId, cursor: 0, grants: [] }
 }
@@ -21,31 +21,31 @@ export function isBlank({ cursor, grants }: CursorRow): boolean {
 export interface CursorOutcome {
   readonly row: CursorRow
   readonly changed: boolean
-  /** What the request was given, or gave back: [from, to). */
+  /** Start of the range [from, to) that the request received or requeued. */
   readonly from: number
   readonly to: number
-  /** Messages that were deleted before the consumer read them, and that this request stepped over. */
+  /** Number of messages that this request skipped because they were deleted before the consumer read them. */
   readonly skipped: number
-  /** The oldest delivery, which is remembered no more since this one is. */
+  /** The oldest remembered delivery, if it was evicted to make room for this one. */
   readonly forgotten?: CursorGrant
 }
 
 /** The next unread messages of a consumer. */
 export interface Unread {
-  /** Where the consumer is: before `from` when unread messages were deleted. */
+  /** The consumer's position, which is before `from` if unread messages were deleted. */
   readonly position: number
-  /** The first that can be given. */
+  /** The first offset that can be delivered. */
   readonly from: number
-  /** One grant does not go beyond it. */
+  /** The offset at which a single delivery must end. */
   readonly until: number
-  /** Unread messages before `from`, which were deleted. */
+  /** Number of unread messages before `from` that were deleted. */
   readonly skipped: number
 }
 
-/** What an earlier request with this id was given, and has. */
+/** Returns the delivery that an earlier request with this id received, unless it has been requeued. */
 export function grantOf(row: CursorRow | undefined, requestId: string): CursorGrant | undefined {
   if (row === undefined || (row instanceof IndexedCursor && !row.mayHave(requestId))) return undefined
-  // Ids of one process differ at their ends, and nearly every call looks for one that is not here.
+  // Compares the last character first: ids from one process differ at the end, and nearly every lookup is a miss.
   const end = requestId.charCodeAt(requestId.length - 1)
   for (const grant of row.grants) {
     const { requestId: id } = grant
@@ -61,8 +61,8 @@ function hasReleased(row: CursorRow | undefined): boolean {
 }
 
 /**
- * Where the consumer goes on: at the first released messages, else at the cursor, over what was deleted.
- * Who has never moved is at offset 0.
+ * Returns the consumer's next unread range: requeued messages first, then those at the cursor, skipping deleted ones. A
+ * consumer without a cursor is at offset 0.
  */
 export function unreadOf(row: CursorRow | undefined, logStart: number): Unread {
   const cursor = row?.cursor ?? 0
@@ -82,7 +82,7 @@ export function unreadOf(row: CursorRow | undefined, logStart: number): Unread {
   return { position, from, until: released?.to ?? Number.POSITIVE_INFINITY, skipped }
 }
 
-/** How many messages before `end` the consumer has not been given, those that came back included. */
+/** Counts the messages before `end` that are still to be delivered, including requeued ones. */
 export function countUnread(
   row: CursorRow | undefined,
   { logStart, end }: { readonly logStart: number; readonly end: number },
@@ -94,8 +94,8 @@ export function countUnread(
 }
 
 /**
- * Changes what one consumer was given. A request that is repeated gets what it got and moves nothing.
- * A grant that does not start at the next unread message gets nothing: somebody moved it in between.
+ * Applies an operation to a consumer's cursor. A retried request gets its earlier result and moves nothing. A delivery
+ * that does not start at the next unread message is empty, because another request has moved the cursor.
  */
 export function moveCursor(row: CursorRow, operation: CursorMove, logStart: number): CursorOutcome {
   const earlier = grantOf(row, operation.requestId)
@@ -138,7 +138,7 @@ function delivered(row: CursorRow, given: Given, forgotten: CursorGrant | undefi
   return { row, changed: true, from, to, skipped, forgotten }
 }
 
-/** What is released goes from the front: it is given now, or was deleted. */
+/** Removes the requeued offsets before `to`, which have now been delivered or were deleted. */
 function withoutGiven(grants: readonly CursorGrant[], to: number): readonly CursorGrant[] {
   return grants.flatMap((grant) => {
     if (grant.released !== true || grant.from >= to) return [grant]
@@ -149,8 +149,8 @@ function withoutGiven(grants: readonly CursorGrant[], to: number): readonly Curs
 function set(row: CursorRow, { requestId, offset, forwardOnly }: Operation<'set'>): CursorOutcome {
   const target = forwardOnly ? Math.max(row.cursor, offset) : offset
   const given = { requestId, from: target, to: target }
-  // A seek says where to go on. An acknowledgement is done with what is before it. Neither is undone by a
-  // release that comes late.
+  // A seek discards all requeued ranges, and an acknowledgement those before its offset. The affected deliveries lose
+  // their attempt number, so that a late release cannot undo either operation.
   const kept = row.grants.flatMap((grant) => {
     if (forwardOnly && grant.from >= offset) return [grant]
     if (grant.released !== true) return [withoutHolder(grant)]
@@ -160,13 +160,13 @@ function set(row: CursorRow, { requestId, offset, forwardOnly }: Operation<'set'
 }
 
 function hold(row: CursorRow, held: CursorGrant, holder: number): CursorOutcome {
-  // An earlier try that comes late is told the same, and does not have it.
+  // A delayed earlier attempt gets the same result, but does not take over the delivery.
   if (held.holder === undefined || holder <= held.holder) return unchanged(row, held)
   const grants = row.grants.map((grant) => (grant === held ? { ...held, holder } : grant))
   return changed({ ...row, grants }, held)
 }
 
-/** Whether the call that releases something is the one that has it. */
+/** Returns true if the releasing attempt is allowed to release a delivery that attempt `held` owns. */
 export function isHeldBy(held: number | undefined, { holder, orEarlier }: Operation<'release'>): boolean {
   return held === holder || (orEarlier && held !== undefined && held < holder)
 }
@@ -174,7 +174,7 @@ export function isHeldBy(held: number | undefined, { holder, orEarlier }: Operat
 function release(row: CursorRow, held: CursorGrant, operation: Operation<'release'>): CursorOutcome {
   if (!isHeldBy(held.holder, operation) || operation.from >= held.to) return nothing(row, held.to)
   const isPart = operation.from > held.from
-  // With the messages goes the news of those that were deleted before them.
+  // The range includes the deleted messages that the delivery skipped, so that they are reported again.
   const from = isPart ? operation.from : held.from - (held.skipped ?? 0)
   const kept = row.grants.flatMap((grant) => {
     if (grant !== held) return [grant]
@@ -184,21 +184,21 @@ function release(row: CursorRow, held: CursorGrant, operation: Operation<'releas
   return giveBack({ ...row, grants: kept }, held.requestId, given)
 }
 
-/** The consumer may have been moved since: what it is to read anyway is not given back once more. */
+/** Requeues an untracked delivery, unless its messages are already unread, for example after a seek. */
 function takeBack(row: CursorRow, { requestId, from, to }: Operation<'return'>): CursorOutcome {
   const isUnread = row.grants.some((one) => one.released === true && one.from < to && from < one.to)
   if (to > row.cursor || isUnread) return nothing(row, row.cursor)
   return giveBack(row, requestId, { from, to })
 }
 
-/** The messages are unread again: at the cursor when they are the last ones, else ahead of it. */
+/** Marks messages as unread: by moving the cursor back if they end at it, and otherwise as a requeued range. */
 function giveBack(row: CursorRow, requestId: string, given: Given): CursorOutcome {
   const { from, to } = given
   if (to === row.cursor) return changed(joined({ ...row, cursor: from }), given)
   return changed({ ...row, grants: [...row.grants, { requestId, from, to, released: true }] }, given)
 }
 
-/** Released messages that end where the cursor is are before it no more. */
+/** Moves the cursor back over any requeued ranges that end at it. */
 function joined(row: CursorRow): CursorRow {
   let { cursor } = row
   let grants = row.grants
@@ -210,7 +210,7 @@ function joined(row: CursorRow): CursorRow {
   }
 }
 
-/** The first that are not all deleted. */
+/** Returns the first requeued range that is not entirely deleted. */
 function firstReleased(row: CursorRow | undefined, logStart: number): CursorGrant | undefined {
   let first: CursorGrant | undefined
   for (const grant of row?.grants ?? [])

@@ -2,7 +2,7 @@ import type { DedupEntry, KeyOutcome } from '@sluice/domain'
 import { IdRing } from './id-ring.js'
 import { REQUEST_ID_BYTES } from './request-id.js'
 
-/** About 50 MB for each replica. The leader rejects further keys, and never evicts one that is still in its window. */
+/** Takes about 50 MB per replica. At the limit, the leader rejects new keys rather than evict one within its window. */
 export const DEDUP_KEYS_PER_PARTITION_MAX = 1_000_000
 
 /** The fields of a key: the offset of its message, the timestamp that the write manager gave it, and its append time. */
@@ -14,32 +14,32 @@ const FIELDS = [OFFSET, AT, APPENDED_AT]
 /** A packed key is its hash and its fields, each a little-endian f64. */
 export const PACKED_DEDUP_KEY_BYTES = REQUEST_ID_BYTES + 8 * FIELDS.length
 
-/** The offset of the newest message among packed keys, of which there is at least one. */
+/** Returns the offset of the newest message in a non-empty list of packed keys. */
 export function lastOffsetOfDedupKeys(packed: Uint8Array): number {
   const view = new DataView(packed.buffer, packed.byteOffset, packed.length)
   return view.getFloat64(packed.length - PACKED_DEDUP_KEY_BYTES + REQUEST_ID_BYTES + 8 * OFFSET, true)
 }
 
-/** How the dedup keys of a partition changed since the last flush. */
+/** The changes to a partition's dedup keys since the last flush. */
 export interface DedupKeysDelta {
-  /** Packed, oldest first. May be empty. */
+  /** The new keys, packed and oldest first. May be empty. */
   readonly added: Uint8Array
   /** The keys of messages before this offset have expired. */
   readonly keptFrom: number
 }
 
 /**
- * The dedup keys of a partition's messages, oldest first. Only a leader decides by them, so replicas need not remove expired
- * ones at the same moment.
+ * The dedup keys of a partition's messages, oldest first. Only the leader checks for duplicates, so replicas need not
+ * remove expired keys at the same moment.
  */
 export class DedupKeys {
   readonly #ring = new IdRing(FIELDS.length)
-  /** The number of keys at the end of the ring that no delta has taken. */
+  /** The number of keys at the end of the ring that have not been drained for a flush. */
   #addedCount = 0
   #hasRemoved = false
   #keptFrom = 0
 
-  /** @param packed as deltas brought them */
+  /** @param packed the stored keys, in the format of `DedupKeysDelta.added` */
   constructor(packed: Uint8Array = new Uint8Array(0)) {
     const view = new DataView(packed.buffer, packed.byteOffset, packed.length)
     for (let at = 0; at < packed.length; at += PACKED_DEDUP_KEY_BYTES) {
@@ -52,7 +52,7 @@ export class DedupKeys {
     return this.#ring.size
   }
 
-  /** The message with this key hash, unless it was appended at or before `expiredAt`. */
+  /** Returns the message with this key hash, unless it was appended at or before `expiredAt`. */
   find(keyHash: string, expiredAt: number): KeyOutcome | undefined {
     const ring = this.#ring
     const position = ring.find(keyHash)
@@ -75,7 +75,7 @@ export class DedupKeys {
     this.#ring.shrink()
   }
 
-  /** What changed since the last call; `undefined` when nothing did. */
+  /** Returns the changes since the last call, or `undefined` if there are none. */
   drain(): DedupKeysDelta | undefined {
     if (this.#addedCount === 0 && !this.#hasRemoved) return undefined
     const count = Math.min(this.#addedCount, this.size)
@@ -93,7 +93,7 @@ export class DedupKeys {
   }
 
   #push(keyHash: string | Uint8Array, fields: readonly number[]): void {
-    // The leader had room for this key, so the oldest one had expired there.
+    // The leader accepted this key, so the oldest key had already expired on the leader.
     if (this.size === DEDUP_KEYS_PER_PARTITION_MAX) this.#removeOldest()
     this.#ring.push(keyHash, fields)
   }

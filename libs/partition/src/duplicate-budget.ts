@@ -1,15 +1,15 @@
-/** Ids over all partitions of a broker: 40 to 80 MB, and at 1,600 calls a second those of ten minutes. */
+/** Limit on idempotency keys across a broker's partitions: 40 to 80 MB, or ten minutes at 1,600 requests per second. */
 const IDS_MAX = 1_000_000
 
-/** What remembers ids and can forget its oldest ones. */
+/** A set of idempotency keys that can evict its oldest ones. */
 interface Window {
   readonly size: number
   forget(count: number): void
 }
 
 /**
- * Bounds what all partitions of a broker remember together. When it is spent, the partition with the most ids
- * forgets the older half: a busy one keeps those of its last seconds, a quiet one those of ten minutes.
+ * Limits the idempotency keys that all partitions of a broker remember. At the limit, the partition with the most keys
+ * evicts its older half. A busy partition thus keeps its last few seconds, and a quiet one the full ten minutes.
  */
 export class DuplicateBudget {
   readonly #max: number
@@ -32,7 +32,7 @@ export class DuplicateBudget {
     if (this.#windows.delete(window)) this.#taken -= window.size
   }
 
-  /** To be called before an id is added. */
+  /** Reserves room for one key. Call it before adding the key. */
   takeOne(): void {
     if (this.#taken >= this.#max) {
       const largest = this.#largest()

@@ -3,27 +3,27 @@ import { DuplicateBudget } from './duplicate-budget.js'
 import { IdRing } from './id-ring.js'
 
 /**
- * How many calls, or messages with an id of their own, one partition remembers to recognise when they come
- * again: at 5,000 a second in one partition those of 13 seconds, at 100 a second those of ten minutes.
+ * Number of idempotency keys, of requests or single messages, that one partition remembers to detect retries. That
+ * covers 13 seconds at 5,000 keys per second, and ten minutes at 100 per second.
  */
 export const DUPLICATE_WINDOW_CALLS = 65_536
-/** How often a partition is aged until what it remembers is forgotten; it is aged once a minute. */
+/** Number of minutes for which an idempotency key is remembered. */
 const AGES = 10
 
-/** Stands for "nothing was stored" where an offset is expected. */
+/** The offset stored for a fenced key, under which no message was stored. */
 const FENCED_OFFSET = -1
-/** The fields of an id. */
+/** The indexes of the fields that are stored with each key. */
 const OFFSET = 0
 const AT = 1
 
 /**
- * The newest ids of a partition with what became of them. Only a leader decides by it, so replicas need
- * not forget at the same moment.
+ * A partition's recent idempotency keys and their outcomes. Only the leader checks for duplicates, so replicas need not
+ * evict keys at the same moment.
  */
 export class DuplicateWindow {
   readonly #budget: DuplicateBudget
   readonly #ring = new IdRing(2)
-  /** How many ids were added in each of the last minutes, oldest first. */
+  /** Number of keys added in each of the last minutes, oldest first. */
   #ages = [0]
 
   constructor(budget = new DuplicateBudget()) {
@@ -31,7 +31,6 @@ export class DuplicateWindow {
     budget.open(this)
   }
 
-  /** How many ids it remembers. */
   get size(): number {
     return this.#ring.size
   }
@@ -44,7 +43,7 @@ export class DuplicateWindow {
     return { kind: 'stored', baseOffset, at: this.#ring.field(position, AT) }
   }
 
-  /** An id that is added again counts from now. @param id 32 hexadecimal digits */
+  /** Adds a key. Adding an existing key restarts its lifetime. @param id 32 hexadecimal digits */
   add(id: string, known: KeyOutcome): void {
     if (this.size === DUPLICATE_WINDOW_CALLS) this.#forgetOldest()
     this.#budget.takeOne()
@@ -52,7 +51,7 @@ export class DuplicateWindow {
     this.#ring.push(id, known.kind === 'fenced' ? [FENCED_OFFSET, 0] : [known.baseOffset, known.at])
   }
 
-  /** To be called once a minute: forgets what was added ten calls ago. */
+  /** Evicts the keys that were added ten minutes ago. Call it once a minute. */
   grow(): void {
     this.#ages.push(0)
     if (this.#ages.length > AGES) {
@@ -62,12 +61,12 @@ export class DuplicateWindow {
     this.#ring.shrink()
   }
 
-  /** Forgets the oldest ids. */
+  /** Evicts the oldest keys. */
   forget(count: number): void {
     for (let i = 0; i < count; i++) this.#forgetOldest()
   }
 
-  /** Gives its part of the budget back; it must not be used any more. */
+  /** Releases this window's share of the budget. The window must not be used afterwards. */
   close(): void {
     this.#budget.close(this)
     this.#ring.clear()

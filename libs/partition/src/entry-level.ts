@@ -1,17 +1,17 @@
 import { BrokerError } from '@sluice/domain'
 
-/** From this feature level on cursor operations are written in their compact form. */
+/** From this feature level on, cursor operations are written in the compact encoding. */
 export const COMPACT_CURSORS_LEVEL = 3
-/** From here on messages can be given back whose delivery the partition has forgotten. */
+/** From this level on, a delivery that the partition no longer tracks can be requeued. */
 export const RETURN_LEVEL = 4
-/** From here on consumers can acknowledge every message by itself. */
+/** From this level on, consumers can use per-message acknowledgement. */
 export const LEASE_LEVEL = 4
-/** From here on topics can keep the newest message of each key only. */
+/** From this level on, topics can be compacted by key. */
 export const COMPACTION_LEVEL = 4
-/** From this level on, lease operations share entries, and each lease is stored in a row of its own. */
+/** From this level on, lease operations share entries, and each lease is stored in its own row. */
 export const LEASE_TABLE_LEVEL = 5
 
-/** The feature level that a kind of entry came with, by its first byte: see `PartitionCommand`. */
+/** The feature level that each kind of entry requires, by the entry's first byte. See `PartitionCommand`. */
 const LEVELS: ReadonlyMap<number, number> = new Map([
   [1, 1],
   [2, 1],
@@ -27,8 +27,8 @@ const LEVELS: ReadonlyMap<number, number> = new Map([
 ])
 
 /**
- * To be asked of everything that is about to go into a partition's log: a broker of the version before reads
- * it too, and would stop rather than pass over what it does not know.
+ * Checks that the cluster's feature level allows an entry. Call it before every proposal: an older broker also reads
+ * the log, and exits rather than skip an entry that it does not understand.
  * @throws BrokerError UNSUPPORTED_VERSION
  */
 export function checkEntryLevel(entry: Uint8Array, featureLevel: number): void {
@@ -37,7 +37,7 @@ export function checkEntryLevel(entry: Uint8Array, featureLevel: number): void {
   if (level !== undefined && level <= featureLevel) return
   throw new BrokerError(
     'UNSUPPORTED_VERSION',
-    `a partition entry of kind ${kind} takes feature level ${level ?? 'of a later version'}, the cluster is at ${featureLevel}: raise it when every broker can`,
+    `a partition entry of kind ${kind} needs feature level ${level ?? 'of a later version'}, but the cluster is at ${featureLevel}: upgrade every broker, then raise the feature level`,
     { component: 'broker', outcome: 'no' },
   )
 }

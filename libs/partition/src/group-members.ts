@@ -1,21 +1,21 @@
 import { BrokerError } from '@sluice/domain'
 
-/** What a member of a group says when it is seen. Times are milliseconds of the leader's monotonic clock. */
+/** A heartbeat from a consumer group member. */
 export interface MemberSign {
   readonly member: string
-  /** The partitions that it read when it was last told: it keeps them when another broker leads meanwhile. */
+  /** The member's last known assignment, which lets it keep its partitions after a leader change. */
   readonly had: readonly number[]
-  /** How long it may be silent before others get its partitions. */
+  /** The session timeout, after which the member's partitions are reassigned. */
   readonly silenceMs: number
 }
 
-/** A partition that was given to another member. */
+/** A record of a partition being assigned to a different member. */
 export interface PartitionMove {
   readonly partition: number
-  /** Absent: nobody read it. */
+  /** The previous owner. Absent if the partition was unassigned. */
   readonly from?: string
   readonly to: string
-  /** Milliseconds since 1970. */
+  /** Time of the reassignment, in milliseconds since the epoch. */
   readonly at: number
   readonly why: string
 }
@@ -27,7 +27,7 @@ export interface MemberView {
 
 interface Times {
   readonly now: number
-  /** Milliseconds since 1970. */
+  /** The wall-clock time in milliseconds since the epoch. `now` is monotonic. */
   readonly date: number
 }
 
@@ -36,38 +36,39 @@ interface Member {
   readonly silenceMs: number
 }
 
-/** Members of one group. */
+/** Maximum number of members in one consumer group. */
 const MEMBERS_MAX = 1000
-/** Of the newest moves. */
+/** Number of recent reassignments that are kept. */
 const MOVES_MAX = 50
-/** How long a leader waits for members of whom an earlier one knew, before it gives their partitions to others. */
+/** How long a new leader waits for the existing members' heartbeats before it reassigns their partitions. */
 const SETTLE_MS = 2000
 
 /**
- * Shares the partitions of a topic out among the members of a group that reads them in order. A member keeps what it has,
- * unless another one has two partitions less.
+ * Assigns a topic's partitions to the members of a consumer group that consumes in partition order. Assignment is
+ * sticky: a member keeps its partitions unless another member has at least two fewer.
  *
- * Nothing of this is stored: members that are in doubt are merely given no messages, since those of a partition have one
- * reader at a time whatever is said here.
+ * The assignment is not persisted, and ordering does not depend on it: leases allow only one worker per partition at a
+ * time, so a member with a stale assignment just receives no messages.
  */
 export class GroupMembers {
-  /** In the order in which they came. */
+  /** The members, in the order in which they joined. */
   readonly #members = new Map<string, Member>()
   readonly #owners = new Map<number, string>()
-  /** Partitions whose reader is gone, with the reason. */
+  /** Partitions whose owner has left or timed out, with the reason. */
   readonly #left = new Map<number, { readonly from: string; readonly why: string }>()
   #moves: readonly PartitionMove[] = []
   #settledAt = 0
 
-  /** True when nobody has been seen lately. */
+  /** Removes the members that have timed out, and returns true if none is left. */
   isAbandoned(now: number): boolean {
     this.#forgetSilent(now)
     return this.#members.size === 0
   }
 
   /**
-   * @param partitions all of the topic
-   * @returns those that the member reads from now on
+   * Handles a member's heartbeat, and rebalances the group if necessary.
+   * @param partitions all partitions of the topic
+   * @returns the partitions now assigned to the member
    * @throws BrokerError OVERLOADED
    */
   show(sign: MemberSign, partitions: readonly number[], times: Times): readonly number[] {
@@ -75,14 +76,16 @@ export class GroupMembers {
     const { now } = times
     if (this.isAbandoned(now)) this.#settledAt = had.length === 0 ? now : now + SETTLE_MS
     if (!this.#members.has(member) && this.#members.size >= MEMBERS_MAX)
-      throw new BrokerError('OVERLOADED', `a group has at most ${MEMBERS_MAX} members`, { outcome: 'no' })
+      throw new BrokerError('OVERLOADED', `a consumer group can have at most ${MEMBERS_MAX} members`, {
+        outcome: 'no',
+      })
     this.#members.set(member, { seenAt: now, silenceMs })
     for (const partition of had) if (!this.#owners.has(partition)) this.#owners.set(partition, member)
     if (now >= this.#settledAt) this.#share(partitions, times)
     return this.#partitionsOf(member)
   }
 
-  /** The member takes no more messages. Others get its partitions when they are next seen. */
+  /** Removes a member. Its partitions are reassigned at the next heartbeat of another member. */
   leave(member: string): void {
     this.#remove(member, `${member} left`)
   }
@@ -104,7 +107,8 @@ export class GroupMembers {
 
   #forgetSilent(now: number): void {
     for (const [member, { seenAt, silenceMs }] of this.#members)
-      if (now - seenAt > silenceMs) this.#remove(member, `${member} made no call for ${silenceMs / 1000} s`)
+      if (now - seenAt > silenceMs)
+        this.#remove(member, `${member} sent no request for ${silenceMs / 1000} s`)
   }
 
   #remove(member: string, why: string): void {
@@ -128,7 +132,7 @@ export class GroupMembers {
     }
     for (const partition of partitions)
       if (!this.#owners.has(partition))
-        give(partition, smallest(shares), this.#left.get(partition) ?? { why: 'nobody read it' })
+        give(partition, smallest(shares), this.#left.get(partition) ?? { why: 'it was unassigned' })
     for (;;) {
       const [from, to] = [largest(shares), smallest(shares)]
       if (shares.get(from)!.length - shares.get(to)!.length < 2) return
@@ -137,7 +141,7 @@ export class GroupMembers {
   }
 }
 
-/** The first of those with the fewest partitions. */
+/** Returns the member with the fewest partitions. The earliest one wins a tie. */
 function smallest(shares: ReadonlyMap<string, readonly number[]>): string {
   return [...shares].reduce((best, share) => (share[1].length < best[1].length ? share : best))[0]
 }

@@ -3,26 +3,26 @@ import { invariant } from '@sluice/foundation'
 import { REQUEST_ID_BYTES, writeRequestId } from './request-id.js'
 
 const CAPACITY_MIN = 16
-/** An id as the four words that are stored and compared. */
+/** An id is stored and compared as four 32-bit words. */
 const WORDS = REQUEST_ID_BYTES / 4
 const idBytes = new Uint8Array(REQUEST_ID_BYTES)
 const idWords = new Uint32Array(idBytes.buffer)
-/** Clients choose ids; none can choose which of them share a slot. */
+/** A random hash seed, so that clients cannot choose ids that collide. */
 const SEED = randomInt(2 ** 32)
 
 /**
- * A queue of 16-byte ids, each with a fixed number of numeric fields, that can be searched by id. An entry is addressed by its
- * position: 0 is the oldest.
+ * A queue of 16-byte ids, each with a fixed number of numeric fields, that can be searched by id. An entry is addressed
+ * by its position, where 0 is the oldest.
  *
- * Ids lie in a ring, and a hash table with linear probing finds them: with two fields that takes 40 to 80 bytes per id, where
- * strings in a map take 200.
+ * The ids are stored in a ring buffer and indexed by a hash table with linear probing. With two fields, that takes 40
+ * to 80 bytes per id, compared with 200 for strings in a Map.
  */
 export class IdRing {
   readonly #fieldCount: number
   #capacity = 0
   #ids = new Uint32Array(0)
   #fields = new Float64Array(0)
-  /** Places in the ring, each plus one; 0 is a free slot. Twice as many as the ring has places. */
+  /** The hash table, twice the size of the ring. A slot holds a ring index plus one, or 0 if it is free. */
   #slots = new Int32Array(0)
   #first = 0
   #count = 0
@@ -35,7 +35,7 @@ export class IdRing {
     return this.#count
   }
 
-  /** The position of the newest entry with this id. @param id 32 hexadecimal digits */
+  /** Returns the position of the newest entry with this id. @param id 32 hexadecimal digits */
   find(id: string): number | undefined {
     if (this.#count === 0) return undefined
     writeRequestId(idBytes, 0, id)
@@ -47,7 +47,7 @@ export class IdRing {
     return this.#fields[this.#placeOf(position) * this.#fieldCount + field]!
   }
 
-  /** A view that is valid until the next change. */
+  /** Returns the id at a position, as a view that is valid until the next change. */
   idAt(position: number): Uint8Array {
     return new Uint8Array(this.#ids.buffer, this.#placeOf(position) * REQUEST_ID_BYTES, REQUEST_ID_BYTES)
   }
@@ -93,7 +93,7 @@ export class IdRing {
     return (this.#first + position) & (this.#capacity - 1)
   }
 
-  /** The slot of the id in `idWords`, or the free one where it belongs. */
+  /** Returns the slot of the id in `idWords`, or the free slot where it would be inserted. */
   #slotOf(): number {
     let slot = this.#homeOf(idWords, 0)
     while (this.#slots[slot] !== 0 && !this.#isAt(this.#slots[slot]! - 1))
@@ -116,13 +116,13 @@ export class IdRing {
     return hash & (this.#slots.length - 1)
   }
 
-  /** Empties a slot, and moves those up that were pushed past it. */
+  /** Empties a slot, and shifts back the entries that had probed past it. */
   #free(slot: number): void {
     const mask = this.#slots.length - 1
     let free = slot
     for (let next = (free + 1) & mask; this.#slots[next] !== 0; next = (next + 1) & mask) {
       const home = this.#homeOf(this.#ids, (this.#slots[next]! - 1) * WORDS)
-      // It stays where a search that begins at its home does not pass the free slot.
+      // An entry stays if its probe sequence does not pass through the freed slot.
       if (((next - home) & mask) < ((next - free) & mask)) continue
       this.#slots[free] = this.#slots[next]!
       free = next

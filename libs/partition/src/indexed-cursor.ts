@@ -1,20 +1,20 @@
 import type { CursorGrant, CursorRow } from './rows.js'
 
-/** Ids of one load balancer differ at their ends, and those of clients everywhere. */
+/** Only the last digits are hashed: ids from one load balancer differ at the end, and client ids differ everywhere. */
 const HASHED_DIGITS = 7
 
 /**
- * The row of a consumer that reads on and has nothing released, with a hash of each grant's request id.
+ * A cursor row without requeued messages, plus a hash of each delivery's request id.
  *
- * Every consume call asks, on every replica, whether the row has a grant for it or a released one, and nearly always it
- * has neither. The hashes answer that without a visit to each grant. They are private, so a copy of the row, or its JSON,
- * is a plain row, which is searched grant by grant.
+ * For every consume request, each replica checks whether the row has a delivery with that id or any requeued messages.
+ * It nearly always has neither, and the hashes show this without visiting each delivery.
+ * The hashes are private, so a copy or JSON form of the row is a plain row, which is searched linearly.
  */
 export class IndexedCursor implements CursorRow {
   readonly consumerId: number
   readonly cursor: number
   readonly grants: readonly CursorGrant[]
-  /** One for each grant, in the same order. */
+  /** One hash per delivery, in the same order. */
   readonly #hashes: readonly number[]
 
   private constructor({ consumerId, cursor, grants }: CursorRow, hashes: readonly number[]) {
@@ -24,7 +24,7 @@ export class IndexedCursor implements CursorRow {
     this.#hashes = hashes
   }
 
-  /** @param row has no released grant */
+  /** @param row a row without requeued messages */
   static of(row: CursorRow): IndexedCursor {
     if (row instanceof IndexedCursor) return row
     return new IndexedCursor(
@@ -33,12 +33,12 @@ export class IndexedCursor implements CursorRow {
     )
   }
 
-  /** False when no grant has this id; true when one may have it. */
+  /** Returns false if no delivery has this request id, and true if one might. */
   mayHave(requestId: string): boolean {
     return this.#hashes.includes(hashOf(requestId))
   }
 
-  /** The row with one more grant, behind which the cursor is now, and without so many of the oldest ones. */
+  /** Returns the row with a new delivery added, the cursor moved past it, and the oldest `forgottenCount` evicted. */
   advance(grant: CursorGrant, forgottenCount: number): IndexedCursor {
     const grants = this.grants.slice(forgottenCount)
     const hashes = this.#hashes.slice(forgottenCount)

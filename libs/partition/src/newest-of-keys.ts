@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto'
 
-/** A longer key is known by its SHA-256. Bytes. */
+/** Longer keys are stored as their SHA-256 hash. */
 const KEY_BYTES_MAX = 32
-/** No short key begins so: the texts of keys have characters up to 255. */
+/** The prefix of hashed keys. Short keys are Latin-1 strings, so none can start with this character. */
 const HASHED = '\u0100'
 
-/** Where the newest message of each key is, for a bounded number of keys. */
+/** Maps each key to the offset of its newest message, for a limited number of keys. */
 export class NewestOfKeys {
   readonly #keysMax: number
   readonly #offsets = new Map<string, number>()
@@ -18,18 +18,18 @@ export class NewestOfKeys {
     return this.#offsets.size >= this.#keysMax
   }
 
-  /** To be called with offsets that grow. */
+  /** Records a message. Offsets must be added in ascending order. */
   add(key: Uint8Array, offset: number): void {
     this.#offsets.set(nameOf(key), offset)
   }
 
-  /** `undefined` for a key that was not added. */
+  /** Returns the offset of the key's newest message, or `undefined` if the key was not added. */
   offsetOf(key: Uint8Array): number | undefined {
     return this.#offsets.get(nameOf(key))
   }
 }
 
-/** Equal for equal keys only. */
+/** Converts a key to a string that is unique to it. */
 function nameOf(key: Uint8Array): string {
   const bytes = Buffer.from(key.buffer, key.byteOffset, key.length)
   if (bytes.length <= KEY_BYTES_MAX) return bytes.toString('latin1')

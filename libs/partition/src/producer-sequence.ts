@@ -1,11 +1,11 @@
 import type { SequenceRow } from './rows.js'
 
-/** How many batches of one producer are remembered; a retry of an older one is refused. As in Kafka. */
+/** Number of recent batches remembered per producer. As in Kafka, a retry of an older batch is rejected. */
 const REMEMBERED_BATCHES_MAX = 5
 
 /** The fields of a record batch that identify it for duplicate suppression. */
 export interface BatchIdentity {
-  /** −1: the batch asks for no duplicate suppression. */
+  /** −1 disables duplicate suppression for the batch. */
   readonly producerId: bigint
   readonly producerEpoch: number
   readonly baseSequence: number
@@ -15,10 +15,12 @@ export interface BatchIdentity {
 export type SequenceVerdict =
   | { readonly kind: 'new' }
   | { readonly kind: 'duplicate'; readonly baseOffset: number }
-  /** Older than what is stored: storing it now would break the producer's order. */
+  /** The batch is older than the stored ones, so storing it now would break the producer's order. */
   | { readonly kind: 'stale' }
 
-/** A gap is allowed: a batch that failed leaves one. Going back is not. */
+/**
+ * Classifies a batch by its sequence number. Gaps are allowed, because a failed batch leaves one. Going back is not.
+ */
 export function judgeSequence(known: SequenceRow | undefined, batch: BatchIdentity): SequenceVerdict {
   if (known === undefined || batch.producerEpoch > known.epoch) return { kind: 'new' }
   if (batch.producerEpoch < known.epoch) return { kind: 'stale' }
@@ -28,7 +30,7 @@ export function judgeSequence(known: SequenceRow | undefined, batch: BatchIdenti
   return batch.baseSequence > known.lastSequence ? { kind: 'new' } : { kind: 'stale' }
 }
 
-/** What is remembered of the producer once the batch is stored at `baseOffset`. */
+/** Returns the producer's sequence state after the batch has been stored at `baseOffset`. */
 export function advanceSequence(
   known: SequenceRow | undefined,
   batch: BatchIdentity,

@@ -8,19 +8,19 @@ import { type BatchIdentity, advanceSequence, judgeSequence } from './producer-s
 import type { CursorGrant, SequenceRow } from './rows.js'
 import type { PartitionState } from './state.js'
 
-/** Keeps the hashes of dedup keys apart from idempotency keys, which clients can choose. */
+/** Separates dedup key hashes from idempotency keys, which clients can choose freely. */
 const KEY_HASH_PREFIX = 'k'
 
 export type AppendPlan =
   | { readonly kind: 'append'; readonly baseOffset: number }
-  /** Stored already, or on its way in the entry at `index` (0: applied). */
+  /** The batch is in flight in the entry at `index`, or already applied if `index` is 0. */
   | { readonly kind: 'duplicate'; readonly baseOffset: number; readonly index: number }
   | { readonly kind: 'stale' }
   | { readonly kind: 'closed' }
 
-/** What a request was given before. */
+/** The delivery that an earlier attempt of a request received. */
 export interface EarlierGrant extends CursorGrant {
-  /** The newest entry on its way that moves this consumer, perhaps the one that gives it; 0: all applied. */
+  /** Index of the consumer's newest entry in flight, which may be this delivery. 0 if all are applied. */
   readonly index: number
 }
 
@@ -30,22 +30,22 @@ interface Ahead<T> {
 }
 
 /**
- * A leader's view of its partition as it will be once everything in its log is applied.
+ * A leader's view of its partition as it will be once all entries in its log are applied.
  *
- * It is exact: a leader starts it after it has applied its own first entry, adds its proposals in log
- * order, and drops it when it stops leading. So offsets and cursors can be written into a command
- * when it is proposed, and every replica finds them right when it applies it.
+ * The view is exact: the leader creates it after applying the first entry of its term, adds its proposals in log order,
+ * and discards it when it loses leadership. Offsets and cursors can therefore be written into a command at proposal
+ * time, and are still correct when each replica applies it.
  */
 export class LeaderProjection {
   readonly #state: PartitionState
   #nextOffset: number
   #logStart: number
-  /** A close is on its way, or applied. */
+  /** True once a close has been proposed or applied. */
   #isClosed: boolean
   readonly #cursors = new TurnoverMap<number, Ahead<Consumer>>()
   readonly #sequences = new TurnoverMap<bigint, Ahead<SequenceRow>>()
   readonly #keys = new TurnoverMap<string, { readonly index: number; readonly known: KeyOutcome }>()
-  // In log order; what is applied is removed from the front.
+  // The entries in flight, in log order. Applied entries are removed from the front.
   #pending: {
     readonly index: number
     readonly consumerIds: readonly number[]
@@ -60,7 +60,7 @@ export class LeaderProjection {
     this.#isClosed = state.isClosed
   }
 
-  /** Offset of the oldest message kept, once what is on its way is applied. */
+  /** The log start offset, including trims that are in flight. */
   get logStart(): number {
     return this.#logStart
   }
@@ -69,7 +69,7 @@ export class LeaderProjection {
     return this.#isClosed
   }
 
-  /** A close was proposed: nothing may be appended behind it. */
+  /** Records a proposed close, after which nothing may be appended. */
   closed(): void {
     this.#isClosed = true
   }
@@ -113,7 +113,9 @@ export class LeaderProjection {
     this.#pending.push({ index, consumerIds: [], producerId: batch.producerId, ids })
   }
 
-  /** What became of the messages sent under an id, and the entry on its way that says so (0: applied). */
+  /**
+   * Returns the outcome for an idempotency key, and the index of the entry in flight that decides it (0 if applied).
+   */
   keyOutcome(id: string): { readonly known: KeyOutcome; readonly index: number } | undefined {
     const ahead = this.#keys.get(id)
     if (ahead !== undefined) return ahead
@@ -121,7 +123,7 @@ export class LeaderProjection {
     return known === undefined ? undefined : { known, index: 0 }
   }
 
-  /** As `keyOutcome`, for the hash of a dedup key. Keys that were appended at or before `expiredAt` do not count. */
+  /** Like `keyOutcome`, for a dedup key hash. Keys that were appended at or before `expiredAt` are ignored. */
   dedupKeyOutcome(keyHash: string, expiredAt: number): ReturnType<LeaderProjection['keyOutcome']> {
     const ahead = this.#keys.get(KEY_HASH_PREFIX + keyHash)
     if (ahead !== undefined) return ahead
@@ -129,13 +131,13 @@ export class LeaderProjection {
     return known === undefined ? undefined : { known, index: 0 }
   }
 
-  /** Ids that were not known. */
+  /** Records a proposed fence of idempotency keys that were unknown. */
   fenced(index: number, ids: readonly string[]): void {
     for (const id of ids) this.#keys.set(id, { index, known: { kind: 'fenced' } })
     this.#pending.push({ index, consumerIds: [], producerId: -1n, ids })
   }
 
-  /** The start of the log moves to `logStart`, never back. */
+  /** Records a proposed trim. The log start offset never decreases. */
   trimmed(index: number, logStart: number): void {
     this.#logStart = Math.max(this.#logStart, logStart)
     const consumerIds = [
@@ -148,12 +150,12 @@ export class LeaderProjection {
     this.#pending.push({ index, consumerIds, producerId: -1n })
   }
 
-  /** The consumer's next unread messages, counting what is on its way. */
+  /** Returns the consumer's next unread range, including operations in flight. */
   unread(consumerId: number): Unread {
     return unreadOf(this.#consumer(consumerId)?.row, this.#logStart)
   }
 
-  /** The leases of a consumer, including the operations in flight. @param now in milliseconds since the epoch */
+  /** Returns a consumer's leases, including operations in flight. @param now in milliseconds since the epoch */
   leases(consumerId: number, now: number): ConsumerLeases {
     const consumer = this.#consumer(consumerId)
     const cursor = consumer?.row.cursor ?? 0
@@ -166,19 +168,19 @@ export class LeaderProjection {
     })
   }
 
-  /** Index of the newest entry on its way; 0 when there is none. */
+  /** Index of the newest entry in flight, or 0 if there is none. */
   get newestIndex(): number {
     return this.#pending.at(-1)?.index ?? 0
   }
 
-  /** What the request was given before, and the entry that gives it (0: applied). */
+  /** Returns the request's earlier delivery, whether it is applied or still in flight. */
   earlierGrant(consumerId: number, requestId: string): EarlierGrant | undefined {
     const grant = grantOf(this.#consumer(consumerId)?.row, requestId)
     if (grant === undefined) return undefined
     return { ...grant, index: this.cursorIndex(consumerId) }
   }
 
-  /** Index of the newest entry on its way that moves this consumer; 0 when there is none. */
+  /** Returns the index of the newest entry in flight that changes this consumer, or 0 if there is none. */
   cursorIndex(consumerId: number): number {
     return this.#cursors.get(consumerId)?.index ?? 0
   }
@@ -189,7 +191,7 @@ export class LeaderProjection {
     this.#pending.push({ index, consumerIds: operations.map((o) => o.consumerId), producerId: -1n })
   }
 
-  /** The state has applied everything up to `index`. */
+  /** Drops the projected changes up to `index`, which the state now includes. */
   appliedTo(index: number): void {
     let done = 0
     for (const entry of this.#pending) {

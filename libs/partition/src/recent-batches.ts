@@ -2,26 +2,26 @@ import { invariant } from '@sluice/foundation'
 import type { AppliedBatch, ResidentBatch } from './rows.js'
 
 /**
- * The memory that all partitions of a process share for their newest batches. When it is full they take
- * turns in letting their oldest batch go: first what the database has; and when what it lacks takes too much,
- * the bytes of that, which the log has.
+ * The memory budget for the recent batches of all partitions in a process. When it is exceeded, partitions evict their
+ * oldest batches round-robin. Flushed batches are evicted first. If unflushed batches also exceed their limit, their
+ * bytes are dropped from memory and read from the Raft log when needed.
  */
 export class RecentBudget {
   readonly #bytesMax: number
   readonly #heldBytesMax: number
   readonly #batchOverheadBytes: number
   #usedBytes = 0
-  /** Those that can let a batch go, the next one first. */
+  /** The partitions that have a flushed batch to evict, in round-robin order. */
   readonly #givers = new Set<RecentBatches>()
-  /** Those that have bytes in memory. */
+  /** The partitions that have batch bytes in memory. */
   readonly #holders = new Set<RecentBatches>()
 
   constructor(bounds: {
-    /** Of batches, as far as the database has them. */
+    /** Memory limit above which flushed batches are evicted. */
     readonly bytesMax: number
-    /** Of batches that the database does not have; `bytesMax` if that is more. */
+    /** Memory limit above which unflushed batches are paged out. At least `bytesMax` is used. */
     readonly heldBytesMax: number
-    /** Each batch counts with so much beside its own bytes. Default 0. */
+    /** Overhead that is counted for each batch in addition to its bytes. Defaults to 0. */
     readonly batchOverheadBytes?: number
   }) {
     this.#batchOverheadBytes = bounds.batchOverheadBytes ?? 0
@@ -33,11 +33,11 @@ export class RecentBudget {
     return this.#usedBytes
   }
 
-  /** Lets batches go while there are too many; what the database lacks goes only from memory. */
+  /** Evicts batches until the limits are met. Unflushed batches are only paged out, and stay listed. */
   enforce(): void {
     for (const owner of this.#givers) {
       if (this.#usedBytes <= this.#bytesMax) return
-      // Behind all others, which is where this loop comes to it again.
+      // Re-adding moves the partition to the end of the set, where this loop reaches it again.
       this.#givers.delete(owner)
       owner.dropOldest()
       this.changed(owner)
@@ -50,7 +50,7 @@ export class RecentBudget {
     }
   }
 
-  // What follows is for the partitions' batches.
+  // The following methods are called only by RecentBatches.
 
   take({ sizeBytes }: AppliedBatch): void {
     this.#usedBytes += sizeBytes + this.#batchOverheadBytes
@@ -60,7 +60,7 @@ export class RecentBudget {
     this.#usedBytes -= sizeBytes + this.#batchOverheadBytes
   }
 
-  /** Whether it can let something go may have changed. */
+  /** Re-evaluates whether a partition has anything to evict. */
   changed(owner: RecentBatches): void {
     if (owner.canDrop) this.#givers.add(owner)
     else this.#givers.delete(owner)
@@ -70,16 +70,16 @@ export class RecentBudget {
 }
 
 /**
- * The newest batches of a partition, in order and without gaps, for readers that keep up and for the database.
- * Of the oldest the bytes may be in the log only.
+ * A partition's newest batches, in order and without gaps, kept for up-to-date consumers and for the flusher. The bytes
+ * of the oldest ones may be only in the Raft log.
  */
 export class RecentBatches {
   readonly #budget: RecentBudget
   #batches: (AppliedBatch | undefined)[] = []
   #first = 0
-  /** From here on the bytes are in memory. */
+  /** Index of the first batch whose bytes are in memory. */
   #resident = 0
-  /** Batches before it may go. */
+  /** Batches before this offset are flushed, and may be evicted. */
   #keepFrom = 0
   #isClosed = false
 
@@ -87,33 +87,33 @@ export class RecentBatches {
     this.#budget = budget
   }
 
-  /** Offset of the oldest message here; `undefined` when there is none. */
+  /** Offset of the oldest listed message, or `undefined` if there is none. */
   get firstOffset(): number | undefined {
     return this.#batches[this.#first]?.baseOffset
   }
 
   add(batch: ResidentBatch): void {
-    invariant(!this.#isClosed, 'nothing is added after the end')
+    invariant(!this.#isClosed, 'no batch is added after close')
     const last = this.#batches.length > this.#first ? this.#batches.at(-1) : undefined
     invariant(
       last === undefined || last.lastOffset + 1 === batch.baseOffset,
       'recent batches follow one another without a gap',
     )
-    // A follower's batch is a view of all that came over the network with it, and would keep that in memory.
+    // A follower's batch is a view of a larger network buffer, which it would otherwise keep in memory.
     if (batch.bytes.buffer.byteLength > 2 * batch.sizeBytes) batch.bytes = new Uint8Array(batch.bytes)
     this.#batches.push(batch)
     this.#budget.take(batch)
     this.#budget.changed(this)
   }
 
-  /** The database has the batches before `offset`: they may go when room is needed. */
+  /** Marks the batches before `offset` as flushed, so that they can be evicted. */
   release(offset: number): void {
     this.#keepFrom = offset
     while (this.#first < this.#resident && this.canDrop) this.#removeOldest()
     this.#budget.changed(this)
   }
 
-  /** Drops what is before `logStart` whole: deleted messages are held for nobody, not even for the database. */
+  /** Drops the batches that end before `logStart`. Deleted messages are not kept even for the flusher. */
   trim(logStart: number): void {
     for (
       let oldest = this.#oldest;
@@ -126,31 +126,31 @@ export class RecentBatches {
     this.#budget.changed(this)
   }
 
-  /** Lets everything go; what is on its way to the database keeps its bytes. */
+  /** Drops all batches. Those in a flush that is in flight keep their bytes. */
   close(): void {
     while (this.#oldest !== undefined) this.#removeOldest()
     this.#budget.changed(this)
     this.#isClosed = true
   }
 
-  /** False when the oldest batch is to be kept, or there is none. */
+  /** True if the oldest batch is flushed, and can be evicted. */
   get canDrop(): boolean {
     const oldest = this.#oldest
     return oldest !== undefined && oldest.lastOffset < this.#keepFrom
   }
 
-  /** True while bytes of a batch are in memory. */
+  /** True if any batch has its bytes in memory. */
   get holds(): boolean {
     return this.#resident < this.#batches.length
   }
 
-  /** For the budget. */
+  /** Evicts the oldest batch. Called by `RecentBudget`. */
   dropOldest(): void {
-    invariant(this.canDrop, 'what is not in the database is kept')
+    invariant(this.canDrop, 'only flushed batches are evicted')
     this.#removeOldest()
   }
 
-  /** For the budget: the bytes of the oldest batch that are here go; whoever needs them reads the log. */
+  /** Drops the bytes of the oldest resident batch, which remain in the Raft log. Called by `RecentBudget`. */
   pageOutOldest(): void {
     const oldest = this.#batches[this.#resident]
     invariant(oldest !== undefined, 'bytes of a batch are in memory')
@@ -160,8 +160,8 @@ export class RecentBatches {
   }
 
   /**
-   * The batches from the one that holds `offset` on: at least one, then while they fit in `bytesMax`, and no more
-   * than hold `messagesMax` messages. `undefined` when `offset` is older than what is in memory.
+   * Returns batches starting with the one that contains `offset`: at least one, then as many as `bytesMax` and
+   * `messagesMax` allow. Returns `undefined` if `offset` is not in memory.
    */
   read(
     offset: number,
@@ -173,14 +173,17 @@ export class RecentBatches {
     return this.#from(start, this.#batches.length, { offset, bytesMax, messagesMax }).filter(isResident)
   }
 
-  /** The same of batches whose bytes are in the log; `undefined` when `offset` is in none of them. */
+  /** Like `read`, for batches whose bytes are only in the Raft log. Returns `undefined` if none contains `offset`. */
   pagedOut(offset: number, bytesMax: number): readonly AppliedBatch[] | undefined {
     const start = this.#find(offset)
     if (start === undefined || start >= this.#resident) return undefined
     return this.#from(start, this.#resident, { offset, bytesMax, messagesMax: Number.POSITIVE_INFINITY })
   }
 
-  /** The first batch with a message at or after `ms` among those that reach `from`, wherever its bytes are. */
+  /**
+   * Returns the first batch that ends at or after offset `from` and has a message at or after `ms`, even if it is paged
+   * out.
+   */
   atTime(ms: number, from: number): AppliedBatch | undefined {
     for (let i = this.#first; i < this.#batches.length; i++) {
       const batch = this.#batches[i]!
@@ -216,7 +219,7 @@ export class RecentBatches {
 
   #removeOldest(): void {
     const oldest = this.#batches[this.#first]!
-    // At once, so that its bytes are free although the list is made shorter later.
+    // Cleared now, so that the batch can be garbage-collected before the array is shortened.
     this.#batches[this.#first] = undefined
     this.#first++
     if (this.#resident < this.#first) {

@@ -2,154 +2,154 @@ import type { DedupEntry } from '@sluice/domain'
 import type { DedupKeysDelta } from './dedup-keys.js'
 import type { Lease } from './leases/lease.js'
 
-/** A lease as feature level 4 stores it. */
+/** A lease in the storage format of feature level 4. */
 interface StoredLease {
-  /** Nobody else is given them before this time, of the leader's clock. Milliseconds since 1970. */
+  /** When the lease or backoff expires on the leader's clock, in milliseconds since the epoch. */
   readonly until: number
-  /** How often they were delivered. */
+  /** Number of times that the messages have been delivered. */
   readonly deliveries: number
-  /** When, oldest first; the newest ones only. */
+  /** The times of the most recent deliveries, oldest first. */
   readonly deliveredAt: readonly number[]
-  /** What the last reader that gave them back said about it. */
+  /** The error message of the last nack. */
   readonly error?: string
   /**
-   * For consumers that are given the messages of a key one after the other: a hash of it. The messages wait until all
-   * earlier ones of the key are done. Absent: the messages have no key, or the consumer does not ask for an order.
+   * The key hash, for a consumer with key order. The messages wait until all earlier messages of the key are finished.
+   * Absent if they have no key, or the consumer does not use key order.
    */
   readonly key?: number
 }
 
-/** What a consumer was given and when it asked, so that the same request again gets the same messages. */
+/** A record of one delivery to a consumer, so that a retry of the request gets the same messages. */
 export interface CursorGrant {
-  /** 16 bytes as 32 hex digits, chosen by the caller. */
+  /** The id that the caller chose for the request: 16 bytes as 32 hex digits. */
   readonly requestId: string
   readonly from: number
-  /** One past the last message granted. */
+  /** The offset after the last delivered message. */
   readonly to: number
-  /** Messages before `from` that the consumer will never get: deleted before it read them. */
+  /** Number of messages before `from` that were deleted before the consumer read them. */
   readonly skipped?: number
   /**
-   * Who answers the caller: one try of one call, later tries with larger numbers. Only the holder may say
-   * that the messages reached nobody. Absent: the messages are never released.
+   * The number of the request attempt that responds to the client. Later attempts have higher numbers. Only this
+   * attempt or a later one may requeue the delivery. If absent, the delivery can never be requeued.
    */
   readonly holder?: number
-  /** Released: whoever asks next is given these messages before those at the cursor. */
+  /** Set if the messages were requeued. They are delivered before those at the cursor. */
   readonly released?: true
-  /** With `released`: the messages are given to others only when the lease has ended. */
+  /** Only with `released`. The messages are not redelivered until this lease expires. */
   readonly lease?: StoredLease
 }
 
-/** A consumer's position in one partition. One at 0 without grants says nothing, and is not stored. */
+/** A consumer's position in one partition. A row with cursor 0 and no deliveries is not stored. */
 export interface CursorRow {
   readonly consumerId: number
-  /** Everything from here on was never granted. What was released is below, and is to be delivered first. */
+  /** The first offset that has never been delivered. Requeued messages lie before it, and are delivered first. */
   readonly cursor: number
-  /** The newest grants, oldest first, and those that were released; bounded. */
+  /** A limited number of recent deliveries, oldest first, and the requeued ranges. */
   readonly grants: readonly CursorGrant[]
-  /** From feature level 5 on: all leases of the consumer in a snapshot, and those that changed in a delta. */
+  /** From feature level 5 on: in a snapshot, all of the consumer's leases, and in a delta, the changed ones. */
   readonly leases?: readonly Lease[]
   /** In a delta: the first offsets of the leases to delete before `leases` are written. */
   readonly removedLeases?: readonly number[] | 'all'
 }
 
-/** What one batch producer has stored in one partition, for duplicate suppression. */
+/** One batch producer's sequence state in one partition, for duplicate suppression. */
 export interface SequenceRow {
   readonly producerId: bigint
   readonly epoch: number
-  /** Sequence of the last record of the newest batch. */
+  /** Sequence number of the last record in the newest batch. */
   readonly lastSequence: number
-  /** The newest batches, oldest first; bounded. */
+  /** A limited number of recent batches, oldest first. */
   readonly batches: readonly {
     readonly sequence: number
     readonly count: number
     readonly baseOffset: number
   }[]
-  /** When the newest batch arrived; decides who is forgotten first. Milliseconds since 1970. */
+  /** When the newest batch arrived, in milliseconds since the epoch. The longest-idle producer is evicted first. */
   readonly at: number
 }
 
-/** One record batch as it is stored: offsets and leader epoch are filled in. */
+/** A record batch as it is stored, with its offsets and leader epoch filled in. */
 export interface StoredBatch {
   readonly baseOffset: number
   readonly lastOffset: number
   readonly term: number
   readonly index: number
-  /** Its largest timestamp, or when it arrived if that cannot be right: see `timeOfBatch`. Milliseconds since 1970. */
+  /** The batch's largest timestamp, or its arrival time if that timestamp is implausible. See `timeOfBatch`. */
   readonly maxTimestamp: number
   readonly bytes: Uint8Array
 }
 
-/** A batch that is applied, whether the database has it or not. */
+/** An applied batch, which may or may not be flushed. */
 export interface AppliedBatch extends Omit<StoredBatch, 'bytes'> {
   readonly sizeBytes: number
-  /** Absent once the memory was needed: then they are in the log, at `index`, until the database has them. */
+  /** `undefined` once the batch is paged out. Its bytes then stay in the Raft log at `index` until they are flushed. */
   bytes: Uint8Array | undefined
 }
 
-/** One whose bytes are in memory at this moment; who keeps it asks again. */
+/** An applied batch whose bytes are currently in memory. Check again after an `await`, since it can be paged out. */
 export type ResidentBatch = AppliedBatch & StoredBatch
 
 export function resident(batch: StoredBatch): ResidentBatch {
   return { ...batch, sizeBytes: batch.bytes.length }
 }
 
-/** What a range of applied entries changed in one partition, to be written in one transaction. */
+/** The changes that a range of applied entries made to one partition, to be written in one transaction. */
 export interface PartitionDelta {
   readonly groupId: number
   readonly topic: string
   readonly number: number
-  /** The applied index the database must hold before this delta; 0 for a new partition. */
+  /** The applied index that the database must have before this delta, or 0 for a new partition. */
   readonly previousIndex: number
   readonly appliedIndex: number
   readonly appliedTerm: number
   readonly nextOffset: number
   readonly logStart: number
-  /** When the newest batch was appended, or the newest lease given; absent when none of it says so. Milliseconds since 1970. */
+  /** The time of the newest append or lease in milliseconds since the epoch, if any entry has recorded one. */
   readonly appendedAt?: number
-  /** It takes no messages any more. */
+  /** True if the partition no longer accepts messages. */
   readonly isClosed?: boolean
   readonly batches: readonly AppliedBatch[]
-  /** What compaction left: each takes the place of all that have its offsets, in this order. Absent when there is none. */
+  /** Compacted batches, if any. Each replaces all batches in its offset range, in this order. */
   readonly compacted?: readonly AppliedBatch[]
   readonly cursors: readonly CursorRow[]
   readonly sequences: readonly SequenceRow[]
   readonly expiredSequences: readonly bigint[]
-  /** Absent when they did not change. */
+  /** Absent if the dedup keys did not change. */
   readonly dedupKeys?: DedupKeysDelta
-  /** Absent when nothing was fenced. */
+  /** The newly fenced idempotency keys, if any. */
   readonly fenced?: readonly FencedKey[]
-  /** The Raft configuration that came with it, encoded; absent when it brought none. */
+  /** The encoded Raft configuration, if these entries changed it. */
   readonly configuration?: Uint8Array
 }
 
-/** What a partition starts from after a restart. */
+/** The stored state from which a partition starts. */
 export interface PartitionSnapshot {
   readonly appliedIndex: number
   readonly appliedTerm: number
   readonly nextOffset: number
   readonly logStart: number
-  /** When the newest batch was appended, or the newest lease given; absent when that is not known. Milliseconds since 1970. */
+  /** The time of the newest append or lease in milliseconds since the epoch, if known. */
   readonly appendedAt?: number
-  /** It takes no messages any more. */
+  /** True if the partition no longer accepts messages. */
   readonly isClosed?: boolean
   readonly cursors: readonly CursorRow[]
   readonly sequences: readonly SequenceRow[]
-  /** The newest batches whose messages can be recognised when they are sent again, oldest first. */
+  /** The idempotency keys of the newest batches, oldest first, for detecting retries. */
   readonly dedupEntries?: readonly StoredDedupEntries[]
-  /** Packed, oldest first. */
+  /** The packed dedup keys, oldest first. */
   readonly dedupKeys?: Uint8Array
-  /** Oldest first. */
+  /** The fenced idempotency keys, oldest first. */
   readonly fenced?: readonly FencedKey[]
 }
 
-/** An idempotency key under which nothing was stored, and nothing ever will be. */
+/** An idempotency key under which no message was stored, and none may be stored later. */
 export interface FencedKey {
   readonly id: string
-  /** Where the partition ended at that moment: it tells which of its messages are older. */
+  /** The partition's end offset when the key was fenced, which orders the key relative to stored messages. */
   readonly end: number
 }
 
-/** What of a stored batch was sent under which id. */
+/** The idempotency keys of one stored batch, and the messages that each covers. */
 export interface StoredDedupEntries {
   readonly baseOffset: number
   readonly entries: readonly DedupEntry[]

@@ -29,7 +29,7 @@ import type {
   SequenceRow,
 } from './rows.js'
 
-/** How many producers one partition remembers; past it the one that was silent longest is forgotten. */
+/** Maximum number of producer sequences per partition. Above it, the longest-idle producer is evicted. */
 const REMEMBERED_PRODUCERS_MAX = 1000
 
 export type Applied =
@@ -37,7 +37,7 @@ export type Applied =
   | {
       readonly kind: 'cursors'
       readonly operations: readonly CursorOperation[]
-      /** One for each operation. */
+      /** One outcome per operation, in the same order. */
       readonly outcomes: readonly MoveOutcome[]
     }
   | { readonly kind: 'compacted' }
@@ -45,12 +45,12 @@ export type Applied =
   | { readonly kind: 'fenced' }
   | { readonly kind: 'closed' }
 
-/** Stands in for every consumer that has no position. It is never changed. */
+/** A shared, read-only placeholder for consumers that have no cursor. */
 const NEW_CONSUMER = new Consumer(blankCursor(0))
 
 /**
- * One partition as its log makes it: the same entries give the same state on every replica.
- * It keeps no messages; what they add up to is handed on as deltas.
+ * The deterministic state machine of one partition: the same entries produce the same state on every replica. It does
+ * not keep messages; `drain` hands the accumulated changes to the flusher.
  */
 export class PartitionState {
   readonly dedupKeys: DedupKeys
@@ -62,12 +62,12 @@ export class PartitionState {
   #appendedAt: number
   readonly #consumers = new Map<number, Consumer>()
   readonly #leasing = new Map<number, Consumer>()
-  /** Set by the first lease entry of feature level 5, after which no broker of version 0.3.0 reads this partition's rows. */
+  /** Set by the first lease entry of feature level 5, after which no 0.3.0 broker reads this partition's rows. */
   #hasLeaseRows = false
   readonly #sequences = new Map<bigint, SequenceRow>()
   readonly #duplicates: DuplicateWindow
 
-  // What changed since the last drain.
+  // The changes since the last drain.
   #drainedIndex: number
   #batches: AppliedBatch[] = []
   #batchBytes = 0
@@ -78,7 +78,7 @@ export class PartitionState {
   #fenced: FencedKey[] = []
   #configuration: Uint8Array | undefined
 
-  /** @param budget for the ids that all partitions of a broker remember */
+  /** @param budget the limit on idempotency keys that all partitions of a broker share */
   constructor(snapshot?: PartitionSnapshot, budget?: DuplicateBudget) {
     this.#duplicates = new DuplicateWindow(budget)
     this.dedupKeys = new DedupKeys(snapshot?.dedupKeys)
@@ -105,27 +105,27 @@ export class PartitionState {
     return this.#appliedIndex
   }
 
-  /** Offset that the next message will get: one past the last one. */
+  /** The partition's end offset, which the next message will get. */
   get nextOffset(): number {
     return this.#nextOffset
   }
 
-  /** Offset of the oldest message kept. */
+  /** Offset of the oldest retained message. */
   get logStart(): number {
     return this.#logStart
   }
 
-  /** True once it takes no messages any more. */
+  /** True once the partition no longer accepts messages. */
   get isClosed(): boolean {
     return this.#isClosed
   }
 
-  /** When the newest batch was appended, or the newest lease given; 0 when none says so. Milliseconds since 1970. */
+  /** The time of the newest append or lease in milliseconds since the epoch, or 0 if none was recorded. */
   get appendedAt(): number {
     return this.#appendedAt
   }
 
-  /** Bytes of record batches that no delta has taken yet. */
+  /** Bytes of record batches that have not been drained yet. */
   get pendingBytes(): number {
     return this.#batchBytes
   }
@@ -134,12 +134,12 @@ export class PartitionState {
     return this.#consumers.get(consumerId)?.row
   }
 
-  /** What became of the messages that were sent under an id, as far as that is remembered. */
+  /** Returns the outcome for an idempotency key, if the key is still remembered. */
   keyOutcome(id: string): KeyOutcome | undefined {
     return this.#duplicates.get(id)
   }
 
-  /** To be called once a minute: see `DuplicateWindow`. */
+  /** Expires old idempotency keys. Call it once a minute. */
   growOlder(): void {
     this.#duplicates.grow()
   }
@@ -149,12 +149,12 @@ export class PartitionState {
     return this.#consumers.get(consumerId)
   }
 
-  /** The consumer's next unread messages. */
+  /** Returns the consumer's next unread range. */
   unread(consumerId: number): Unread {
     return (this.#consumers.get(consumerId) ?? NEW_CONSUMER).unread(this.#logStart)
   }
 
-  /** Every consumer that has a position. */
+  /** Returns the ids of the consumers that have a cursor. */
   consumerIds(): Iterable<number> {
     return this.#consumers.keys()
   }
@@ -164,7 +164,9 @@ export class PartitionState {
     return this.#leasing
   }
 
-  /** The estimated size of all leases. It is infinite until the log shows that every replica stores them row by row. */
+  /**
+   * Returns the estimated size of all leases, or infinity until the log shows that every replica stores them as rows.
+   */
   readonly leaseBytes = (): number => {
     if (!this.#hasLeaseRows) return Infinity
     let bytes = 0
@@ -184,7 +186,7 @@ export class PartitionState {
     })
   }
 
-  /** How many messages the consumer has not finished. */
+  /** Counts the messages that the consumer has not finished. */
   countUnread(consumerId: number): number {
     const consumer = this.#consumers.get(consumerId) ?? NEW_CONSUMER
     return consumer.countUnread({ logStart: this.#logStart, end: this.#nextOffset })
@@ -195,8 +197,8 @@ export class PartitionState {
   }
 
   /**
-   * Takes an entry that says nothing to partitions, such as a new leader's first.
-   * @param configuration of the Raft group, when the entry brings one: kept for a log that is lost
+   * Advances past an entry that is not a partition command, such as a new leader's first entry.
+   * @param configuration the Raft configuration in the entry, if any; it is stored in case the log is lost
    */
   skip(index: number, term: number, configuration?: Uint8Array): void {
     this.#advance(index, term)
@@ -232,7 +234,7 @@ export class PartitionState {
     }
   }
 
-  /** What changed since the last call, for one transaction; `undefined` when nothing did. */
+  /** Returns the changes since the last call, for one transaction, or `undefined` if there are none. */
   drain(partition: {
     readonly groupId: number
     readonly topic: string
@@ -249,7 +251,7 @@ export class PartitionState {
       logStart: this.#logStart,
       ...(this.#appendedAt > 0 ? { appendedAt: this.#appendedAt } : {}),
       ...(this.#isClosed ? { isClosed: true } : {}),
-      // What was deleted before it was written down need not be.
+      // Batches that retention deleted before their flush are not written.
       batches: this.#batches.filter((batch) => batch.lastOffset >= this.#logStart),
       ...(this.#compacted.length === 0
         ? {}
@@ -288,7 +290,7 @@ export class PartitionState {
     }
   }
 
-  /** Gives its part of the budget back; it must not be used any more. */
+  /** Releases this partition's share of the idempotency key budget. The state must not be used afterwards. */
   close(): void {
     this.#duplicates.close()
   }
@@ -302,7 +304,7 @@ export class PartitionState {
   #append(index: number, term: number, bytes: Uint8Array): ResidentBatch {
     const header = readBatchHeader(bytes)
     invariant(!this.#isClosed, `batch at index ${index} comes after the partition was closed`)
-    // The leader computed the offset from the very log that leads up to this entry.
+    // The leader computed the offset from exactly the entries that precede this one.
     invariant(
       header.baseOffset === this.#nextOffset,
       `batch at index ${index} starts at ${header.baseOffset}, the partition continues at ${this.#nextOffset}`,
@@ -325,7 +327,7 @@ export class PartitionState {
     this.#batchBytes += bytes.length
     if (header.producerId >= 0n) {
       const known = this.#sequences.get(header.producerId)
-      // When it arrived: clients date messages as they like, and one manager sends those of all.
+      // Uses the arrival time, because clients choose timestamps freely and one write manager batches many clients.
       const at = entries.at(-1)?.at ?? header.maxTimestamp
       const row = advanceSequence(known, header, { baseOffset: header.baseOffset, at })
       this.#sequences.set(header.producerId, row)
@@ -336,7 +338,10 @@ export class PartitionState {
     return batch
   }
 
-  /** The database takes its bytes from the log. Memory keeps the messages that it has: they are as right as before. */
+  /**
+   * Queues a compacted batch for the flusher, which reads its bytes from the log. Cached batches stay valid as they
+   * are.
+   */
   #compact(index: number, term: number, bytes: Uint8Array): void {
     const header = readBatchHeader(bytes)
     const { baseOffset } = header
@@ -351,12 +356,12 @@ export class PartitionState {
     if (this.#duplicates.get(id) !== undefined) return
     this.#duplicates.add(id, { kind: 'fenced' })
     this.#fenced.push({ id, end: this.#nextOffset })
-    // The window holds no more of them, however long the database is away.
+    // Older fenced keys would not fit in the window anyway, so the list is capped during a database outage.
     if (this.#fenced.length >= 2 * DUPLICATE_WINDOW_CALLS)
       this.#fenced = this.#fenced.slice(-DUPLICATE_WINDOW_CALLS)
   }
 
-  /** Fills the window in the order in which the log did, since it forgets the oldest first. */
+  /** Refills the idempotency window in log order, because it evicts the oldest keys first. */
   #recall({ dedupEntries = [], fenced = [] }: Pick<PartitionSnapshot, 'dedupEntries' | 'fenced'> = {}): void {
     let next = 0
     const fenceUpTo = (end: number): void => {
@@ -375,7 +380,7 @@ export class PartitionState {
       this.#duplicates.add(id, { kind: 'stored', baseOffset: baseOffset + first, at })
   }
 
-  /** By time, then id, both replicated: every replica forgets the same one, also after a restart. */
+  /** Chooses by time and then id, both of which are replicated, so that every replica evicts the same producer. */
   #forgetOldestProducer(): void {
     let oldest: SequenceRow | undefined
     for (const row of this.#sequences.values())
@@ -393,7 +398,7 @@ export class PartitionState {
   #trim(logStart: number): number {
     invariant(
       logStart <= this.#nextOffset,
-      `the log cannot start at ${logStart}, behind its end ${this.#nextOffset}`,
+      `the log cannot start at ${logStart}, after its end ${this.#nextOffset}`,
     )
     this.#logStart = Math.max(this.#logStart, logStart)
     for (const consumer of this.#leasing.values()) if (consumer.trim(this.#logStart)) this.#moved(consumer)
@@ -402,7 +407,7 @@ export class PartitionState {
 
   #move(operation: CursorOperation): MoveOutcome {
     const { consumerId } = operation
-    // One that was forgotten since the last drain still knows which of its leases the database has.
+    // A consumer deleted since the last drain is reused, because it knows which of its leases are stored.
     const consumer =
       this.#consumers.get(consumerId) ??
       this.#movedConsumers.get(consumerId) ??

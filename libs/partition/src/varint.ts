@@ -1,9 +1,9 @@
 import { BrokerError } from '@sluice/domain'
 
-/** Of 2^53 - 1: no position and no id is larger. */
+/** Encoded size of 2^53 - 1, the largest possible offset or id. */
 export const VARINT_BYTES_MAX = 8
 
-/** Writes seven bits a byte, the lowest first; returns the position behind it. */
+/** Writes a varint, seven bits per byte with the lowest bits first, and returns the position after it. */
 export function writeVarint(into: Uint8Array, at: number, value: number): number {
   let rest = value
   let to = at
@@ -15,7 +15,7 @@ export function writeVarint(into: Uint8Array, at: number, value: number): number
   return to
 }
 
-/** Reads numbers and bytes one after the other, and never past the end. */
+/** Reads varints and bytes sequentially, with bounds checks. */
 export class VarintReader {
   readonly #bytes: Uint8Array
   #at: number
@@ -33,7 +33,7 @@ export class VarintReader {
     return this.#at === this.#bytes.length
   }
 
-  /** @throws BrokerError CORRUPT_BATCH cut off, or no integer that a number holds */
+  /** Reads a varint. @throws BrokerError CORRUPT_BATCH if it is truncated or not a safe integer */
   number(): number {
     let value = 0
     let scale = 1
@@ -46,18 +46,18 @@ export class VarintReader {
       }
       scale *= 0x80
     }
-    throw new BrokerError('CORRUPT_BATCH', 'an entry of a partition has a number that is too large')
+    throw new BrokerError('CORRUPT_BATCH', 'a partition log entry has a number that is too large')
   }
 
   byte(): number {
     return this.#bytes[this.skip(1)]!
   }
 
-  /** Passes over `count` bytes; returns where they begin. */
+  /** Skips `count` bytes, and returns their start position. */
   skip(count: number): number {
     const from = this.#at
     if (count > this.#bytes.length - from)
-      throw new BrokerError('CORRUPT_BATCH', 'an entry of a partition is cut off')
+      throw new BrokerError('CORRUPT_BATCH', 'a partition log entry is truncated')
     this.#at += count
     return from
   }

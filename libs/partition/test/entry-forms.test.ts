@@ -105,7 +105,7 @@ interface Golden {
   readonly encoded?: () => Uint8Array
 }
 
-/** Every kind of entry as it has been in logs since it came, and as it must be read for ever. */
+/** The original encoding of every kind of entry, which must stay readable forever. */
 const GOLDEN: readonly Golden[] = [
   {
     kind: 1,
@@ -221,7 +221,7 @@ describe.each(GOLDEN)('entries of kind $kind', ({ kind, level, hex, command, enc
         code: 'UNSUPPORTED_VERSION',
         outcome: 'no',
         message: expect.stringContaining(
-          `kind ${kind} takes feature level ${level}, the cluster is at ${level - 1}`,
+          `kind ${kind} needs feature level ${level}, but the cluster is at ${level - 1}`,
         ),
       }),
     )
@@ -243,7 +243,9 @@ test('every other kind is of a later version: a typed error that names this one,
       expect.objectContaining({
         code: 'UNSUPPORTED_VERSION',
         message: expect.stringMatching(
-          new RegExp(`partition command of kind ${kind}, which a later version than ${BUILD_VERSION} wrote`),
+          new RegExp(
+            `partition command of kind ${kind} was written by a later version than ${BUILD_VERSION}`,
+          ),
         ),
       }),
     )

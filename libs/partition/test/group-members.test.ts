@@ -39,7 +39,7 @@ describe('the partitions of a group that reads them in order', () => {
     show(group, 'b', { now: SILENCE_MS })
     expect(show(group, 'b', { now: SILENCE_MS + 1 })).toEqual(PARTITIONS)
     expect(group.view(SILENCE_MS + 1)).toMatchObject({ members: [{ member: 'b' }] })
-    expect(group.view(SILENCE_MS + 1).moves.at(-1)).toMatchObject({ why: 'a made no call for 5 s' })
+    expect(group.view(SILENCE_MS + 1).moves.at(-1)).toMatchObject({ why: 'a sent no request for 5 s' })
   })
 
   test('stay where they were when another broker leads', () => {

@@ -83,7 +83,7 @@ class Partition {
     return [from, to]
   }
 
-  /** @returns what was refused */
+  /** @returns the messages that could not be settled */
   settle(messages: readonly Settled[], settlement: Settlement): readonly LeasedMessages[] {
     const ranges = messages.map(([request, from, to = from + 1]) => ({ requestId: id(request), from, to }))
     return this.move({ ...settlement, messages: ranges }).refused ?? []

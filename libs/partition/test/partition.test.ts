@@ -238,7 +238,7 @@ describe('deletion', () => {
     expect(state.apply(2, 1, encodeTrim(6))).toEqual({ kind: 'trimmed', logStart: 6 })
     expect(state.apply(3, 1, encodeTrim(4))).toEqual({ kind: 'trimmed', logStart: 6 })
     expect(new PartitionState(state.snapshot()).logStart).toBe(6)
-    expect(() => state.apply(4, 1, encodeTrim(11))).toThrow('behind its end')
+    expect(() => state.apply(4, 1, encodeTrim(11))).toThrow('after its end')
   })
 
   test('a consumer that was overtaken goes on at the start, and its grant says over how much', () => {

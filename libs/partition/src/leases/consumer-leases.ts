@@ -3,9 +3,15 @@ import type { LeasedMessages } from './lease-operation.js'
 import { LeaseTable } from './lease-table.js'
 import { countOf, type DeliveryHistory, historyOf, isExpired, type Lease, type LeaseRange } from './lease.js'
 
-/** Messages that the workers of one consumer may hold in one partition. Below feature level 5 it bounds all unfinished messages. */
+/**
+ * Maximum number of messages leased to one consumer's workers in one partition. Below feature level 5, it limits all
+ * unfinished messages.
+ */
 export const LEASED_MESSAGES_MAX = 10_000
-/** At this size of its leases a consumer receives no new messages: about 250,000 that back off, or 6 million that are blocked. */
+/**
+ * When its leases reach this size, a consumer receives no new messages. That is about 250,000 messages in backoff, or 6
+ * million blocked ones.
+ */
 export const CONSUMER_LEASE_BYTES_MAX = 64 * 1024 * 1024
 /** Above this size of a partition's leases, each of its consumers is limited to `LEASED_MESSAGES_MAX` unfinished messages. */
 const PARTITION_LEASE_BYTES_MAX = 160 * 1024 * 1024
@@ -14,10 +20,10 @@ const EMPTY = new LeaseTable()
 
 /** Consecutive messages that can be leased together. */
 export interface Available {
-  /** Lies at or after the end of the partition when there is none. */
+  /** The first offset. It is at or after the end of the partition if no message is available. */
   readonly from: number
   readonly to: number
-  /** `undefined` for messages at the cursor. */
+  /** The messages' delivery history, or `undefined` for new messages at the cursor. */
   readonly earlier: DeliveryHistory | undefined
 }
 
@@ -32,11 +38,14 @@ export interface ConsumerLeasesParts {
   readonly logStart: number
   /** The leader's time, in milliseconds since the epoch. */
   readonly now: number
-  /** The size of all leases of the partition; infinite while its replicas cannot store many. */
+  /**
+   * Returns the size of all leases in the partition, or infinity if the feature level does not allow large lease
+   * tables.
+   */
   readonly partitionBytes: () => number
 }
 
-/** Answers a leader's questions about one consumer. It is valid until the next operation. */
+/** A read-only view of one consumer's leases, for the leader. It is valid until the next operation. */
 export class ConsumerLeases {
   readonly #parts: ConsumerLeasesParts
   readonly #table: LeaseTable
@@ -49,12 +58,14 @@ export class ConsumerLeases {
     this.#index.advance(parts.now)
   }
 
-  /** The first message that the consumer has not reached. */
+  /** The offset of the first message that the consumer has not reached. */
   get cursor(): number {
     return Math.max(this.#parts.cursor, this.#parts.logStart)
   }
 
-  /** Messages that retention deleted before the consumer finished them, and that it was not told of. */
+  /**
+   * Number of messages that retention deleted before the consumer finished them, and that have not been reported to it.
+   */
   get skipped(): number {
     return this.#table.skipped + this.cursor - this.#parts.cursor
   }
@@ -67,14 +78,16 @@ export class ConsumerLeases {
   get room(): number {
     const { ready, leased, blocked, parked, bytes, 'backing-off': backingOff } = this.counts
     const room = LEASED_MESSAGES_MAX - (ready + leased + backingOff + blocked + parked)
-    // The size of the partition's leases is a sum over its consumers, so it is left out while this one has few.
+    // Computing the partition's total means summing over its consumers, so it is skipped while this one has few leases.
     if (room > LEASED_MESSAGES_MAX / 2) return room
     if (bytes >= CONSUMER_LEASE_BYTES_MAX || this.#parts.partitionBytes() >= PARTITION_LEASE_BYTES_MAX)
       return Math.max(room, 0)
     return Math.max(LEASED_MESSAGES_MAX - leased, 0)
   }
 
-  /** Returns the oldest messages from `offset` on that can be leased: redeliveries first, then those at the cursor. */
+  /**
+   * Returns the oldest messages at or after `offset` that can be leased: redeliveries first, then those at the cursor.
+   */
   next(offset = 0): Available {
     const start = Math.max(offset, this.#parts.logStart)
     const [around] = offset > 0 ? this.#index.within(start, start + 1) : []
@@ -87,7 +100,7 @@ export class ConsumerLeases {
     return from < to ? { from, to, earlier: undefined } : { from: Infinity, to: Infinity, earlier: undefined }
   }
 
-  /** Returns messages that belong in the dead-letter topic and that nothing is moving there. */
+  /** Returns the next messages that are due for the dead-letter topic and are not being moved there yet. */
   nextDead(deliveriesMax: number): Available | undefined {
     for (const lease of this.#index.failed()) {
       if (!isDead(lease, deliveriesMax)) break
@@ -96,7 +109,7 @@ export class ConsumerLeases {
     return undefined
   }
 
-  /** Returns the parked messages. It looks at every lease when there are any. */
+  /** Returns the parked messages. If there are any, this scans every lease. */
   parked(): readonly LeaseRange[] {
     if (this.counts.parked === 0) return []
     return this.#index.within(0, Infinity).flatMap((lease) => (lease.state === 'parked' ? [lease] : []))
@@ -111,7 +124,9 @@ export class ConsumerLeases {
       .flatMap((lease) => (lease.state === 'leased' && isExpired(lease.until, now) ? [lease] : []))
   }
 
-  /** Returns the state of a message, or `undefined` when it is finished. @param key its hash, for a consumer with key order */
+  /**
+   * Returns a message's lease, or `undefined` if it is finished. @param key the key hash, for a consumer with key order
+   */
   find(offset: number, key: number | undefined): Lease | undefined {
     const [lease] = this.#index.within(offset, offset + 1)
     if (lease !== undefined || key === undefined) return lease
@@ -119,18 +134,21 @@ export class ConsumerLeases {
     return earlier?.state === 'blocked' && earlier.offsets.includes(offset) ? earlier : undefined
   }
 
-  /** Whether a message of the key is unfinished, so that later ones wait. */
+  /** Returns true if the key has an unfinished message, so that its later messages must wait. */
   hasKey(key: number): boolean {
     return this.#index.firstOfKey(key) !== undefined
   }
 
-  /** Whether a message is parked, backs off, or is leased to another request. With partition order, all others wait for it. */
+  /**
+   * Returns true if any message is parked, in backoff, or leased to another request. With partition order, this blocks
+   * the partition.
+   */
   isBusy(requestId?: string): boolean {
     for (const lease of this.#index.waiting()) if (lease.requestId !== requestId) return true
     return this.counts.parked > 0
   }
 
-  /** Whether the request has received anything that is undone when its response turns out to be lost. */
+  /** Returns true if the request holds leases or a skip report, which must be undone if its response is lost. */
   hasReceived(requestId: string): boolean {
     return this.#table.reportOf(requestId) !== undefined || this.countHeldBy(requestId) > 0
   }
@@ -166,7 +184,7 @@ export class ConsumerLeases {
   }
 }
 
-/** Whether the attempts of a message are used up. */
+/** Returns true if a message has used up its attempts or was rejected. */
 export function isDead(history: DeliveryHistory | undefined, deliveriesMax: number): boolean {
   return history !== undefined && (history.isDead === true || history.deliveries >= deliveriesMax)
 }

@@ -17,7 +17,7 @@ import type { KeyBacklog, LeasedMessages, LeaseOperation } from './lease-operati
  *      6 set aside, blocked  from | to | key
  *      7 forget
  *      8 set aside, ready    from | to
- *      9 lease of the dead   as 1
+ *      9 dead-letter lease   as 1
  *     10 unlease             messages
  *     11 reject              error | stack | messages
  *     12 park                messages
@@ -53,7 +53,7 @@ const Op = {
 
 type Field = number | string | { readonly requestId: string }
 
-/** Returns an entry with one operation. It has the form of feature level 4 unless the operation needs level 5. */
+/** Encodes an entry with one operation, in the format of feature level 4 unless the operation needs level 5. */
 export function encodeLease(operation: LeaseOperation): Uint8Array {
   const [op, ...rest] = fieldsOf(operation)
   const fields = [operation.consumerId, ...rest]
@@ -75,7 +75,7 @@ export function encodeLease(operation: LeaseOperation): Uint8Array {
   return bytes.slice(0, at)
 }
 
-/** Returns one entry of feature level 5 with the operations of several, in their order. */
+/** Merges single-operation entries into one entry of feature level 5, preserving their order. */
 export function joinLeases(entries: readonly Uint8Array[]): Uint8Array {
   const bytes = new Uint8Array(entries.reduce((sum, { length }) => sum + length - 1, 1))
   bytes[0] = LEASES
@@ -149,7 +149,10 @@ export function decodeLeases(bytes: Uint8Array): readonly LeaseOperation[] {
   const operations = [readOperation(reader)]
   while (bytes[0] === LEASES && !reader.isAtEnd) operations.push(readOperation(reader))
   if (!reader.isAtEnd)
-    throw new BrokerError('CORRUPT_BATCH', `a lease operation does not take ${bytes.length} bytes`)
+    throw new BrokerError(
+      'CORRUPT_BATCH',
+      `an entry of ${bytes.length} bytes has the wrong size for its lease operation`,
+    )
   return operations
 }
 

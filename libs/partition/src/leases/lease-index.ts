@@ -3,17 +3,17 @@ import { countOf, historyOf, isExpired, type Lease, type LeaseRange, NO_REQUEST,
 
 const BTree = sortedBTree.default
 type Tree<Key, Value> = InstanceType<typeof BTree<Key, Value>>
-/** The leases of an index are its keys. */
+/** A sorted set, implemented as a B-tree with keys but no values. */
 type Sorted<Element> = Tree<Element, undefined>
 
-/** Expired leases that one call of `advance` makes available. */
+/** Maximum number of expired leases that one call of `advance` makes available. */
 const ADVANCED_MAX = 10_000
 
 const byOffset = (a: number, b: number): number => a - b
 const byUntil = (a: LeaseRange, b: LeaseRange): number => a.until - b.until || a.from - b.from
 const byRequest = (a: LeaseRange, b: LeaseRange): number =>
   a.requestId === b.requestId ? a.from - b.from : a.requestId < b.requestId ? -1 : 1
-/** A leased message comes first, so that a redriven earlier one waits for it. */
+/** Within a key, a leased message sorts first, so that an earlier message that was redriven waits for it. */
 const rankInKey = ({ state }: Lease): number => (state === 'leased' ? 0 : 1)
 const byKey = (a: Lease, b: Lease): number =>
   a.key! - b.key! || rankInKey(a) - rankInKey(b) || a.from - b.from
@@ -27,10 +27,12 @@ function probe(state: LeaseRange['state'], from: number, key: number, requestId 
 }
 
 /**
- * The leases of one consumer in one partition. Every lookup and change takes logarithmic time, and a copy takes constant time.
+ * Indexes the leases of one consumer in one partition. Every lookup and change takes logarithmic time, and a copy takes
+ * constant time.
  *
- * A lease is eligible when it is not parked, and has no key or is the first of its key. Eligible leases are either `waiting`
- * for their time or `available`. That split follows the clock and is not replicated, so no log entry may depend on it.
+ * A lease is eligible if it is not parked, and either has no key or is the first of its key. Eligible leases are
+ * `waiting` until their lease or backoff expires, and `available` afterwards. That split depends on the clock and is
+ * not replicated, so applying a log entry must never depend on it.
  */
 export class LeaseIndex {
   readonly #all: Tree<number, Lease>
@@ -38,12 +40,12 @@ export class LeaseIndex {
   readonly #leased: Sorted<LeaseRange>
   readonly #waiting: Sorted<LeaseRange>
   readonly #available: Tree<number, Lease>
-  /** The available leases that had an attempt, with the most attempts first. */
+  /** The available leases that have had an attempt, with the most attempts first. */
   readonly #failed: Sorted<LeaseRange>
   readonly #counts: Record<Lease['state'] | 'untried' | 'bytes', number>
   #advancedTo: number
 
-  /** @param source is copied */
+  /** @param source an index to copy */
   constructor(source?: LeaseIndex) {
     if (source === undefined) {
       this.#all = new BTree(undefined, byOffset)
@@ -66,7 +68,7 @@ export class LeaseIndex {
     this.#advancedTo = source.#advancedTo
   }
 
-  /** Messages by state, those that had no attempt yet, and the estimated size of all leases. */
+  /** Message counts by state, the number of messages with no attempt yet, and the estimated size of all leases. */
   get counts(): Readonly<Record<Lease['state'] | 'untried' | 'bytes', number>> {
     return this.#counts
   }
@@ -111,13 +113,13 @@ export class LeaseIndex {
     return first?.key === key ? first : undefined
   }
 
-  /** Returns the last lease of the key that starts before `offset`, unless that is a leased one. */
+  /** Returns the key's last lease that starts before `offset`, unless its state is `leased`. */
   lastOfKey(key: number, offset = Infinity): Lease | undefined {
     const last = this.#keyed.nextLowerKey(probe('ready', offset, key))
     return last?.key === key && last.state !== 'leased' ? last : undefined
   }
 
-  /** Makes the leases available whose time is over. The queries below are as of this time. */
+  /** Makes the leases whose lease time or backoff has expired available. The queries below reflect this time. */
   advance(now: number): void {
     // A new leader's clock may be behind the one that this replica used in an earlier term.
     if (now < this.#advancedTo)
@@ -144,7 +146,7 @@ export class LeaseIndex {
     return this.#available.get(lease.from) === lease
   }
 
-  /** Iterates over the available leases that had an attempt, with the most attempts first. */
+  /** Iterates over the available leases that have had an attempt, with the most attempts first. */
   failed(): Iterable<LeaseRange> {
     return this.#failed.keys()
   }

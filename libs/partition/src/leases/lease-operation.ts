@@ -6,57 +6,59 @@ export interface LeasedMessages {
   readonly to: number
 }
 
-/** What a worker, or the mover of dead letters, says about messages that it received. Times are on the leader's clock. */
+/** The outcome that a worker or the dead-letter mover reports for leased messages. Times are on the leader's clock. */
 export type Settlement =
-  /** They are finished. */
+  /** The messages are finished. */
   | { readonly kind: 'acknowledge' }
-  /** The lease ends at this time. */
+  /** The lease now expires at `until`. */
   | { readonly kind: 'extend'; readonly until: number }
-  /** The attempt failed. They back off until this time. */
+  /** The attempt failed, and the messages back off until `until`. */
   | { readonly kind: 'nack'; readonly until: number; readonly error: string }
-  /** No user code saw them, so the delivery does not count. */
+  /** The messages never reached a handler, so the delivery does not count as an attempt. */
   | { readonly kind: 'unlease' }
-  /** The attempt failed, and there is no further one. */
+  /** The attempt failed, and the messages must not be retried. */
   | { readonly kind: 'reject'; readonly error: string; readonly stack: string }
-  /** They are in the dead-letter topic, and block their key or partition. */
+  /** The messages are in the dead-letter topic, and continue to block their key or partition. */
   | { readonly kind: 'park' }
 
 /** The backlog of one key in a `block` operation. */
 export interface KeyBacklog {
   readonly key: number
-  /** Ascending. */
+  /** The blocked offsets, in ascending order. */
   readonly offsets: readonly number[]
 }
 
-/** An operation of a consumer with per-message acknowledgement. `lease.ts` draws the transitions. */
+/** An operation of a consumer with per-message acknowledgement. `lease.ts` shows the state transitions. */
 export type LeaseOperation = { readonly consumerId: number } & (
   | (Settlement & { readonly messages: readonly LeasedMessages[] })
-  /** A request receives messages that are available, or next at the cursor. */
+  /** Leases messages to a request. They are either available for redelivery or next at the cursor. */
   | (LeasedMessages & {
       readonly kind: 'lease'
-      /** The attempt of the request. 0 when the leader leases for itself. */
+      /** The request's attempt number, or 0 when the leader leases offsets in order to skip them. */
       readonly holder: number
-      /** The leader's time, like `until`, in milliseconds since the epoch. */
+      /** The leader's current time. Like `until`, it is in milliseconds since the epoch. */
       readonly at: number
       readonly until: number
-      /** The hash of the key of a single message at the cursor. */
+      /** The key hash, when a single message at the cursor is leased to a consumer with key order. */
       readonly key?: number
-      /** The lease is for the move to the dead-letter topic, and is not an attempt. */
+      /** Set if the lease is for moving the messages to the dead-letter topic, which does not count as an attempt. */
       readonly isDead?: true
     })
-  /** The cursor passes messages without delivering them. They are blocked when they have a key, and otherwise ready. */
+  /**
+   * Moves the cursor past messages without delivering them. They become blocked if `key` is set, and otherwise ready.
+   */
   | { readonly kind: 'set-aside'; readonly from: number; readonly to: number; readonly key?: number }
-  /** The cursor passes messages of several keys, which are all blocked. */
+  /** Moves the cursor past messages of several keys, and marks all of them as blocked. */
   | {
       readonly kind: 'block'
       readonly from: number
       readonly to: number
       readonly keys: readonly KeyBacklog[]
     }
-  /** A request receives no messages, only the number of those that retention deleted. */
+  /** Reports to a request how many messages retention has deleted, without delivering any. */
   | { readonly kind: 'report-skipped'; readonly requestId: string; readonly holder: number }
-  /** A message before the cursor is ready again, with all its attempts. */
+  /** Makes a message before the cursor ready again, with its attempt count reset. */
   | { readonly kind: 'redrive'; readonly offset: number; readonly key?: number }
-  /** The consumer was deregistered: its cursor and its leases are deleted. */
+  /** Deletes the cursor and leases of a deregistered consumer. */
   | { readonly kind: 'forget' }
 )

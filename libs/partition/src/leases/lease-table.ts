@@ -11,21 +11,21 @@ import {
   NO_REQUEST,
 } from './lease.js'
 
-/** Delivery times that a message keeps. */
+/** Maximum number of delivery times that are kept for a message. */
 const TIMES_MAX = 16
-/** Reports of skipped messages that can be made again. */
+/** Number of recent skip reports that are kept, so that they can be repeated. */
 const REPORTS_MAX = 16
-/** Offsets in one `BlockedMessages`. Delivering a message copies the rest of them. */
+/** Maximum number of offsets in one `BlockedMessages`, because delivering one of them copies the rest. */
 const BLOCKED_TOGETHER_MAX = 128
 
-/** How many deleted messages a request was told of. */
+/** The number of deleted messages that was reported to a request. */
 export interface SkipReport {
   readonly requestId: string
   readonly holder: number
   readonly count: number
 }
 
-/** The changes of a table since the last flush. */
+/** The changes to a lease table since the last flush. */
 export interface LeaseChanges {
   readonly written: readonly Lease[]
   /** The first offsets of the leases to delete. */
@@ -34,17 +34,22 @@ export interface LeaseChanges {
 
 type LeaseOf = Extract<LeaseOperation, { readonly kind: 'lease' }>
 
-/** The unfinished messages of one consumer in one partition, and their transitions. The same calls give the same table. */
+/** The unfinished messages of one consumer in one partition, and their state transitions, which are deterministic. */
 export class LeaseTable {
-  /** Messages that retention deleted before the consumer finished them, and that no request was told of. */
+  /**
+   * Number of messages that retention deleted before the consumer finished them, and that have not been reported yet.
+   */
   skipped: number
-  /** The latest reports, oldest first. One is made again when its response is lost. */
+  /** The latest skip reports, oldest first. A report is repeated if its response is lost. */
   reports: readonly SkipReport[]
   #index: LeaseIndex
-  /** For each first offset that changed since the last flush, whether the database has it. `undefined`: all of them changed. */
+  /**
+   * For each lease changed since the last flush, by first offset: whether it has a stored row. `undefined` if all
+   * changed.
+   */
   #changed: Map<number, boolean> | undefined
 
-  /** @param source is copied in constant time */
+  /** @param source a table to copy, which takes constant time */
   constructor(source?: LeaseTable) {
     this.#index = new LeaseIndex(source?.index)
     this.skipped = source?.skipped ?? 0
@@ -88,7 +93,7 @@ export class LeaseTable {
     this.add(leased(ready(from, to, key), operation))
   }
 
-  /** Leases messages of the table. @returns false, without a change, unless the table has all of them */
+  /** Leases messages that are already in the table. Returns false, without a change, if any of them is missing. */
   leaseAgain(operation: LeaseOf): boolean {
     const { from, to } = operation
     const found = this.#index.within(from, to)
@@ -111,7 +116,7 @@ export class LeaseTable {
     else this.block({ key, offsets: Array.from({ length: to - from }, (_, i) => from + i) })
   }
 
-  /** @param backlog later than every message of the table */
+  /** Adds blocked messages. Their offsets must be after every message in the table. */
   block({ key, offsets }: KeyBacklog): void {
     const last = this.#index.lastOfKey(key)
     let all = offsets
@@ -127,7 +132,7 @@ export class LeaseTable {
     return this.reports.find((report) => report.requestId === requestId)
   }
 
-  /** Tells a request of the skipped messages. @returns how many */
+  /** Records that the skipped messages are reported to a request, and returns their number. */
   report({ requestId, holder }: Omit<SkipReport, 'count'>): number {
     const count = this.skipped
     if (count === 0) return 0
@@ -139,8 +144,8 @@ export class LeaseTable {
   }
 
   /**
-   * Settles the messages that no other request has received since. Finished messages stay finished.
-   * @returns the others
+   * Settles the messages that have not been leased to another request in the meantime. Finished messages stay finished.
+   * @returns the messages that could not be settled
    */
   settle(settlement: Settlement, messages: readonly LeasedMessages[], logStart: number): LeasedMessages[] {
     const refused: LeasedMessages[] = []
@@ -155,8 +160,8 @@ export class LeaseTable {
   }
 
   /**
-   * Undoes the deliveries of a request whose response was lost, from an offset on.
-   * @returns false when the request holds nothing
+   * Undoes a request's deliveries from an offset on, because its response was lost.
+   * @returns false if the request holds nothing
    */
   takeBack(
     { requestId, from }: Omit<LeasedMessages, 'to'>,
@@ -181,7 +186,10 @@ export class LeaseTable {
     this.add(ready(offset, offset + 1, key))
   }
 
-  /** Drops the messages before an offset, except leased ones: their worker may still finish them. @returns how many */
+  /**
+   * Drops the messages before an offset, and returns their number. Leased ones stay, because a worker may still finish
+   * them.
+   */
   dropBefore(offset: number): number {
     let count = 0
     for (const lease of this.#index.within(0, offset))
@@ -194,7 +202,7 @@ export class LeaseTable {
     return count
   }
 
-  /** Adds a range that was settled. A deleted one cannot be redelivered, so it counts as skipped. */
+  /** Adds a settled range. If retention has deleted it, it cannot be redelivered and counts as skipped. */
   #put(range: LeaseRange | undefined, logStart: number): void {
     if (range === undefined) return
     if (range.state !== 'leased' && range.from < logStart) this.skipped += countOf(range)
@@ -245,12 +253,15 @@ function leased(range: LeaseRange, { requestId, holder, at, until, isDead }: Lea
   }
 }
 
-/** An extension that arrives after a nack or a release must not hold the message back again. */
+/** An extension that arrives after a nack or release is rejected, so that it does not delay the redelivery. */
 function maySettle({ state }: LeaseRange, { kind }: Settlement): boolean {
   return kind !== 'extend' || state === 'leased'
 }
 
-/** Returns `undefined` when the messages are finished. A retried settlement changes nothing. */
+/**
+ * Returns a range after a settlement, or `undefined` if its messages are finished. A retried settlement changes
+ * nothing.
+ */
 function settled(range: LeaseRange, settlement: Settlement): LeaseRange | undefined {
   if (settlement.kind === 'acknowledge') return undefined
   if (settlement.kind === 'extend') return { ...range, until: settlement.until }

@@ -14,18 +14,18 @@
  * A seek drops every state. Retention drops every state but `leased`, and counts the messages as skipped.
  */
 
-/** The longest lease or backoff. A later end was set by a leader whose clock was ahead, and counts as expired. */
+/** The longest lease or backoff. A later expiry was set by a leader whose clock was ahead, and counts as expired. */
 export const LEASE_MS_MAX = 24 * 3_600_000
-/** Length of a handler's error message, in characters. */
+/** Maximum length of a handler's error message, in characters. */
 export const LEASE_ERROR_MAX = 200
-/** Length of a handler's stack trace, in characters. */
+/** Maximum length of a handler's stack trace, in characters. */
 export const LEASE_STACK_MAX = 4000
-/** The request id of messages that no request has received. */
+/** The placeholder request id of messages that have never been delivered. */
 export const NO_REQUEST = '0'.repeat(32)
 
 /** The earlier deliveries of a message. */
 export interface DeliveryHistory {
-  /** Attempts so far. Released deliveries do not count. */
+  /** Number of attempts so far. Released deliveries do not count. */
   readonly deliveries: number
   /** The times of the newest attempts, oldest first, in milliseconds since the epoch. */
   readonly deliveredAt: readonly number[]
@@ -43,23 +43,25 @@ export interface LeaseRange extends DeliveryHistory {
   readonly state: 'ready' | 'leased' | 'backing-off' | 'parked'
   readonly from: number
   readonly to: number
-  /** The request that received them last. Only its ack ids settle them. */
+  /** The request that last received the messages. Only its ack ids can settle them. */
   readonly requestId: string
-  /** The attempt of that request which holds the lease. Present only while `leased`. */
+  /** The number of the request attempt that holds the lease. Present only in state `leased`. */
   readonly holder?: number
-  /** When the lease or the backoff ends on the leader's clock, in milliseconds since the epoch; otherwise 0. */
+  /** When the lease or backoff expires on the leader's clock, in milliseconds since the epoch. 0 in other states. */
   readonly until: number
-  /** The hash of the key, for a consumer with key order. A range with a key is one message. */
+  /** The key hash, for a consumer with key order. A range with a key contains exactly one message. */
   readonly key?: number
 }
 
-/** Messages of one key that were never delivered. They cost one number each, so a key can have a long backlog. */
+/**
+ * Undelivered messages that wait for an earlier message of their key. Each costs one number, so backlogs can be long.
+ */
 interface BlockedMessages {
   readonly state: 'blocked'
   /** The first of `offsets`. */
   readonly from: number
   readonly key: number
-  /** Ascending, and never empty. */
+  /** The blocked offsets, in ascending order. Never empty. */
   readonly offsets: readonly number[]
 }
 

@@ -1,6 +1,7 @@
 /*
- * Below feature level 5 the leases of a consumer are stored in its row, as grants, where version 0.3.0 reads them. From then on
- * each lease is a row of its own, so that a flush writes only what changed. The count of skipped messages is a grant in both.
+ * Below feature level 5, a consumer's leases are stored in the `grants` column of its row, where version 0.3.0 reads them.
+ * From level 5 on, each lease has its own row, so that a flush writes only the changed ones. The count of skipped messages
+ * is stored in `grants` at both levels.
  */
 import type { CursorGrant, CursorRow } from '../rows.js'
 import { LeaseTable } from './lease-table.js'
@@ -22,13 +23,13 @@ export function loadRow(stored: CursorRow): {
   return { row, table }
 }
 
-/** Returns the row with the changes of its table since the last call. */
+/** Returns the row with the lease changes since the last call. */
 export function rowWithChanges(row: CursorRow, table: LeaseTable): CursorRow {
   const { written, removed } = table.takeChanges()
   return { ...row, grants: [...row.grants, ...skipCounts(table)], leases: written, removedLeases: removed }
 }
 
-/** Returns the row with all its leases. @param asGrants in the format of feature level 4 */
+/** Returns the row with all its leases. @param asGrants if true, uses the format of feature level 4 */
 export function wholeRow(row: CursorRow, table: LeaseTable, asGrants: boolean): CursorRow {
   const grants = [...row.grants, ...skipCounts(table)]
   const leases = table.index.within(0, Infinity)
@@ -82,7 +83,9 @@ function grantsOf(lease: Lease): readonly CursorGrant[] {
   return [holder === undefined ? grant : { ...grant, holder }]
 }
 
-/** Joins equal neighbours, as version 0.3.0 does. Its replicas accept a lease only when it lies within one grant. */
+/**
+ * Merges equal adjacent ranges, as version 0.3.0 does. Its replicas accept a lease only within a single stored range.
+ */
 function joined(grants: readonly CursorGrant[]): readonly CursorGrant[] {
   const result: CursorGrant[] = []
   for (const grant of grants) {

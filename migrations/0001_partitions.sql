@@ -1,5 +1,5 @@
--- Messages and the state of the partitions that this broker holds. A group is the Raft group of one
--- partition. Nothing here is updated per message: a batch is one row, and a commit many batches.
+-- The messages and state of this broker's partitions. group_id is the id of a partition's Raft group. Nothing is
+-- updated per message: a batch is one row, and a transaction writes many batches.
 
 CREATE TABLE record_batches (
   group_id integer NOT NULL,
@@ -7,15 +7,15 @@ CREATE TABLE record_batches (
   last_offset bigint NOT NULL,
   term bigint NOT NULL,
   raft_index bigint NOT NULL,
-  -- Milliseconds since 1970.
+  -- Milliseconds since the epoch.
   base_timestamp bigint NOT NULL,
   max_timestamp bigint NOT NULL,
-  -- Largest timestamp of this batch and all before it. It grows with the offset, where timestamps may go
-  -- back, so that the first batch that reaches a time is found by index.
+  -- The largest timestamp of this batch and all earlier ones. Unlike message timestamps, it never decreases, so an
+  -- index can find the first batch that reaches a given time.
   latest_timestamp bigint NOT NULL,
-  -- The batch as it is on the wire and in the log.
+  -- The batch, in the same format as on the wire and in the log.
   bytes bytea NOT NULL,
-  -- Where its records are, one element a record; starts count from 0, a length of -1 is a null.
+  -- The positions of the batch's records, one element per record. Starts count from 0, and a length of -1 means null.
   timestamp_deltas bigint[] NOT NULL,
   key_starts integer[] NOT NULL,
   key_lengths integer[] NOT NULL,
@@ -25,7 +25,7 @@ CREATE TABLE record_batches (
   CHECK (last_offset >= base_offset)
 );
 
--- Uncompressed and out of line: whoever only counts does not read it, whoever cuts reads only the cut.
+-- Stored uncompressed and out of line, so that a count does not read the bytes, and a substring reads only its part.
 ALTER TABLE record_batches ALTER COLUMN bytes SET STORAGE EXTERNAL;
 
 CREATE INDEX record_batches_time ON record_batches (group_id, latest_timestamp, base_offset);
@@ -38,7 +38,7 @@ CREATE TABLE partition_state (
   applied_term bigint NOT NULL,
   next_offset bigint NOT NULL,
   log_start bigint NOT NULL,
-  -- That of the newest batch; null before the first.
+  -- The latest_timestamp of the newest batch, or null before the first batch.
   latest_timestamp bigint
 ) WITH (fillfactor = 50);
 
@@ -56,7 +56,7 @@ CREATE TABLE producer_sequences (
   producer_id bigint NOT NULL,
   epoch integer NOT NULL,
   last_sequence bigint NOT NULL,
-  -- Milliseconds since 1970.
+  -- Milliseconds since the epoch.
   at bigint NOT NULL,
   batches jsonb NOT NULL,
   PRIMARY KEY (group_id, producer_id)

@@ -1,7 +1,7 @@
--- One row per message, for plain SQL, cut out of the batches when it is asked for.
+-- A view with one row per message, extracted from the batches at query time.
 
--- Never fails: what is not UTF-8 text is shown in PostgreSQL's escape format (\000, \377, \\).
--- Not parallel safe, because catching an error takes a subtransaction.
+-- Never fails: bytes that are not valid UTF-8 are shown in PostgreSQL's escape format (\000, \377, \\). It is not
+-- parallel safe, because catching an error needs a subtransaction.
 CREATE FUNCTION readable_text(bytes bytea) RETURNS text
 LANGUAGE plpgsql IMMUTABLE STRICT AS $$
 BEGIN
@@ -11,14 +11,14 @@ EXCEPTION WHEN OTHERS THEN
 END
 $$;
 
--- A message whose batch was cut at the start of the log is not shown.
+-- Messages before the log start offset are hidden, even if the rest of their batch is retained.
 CREATE VIEW messages AS
 SELECT
   state.topic,
   state.topic || '.' || state.number AS partition,
   state.number AS partition_number,
   batch.base_offset + record.position - 1 AS message_offset,
-  -- Producers may send any number: those outside the years 1 to 275760 are shown as the nearest of them.
+  -- Producers can send any timestamp, so values are clamped to the years 1 to 275760.
   to_timestamp(
     greatest(-62135596800000, least(8640000000000000, batch.base_timestamp + record.timestamp_delta)) / 1000.0
   ) AS produced_at,

@@ -1,12 +1,12 @@
--- The cluster as this broker knows it. The log of the metadata group is the truth; these tables are what
--- it has led to, and `metadata_state` says up to which entry. All times are milliseconds since 1970.
+-- This broker's copy of the cluster metadata. The metadata Raft log is the source of truth, and `metadata_state`
+-- records the last entry that these tables reflect. All times are milliseconds since the epoch.
 
 CREATE TABLE metadata_state (
   single boolean PRIMARY KEY DEFAULT true CHECK (single),
   applied_index bigint NOT NULL,
   applied_term bigint NOT NULL,
-  -- JSON of the whole state as it was at its own index, which may be older than what the tables show:
-  -- a restart begins with it and applies the log from there.
+  -- The complete state at snapshot_index, as JSON. It may be older than the tables: a restart loads it and replays the
+  -- log from there.
   snapshot text,
   snapshot_index bigint,
   snapshot_term bigint
@@ -55,7 +55,7 @@ CREATE TABLE producers (
 CREATE TABLE consumers (
   id bigint PRIMARY KEY,
   topic text NOT NULL,
-  -- 'earliest', 'latest' or 'time'; the time is set for the last.
+  -- 'earliest', 'latest' or 'time'. start_time is set only for 'time'.
   start_kind text NOT NULL,
   start_time bigint,
   ack text NOT NULL,

@@ -1,5 +1,5 @@
--- A partition that was restored from a peer's snapshot is ahead of this broker's log until the log follows.
--- A crash may come between the two: what the log needs to follow is kept with the state.
+-- A partition that was restored from a peer's snapshot is ahead of this broker's log until the log is reset to it. A
+-- crash can happen in between, so the data needed to reset the log is stored with the state.
 
--- Encoded Raft configuration at applied_index when the partition was restored; null when it never was.
+-- The encoded Raft configuration at applied_index after a restore, and otherwise null.
 ALTER TABLE partition_state ADD COLUMN configuration bytea;

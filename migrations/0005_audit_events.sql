@@ -1,9 +1,9 @@
--- Everything that changed in the cluster, with its reason: the newest 100,000 events. Ids are those of the
--- API, the same on every broker.
+-- The newest 100,000 changes to the cluster, with their reasons. The ids are the ones that the API returns, and are the
+-- same on every broker.
 
 CREATE TABLE audit_events (
   id bigint PRIMARY KEY,
-  -- Milliseconds since 1970.
+  -- Milliseconds since the epoch.
   at bigint NOT NULL,
   -- Such as broker-dead or topic-created.
   kind text NOT NULL,

@@ -1,6 +1,6 @@
--- Retention of topics, and what happens to a consumer that it overtakes.
+-- Retention limits for topics, and what happens to a consumer whose unread messages are deleted.
 
--- Null: no limit. For each partition by itself.
+-- The limits apply to each partition separately. Null means no limit.
 ALTER TABLE topics
   ADD COLUMN retention_ms bigint,
   ADD COLUMN retention_bytes bigint,
@@ -9,9 +9,9 @@ ALTER TABLE topics
 -- 'earliest' or 'none'.
 ALTER TABLE consumers ADD COLUMN auto_offset_reset text NOT NULL DEFAULT 'earliest';
 
--- Bytes of this batch and all before it in its partition, so that the size of what follows is a difference.
--- Of batches from before this migration 0: they count as deleted first.
+-- The total size of this batch and all earlier ones in its partition, so that the size of any range is a subtraction.
+-- It is 0 for batches from before this migration, which are therefore deleted first.
 ALTER TABLE record_batches ADD COLUMN end_bytes bigint NOT NULL DEFAULT 0;
 
--- That of the newest batch.
+-- The end_bytes of the newest batch.
 ALTER TABLE partition_state ADD COLUMN end_bytes bigint NOT NULL DEFAULT 0;

@@ -1,5 +1,5 @@
--- Partitions that were deleted with their topic. What the broker remembers of the metadata may be older than
--- that, after a crash: a group that is listed here is never opened again. Ids of groups are never used again.
+-- Tombstones of deleted partitions. After a crash, the broker's stored metadata may predate the deletion, so a Raft
+-- group that is listed here is never reopened. Raft group ids are never reused.
 
 CREATE TABLE removed_groups (
   group_id integer PRIMARY KEY

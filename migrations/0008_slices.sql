@@ -1,5 +1,5 @@
--- Batches lie in slices by the time they came, and retention drops slices: deleting row by row left the table
--- eight times as large as what it held, until a vacuum that a transaction somebody holds open puts off.
+-- Batches are partitioned into slices by arrival time, and retention drops whole slices. Deleting individual rows
+-- bloats the table to eight times its content until a vacuum runs, which any long-running transaction can delay.
 
 ALTER TABLE record_batches RENAME TO record_batches_0;
 DROP VIEW messages;
@@ -17,11 +17,11 @@ CREATE UNIQUE INDEX record_batches_offsets ON record_batches (group_id, base_off
 CREATE INDEX record_batches_times ON record_batches (group_id, latest_timestamp, base_offset);
 ALTER TABLE record_batches ATTACH PARTITION record_batches_0 FOR VALUES IN (0);
 
--- The newest one takes what is written.
+-- New batches are written to the newest slice.
 CREATE TABLE batch_slices (slice integer PRIMARY KEY);
 INSERT INTO batch_slices VALUES (0);
 
--- Where a partition's batches are: those from first_offset on, to the first of its next range, are in the slice.
+-- Maps offsets to slices: a partition's batches from first_offset up to the start of its next range are in this slice.
 CREATE TABLE batch_ranges (
   group_id integer NOT NULL REFERENCES partition_state ON DELETE CASCADE,
   first_offset bigint NOT NULL,
@@ -31,18 +31,18 @@ CREATE TABLE batch_ranges (
 CREATE INDEX batch_ranges_slice ON batch_ranges (slice);
 INSERT INTO batch_ranges SELECT group_id, min(base_offset), 0 FROM record_batches GROUP BY group_id;
 
--- The slice of the newest range; null before the first batch.
+-- The slice of the newest range, or null before the first batch.
 ALTER TABLE partition_state ADD COLUMN slice integer;
 UPDATE partition_state SET slice = 0 WHERE group_id IN (SELECT group_id FROM batch_ranges);
 
--- As before. A message whose batch was cut at the start of the log is not shown.
+-- Recreates the view unchanged. Messages before the log start offset are hidden.
 CREATE VIEW messages AS
 SELECT
   state.topic,
   state.topic || '.' || state.number AS partition,
   state.number AS partition_number,
   batch.base_offset + record.position - 1 AS message_offset,
-  -- Producers may send any number: those outside the years 1 to 275760 are shown as the nearest of them.
+  -- Producers can send any timestamp, so values are clamped to the years 1 to 275760.
   to_timestamp(
     greatest(-62135596800000, least(8640000000000000, batch.base_timestamp + record.timestamp_delta)) / 1000.0
   ) AS produced_at,

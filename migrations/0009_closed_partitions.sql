@@ -1,10 +1,10 @@
--- A partition that is closed takes no messages any more; its state says so, as its log does.
+-- A closed partition no longer accepts messages. This is recorded in its state as well as in its log.
 
 ALTER TABLE partition_state ADD COLUMN closed boolean NOT NULL DEFAULT false;
 
--- What the topics say of their partitions: those up to key_partitions take messages with keys.
+-- Messages with a key go only to the partitions numbered up to key_partitions.
 ALTER TABLE topics ADD COLUMN key_partitions integer NOT NULL DEFAULT 1;
--- off, messages, bytes or rate, and what it is compared with; null is what the cluster does.
+-- The growth rule (off, messages, bytes or rate) and its limit. Null means the cluster's default.
 ALTER TABLE topics ADD COLUMN growth text;
 ALTER TABLE topics ADD COLUMN growth_limit bigint;
 ALTER TABLE topics ADD COLUMN growth_max integer;

@@ -1,8 +1,8 @@
--- Partitions that were moved away from this broker. What the broker remembers of the metadata may be older
--- than that: a replica is opened again only at a later change of the partition's replicas.
+-- Replicas that were moved away from this broker. The broker's stored metadata may predate the move, so a replica is
+-- reopened only for a later move.
 
 CREATE TABLE dropped_replicas (
   group_id integer PRIMARY KEY,
-  -- Number of the last change of the partition's replicas when it was dropped.
+  -- The id of the partition's latest move when the replica was dropped.
   move_id bigint NOT NULL
 );

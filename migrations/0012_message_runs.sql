@@ -1,6 +1,6 @@
--- Which messages of a batch were sent under which id, so that a call that is sent again is stored once, also
--- after a restart. The same bytes are in the batch; here they are read without it.
+-- The idempotency keys of a batch's messages, so that a retried request is stored once, even after a restart. The batch
+-- contains the same bytes; this column allows reading them without it.
 
--- Packed as in the batch's first record; null when the batch has none.
+-- Packed as in the batch's first record, or null if the batch has no keys.
 ALTER TABLE record_batches ADD COLUMN runs bytea;
 ALTER TABLE record_batches ALTER COLUMN runs SET STORAGE EXTERNAL;

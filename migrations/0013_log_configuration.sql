@@ -1,5 +1,5 @@
--- A broker whose log is lost begins a new one behind what the database has: the new log must know who was in the group
--- there.
+-- A broker that has lost its log starts a new one after the state in the database. The new log needs the Raft group's
+-- members at that index.
 
--- Encoded Raft configuration in force at applied_index; null until an entry has brought one.
+-- The encoded Raft configuration in force at applied_index, or null until a log entry has set one.
 ALTER TABLE partition_state ADD COLUMN log_configuration bytea;

@@ -1,5 +1,5 @@
--- Batches that a replica lacks come from another broker in pieces. They wait here until all of them are there, so that
--- what was fetched is not fetched again after a crash, and the partition is never half of one state and half of another.
+-- A staging table for batches that a replica copies from another broker. They stay here until all have arrived, so that
+-- a crash does not lose the progress, and the partition never mixes two states.
 
 CREATE TABLE copied_batches (
   group_id integer NOT NULL,

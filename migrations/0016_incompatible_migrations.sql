@@ -1,8 +1,8 @@
--- Migrations after which a version that does not have them cannot run on the tables. A migration that takes
--- away or changes what the version before uses notes itself here; one that only adds does not.
+-- Lists the migrations after which older versions cannot run on the tables. A migration that removes or changes
+-- something that the previous version uses adds itself here. One that only adds to the schema does not.
 CREATE TABLE incompatible_migrations (
-  -- As its file is called, without the ending.
+  -- The migration's file name, without the extension.
   name    text PRIMARY KEY,
-  -- Of the first version that has it.
+  -- The first version that includes the migration.
   version text NOT NULL
 );

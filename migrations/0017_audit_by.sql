@@ -1,4 +1,4 @@
--- Plans and moves are in the audit trail, and an operator must be told from the cluster itself there.
+-- The audit trail includes plans and moves, and must distinguish an operator's actions from automatic ones.
 
--- Who asked for the change: a call of the API, or a broker; null where nobody did.
+-- The API request or broker that requested the change, or null if there is no requester.
 ALTER TABLE audit_events ADD COLUMN asked_by text;

@@ -1,2 +1,2 @@
--- The terms of consumers that acknowledge each message by itself.
+-- The lease settings of consumers with per-message acknowledgement.
 ALTER TABLE consumers ADD COLUMN leases jsonb;

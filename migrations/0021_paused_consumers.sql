@@ -1,2 +1,2 @@
--- Consumers that are given no messages until they are resumed.
+-- A paused consumer receives no messages until it is resumed.
 ALTER TABLE consumers ADD COLUMN paused boolean NOT NULL DEFAULT false;

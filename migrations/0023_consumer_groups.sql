@@ -1,2 +1,2 @@
--- Consumers that their readers find by the name of their group.
+-- The name of the consumer group that shares this consumer, if any.
 ALTER TABLE consumers ADD COLUMN group_name text;

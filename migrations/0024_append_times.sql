@@ -1,2 +1,3 @@
--- When the newest batch of the partition was appended, in milliseconds since 1970: the next ones are not appended earlier.
+-- The append time of the partition's newest batch, in milliseconds since the epoch. Later append times are never
+-- earlier.
 ALTER TABLE partition_state ADD COLUMN appended_at bigint NOT NULL DEFAULT 0;

@@ -1,26 +1,26 @@
--- Topics can keep the newest message of each key only. What is left of batches then takes their place as one batch, in which
--- not every offset has a message.
+-- A compacted topic keeps only the newest message of each key. The surviving messages of several batches replace them
+-- as one batch, in which some offsets have no message.
 
--- Null: messages are kept whatever their keys are.
+-- Null means that the topic is not compacted.
 ALTER TABLE topics ADD COLUMN retention_by_key boolean;
 
--- Places of the messages behind base_offset; null: every offset has one.
+-- Each message's offset relative to base_offset, or null if every offset has a message.
 ALTER TABLE record_batches ADD COLUMN offset_deltas integer[];
 
--- True once batches were replaced: what end_bytes says of the size of the partition is too much then.
+-- True once batches have been compacted, after which end_bytes overstates the partition's size.
 ALTER TABLE partition_state ADD COLUMN compacted boolean NOT NULL DEFAULT false;
 
--- Bytes of batches that were replaced in the slice.
+-- Bytes of the slice's batches that compaction has replaced.
 ALTER TABLE batch_slices ADD COLUMN compacted_bytes bigint NOT NULL DEFAULT 0;
 
--- As before, with the places.
+-- Updates the view to use offset_deltas.
 CREATE OR REPLACE VIEW messages AS
 SELECT
   state.topic,
   state.topic || '.' || state.number AS partition,
   state.number AS partition_number,
   batch.base_offset + coalesce(batch.offset_deltas[record.position], record.position - 1) AS message_offset,
-  -- Producers may send any number: those outside the years 1 to 275760 are shown as the nearest of them.
+  -- Producers can send any timestamp, so values are clamped to the years 1 to 275760.
   to_timestamp(
     greatest(-62135596800000, least(8640000000000000, batch.base_timestamp + record.timestamp_delta)) / 1000.0
   ) AS produced_at,

@@ -1,6 +1,6 @@
--- Autovacuum wrote every new batch a second time, and gathered statistics of arrays that no query searches by, while
--- consumers waited for the same disk. A slice is only added to and then dropped whole, so new batches alone start no vacuum
--- of their bytes; deleted rows and old transaction ids still do. Later slices get the same settings when they are made.
+-- By default, autovacuum rewrites every new batch and analyses arrays that no query filters on, which competes with
+-- consumers for the disk. A slice is append-only and dropped as a whole, so inserts no longer trigger a vacuum of the
+-- batch bytes. Deleted rows and old transaction ids still do. New slices are created with the same settings.
 DO $$
 BEGIN
   EXECUTE format(

@@ -3,20 +3,20 @@ import type { PostgresPool, PostgresPoolClient, PostgresQueryResult } from 'kyse
 import type pg from 'pg'
 import { CopyInput } from './copy-input.js'
 
-/** From the moment at which the server should have ended a statement until it counts as gone. */
+/** Time after the statement timeout before the server counts as unreachable. */
 const GRACE_MS = 2_000
-/** How long the end of the pool waits for servers to take their leave. */
+/** How long closing the pool waits for its connections to close. */
 const END_MS = 5_000
 
 /**
- * The pool, with an end to waiting. A server ends a statement that takes too long by itself, but the machine that it
- * runs on may vanish: then no answer ever comes, and TCP repeats what it has sent for a quarter of an hour.
+ * Adds a client-side timeout to a pool. PostgreSQL cancels slow statements itself, but if its machine disappears, no
+ * response arrives and TCP retransmits for about 15 minutes.
  *
- * @param statementTimeoutMs after which the server ends a statement
+ * @param statementTimeoutMs the server's statement timeout
  */
 export function answeredPool(pool: pg.Pool, statementTimeoutMs: number): PostgresPool {
   return {
-    // The type has cursors too, which are not used.
+    // Kysely's client type also supports cursors, which are not used.
     connect: async () =>
       new AnsweredConnection(await pool.connect(), statementTimeoutMs) as unknown as PostgresPoolClient,
     end: async () => {
@@ -38,17 +38,17 @@ class AnsweredConnection {
   }
 
   async query<R>(sql: string, parameters: readonly unknown[]): Promise<PostgresQueryResult<R>> {
-    // A rollback after a statement without an answer would wait as long again.
+    // After a statement has timed out, a rollback would hang for just as long.
     if (this.#failure !== undefined) throw this.#failure
     let timer: NodeJS.Timeout | undefined
     const silence = new Promise<never>((_resolve, reject) => {
       const giveUp = (): void => {
         this.#failure = new Error(
-          `PostgreSQL has not answered a statement for ${this.#statementTimeoutMs + GRACE_MS} ms`,
+          `PostgreSQL has not responded to a statement for ${this.#statementTimeoutMs + GRACE_MS} ms`,
         )
         reject(this.#failure)
       }
-      // In two steps: a process that was paused finds its timer run out, and the answer still to be read.
+      // Two timers, so that a process that was paused can still read a pending response after the first has expired.
       timer = setTimeout(() => (timer = setTimeout(giveUp, GRACE_MS)), this.#statementTimeoutMs)
     })
     try {
@@ -61,7 +61,7 @@ class AnsweredConnection {
     }
   }
 
-  /** A connection without an answer is closed, and another one takes its place. */
+  /** Returns the connection to the pool, or closes it if it has timed out. */
   release(): void {
     this.#client.release(this.#failure)
   }

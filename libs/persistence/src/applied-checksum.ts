@@ -1,15 +1,15 @@
 import { sql } from 'kysely'
 import type { Database } from './database.js'
 
-/** A prime below 2^26, so that a number holds the product of two remainders exactly. */
+/** A prime below 2^26, so that the product of two remainders is a safe integer. */
 const PRIME = 67_108_859
 
-/** One partition's term of the checksum; 0 when nothing of it is stored. */
+/** Returns one partition's contribution to the checksum, which is 0 if nothing is stored for it. */
 export function appliedChecksumOf(groupId: number, appliedIndex: number): number {
   return ((groupId % PRIME) * (appliedIndex % PRIME)) % PRIME
 }
 
-/** The sum of `appliedChecksumOf` over all stored partitions: one number that shows whether any is not where it was left. */
+/** Sums `appliedChecksumOf` over all stored partitions, to detect with one query that any applied index has changed. */
 export async function appliedChecksum(db: Database): Promise<number> {
   const prime = sql.lit(PRIME)
   const { rows } = await sql<{ checksum: number }>`

@@ -1,23 +1,23 @@
 import { type RawBuilder, sql } from 'kysely'
 import type { Database } from './database.js'
 
-/** One statement deletes this many batches, and this many bytes of them, at most; one batch at least. */
+/** Maximum number of batches, and of bytes, that one statement deletes. It always deletes at least one batch. */
 const PIECE_BATCHES = 5_000
 const PIECE_BYTES = 32 * 1024 * 1024
 
 /**
- * Deletes batches in pieces, however many they are. Each piece is a statement of its own: outside of a transaction it
- * stays deleted when the next one fails.
+ * Deletes any number of batches in chunks, one statement each. Outside a transaction, completed chunks stay deleted if
+ * a later one fails.
  *
- * @param batches what follows FROM, with a WHERE, such as `copied_batches WHERE group_id = 7`
- * @returns false when the signal was aborted before all of them were deleted
+ * @param batches the table and WHERE clause, such as `copied_batches WHERE group_id = 7`
+ * @returns false if the signal was aborted before all batches were deleted
  */
 export async function deleteBatches(
   db: Database,
   batches: RawBuilder<unknown>,
   signal?: AbortSignal,
 ): Promise<boolean> {
-  // From where the last piece ended: deleted rows stay in the index for a while, and are not passed over again.
+  // Resumes after the last chunk, because deleted rows stay in the index for a while and would be scanned again.
   for (let from = 0; signal?.aborted !== true;) {
     const { rows } = await sql<{ last: number | null }>`
       SELECT max(base_offset) AS last

@@ -6,34 +6,38 @@ import { BatchRows } from './batch-rows.js'
 import { inOneSnapshot, inSlices, newestSlice, rangeAt, slicesOf } from './batch-slices.js'
 import type { Database } from './database.js'
 
-/** One range has so many offsets, batches and bytes at most; one batch at least. */
+/** Maximum number of offsets, batches and bytes in one range. A range always has at least one batch. */
 const RANGE_OFFSETS_MAX = 50_000
 const RANGE_BATCHES_MAX = 10_000
 const RANGE_BYTES_MAX = 8 * 1024 * 1024
 
-/** Batches whose first message is in [from, to). */
+/** The batches of a partition whose base offsets are in [from, to). */
 export interface BatchRange {
   readonly groupId: number
   readonly from: number
   readonly to: number
 }
 
-/** What a database has of a range. */
+/** The digest of a range in one database, and the partition's state there. */
 export interface RangeDigest {
-  /** SHA-256 over the batches in order, with what the log says of them; hex. */
+  /** SHA-256 over the ordered batches with their offsets, terms and log indexes, in hex. */
   readonly digest: string
   readonly batchCount: number
-  /** Messages before are deleted, and need not be the same anywhere. */
+  /** The log start offset. Earlier messages are deleted, and may differ between replicas. */
   readonly logStart: number
-  /** Messages from here on are not in the database yet. */
+  /** The end offset of the flushed messages. */
   readonly nextOffset: number
-  /** Of the log, up to which the database has it. Version 0.2.0, which compacts nothing, does not say this and the next. */
+  /**
+   * The partition's applied index in this database. Version 0.2.0 has no compaction, and omits this and the next field.
+   */
   readonly appliedIndex?: number
-  /** Of the newest entry that any batch of the range comes from. */
+  /** The highest log index of any batch in the range. */
   readonly newestIndex?: number
 }
 
-/** False when one database was compacted since the other one had its last entries: then they differ for a while. */
+/**
+ * Returns false if one database has a compaction that the other has not applied yet, so that they differ temporarily.
+ */
 export function isComparable(a: RangeDigest, b: RangeDigest): boolean {
   const has = (one: RangeDigest, other: RangeDigest): boolean =>
     (one.appliedIndex ?? Number.POSITIVE_INFINITY) >= (other.newestIndex ?? 0)
@@ -48,21 +52,21 @@ export interface DigestRow {
   readonly sha256: Buffer
 }
 
-/** Ranges of batches in PostgreSQL, to be compared with those of other brokers, and repaired. */
+/** Hashes and replaces ranges of stored batches, for comparing and repairing replicas. */
 export class BatchRanges {
-  /** Where a range that begins at `from` ends, so that it stays within the bounds. */
+  /** Returns the end offset at which a range starting at `from` reaches the size limits. */
   endOf(db: Database, range: BatchRange): Promise<number> {
     return inOneSnapshot(db, (snapshot) => endOf(snapshot, range))
   }
 
-  /** Offset of the first message of the batch that holds `offset`; undefined when there is none. */
+  /** Returns the base offset of the batch that contains `offset`, or `undefined` if there is none. */
   batchAt(db: Database, groupId: number, offset: number): Promise<number | undefined> {
     return inOneSnapshot(db, (snapshot) => batchAt(snapshot, groupId, offset))
   }
 
-  /** Undefined when the database has nothing of the partition. */
+  /** Returns the digest of a range, or `undefined` if the partition is not in the database. */
   async digest(db: Database, range: BatchRange): Promise<RangeDigest | undefined> {
-    // One snapshot of the database for both, whatever is written or deleted meanwhile.
+    // Reads the state and the batches from one database snapshot, regardless of concurrent writes.
     return db
       .transaction()
       .setIsolationLevel('repeatable read')
@@ -80,7 +84,7 @@ export class BatchRanges {
           WHERE group_id = ${range.groupId} AND ${inSlices(slices)}
             AND base_offset >= ${range.from} AND base_offset < ${range.to}
           ORDER BY base_offset`.execute(transaction)
-        // A batch that compaction made may begin before the range.
+        // A compacted batch may begin before the range.
         const begun = await newestIndexAt(transaction, range)
         return {
           digest: digestOf(rows),
@@ -94,8 +98,8 @@ export class BatchRanges {
   }
 
   /**
-   * Puts batches in place of what the database has of the range, all of them or nothing.
-   * @throws Error when they do not have the digest that they should have
+   * Atomically replaces the stored batches of a range.
+   * @throws Error if the new batches do not have the expected digest
    */
   async replace(
     db: Database,
@@ -118,7 +122,7 @@ export class BatchRanges {
       const slices = await slicesOf(transaction, groupId, { from, to })
       const begun = await batchAt(transaction, groupId, from)
       if (begun !== undefined && begun < from)
-        throw new Error(`a batch begins at ${begun}, before ${from}: it was compacted meanwhile`)
+        throw new Error(`a batch begins at ${begun}, before ${from}: the range was compacted in the meantime`)
       await sql`DELETE FROM record_batches
         WHERE group_id = ${groupId} AND ${inSlices(slices)} AND base_offset >= ${from} AND base_offset < ${to}`.execute(
         transaction,
@@ -186,11 +190,11 @@ async function endOf(db: Database, { groupId, from, to }: BatchRange): Promise<n
       WHERE position = 1 OR (position <= ${RANGE_BATCHES_MAX} AND size_so_far <= ${RANGE_BYTES_MAX})`.execute(
     db,
   )
-  // Where batches are missing the range is as long as it may be.
+  // If batches are missing, the range extends to the offset limit.
   return Math.min(to, rows[0]?.next ?? until)
 }
 
-/** Of the batch that holds the first offset of a range; 0 when there is none. */
+/** Returns the log index of the batch that contains the range's first offset, or 0 if there is none. */
 async function newestIndexAt(db: Database, { groupId, from }: BatchRange): Promise<number> {
   const range = await rangeAt(db, groupId, from)
   const row = await db

@@ -7,14 +7,13 @@ import { readBinaryCopy } from './binary-copy.js'
 import { type DatabaseOptions, poolConfig } from './database.js'
 import type { Tables } from './tables.js'
 
-/** One read looks at this many batches at most, however small they are. */
+/** Maximum number of batches in one read, however small they are. */
 const BATCHES_MAX = 8192
-/** A server that says nothing for so long is given up, and its connection closed. */
+/** A read fails, and its connection is closed, if the server sends nothing for this long. */
 const SILENCE_MS = 30_000
 
 /**
- * Reads record batches as PostgreSQL has them: in binary, over connections of its own, so that consumers that
- * are far behind never hold up what is written.
+ * Reads record batches with binary COPY. It has its own connection pool, so that lagging consumers never delay flushes.
  */
 export class BatchReader {
   readonly #pool: pg.Pool
@@ -29,9 +28,9 @@ export class BatchReader {
   }
 
   /**
-   * Batches in the order of their offsets, from the one that holds `fromOffset`, or from the first kept one when
-   * that is gone. At least one if there is one; more only within `bytesMax`, 8,192 batches and one slice. They
-   * share one buffer.
+   * Returns consecutive batches, starting with the one that contains `fromOffset`, or with the first retained batch if
+   * that one was deleted. It returns at least one batch if any exists, and more only within `bytesMax`, 8,192 batches
+   * and one slice. The batches share one buffer.
    */
   async read(groupId: number, fromOffset: number, bytesMax: number): Promise<readonly Uint8Array[]> {
     for (const value of [groupId, fromOffset, bytesMax])
@@ -47,7 +46,7 @@ export class BatchReader {
       .executeTakeFirst()
     if (state !== undefined && state.log_start > fromOffset)
       return this.read(groupId, state.log_start, bytesMax)
-    // They may have moved to another slice in between.
+    // The batches may have moved to another slice between the queries.
     const now = await rangeAt(this.#db, groupId, fromOffset)
     const isThere = now?.slice === range.slice && now.firstOffset === range.firstOffset
     return isThere ? [] : this.read(groupId, fromOffset, bytesMax)
@@ -62,7 +61,7 @@ export class BatchReader {
     let failure: Error | undefined
     const stream = client.query(copyTo(statement))
     const watch = setTimeout(
-      () => stream.destroy(new Error(`the database said nothing for ${SILENCE_MS} ms`)),
+      () => stream.destroy(new Error(`the database sent no data for ${SILENCE_MS} ms`)),
       SILENCE_MS,
     )
     try {
@@ -77,16 +76,17 @@ export class BatchReader {
       throw error
     } finally {
       clearTimeout(watch)
-      // A connection whose answer was not read to its end is of no use to the next reader.
+      // A connection whose response was not read completely cannot be reused.
       client.release(failure)
     }
   }
 }
 
 /**
- * The statement gives nothing when the range has moved, or the offset was deleted: its batch may still be there, in a
- * slice that others keep. It first walks the index up to the first batch that does not fit, and no further; the size of a
- * value is known without reading it. COPY takes no parameters, so the numbers stand in the text.
+ * Builds the COPY statement for one page. It returns no rows if the range has moved to another slice, or if the offset
+ * was deleted, even though its batch may still exist in a shared slice.
+ * It scans the index only up to the first batch that does not fit, since a value's size is known without reading it.
+ * COPY takes no parameters, so the numbers are inlined.
  */
 function pageStatement(
   {

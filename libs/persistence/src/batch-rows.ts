@@ -7,7 +7,7 @@ import { type CopyField, writeBinaryCopy } from './binary-copy.js'
 import { CopyInput } from './copy-input.js'
 import type { Database } from './database.js'
 
-/** What grows with every batch of a partition. */
+/** A partition's running totals, which are stored with each batch. */
 export interface RunningTotals {
   readonly latestTimestamp: number
   readonly endBytes: number
@@ -19,24 +19,24 @@ const COPY = `
     offset_deltas)
   FROM STDIN (FORMAT binary)`
 
-/** Rows of `record_batches` for one statement. */
+/** Collects rows of `record_batches` for one COPY statement. */
 export class BatchRows {
   readonly #rows: (readonly CopyField[])[] = []
   readonly #slice: number
-  /** Groups with batches in which not every offset has a message. */
+  /** The Raft groups that have compacted batches, with offset gaps, among these rows. */
   readonly sparseGroupIds = new Set<number>()
 
   constructor(slice: number) {
     this.#slice = slice
   }
 
-  /** @param upTo of this batch and all before it in its partition */
+  /** @param upTo the partition's totals up to and including this batch */
   add(groupId: number, batch: StoredBatch, upTo: RunningTotals): void {
     const header = readBatchHeader(batch.bytes)
     invariant(header.baseOffset === batch.baseOffset, 'a batch is stored under the offset it carries')
     invariant(
       header.baseOffset + header.lastOffsetDelta === batch.lastOffset,
-      'a batch has the offsets that it says',
+      'a batch has the offsets that its header declares',
     )
     const positions = recordPositions(batch.bytes)
     const { offsetDeltas } = positions

@@ -2,17 +2,22 @@ import { type RawBuilder, sql, type SqlBool } from 'kysely'
 import type { Database } from './database.js'
 import { moveKept } from './slice-moves.js'
 
-/** A slice is closed, and the next one opened, when it has grown to this. */
+/** A new slice is created when the newest one reaches this size. */
 const SLICE_BYTES = 256 * 1024 * 1024
-/** What is left of a slice moves on when it is less than this part of it, so that the rest can go. */
+/**
+ * When less than this fraction of a slice is retained, that part moves to the newest slice so that the old one can be
+ * dropped.
+ */
 const MOVE_BELOW = 0.25
-/** Whoever reads waits at most this long behind a slice that is dropped; readers that stay longer keep it. */
+/** Lock timeout for dropping a slice. It limits how long the drop blocks reads; a longer read postpones the drop. */
 const LOCK_TIMEOUT_MS = 250
-/** A part of a partition is of so many slices at most. */
+/** Maximum number of slice ranges in one condition of `partsOf`. */
 const PART_RANGES = 64
 const LOCK_NOT_AVAILABLE = '55P03'
 
-/** Tables of batches that came at about the same time, which are dropped as a whole. */
+/**
+ * Manages slices: table partitions of `record_batches` that hold batches of similar age, and are dropped as a whole.
+ */
 export class BatchSlices {
   readonly #sliceBytes: number
 
@@ -21,8 +26,8 @@ export class BatchSlices {
   }
 
   /**
-   * Opens a new slice when the newest is full, moves what is left of slices that are mostly deleted, and
-   * drops those of which nothing is left. One caller at a time.
+   * Creates a new slice if the newest is full, moves the retained batches out of mostly deleted slices, and drops the
+   * empty ones. It must not be called concurrently.
    */
   async tidy(db: Database): Promise<{ readonly dropped: number }> {
     await this.#openNext(db)
@@ -47,11 +52,11 @@ export class BatchSlices {
   }
 }
 
-/** Makes the table of a slice. It is made apart and attached then, which waits for no reader. */
+/** Creates a slice's table. It is created separately and then attached, which does not wait for readers. */
 export async function makeSlice(db: Database, slice: number): Promise<void> {
   const table = sql.table(tableOf(slice))
   await sql`CREATE TABLE ${table} (LIKE record_batches INCLUDING STORAGE INCLUDING CONSTRAINTS)`.execute(db)
-  // Autovacuum would write every new batch a second time, and analyse arrays that no query searches by.
+  // Otherwise autovacuum would rewrite every new batch, and analyse arrays that no query filters on.
   await sql`
     ALTER TABLE ${table} SET (toast.autovacuum_vacuum_insert_threshold = -1),
       ALTER timestamp_deltas SET STATISTICS 0, ALTER key_starts SET STATISTICS 0, ALTER key_lengths SET STATISTICS 0,
@@ -61,13 +66,13 @@ export async function makeSlice(db: Database, slice: number): Promise<void> {
   )
 }
 
-/** The slice that a table holds; undefined for any other table. */
+/** Parses the slice number from a table name, or returns `undefined` if the table is not a slice. */
 export function sliceOf(table: string): number | undefined {
   const number = /^record_batches_([0-9]+)$/.exec(table)?.[1]
   return number === undefined ? undefined : Number(number)
 }
 
-/** The slice that takes what is written. */
+/** Returns the slice to which new batches are written. */
 export async function newestSlice(db: Database): Promise<number> {
   const { slice } = await db
     .selectFrom('batch_slices')
@@ -76,17 +81,17 @@ export async function newestSlice(db: Database): Promise<number> {
   return slice
 }
 
-/** Batches of a partition that follow one another in one slice, which may have others of the partition before and behind. */
+/** A run of consecutive batches of one partition in one slice. The slice may hold other runs of the same partition. */
 export interface SliceRange {
   readonly slice: number
   readonly firstOffset: number
-  /** Its batches begin before this offset. */
+  /** The range's batches have base offsets before this offset. */
   readonly end: number
 }
 
 /**
- * The range that holds the batch of an offset, or the first batch behind it; undefined when there is none.
- * A query that names the slice is planned for that table alone, however many there are.
+ * Returns the slice range that contains an offset, or else the first range after it, or `undefined` if there is none. A
+ * query that names its slice is planned for that table alone, however many slices exist.
  */
 export async function rangeAt(
   db: Database,
@@ -105,15 +110,15 @@ export async function rangeAt(
   return { slice, firstOffset, end: following?.first_offset ?? Number.MAX_SAFE_INTEGER }
 }
 
-/** Batches move from slice to slice: what is looked up and then read there has to be of one moment. */
+/** Runs reads in one database snapshot, because batches can move to another slice between a lookup and a read. */
 export function inOneSnapshot<T>(db: Database, read: (snapshot: Database) => Promise<T>): Promise<T> {
   if (db.isTransaction) return read(db)
   return db.transaction().setIsolationLevel('repeatable read').execute(read)
 }
 
 /**
- * The slices that hold a partition's batches of [from, to), in the order of their offsets. PostgreSQL locks every slice
- * that a query does not rule out, and there may be thousands: a query names those that it needs.
+ * Returns the slices that hold a partition's batches in [from, to), in offset order. PostgreSQL locks every slice that
+ * a query does not exclude, and there may be thousands, so queries name the slices that they need.
  */
 export async function slicesOf(
   db: Database,
@@ -132,8 +137,8 @@ export async function slicesOf(
 }
 
 /**
- * The partition's batches in parts, in the order of their offsets, for a search that may have to look at all of them:
- * conditions for queries that call the table `batch`, each of which then locks few slices.
+ * Splits a partition's batches into parts, in offset order, for a search that may scan all of them. Each part is a SQL
+ * condition on the table alias `batch`, and locks only a few slices.
  */
 export async function partsOf(db: Database, groupId: number): Promise<readonly RawBuilder<SqlBool>[]> {
   const ranges = await db
@@ -155,7 +160,7 @@ export async function partsOf(db: Database, groupId: number): Promise<readonly R
   return parts
 }
 
-/** A condition for queries of `record_batches`, which then lock these slices only. */
+/** Returns a condition that restricts a query of `record_batches`, and its locks, to these slices. */
 export function inSlices(slices: readonly number[]): RawBuilder<SqlBool> {
   return sql<SqlBool>`slice = ANY(${[...slices]}::integer[])`
 }
@@ -164,7 +169,7 @@ function tableOf(slice: number): string {
   return `record_batches_${slice}`
 }
 
-/** For every range: its slice, how many messages it has, and how many of them are not deleted. */
+/** A subquery for each range's slice, message count and number of retained messages. */
 const RANGES = sql`
   SELECT slice, following - first_offset AS size,
     least(following - first_offset, greatest(following - log_start, 0)) AS kept
@@ -187,7 +192,7 @@ async function mostlyDeleted(db: Database, newest: number): Promise<readonly num
   return rows.map(({ slice }) => slice)
 }
 
-/** Slices of which compaction has left little. */
+/** Returns the slices that compaction has mostly emptied. */
 async function mostlyCompacted(db: Database, newest: number): Promise<readonly number[]> {
   const { rows } = await sql<{ slice: number; size: number }>`
     SELECT slice, size
@@ -214,14 +219,16 @@ async function deleted(db: Database, newest: number): Promise<readonly number[]>
   return rows.map(({ slice }) => slice)
 }
 
-/** False when somebody reads, or when something is left after all: later, then. */
+/**
+ * Drops a slice. Returns false if a reader holds a lock or the slice still has retained batches; a later round retries.
+ */
 async function drop(db: Database, slice: number): Promise<boolean> {
   try {
     return await db.transaction().execute(async (transaction) => {
       await sql`SET LOCAL lock_timeout = ${sql.lit(LOCK_TIMEOUT_MS)}`.execute(transaction)
-      // Whoever reads a slice has locked the table that all of them are part of.
+      // Every reader of a slice holds a lock on the parent table.
       await sql`LOCK TABLE ONLY record_batches IN ACCESS EXCLUSIVE MODE`.execute(transaction)
-      // A transaction that began when this slice was the newest may have written to it.
+      // A transaction that began while this slice was the newest may have written to it.
       if (!(await deleted(transaction, await newestSlice(transaction))).includes(slice)) return false
       await sql`DROP TABLE ${sql.table(tableOf(slice))}`.execute(transaction)
       await transaction.deleteFrom('batch_ranges').where('slice', '=', slice).execute()

@@ -1,12 +1,12 @@
 import { invariant } from '@sluice/foundation'
 
 /**
- * One-dimensional arrays in the binary form of PostgreSQL (`array_recv`), big endian:
+ * One-dimensional arrays in PostgreSQL's binary format (`array_recv`), big endian:
  *
  *     dimensions i32 = 1 | has nulls i32 = 0 | element type i32 | length i32 | lower bound i32 = 1
  *     per element: size i32, bytes
  *
- * `pg` sends a Buffer as it is, so this spares writing bytes as hex and numbers as text.
+ * `pg` sends a Buffer unchanged, which avoids encoding bytes as hex and numbers as text.
  */
 const HEADER_BYTES = 20
 const INT4_OID = 23
@@ -14,7 +14,7 @@ const INT8_OID = 20
 const BYTEA_OID = 17
 const TEXT_OID = 25
 
-/** For a parameter of type `integer[]`. */
+/** Encodes a parameter of type `integer[]`. */
 export function int4Array(values: readonly number[]): Buffer {
   const buffer = withHeader(values.length, INT4_OID, values.length * 8)
   const view = new DataView(buffer.buffer, buffer.byteOffset, buffer.length)
@@ -27,7 +27,7 @@ export function int4Array(values: readonly number[]): Buffer {
   return buffer
 }
 
-/** For a parameter of type `bigint[]`; the values are safe integers. */
+/** Encodes a parameter of type `bigint[]`. The values must be safe integers. */
 export function int8Array(values: readonly number[]): Buffer {
   const buffer = withHeader(values.length, INT8_OID, values.length * 12)
   const view = new DataView(buffer.buffer, buffer.byteOffset, buffer.length)
@@ -45,12 +45,12 @@ export function setBigint(view: DataView, at: number, value: number): void {
   view.setUint32(at + 4, value - high * 0x1_0000_0000)
 }
 
-/** For a parameter of type `bytea[]`; copies the bytes. */
+/** Encodes a parameter of type `bytea[]`, copying the bytes. */
 export function byteaArray(values: readonly Uint8Array[]): Buffer {
   return bytesArray(values, BYTEA_OID)
 }
 
-/** For a parameter of type `text[]`. */
+/** Encodes a parameter of type `text[]`. */
 export function textArray(values: readonly string[]): Buffer {
   return bytesArray(
     values.map((value) => Buffer.from(value)),

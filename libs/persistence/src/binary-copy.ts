@@ -11,7 +11,7 @@ import { setBigint } from './binary-array.js'
 const SIGNATURE = Buffer.from('PGCOPY\n\xff\r\n\0', 'latin1')
 const EXTENSION_AT = SIGNATURE.length + 4
 
-/** The values of a copy that has one column without nulls; they are views of the copy's bytes. */
+/** Decodes COPY output that has one non-null column. The returned values are views of the input buffer. */
 export function readBinaryCopy(copy: Buffer): readonly Uint8Array[] {
   invariant(copy.subarray(0, SIGNATURE.length).equals(SIGNATURE), 'a binary copy begins with its signature')
   const values: Uint8Array[] = []
@@ -29,7 +29,10 @@ export function readBinaryCopy(copy: Buffer): readonly Uint8Array[] {
   }
 }
 
-/** A value of a row: a number is a `bigint`, and bytes are the binary form of the column's type. */
+/**
+ * One field of a row. A plain number is encoded as `bigint`, and bytes must be in the binary format of the column's
+ * type.
+ */
 export type CopyField = number | { readonly integer: number } | Uint8Array | null
 
 /** Encodes rows as the input of `COPY … FROM STDIN (FORMAT binary)`. */

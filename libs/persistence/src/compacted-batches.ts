@@ -4,7 +4,7 @@ import { BatchRows } from './batch-rows.js'
 import { inSlices, rangeAt, slicesOf } from './batch-slices.js'
 import type { Tables } from './tables.js'
 
-/** What a slice has of the batches that are to be replaced. */
+/** A summary of the batches in one slice that a compacted batch replaces. */
 interface Replaced {
   readonly slice: number
   readonly count: number
@@ -17,9 +17,10 @@ interface Replaced {
 }
 
 /**
- * Puts a batch in the place of all that have its offsets, in the slice of the first of them. The caller has locked the
- * partition's state. Batches that were copied from a broker which was ahead may have been compacted further: they stay.
- * @returns false when the table has a batch that is only partly replaced, which no log makes
+ * Replaces all batches in a compacted batch's offset range, and stores it in the slice of the first of them. The caller
+ * must have locked the partition's state row.
+ * If the stored batch was copied from a broker that had already compacted further, it is kept.
+ * @returns false if a stored batch only partly overlaps the range, which no valid log can cause
  */
 export async function replaceBatches(
   transaction: Transaction<Tables>,
@@ -37,7 +38,7 @@ export async function replaceBatches(
     WHERE group_id = ${groupId} AND ${inSlices(slices)} AND base_offset < ${to} AND last_offset >= ${from}
     GROUP BY slice ORDER BY first`.execute(transaction)
   const first = rows[0]
-  // Retention deleted them before.
+  // Retention has already deleted these batches.
   if (first === undefined) return true
   const upTo = rows.at(-1)!
   const isOne = upTo === first && first.count === 1
@@ -61,7 +62,9 @@ export async function replaceBatches(
   return true
 }
 
-/** From here on retention counts what the partitions have, and does not go by their offsets and totals. */
+/**
+ * Marks partitions as compacted, so that retention counts their stored messages instead of using offsets and totals.
+ */
 export async function markCompacted(
   transaction: Transaction<Tables>,
   groupIds: readonly number[],
@@ -71,7 +74,7 @@ export async function markCompacted(
     WHERE group_id = ANY(${[...groupIds]}::integer[]) AND NOT compacted`.execute(transaction)
 }
 
-/** No range begins within a batch. */
+/** Updates the slice ranges so that none begins inside the compacted batch. */
 async function joinRanges(
   transaction: Transaction<Tables>,
   batch: {
@@ -85,7 +88,7 @@ async function joinRanges(
   const { groupId, from, to, slice, sliceBehind } = batch
   await sql`DELETE FROM batch_ranges
     WHERE group_id = ${groupId} AND first_offset > ${from} AND first_offset <= ${to}`.execute(transaction)
-  // Where its first batches were deleted with their slice, no range may have begun before it.
+  // If the first batches were dropped with their slice, no range may cover the start of the new batch.
   await sql`
     INSERT INTO batch_ranges (group_id, first_offset, slice)
     SELECT ${groupId}::integer, ${from}::bigint, ${slice}::integer

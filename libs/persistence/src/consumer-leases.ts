@@ -5,10 +5,10 @@ import type { Database } from './database.js'
 import { toAsciiJson } from './storable-text.js'
 import type { Tables } from './tables.js'
 
-/** Leases in one INSERT. */
+/** Maximum number of leases in one INSERT. */
 const WRITTEN_AT_ONCE = 5000
 
-/** Deletes and writes the leases that changed. A blank row has none. */
+/** Writes the changed leases and deletes the removed ones. A blank cursor row deletes all of its consumer's leases. */
 export async function writeLeases(
   transaction: Transaction<Tables>,
   rows: readonly (CursorRow & { readonly groupId: number })[],
@@ -56,7 +56,10 @@ export async function writeLeases(
   }
 }
 
-/** Loads the leases of partitions. @returns a lookup of one consumer's leases, `undefined` when it has none */
+/**
+ * Loads the leases of partitions. Returns a function that looks up one consumer's leases, or `undefined` if it has
+ * none.
+ */
 export async function readLeases(
   db: Database,
   groupIds: readonly number[],

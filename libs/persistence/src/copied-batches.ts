@@ -5,14 +5,14 @@ import { deleteBatches } from './batch-deletion.js'
 import { byteaArray, int8Array } from './binary-array.js'
 import type { Database } from './database.js'
 
-/** Batches for one digest, and for one read: at least one, then while they are within these. */
+/** Limits on the batches in one digest and in one read. At least one batch is always included. */
 const DIGEST_BATCHES_MAX = 1024
 const READ_BYTES = 4 * 1024 * 1024
 const READ_BATCHES_MAX = 1024
 
-/** Batches of other brokers that wait until a partition can be put together. */
+/** The staging table for batches copied from other brokers, where they wait until the partition can be restored. */
 export class CopiedBatches {
-  /** Behind those that are there already; all of them or nothing. */
+  /** Atomically appends batches after those already staged. */
   async add(db: Database, groupId: number, batches: readonly StoredBatch[]): Promise<void> {
     if (batches.length === 0) return
     const column = (of: (batch: StoredBatch) => number): Buffer => int8Array(batches.map(of))
@@ -29,7 +29,7 @@ export class CopiedBatches {
       ) AS row (base_offset, last_offset, term, raft_index, max_timestamp, bytes)`.execute(db)
   }
 
-  /** Offset of the first message of the batch that holds `offset`; undefined when there is none. */
+  /** Returns the base offset of the staged batch that contains `offset`, or `undefined` if there is none. */
   async batchAt(db: Database, groupId: number, offset: number): Promise<number | undefined> {
     const row = await db
       .selectFrom('copied_batches')
@@ -41,7 +41,10 @@ export class CopiedBatches {
     return row?.base_offset
   }
 
-  /** A range of what is there from `from` on, without a gap; undefined when there is nothing at `from`. */
+  /**
+   * Returns a contiguous range of staged batches starting at `from` with its digest, or `undefined` if none starts
+   * there.
+   */
   async digest(
     db: Database,
     groupId: number,
@@ -61,14 +64,14 @@ export class CopiedBatches {
     return found.length === 0 ? undefined : { range: { groupId, from, to }, digest: digestOf(found) }
   }
 
-  /** Removes what is outside of [from, to). */
+  /** Deletes the staged batches outside [from, to). */
   async keepOnly(db: Database, { groupId, from, to }: BatchRange): Promise<void> {
     const all = sql`copied_batches WHERE group_id = ${groupId}`
     await deleteBatches(db, sql`${all} AND base_offset < ${from}`)
     await deleteBatches(db, sql`${all} AND base_offset >= ${to}`)
   }
 
-  /** Removes those that begin before an offset: the partition's own table has them. */
+  /** Deletes the staged batches that begin before an offset, once they are in `record_batches`. */
   async removeBefore(db: Database, groupId: number, offset: number): Promise<void> {
     await db
       .deleteFrom('copied_batches')
@@ -77,12 +80,12 @@ export class CopiedBatches {
       .execute()
   }
 
-  /** Removes all of a partition. */
+  /** Deletes all staged batches of a partition. */
   async remove(db: Database, groupId: number): Promise<void> {
     await deleteBatches(db, sql`copied_batches WHERE group_id = ${groupId}`)
   }
 
-  /** Removes what the partition's own table has by now: the log brought it in the end. Not while anything is copied. */
+  /** Deletes staged batches that have since arrived through the Raft log. It must not run during a copy. */
   async removeStored(db: Database): Promise<void> {
     const { rows } = await sql<{ group_id: number; next_offset: number }>`
       SELECT group_id, next_offset FROM partition_state AS state
@@ -97,7 +100,7 @@ export class CopiedBatches {
       )
   }
 
-  /** Those of [from, to) in order, some at a time. */
+  /** Yields the staged batches in [from, to), in order and in chunks. */
   async *read(db: Database, { groupId, from, to }: BatchRange): AsyncIterable<readonly StoredBatch[]> {
     for (let at = from; at < to;) {
       const { rows } = await sql<Omit<DigestRow, 'sha256'> & { max_timestamp: number; bytes: Buffer }>`

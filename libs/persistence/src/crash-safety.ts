@@ -11,12 +11,12 @@ import {
 } from 'kysely'
 import type { Tables } from './tables.js'
 
-/** Settings of a PostgreSQL server without which a crash undoes, or damages, what the server has confirmed. */
+/** The PostgreSQL settings without which a crash can lose or corrupt committed transactions. */
 export const CRASH_SAFETY_SETTINGS = ['fsync', 'full_page_writes'] as const
 
 export type CrashSafetySetting = (typeof CRASH_SAFETY_SETTINGS)[number]
 
-/** Those that are off on this server. They may change while the server runs. */
+/** Returns the crash safety settings that are off on this server. They can change while the server runs. */
 export async function crashSafetyOff(db: Kysely<Tables>): Promise<readonly CrashSafetySetting[]> {
   const { rows } = await sql<{ name: CrashSafetySetting }>`
     SELECT name FROM unnest(${[...CRASH_SAFETY_SETTINGS]}::text[]) AS name
@@ -26,9 +26,10 @@ export async function crashSafetyOff(db: Kysely<Tables>): Promise<readonly Crash
 }
 
 /**
- * The broker truncates its log up to what the database has confirmed, so a commit must be on disk before it is
- * confirmed, whatever the server, the database or the user is set to. `local` does that and, unlike `on`, does not
- * begin to wait for standbys. Every other value does at least as much and stays.
+ * Returns a statement that makes commits durable before they are confirmed, regardless of the server, database or user
+ * settings. This is required because the broker truncates its log up to the last confirmed flush.
+ * It replaces `off` with `local`, which, unlike `on`, does not start waiting for standbys. Any other value is at least
+ * as safe, and is kept.
  */
 export function commitsOnDisk(scope: 'session' | 'transaction'): string {
   return `SELECT set_config('synchronous_commit',
@@ -36,7 +37,7 @@ export function commitsOnDisk(scope: 'session' | 'transaction'): string {
     ${scope === 'transaction'})`
 }
 
-/** PostgreSQL with transactions that are on disk once they are confirmed. */
+/** A PostgreSQL dialect whose transactions are on disk when they are confirmed. */
 export class CrashSafeDialect extends PostgresDialect {
   readonly #config: PostgresDialectConfig
 
@@ -50,7 +51,7 @@ export class CrashSafeDialect extends PostgresDialect {
   }
 }
 
-/** A pooler may run a transaction on another session than the one that was set up: each sets it for itself. */
+/** Sets `synchronous_commit` in every transaction, because a connection pooler may run it on a different session. */
 class CrashSafeDriver extends PostgresDriver {
   override async beginTransaction(
     connection: DatabaseConnection,

@@ -7,27 +7,27 @@ import { makeSlice, sliceOf } from './batch-slices.js'
 import { DatabaseError, openDatabase } from './database.js'
 import { migrateDatabase, MIGRATOR_TABLES } from './migrations.js'
 
-/** The content of a table, in PostgreSQL's binary COPY format. */
+/** A table and its columns, whose content is copied in PostgreSQL's binary COPY format. */
 export interface TableCopy {
   readonly table: string
   readonly columns: readonly string[]
 }
 
-/** The tables of a broker's database, without their content. */
+/** The schema of a broker's database. */
 export interface DatabaseShape {
-  /** What made the tables: the same migrations make them again. */
+  /** The migrations that created the tables, and that recreate them on restore. */
   readonly migrations: readonly string[]
   readonly tables: readonly TableCopy[]
 }
 
 const CONNECT_TIMEOUT_MS = 15_000
-/** A broker that stands still may hold a lock: whoever waits for it must not wait for long. */
+/** A short lock timeout, because a frozen broker may hold a lock indefinitely. */
 const LOCK_TIMEOUT_MS = 500
 const APPLICATION = 'sluice backup'
 
 /**
- * The database of one broker as it was at one moment, while the broker goes on writing. Until it is closed, no slice of
- * batches is dropped.
+ * A consistent point-in-time view of one broker's database, while the broker continues to write. No slice can be
+ * dropped until the view is closed.
  */
 export class DatabaseView {
   readonly #client: pg.Client
@@ -36,7 +36,7 @@ export class DatabaseView {
     this.#client = client
   }
 
-  /** Connects, and chooses no moment yet. */
+  /** Connects to the database. `hold` then takes the snapshot. */
   static async open(url: string): Promise<DatabaseView> {
     const client = await connect(url)
     await client.query('SET idle_in_transaction_session_timeout = 0; SET statement_timeout = 0')
@@ -44,8 +44,8 @@ export class DatabaseView {
   }
 
   /**
-   * The moment is now. May be called again when it failed.
-   * @throws Error when somebody holds a lock
+   * Takes the snapshot and returns the schema. It can be retried after a failure.
+   * @throws Error if another session holds a conflicting lock
    */
   async hold(): Promise<DatabaseShape> {
     const client = this.#client
@@ -73,7 +73,7 @@ export class DatabaseView {
     }
   }
 
-  /** One table after the other. */
+  /** Streams one table. Tables must be read one at a time. */
   read({ table, columns }: TableCopy): Readable {
     return this.#client.query(copyTo(`COPY ${withColumns(table, columns)} TO STDOUT (FORMAT binary)`))
   }
@@ -84,8 +84,8 @@ export class DatabaseView {
 }
 
 /**
- * Fills an empty database with what a view has read.
- * @throws DatabaseError when the database is not empty, or a later version made the copy
+ * Restores the tables that a `DatabaseView` has read into an empty database.
+ * @throws DatabaseError if the database is not empty, or a later version created the copy
  */
 export async function fillDatabase(
   url: string,
@@ -113,7 +113,7 @@ export async function fillDatabase(
     for (const table of made)
       if (sliceOf(table) !== undefined && !wanted.includes(table))
         await sql`DROP TABLE ${sql.table(table)}`.execute(db)
-    // Migrations put rows into some of them.
+    // Some migrations insert rows, which the copy also contains.
     await sql`TRUNCATE ${sql.join(wanted.map((table) => sql.table(table)))}`.execute(db)
   } finally {
     await db.destroy()
@@ -140,7 +140,7 @@ async function copyIn(
       )
       await pipeline(contentOf(copy.table), into)
     }
-    // The first queries are planned by it.
+    // Gives the query planner statistics for the first queries.
     await client.query('ANALYZE')
   } finally {
     await client.end().catch(() => undefined)
@@ -161,7 +161,7 @@ async function connect(url: string): Promise<pg.Client> {
     connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
     keepAlive: true,
   })
-  // A connection that breaks while idle says so here; the query that needs it fails as well.
+  // An idle connection reports its failure here. The next query fails too, so the event is ignored.
   client.on('error', () => undefined)
   await client.connect()
   return client

@@ -11,49 +11,50 @@ export type Database = Kysely<Tables>
 
 const CONNECT_TIMEOUT_MS = 5_000
 const STATEMENT_TIMEOUT_MS = 60_000
-/** Silence after which the system asks whether the server is still there. */
+/** Idle time after which TCP keepalive probes start. */
 const KEEP_ALIVE_MS = 10_000
-/** A transaction of a broker that vanished holds its locks for so long, then the server ends it. */
+/** The server ends an idle transaction after this time, which releases the locks of a broker that has disappeared. */
 const IDLE_TRANSACTION_MS = 120_000
-/** PostgreSQL 15, as `server_version_num` has it. */
+/** PostgreSQL 15, in the format of `server_version_num`. */
 const VERSION_MIN = 150_000
 const INT8_OID = 20
 const DUPLICATE_DATABASE = '42P04'
 const UNIQUE_VIOLATION = '23505'
 const INVALID_CATALOG_NAME = '3D000'
 
-/** The database cannot be used; the message says why, without the password of the address. */
+/** Thrown when the database cannot be used. The message never contains the password from the URL. */
 export class DatabaseError extends Error {
   override readonly name = 'DatabaseError'
 }
 
 export interface DatabaseOptions {
-  /** `postgres://user:password@host:port/database` */
+  /** A URL of the form `postgres://user:password@host:port/database`. */
   readonly url: string
-  /** Connections at most. */
+  /** Maximum number of connections. */
   readonly poolMax: number
-  /** Shown in `pg_stat_activity`. */
+  /** The name shown in `pg_stat_activity`. */
   readonly applicationName: string
   /**
-   * Settings that the server may have off although a crash can then lose what it has confirmed: for data that is
-   * thrown away, or a file system that makes up for them. Default none.
+   * Durability settings that are allowed to be off, although a crash can then lose committed data. Use it for
+   * disposable data, or on a file system that provides the same protection. Defaults to none.
    */
   readonly mayBeOff?: readonly CrashSafetySetting[]
-  /** A statement is given up after this. Default 60,000. */
+  /** The statement timeout. Defaults to 60 seconds. */
   readonly statementTimeoutMs?: number
-  /** Told of connections that break while nobody waits for them; they are replaced. */
+  /** Called when an idle connection breaks. The pool replaces the connection. */
   readonly onError?: ((error: Error) => void) | undefined
 }
 
 /**
- * Connects once, to see that it works. `destroy()` closes it.
- * @throws DatabaseError not reachable, no such database, older than PostgreSQL 15, or not safe against crashes
+ * Opens a connection pool and checks the server. Close it with `destroy()`.
+ * @throws DatabaseError if the server is unreachable, older than PostgreSQL 15 or not crash-safe, or the database does
+ * not exist
  */
 export async function openDatabase(options: DatabaseOptions): Promise<Database> {
   const pool = new pg.Pool(poolConfig(options))
   const onError = options.onError ?? (() => undefined)
   pool.on('error', onError)
-  // The pool listens to idle connections only; one that breaks inside a transaction must not end the process.
+  // The pool handles errors of idle connections only. One that breaks inside a transaction must not crash the process.
   pool.on('connect', (client) => client.on('error', onError))
   const answered = answeredPool(pool, options.statementTimeoutMs ?? STATEMENT_TIMEOUT_MS)
   const db = new Kysely<Tables>({ dialect: new CrashSafeDialect({ pool: answered }) })
@@ -68,7 +69,7 @@ export async function openDatabase(options: DatabaseOptions): Promise<Database> 
   }
 }
 
-/** What all connections of a broker to its database have in common. */
+/** Returns the pool configuration that all of a broker's database connections share. */
 export function poolConfig(options: DatabaseOptions): pg.PoolConfig {
   const config = {
     Client: VerifyingClient,
@@ -80,13 +81,13 @@ export function poolConfig(options: DatabaseOptions): pg.PoolConfig {
     keepAlive: true,
     keepAliveInitialDelayMillis: KEEP_ALIVE_MS,
     types,
-    // The pool awaits it, which its types do not say.
+    // The pool awaits this callback, although its types do not declare that.
     onConnect: setUp,
   }
   return config
 }
 
-/** Creates the database of the address unless it is there. @throws DatabaseError */
+/** Creates the database in the URL if it does not exist. @throws DatabaseError */
 export async function ensureDatabase(url: string): Promise<void> {
   const failure = await tryConnect(url)
   if (failure === undefined) return
@@ -143,7 +144,7 @@ async function checkCrashSafety(db: Database, mayBeOff: readonly CrashSafetySett
   if (off.length === 0) return
   const changes = off.map((name) => `ALTER SYSTEM SET ${name} = on;`).join(' ')
   throw new DatabaseError(
-    `the PostgreSQL server runs with ${off.map((name) => `${name}=off`).join(' and ')}, so a crash can lose messages that it has confirmed: run "${changes} SELECT pg_reload_conf();" there. BROKER_DATABASE_MAY_BE_OFF=${off.join(',')} accepts it, for data that may be lost or a file system that makes up for it`,
+    `the PostgreSQL server runs with ${off.map((name) => `${name}=off`).join(' and ')}, so a crash can lose messages that it has confirmed: run "${changes} SELECT pg_reload_conf();" on the server. If the data is disposable, or the file system provides the same protection, set BROKER_DATABASE_MAY_BE_OFF=${off.join(',')} instead`,
   )
 }
 
@@ -155,7 +156,7 @@ function clientConfig(connectionString: string): pg.ClientConfig {
   }
 }
 
-/** Offsets, indexes and times are far below 2^53, so a number holds each of them exactly. */
+/** Parses bigint columns as numbers. Offsets, indexes and times are far below 2^53, so no precision is lost. */
 const types = new pg.TypeOverrides()
 types.setTypeParser(INT8_OID, parseSafeInteger)
 
@@ -174,7 +175,7 @@ function shown(url: string): string {
   return `${host}${pathname}`
 }
 
-/** A refused connection is an aggregate without a message. */
+/** Returns an error's message. ECONNREFUSED arrives as an AggregateError, which has none of its own. */
 function reasonOf(error: unknown): string {
   if (error instanceof AggregateError) return error.errors.map(messageOf).join('; ')
   return messageOf(error)

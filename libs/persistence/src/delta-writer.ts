@@ -13,20 +13,20 @@ import { encodeGrants } from './stored-grants.js'
 import type { Tables } from './tables.js'
 
 /**
- * One statement carries this many bytes of batches at most, one batch at least. Larger statements are no faster, and the
- * memory of their parameters, which comes in ever other sizes, does not go back to the system.
+ * Maximum batch bytes per statement, which always has at least one batch. Larger statements are no faster, and their
+ * variably sized buffers fragment memory so that it is not returned to the operating system.
  */
 const INSERT_BYTES_MAX = 512 * 1024
 
-/** A partition is not where its delta continues from: another writer was there, or a delta is missing. */
+/** Thrown when a delta does not continue from the stored state: another process wrote to it, or a delta is missing. */
 export class StaleDeltaError extends Error {
   override readonly name = 'StaleDeltaError'
   readonly groupId: number
 
   constructor(delta: PartitionDelta, stored: string) {
     super(
-      `group ${delta.groupId} is stored ${stored}, ` +
-        `the delta continues from ${delta.previousIndex} to ${delta.appliedIndex}`,
+      `Raft group ${delta.groupId} is stored ${stored}, ` +
+        `but the delta continues from ${delta.previousIndex} to ${delta.appliedIndex}`,
     )
     this.groupId = delta.groupId
   }
@@ -42,28 +42,28 @@ interface StoredState {
   readonly slice: number | null
 }
 
-/** A partition's totals after a delta; no timestamp before the first batch. */
+/** A partition's running totals after a delta. The timestamp is null before the first batch. */
 interface Totals {
   readonly latestTimestamp: number | null
   readonly endBytes: number
-  /** Of the newest batch. */
+  /** The slice of the newest batch. */
   readonly slice: number | null
 }
 
-/** The same batches of one partition with their bytes, wherever these are. */
+/** Returns a partition's batches with their bytes, from memory or from the Raft log. */
 export type LoadBatches = (
   groupId: number,
   batches: readonly AppliedBatch[],
 ) => Promise<readonly StoredBatch[]>
 
-/** A batch of a statement, whose bytes may not be here yet. */
+/** A batch that is assigned to a statement, and whose bytes may still need to be loaded. */
 interface PlannedRow {
   readonly groupId: number
   readonly batch: AppliedBatch
   readonly upTo: RunningTotals
 }
 
-/** For batches that are all in memory. */
+/** A `LoadBatches` for batches that are all in memory. */
 export const inMemory: LoadBatches = (_groupId, batches) =>
   Promise.resolve(
     batches.map((batch) => {
@@ -73,8 +73,9 @@ export const inMemory: LoadBatches = (_groupId, batches) =>
   )
 
 /**
- * @param load is asked for one statement at a time, so that no more than that is in memory
- * @throws StaleDeltaError the transaction is to be rolled back
+ * Writes deltas within a transaction, skipping those that are already stored.
+ * @param load called for one statement at a time, which limits the memory used
+ * @throws StaleDeltaError, after which the transaction must be rolled back
  */
 export async function writeDeltas(
   transaction: Transaction<Tables>,
@@ -86,7 +87,7 @@ export async function writeDeltas(
   if (fresh.length === 0) return
   const slice = await newestSlice(transaction)
   const { inserts, totals } = gatherBatches(fresh, stored, slice)
-  // First of all, so that of two writers of one delta the slower one stops here.
+  // The state is written first, so that the slower of two concurrent writers of a delta stops here.
   await writeStates(transaction, fresh, totals)
   const closed = fresh.flatMap(({ groupId, isClosed }) => (isClosed === true ? [groupId] : []))
   if (closed.length > 0)
@@ -106,14 +107,14 @@ export async function writeDeltas(
   await writeDedupKeys(transaction, fresh)
 }
 
-/** In the order of their ids, so that two writers never wait for each other. */
+/** Locks the partitions' state rows in id order, which prevents deadlocks between writers. */
 async function lockStates(
   transaction: Transaction<Tables>,
   deltas: readonly PartitionDelta[],
 ): Promise<Map<number, StoredState>> {
   const groupIds = deltas.map((delta) => delta.groupId)
   invariant(new Set(groupIds).size === groupIds.length, 'there is one delta per partition')
-  // What a wrong clock has dated ahead does not mark everything behind it.
+  // The timestamp is capped, so that one batch from a fast clock does not affect all later batches.
   const { rows } = await sql<StoredState>`
     SELECT group_id, applied_index, applied_term, log_start, end_bytes, slice,
       CASE WHEN latest_timestamp IS NOT NULL
@@ -134,7 +135,7 @@ function isStored(delta: PartitionDelta, stored: StoredState | undefined): boole
   return false
 }
 
-/** What each statement takes, and the totals of every partition after them. */
+/** Groups the batches into statements, and computes each partition's totals after them. */
 function gatherBatches(
   deltas: readonly PartitionDelta[],
   stored: ReadonlyMap<number, StoredState>,
@@ -189,7 +190,7 @@ async function loadRows(
   return rows
 }
 
-/** What compaction left, behind the batches that came before it. */
+/** Writes the compacted batches. It must run after the inserts, because it may replace batches from the same delta. */
 async function writeCompacted(
   transaction: Transaction<Tables>,
   deltas: readonly PartitionDelta[],
@@ -209,7 +210,7 @@ async function writeStates(
   deltas: readonly PartitionDelta[],
   totals: ReadonlyMap<number, Totals>,
 ): Promise<void> {
-  // The condition guards a first delta too, whose row could not be locked: two writers of it meet here.
+  // The WHERE clause also guards a partition's first delta, which has no row to lock, against a concurrent writer.
   const { rows } = await sql<{ group_id: number }>`
     INSERT INTO partition_state AS state (group_id, topic, number, applied_index, applied_term, next_offset,
       log_start, latest_timestamp, end_bytes, slice, log_configuration, appended_at)
@@ -239,7 +240,7 @@ async function writeStates(
       end_bytes = excluded.end_bytes,
       slice = excluded.slice,
       appended_at = greatest(excluded.appended_at, state.appended_at),
-      -- The log has followed where a snapshot had put the state: from here on the two are compared.
+      -- The log has caught up with the restored snapshot, so the two can be compared again.
       configuration = NULL,
       log_configuration = coalesce(excluded.log_configuration, state.log_configuration)
     WHERE state.applied_index = (
@@ -316,7 +317,7 @@ async function writeSequences(
   )
 }
 
-/** A partition's first batches in a slice begin a range there. */
+/** Starts a new slice range for each partition that writes its first batches to this slice. */
 async function writeRanges(
   transaction: Transaction<Tables>,
   deltas: readonly PartitionDelta[],

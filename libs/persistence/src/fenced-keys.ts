@@ -4,13 +4,13 @@ import { byteaArray, int4Array } from './binary-array.js'
 import type { Database } from './database.js'
 import type { Tables } from './tables.js'
 
-/** A key as it is stored: its 16 bytes, and the end of the partition as a big-endian u64. */
+/** A stored key is its 16 bytes, followed by the partition's end offset as a big-endian u64. */
 const ID_BYTES = 16
 const KEY_BYTES = ID_BYTES + 8
-/** A partition in memory remembers keys for as long. */
+/** Matches the time for which a partition remembers idempotency keys in memory. */
 const AGE_MAX = sql`interval '10 minutes'`
 
-/** Adds the keys that were fenced, and deletes those of the same partitions that are too old to matter. */
+/** Stores newly fenced idempotency keys, and deletes the expired ones of the same partitions. */
 export async function writeFencedKeys(
   transaction: Transaction<Tables>,
   deltas: readonly PartitionDelta[],
@@ -32,7 +32,9 @@ export async function writeFencedKeys(
     ) AS row (group_id, keys)`.execute(transaction)
 }
 
-/** The newest keys that each partition has fenced, oldest first, by group; groups without any are left out. */
+/**
+ * Returns each partition's recently fenced keys, oldest first, by Raft group id. Partitions without any are omitted.
+ */
 export async function readFencedKeys(
   db: Database,
   groupIds: readonly number[],
@@ -56,7 +58,7 @@ export async function readFencedKeys(
   return new Map(
     Array.from(found, ([groupId, fenced]) => [
       groupId,
-      // The clock of the server may have been set back in between.
+      // Sorted by offset, because the server's clock may have jumped back between rows.
       fenced.sort((a, b) => a.end - b.end).slice(-DUPLICATE_WINDOW_CALLS),
     ]),
   )

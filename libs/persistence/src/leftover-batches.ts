@@ -3,11 +3,13 @@ import { deleteBatches } from './batch-deletion.js'
 import type { Database } from './database.js'
 import type { Tables } from './tables.js'
 
-/** Batches of partitions that were deleted or moved away: nobody sees them, and they are deleted in pieces. */
+/**
+ * Deletes, in chunks, the batches of partitions that were deleted or moved away. They are already invisible to reads.
+ */
 export class LeftoverBatches {
-  /** Deletes all of them, or as many as it can before the signal is aborted; what is deleted stays deleted. */
+  /** Deletes leftover batches until none remain or the signal is aborted. Progress is kept. */
   async delete(db: Database, signal: AbortSignal): Promise<void> {
-    // The newest first: a slice that is not, and of which nothing else is left, is dropped as a whole meanwhile.
+    // Starts with the newest slice, because older slices that hold nothing else are dropped as a whole in the meantime.
     for (;;) {
       const next = await db
         .selectFrom('leftover_batches')
@@ -20,7 +22,9 @@ export class LeftoverBatches {
     }
   }
 
-  /** Deletes those of partitions that come back: to be awaited before anything new of them is stored. */
+  /**
+   * Deletes the leftover batches of partitions that return to this broker. Await it before storing anything for them.
+   */
   async deleteOf(db: Database, groupIds: readonly number[]): Promise<void> {
     const { rows } = await sql<Tables['leftover_batches']>`
       SELECT group_id, slice FROM leftover_batches WHERE group_id = ANY(${groupIds}::integer[])`.execute(db)
@@ -28,9 +32,9 @@ export class LeftoverBatches {
   }
 }
 
-/** Removes a partition: nobody finds anything of it any more, and its batches are left over. */
+/** Deletes a partition's state, which hides its batches, and queues those batches for deletion. */
 export async function removePartition(transaction: Transaction<Tables>, groupId: number): Promise<void> {
-  // First of all: what moves batches waits here.
+  // Locks the state row first, so that a concurrent slice move waits.
   await sql`SELECT FROM partition_state WHERE group_id = ${groupId} FOR UPDATE`.execute(transaction)
   await sql`
     INSERT INTO leftover_batches (group_id, slice)

@@ -4,9 +4,9 @@ import type { Database } from './database.js'
 import { toAsciiJson, toStorableJson } from './storable-text.js'
 import type { Tables } from './tables.js'
 
-/** What a broker starts its replica of the metadata from. */
+/** The stored snapshot from which a broker starts its metadata replica. */
 export interface StoredMetadata {
-  /** Raft index and term of the last entry in the snapshot: the log is applied from the next one on. */
+  /** The Raft index of the last entry in the snapshot. The log is replayed from the next entry. */
   readonly appliedIndex: number
   readonly appliedTerm: number
   readonly snapshot: unknown
@@ -15,27 +15,27 @@ export interface StoredMetadata {
 export interface MetadataDelta {
   readonly appliedIndex: number
   readonly appliedTerm: number
-  /** JSON of the whole state at the applied index; absent keeps the one that is stored, at its index. */
+  /** The complete state at the applied index, as JSON. If absent, the stored snapshot is kept. */
   readonly snapshot?: unknown
-  /** Whole rows; of several for one thing the last counts. */
+  /** The changed rows. If a row occurs several times, the last version wins. */
   readonly changes: MetadataChanges
-  /** What an earlier call has written, so that the tables are not behind it; default 0. */
+  /** The applied index of the previous flush, which the tables must have reached. Defaults to 0. */
   readonly previousIndex?: number
-  /** The changes and the snapshot are all there is: they take the place of whatever is there. */
+  /** If true, the changes and the snapshot are complete, and replace everything that is stored. */
   readonly whole?: boolean
 }
 
-/** The database has less than it confirmed: it was emptied, or restored from a backup. */
+/** Thrown when the database lacks metadata that it had confirmed, because it was emptied or restored from a backup. */
 export class MetadataLostError extends Error {
   override readonly name = 'MetadataLostError'
 }
 
-/** Rows of the audit trail; the oldest go. */
+/** Number of audit events kept in the database. The oldest are deleted. */
 const AUDIT_EVENTS_MAX = 100_000
 
-/** The cluster's metadata in PostgreSQL: one snapshot to start from, and tables to look at. */
+/** Stores the cluster metadata in PostgreSQL, as a snapshot for restarts and as tables for SQL queries. */
 export class MetadataStore {
-  /** Undefined before the first snapshot. */
+  /** Returns the stored snapshot, or `undefined` if none has been written. */
   async load(db: Database): Promise<StoredMetadata | undefined> {
     const row = await db
       .selectFrom('metadata_state')
@@ -49,16 +49,16 @@ export class MetadataStore {
     }
   }
 
-  /** Up to where the tables have the metadata; 0 when they have nothing. */
+  /** Returns the log index that the tables reflect, or 0 if they are empty. */
   async appliedIndex(db: Database): Promise<number> {
     const row = await db.selectFrom('metadata_state').select('applied_index').executeTakeFirst()
     return row?.applied_index ?? 0
   }
 
   /**
-   * Writes in one transaction. The tables only move forward: false says that they were that far already,
-   * as after a restart from an older snapshot, and that the changes were left out.
-   * @throws MetadataLostError they are behind what was written before
+   * Writes a delta in one transaction. Returns false, and skips the changes, if the tables are already at or past its
+   * index, as after a restart from an older snapshot.
+   * @throws MetadataLostError if the tables are older than the previous flush
    */
   flush(db: Database, delta: MetadataDelta): Promise<boolean> {
     return db.transaction().execute(async (transaction) => {
@@ -91,10 +91,12 @@ async function checkNothingLost(transaction: Transaction<Tables>, previousIndex:
     .executeTakeFirst()
   const stored = row?.applied_index ?? 0
   if (stored < previousIndex)
-    throw new MetadataLostError(`the metadata is stored up to ${stored}, ${previousIndex} was written before`)
+    throw new MetadataLostError(
+      `the database has the metadata up to index ${stored}, but index ${previousIndex} was already flushed`,
+    )
 }
 
-/** Applied index 0 stands until the tables follow. */
+/** Writes the snapshot. A new row has applied index 0 until the tables are updated. */
 async function writeSnapshot(transaction: Transaction<Tables>, delta: MetadataDelta): Promise<void> {
   await sql`
     INSERT INTO metadata_state AS state (applied_index, applied_term, snapshot, snapshot_index, snapshot_term)
@@ -121,7 +123,7 @@ async function writeChanges(transaction: Transaction<Tables>, changes: MetadataC
   await writeRemovals(transaction, changes.removed)
   const partitions = [
     ...changes.topics.flatMap((topic) => topic.partitions),
-    // Those of a topic that grew are listed by themselves.
+    // Partitions that changed without their topic are listed separately.
     ...changes.partitions,
   ]
   if (changes.removedBrokers.length > 0) {
@@ -278,7 +280,7 @@ function consumerRow({
   }
 }
 
-/** The replicas of a partition are replaced as a whole. */
+/** Replaces all replica rows of the given partitions. */
 async function writeReplicas(
   transaction: Transaction<Tables>,
   replicas: ReadonlyMap<number, readonly number[]>,
@@ -295,7 +297,7 @@ async function writeReplicas(
   })
 }
 
-/** Whole rows, as one parameter of JSON that PostgreSQL reads as rows of the table. */
+/** Upserts rows, which are passed as one JSON parameter that PostgreSQL converts to the table's row type. */
 async function upsert<Name extends keyof Tables>(
   transaction: Transaction<Tables>,
   table: Name,
@@ -304,7 +306,7 @@ async function upsert<Name extends keyof Tables>(
     readonly rows: readonly Partial<Tables[Name]>[]
   },
 ): Promise<void> {
-  // One statement may not touch a row twice.
+  // One INSERT … ON CONFLICT statement cannot change the same row twice.
   const last = new Map(change.rows.map((row) => [JSON.stringify(change.key.map((name) => row[name])), row]))
   const rows = [...last.values()]
   const first = rows[0]

@@ -5,21 +5,21 @@ import { BrokerError } from '@sluice/domain'
 import { BUILD_VERSION, toError } from '@sluice/foundation'
 import { type Database, type DatabaseOptions, openDatabase } from './database.js'
 
-/** The same folder from the sources and from what is built of them. */
+/** The relative path is the same from `src` and from `dist`. */
 const FOLDER = new URL('../../../migrations/', import.meta.url)
-/** Where the migrator notes what it has done; the name is its own. */
+/** The table in which Kysely records the completed migrations. */
 const DONE = 'kysely_migration'
-/** All tables of the migrator. */
+/** The tables that Kysely's migrator owns. */
 export const MIGRATOR_TABLES: readonly string[] = [DONE, `${DONE}_lock`]
-/** Where a migration says that versions which do not have it cannot run on its tables. */
+/** The table in which a migration declares that older versions cannot run on the migrated schema. */
 const INCOMPATIBLE = 'incompatible_migrations'
 
-/** A migration may build an index over everything that there is. */
+/** A long timeout, because a migration may build an index over all stored data. */
 const STATEMENT_TIMEOUT_MS = 24 * 60 * 60_000
 
 /**
- * As `migrate`, over a connection of its own that gives statements the time that large tables need.
- * @param only what is done of the migrations, for tables as an earlier version had them; all by default
+ * Runs `migrate` on its own connection, with a statement timeout that is long enough for large tables.
+ * @param only the migrations to run, in order to recreate an earlier version's schema; defaults to all
  */
 export async function migrateDatabase(
   options: Omit<DatabaseOptions, 'poolMax'>,
@@ -34,24 +34,24 @@ export async function migrateDatabase(
 }
 
 /**
- * Brings the tables up to date. Safe to run from several processes at once. What a later version has added
- * is left alone: its migrations keep the tables usable for this one, or say that they do not.
+ * Runs the pending migrations. It is safe to call from several processes at once. Migrations from a later version are
+ * left in place, unless one of them has declared itself incompatible with older versions.
  * @throws BrokerError UNSUPPORTED_VERSION, before anything is changed
  */
 export async function migrate(db: Database, only?: readonly string[]): Promise<void> {
-  // Looked up first: the migrator holds a connection, and may hold the only one.
+  // Queried before the migrator starts, because it may hold the pool's only connection.
   const migrations = only === undefined ? await migrationsFor(db) : await theseMigrations(only)
   const migrator = new Migrator({
     db,
     provider: { getMigrations: () => Promise.resolve(migrations) },
-    // Versions are developed side by side: a lower number may come later.
+    // Versions are developed in parallel, so a migration with a lower number may be released later.
     allowUnorderedMigrations: true,
   })
   const { error } = await migrator.migrateToLatest()
   if (error !== undefined) throw toError(error)
 }
 
-/** Every `.sql` file is a migration, in the order of their numbers; those of later versions do nothing here. */
+/** Returns a migration for each `.sql` file, plus a no-op for each completed migration of a later version. */
 async function migrationsFor(db: Database): Promise<Record<string, Migration>> {
   const known = await sqlFiles()
   const unknown = (await namesIn(db, DONE)).filter((name) => !(name in known))
@@ -66,19 +66,19 @@ async function theseMigrations(names: readonly string[]): Promise<Record<string,
   if (later === undefined) return Object.fromEntries(names.map((name) => [name, known[name]!]))
   throw new BrokerError(
     'UNSUPPORTED_VERSION',
-    `a later version made these tables: version ${BUILD_VERSION} does not know ${later}`,
+    `a later version created these tables: version ${BUILD_VERSION} does not have migration ${later}`,
     { component: 'broker', outcome: 'no' },
   )
 }
 
-/** Changes whenever a migration is added or changed. */
+/** Returns a hash that changes whenever a migration file is added or changed. */
 export async function migrationsDigest(): Promise<string> {
   return createHash('sha256')
     .update(JSON.stringify(await sqlTexts()))
     .digest('hex')
 }
 
-/** The name and the statements of each migration. */
+/** Returns the name and SQL text of each migration. */
 async function sqlTexts(): Promise<(readonly [string, string])[]> {
   const files = (await readdir(FOLDER)).filter((file) => file.endsWith('.sql')).sort()
   return Promise.all(
@@ -108,12 +108,12 @@ async function refuseIncompatible(db: Database, unknown: readonly string[]): Pro
     SELECT version FROM ${sql.table(INCOMPATIBLE)} WHERE name = ${name}`.execute(db)
   throw new BrokerError(
     'UNSUPPORTED_VERSION',
-    `version ${rows[0]?.version ?? 'unknown'} changed the tables of this database (${name}) so that version ${BUILD_VERSION} cannot run on them: start the later version; nothing was changed`,
+    `version ${rows[0]?.version ?? 'unknown'} migrated this database (${name}), and version ${BUILD_VERSION} cannot run on the new tables: start the later version; nothing was changed`,
     { component: 'broker', outcome: 'no' },
   )
 }
 
-/** Nothing when there is no such table yet. */
+/** Returns the names in a table, or an empty list if the table does not exist yet. */
 async function namesIn(db: Database, table: string): Promise<readonly string[]> {
   const found = await sql<{ there: boolean }>`SELECT to_regclass(${table}) IS NOT NULL AS there`.execute(db)
   if (found.rows[0]?.there !== true) return []

@@ -7,10 +7,10 @@ import type { Database } from './database.js'
 const TIME_MAX_MS = 8_640_000_000_000_000
 
 /**
- * Offset of the first message dated `ms` or later; undefined when there is none. A batch that its clients cannot have
- * dated right counts as dated when it arrived: see `timeOfBatch`.
+ * Returns the offset of the first message with a timestamp at or after `ms`, or `undefined` if there is none. A batch
+ * with implausible timestamps counts as having its arrival time. See `timeOfBatch`.
  *
- * @param now batches dated ahead of it were dated by a server whose clock was wrong, and are passed over
+ * @param now the current time; batches dated well after it came from a server with a wrong clock, and are skipped
  */
 export async function offsetAtTime(
   db: Database,
@@ -46,7 +46,7 @@ async function offsetInPart(
       SELECT message_offset FROM (
         (${first(groupId, from, sql`${part} AND batch.latest_timestamp BETWEEN ${from} AND ${to} AND batch.max_timestamp >= ${from}`)})
         UNION ALL
-        -- Behind a batch from the future all are marked as late as that one, until the next delta.
+        -- Batches after a future-dated one inherit its latest_timestamp, until the next delta.
         (${first(groupId, from, sql`${part} AND batch.latest_timestamp > ${to} AND batch.max_timestamp BETWEEN ${from} AND ${to}`)})
       ) AS found
       ORDER BY message_offset
@@ -59,7 +59,10 @@ interface Found {
   readonly message_offset: number
 }
 
-/** Within the first batch that matches: the first message of that time, or the batch's first when none has it. */
+/**
+ * Builds a query for the first matching batch. It yields the first message at or after the time, or else the batch's
+ * first.
+ */
 function first(
   groupId: number,
   from: number,

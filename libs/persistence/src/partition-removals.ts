@@ -5,11 +5,11 @@ import { removePartition } from './leftover-batches.js'
 
 const copied = new CopiedBatches()
 
-/** Partitions that are deleted for good. */
+/** Permanently deletes partitions, and keeps a tombstone for each. */
 export class PartitionRemovals {
   /**
-   * Removes the partitions, and notes that they are never to come back. Nobody finds anything of them afterwards; their
-   * batches are deleted in pieces: see `LeftoverBatches`.
+   * Deletes the partitions, and stores tombstones so that they are never reopened. Their batches become invisible
+   * immediately, and `LeftoverBatches` deletes them later.
    */
   async remove(db: Database, groupIds: readonly number[]): Promise<void> {
     for (const groupId of groupIds) {
@@ -26,13 +26,13 @@ export class PartitionRemovals {
     return new Set(rows.map((row) => row.group_id))
   }
 
-  /** The notes are not needed any more: nothing that this broker remembers of the metadata has the groups. */
+  /** Deletes tombstones, once this broker's stored metadata no longer lists their partitions. */
   async forget(db: Database, groupIds: readonly number[]): Promise<void> {
     if (groupIds.length === 0) return
     await sql`DELETE FROM removed_groups WHERE group_id = ANY(${groupIds}::integer[])`.execute(db)
   }
 
-  /** Groups of which something is stored. */
+  /** Returns the ids of the Raft groups that have any stored data. */
   async stored(db: Database): Promise<readonly number[]> {
     const { rows } = await sql<{ group_id: number }>`
       SELECT group_id FROM partition_state UNION SELECT group_id FROM copied_batches`.execute(db)

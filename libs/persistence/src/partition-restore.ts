@@ -13,39 +13,38 @@ export interface RestoredPartition {
   readonly topic: string
   readonly number: number
   readonly state: PartitionSnapshot
-  /** The Raft configuration at the state's applied index, encoded. */
+  /** The encoded Raft configuration at the state's applied index. */
   readonly configuration: Uint8Array
 }
 
 export interface RestoredContent {
-  /** What the database has before it stays, because the partition has the same there; `undefined`: nothing stays. */
+  /** The stored batches before this offset match the snapshot and are kept. If `undefined`, none are kept. */
   readonly keepTo: number | undefined
-  /** The batches that follow. They are not read all at once. */
+  /** The remaining batches, in chunks. */
   readonly batches: AsyncIterable<readonly StoredBatch[]>
 }
 
 /**
- * The applied index of a partition that is being restored is this or a larger one. It is behind the end of every log, so
- * that no log goes on from it: a broker that finds it when it starts, of whatever version, copies what is missing from
- * another one.
+ * A partition that is being restored has an applied index of at least this value. No log can continue from it, so a
+ * broker of any version that finds it at startup copies the partition from a peer.
  */
 const RESTORING_INDEX = 2 ** 52
 
-/** One transaction removes this many batches, and this many bytes of them, at most; one batch at least. */
+/** Maximum number of batches, and of bytes, that one transaction deletes. It always deletes at least one batch. */
 const PIECE_BATCHES = 5_000
 const PIECE_BYTES = 32 * 1024 * 1024
 
 const copied = new CopiedBatches()
 
-/** True for an applied index that says that the partition was being restored, and is not whole. */
+/** Returns true if an applied index marks a partition whose restore is incomplete. */
 export function isRestoring(appliedIndex: number): boolean {
   return appliedIndex >= RESTORING_INDEX
 }
 
 /**
- * Puts a partition in place of what the database has of it. One piece of batches is added in one transaction with the
- * state. More of them have a transaction each, and stay when the broker ends meanwhile; the partition is then whole only
- * when this resolves.
+ * Replaces a stored partition with a snapshot. A single chunk of batches is written in one transaction with the state.
+ * Several chunks each get their own transaction and survive a crash, and the partition is complete only when this
+ * resolves.
  */
 export async function restorePartition(
   db: Database,
@@ -65,21 +64,21 @@ export async function restorePartition(
   if (second.done === true)
     await db.transaction().execute((transaction) => put(transaction, (step) => step(transaction)))
   else await put(db, (step) => db.transaction().execute(step))
-  // What stays after a failure goes when the broker starts, or when more is copied.
+  // If this cleanup fails, it is repeated at the next start or the next copy.
   await copied.remove(db, partition.groupId).catch(() => undefined)
 }
 
-/** Runs a step in a transaction: in one of its own, or in the one that all steps share. */
+/** Runs one step of a restore, either in its own transaction or in one that all steps share. */
 type RunStep = <T>(step: (transaction: Transaction<Tables>) => Promise<T>) => Promise<T>
 
-/** The steps that put a partition into the database. */
+/** The steps that restore one partition. */
 class Restore {
   readonly #db: Database
   readonly #step: RunStep
   readonly #partition: RestoredPartition
-  /** The applied index in the database. */
+  /** The partition's current applied index in the database. */
   #index = RESTORING_INDEX
-  /** Where the batches end that are there. */
+  /** The end offset of the batches restored so far. */
   #end: number | undefined
 
   constructor(db: Database, step: RunStep, partition: RestoredPartition) {
@@ -88,7 +87,7 @@ class Restore {
     this.#partition = partition
   }
 
-  /** Removes everything but the batches before `keepTo`. */
+  /** Deletes all of the partition's data except the batches before `keepTo`. */
   async begin(keepTo: number | undefined): Promise<void> {
     const { groupId } = this.#partition
     if (keepTo === undefined) {
@@ -126,7 +125,7 @@ class Restore {
     this.#end = nextOffset
   }
 
-  /** Adds the state: from here on the partition is whole. */
+  /** Writes the state, which completes the restore. */
   async finish(): Promise<void> {
     const { groupId, state, configuration } = this.#partition
     const {
@@ -140,7 +139,7 @@ class Restore {
       fenced = [],
     } = state
     if (this.#end !== undefined && this.#end !== nextOffset)
-      throw new Error(`the batches of group ${groupId} end at offset ${this.#end}, not at ${nextOffset}`)
+      throw new Error(`the batches of Raft group ${groupId} end at offset ${this.#end}, not at ${nextOffset}`)
     await this.#step(async (transaction) => {
       this.#index = appliedIndex - 1
       await transaction
@@ -175,7 +174,7 @@ class Restore {
   }
 }
 
-/** From here on the partition is not whole, and nothing of it stays. */
+/** Deletes all of the partition's data, and marks it as being restored. */
 async function beginAnew(
   transaction: Transaction<Tables>,
   { groupId, topic, number, state: { logStart } }: RestoredPartition,
@@ -188,13 +187,13 @@ async function beginAnew(
   )
 }
 
-/** From here on the partition is not whole. Its batches stay, and everything else of its state goes. */
+/** Marks the partition as being restored, and deletes its state but not its batches. */
 async function markRestoring(
   transaction: Transaction<Tables>,
   groupId: number,
   keepTo: number,
 ): Promise<void> {
-  // First of all: what moves batches waits here.
+  // Updates the state row first, so that a concurrent slice move waits.
   await transaction
     .updateTable('partition_state')
     .set({
@@ -207,7 +206,9 @@ async function markRestoring(
     .execute()
   const { last_offset } = await lastBefore(transaction, groupId, keepTo)
   if (last_offset !== keepTo - 1)
-    throw new Error(`group ${groupId} has a batch that ends at offset ${last_offset}, not before ${keepTo}`)
+    throw new Error(
+      `Raft group ${groupId} has a batch that ends at offset ${last_offset}, not before ${keepTo}`,
+    )
   for (const table of [
     'consumer_cursors',
     'consumer_leases',
@@ -218,7 +219,7 @@ async function markRestoring(
     await transaction.deleteFrom(table).where('group_id', '=', groupId).execute()
 }
 
-/** Removes some of the last batches behind `keepTo`. @returns false when there are none */
+/** Deletes one chunk of the newest batches after `keepTo`. Returns false if there are none. */
 async function cutPiece(transaction: Transaction<Tables>, groupId: number, keepTo: number): Promise<boolean> {
   const { next_offset: end } = await transaction
     .selectFrom('partition_state')
@@ -259,7 +260,7 @@ async function cutPiece(transaction: Transaction<Tables>, groupId: number, keepT
   return true
 }
 
-/** What the last batch before an offset says of the partition up to there. */
+/** Returns the running totals of the last batch before an offset. */
 async function lastBefore(transaction: Transaction<Tables>, groupId: number, offset: number) {
   const range = await rangeAt(transaction, groupId, offset - 1)
   return transaction
@@ -270,5 +271,5 @@ async function lastBefore(transaction: Transaction<Tables>, groupId: number, off
     .where('base_offset', '<', offset)
     .orderBy('base_offset', 'desc')
     .limit(1)
-    .executeTakeFirstOrThrow(() => new Error(`group ${groupId} has no batch before offset ${offset}`))
+    .executeTakeFirstOrThrow(() => new Error(`Raft group ${groupId} has no batch before offset ${offset}`))
 }

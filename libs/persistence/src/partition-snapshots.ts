@@ -3,22 +3,24 @@ import { sql } from 'kysely'
 import { inOneSnapshot, rangeAt, slicesOf } from './batch-slices.js'
 import type { Database } from './database.js'
 
-/** One read takes so many bytes of batches, one batch at least. */
+/** Maximum bytes per read. A read always returns at least one batch. */
 const READ_BYTES = 1024 * 1024
 const READ_BATCHES_MAX = 1024
 
-/** A batch with what the log says of it, as a snapshot carries it. */
+/** A batch with its Raft term and index, as a snapshot contains it. */
 export type SnapshotBatch = Pick<StoredBatch, 'term' | 'index' | 'bytes'>
 
-/** What a partition holds from `logStart` to `nextOffset`. */
+/** The number and total size of a partition's batches between `logStart` and `nextOffset`. */
 export interface PartitionContent {
   readonly batchCount: number
   readonly batchBytes: number
 }
 
-/** Whole partitions out of PostgreSQL. Batches below a partition's end never change. */
+/**
+ * Reads a partition's batches for a snapshot. New appends do not affect the batches before the snapshot's end offset.
+ */
 export class PartitionSnapshots {
-  /** What there is of batches from `logStart` to `nextOffset`. */
+  /** Counts the batches between `logStart` and `nextOffset`, and their bytes. */
   measure(
     db: Database,
     groupId: number,
@@ -40,7 +42,9 @@ export class PartitionSnapshots {
     })
   }
 
-  /** The next batches, from the one that holds `fromOffset`, in order, before `nextOffset`; none at the end. */
+  /**
+   * Returns the next batches before `nextOffset`, starting with the one that contains `fromOffset`. Empty at the end.
+   */
   read(
     db: Database,
     range: { readonly groupId: number; readonly fromOffset: number; readonly nextOffset: number },

@@ -14,25 +14,25 @@ import { decodeGrants } from './stored-grants.js'
 
 const copied = new CopiedBatches()
 
-/** What a partition starts from. */
+/** A partition's state as it is loaded from the database. */
 export interface StoredPartition extends PartitionSnapshot {
-  /** It was being restored from a snapshot when the broker ended: it is not whole. */
+  /** Set if the broker stopped during a snapshot restore, so that the partition is incomplete. */
   readonly isRestoring?: true
-  /** The Raft configuration at `appliedIndex` when it was restored from a snapshot, encoded. */
+  /** The encoded Raft configuration at `appliedIndex`, set if the state was just restored from a snapshot. */
   readonly configuration?: Uint8Array
-  /** The Raft configuration in force at `appliedIndex`, encoded; absent when no entry has brought one. */
+  /** The encoded Raft configuration in force at `appliedIndex`. Absent if no log entry has set one. */
   readonly logConfiguration?: Uint8Array
 }
 
 /** Reads and writes partitions in PostgreSQL. It keeps nothing in memory. */
 export class PartitionStore {
-  /** Log index up to which each partition is flushed, by group. */
+  /** Returns each partition's flushed log index, by Raft group id. */
   async appliedIndexes(db: Database): Promise<ReadonlyMap<number, number>> {
     const rows = await db.selectFrom('partition_state').select(['group_id', 'applied_index']).execute()
     return new Map(rows.map((row) => [row.group_id, row.applied_index]))
   }
 
-  /** Of the newest message of each partition, by group. Milliseconds since 1970. */
+  /** Returns each partition's newest message timestamp, by Raft group id. */
   async newestTimestamps(db: Database): Promise<ReadonlyMap<number, number>> {
     const rows = await db.selectFrom('partition_state').select(['group_id', 'latest_timestamp']).execute()
     return new Map(
@@ -40,17 +40,17 @@ export class PartitionStore {
     )
   }
 
-  /** The stored state of a partition; undefined when nothing of it was flushed. */
+  /** Returns a partition's stored state, or `undefined` if it has never been flushed. */
   async load(db: Database, groupId: number): Promise<StoredPartition | undefined> {
     return (await this.loadAll(db, [groupId])).get(groupId)
   }
 
   /**
-   * The stored state of partitions, by group, without those of which nothing was flushed. One connection
-   * and a handful of queries, however many they are: a broker that starts must not wait for its own connections.
+   * Returns the stored state of partitions by Raft group id, omitting those that have never been flushed. It uses one
+   * connection for any number of partitions, so that a starting broker does not exhaust its pool.
    */
   async loadAll(db: Database, groupIds: readonly number[]): Promise<ReadonlyMap<number, StoredPartition>> {
-    // One snapshot of the database for all reads, whatever is written meanwhile.
+    // All reads use one database snapshot, regardless of concurrent writes.
     return db
       .transaction()
       .setIsolationLevel('repeatable read')
@@ -101,16 +101,16 @@ export class PartitionStore {
       })
   }
 
-  /** Which of the partition's newest messages were sent under which id. */
+  /** Returns the idempotency keys of the partition's newest batches. */
   dedupEntries(db: Database, groupId: number): Promise<readonly StoredDedupEntries[]> {
     return readStoredDedupEntries(db, groupId)
   }
 
   /**
-   * Writes what was applied, all of it or nothing, in one transaction; at most one delta per partition.
-   * A delta that is stored already counts as written, so that a call whose answer was lost can be repeated.
-   * @param load brings the bytes of batches that are not in memory
-   * @throws StaleDeltaError a partition is not at the index that its delta continues from; what `load` throws
+   * Writes applied changes in one transaction, with at most one delta per partition. A delta that is already stored is
+   * skipped, so a flush can be retried after a lost response.
+   * @param load returns the bytes of batches that are not in memory
+   * @throws StaleDeltaError if a delta does not continue from the stored index; any error from `load`
    */
   async flush(db: Database, deltas: readonly PartitionDelta[], load: LoadBatches = inMemory): Promise<void> {
     if (deltas.length === 0) return
@@ -118,8 +118,8 @@ export class PartitionStore {
   }
 
   /**
-   * Removes a partition, and notes at which change of its replicas that was: the metadata that this broker remembers
-   * may be older, and must not bring the replica back. Its batches are deleted in pieces: see `LeftoverBatches`.
+   * Deletes a replica and records the id of the move that removed it, so that stale metadata cannot reopen it.
+   * `LeftoverBatches` deletes its batches later.
    */
   async drop(db: Database, groupId: number, moveId: number): Promise<void> {
     await copied.remove(db, groupId)
@@ -133,7 +133,7 @@ export class PartitionStore {
     })
   }
 
-  /** What the batches of all partitions take on disk. */
+  /** Returns the disk space used by the batches of all partitions. */
   async batchBytes(db: Database): Promise<number> {
     const { rows } = await sql<{ bytes: number }>`
       SELECT coalesce(sum(pg_total_relation_size(inhrelid)), 0)::bigint AS bytes
@@ -141,15 +141,15 @@ export class PartitionStore {
     return rows[0]!.bytes
   }
 
-  /** By group: the change of replicas at which this broker dropped its own. */
+  /** Returns, for each Raft group, the id of the move in which this broker dropped its replica. */
   async dropped(db: Database): Promise<Map<number, number>> {
     const rows = await db.selectFrom('dropped_replicas').select(['group_id', 'move_id']).execute()
     return new Map(rows.map((row) => [row.group_id, row.move_id]))
   }
 
   /**
-   * Offset of the first message whose timestamp is `ms` or later; undefined when there is none.
-   * @param now of the caller's clock; see `offsetAtTime`
+   * Returns the offset of the first message with a timestamp at or after `ms`, or `undefined` if there is none.
+   * @param now the caller's current time; see `offsetAtTime`
    */
   offsetAtTime(db: Database, groupId: number, ms: number, now?: number): Promise<number | undefined> {
     return offsetAtTime(db, groupId, { ms, now })
@@ -193,7 +193,7 @@ function readSequences(db: Database, groupIds: readonly number[]) {
     .execute()
 }
 
-/** As one parameter, so that the statement is the same for any number of groups. */
+/** Passes the ids as one array parameter, so that the statement is the same for any number of Raft groups. */
 function isOneOf(groupIds: readonly number[]): RawBuilder<SqlBool> {
   return sql<SqlBool>`group_id = ANY(${groupIds}::integer[])`
 }

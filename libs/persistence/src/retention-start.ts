@@ -4,17 +4,17 @@ import type { ArrivalBounds } from '@sluice/partition'
 import { partsOf, rangeAt } from './batch-slices.js'
 import type { Database } from './database.js'
 
-/** What a partition keeps; absent: no limit. */
+/** A partition's retention limits. An absent field means no limit. */
 export interface RetentionLimits {
-  /** Batches that arrived earlier are deleted. Milliseconds since 1970. */
+  /** Batches that arrived before this time are deleted. In milliseconds since the epoch. */
   readonly oldestTimestamp?: number
-  /** Batches that say they arrived later were dated by a server whose clock was ahead. Milliseconds since 1970. */
+  /** The current time. Batches with a later arrival time were stamped by a server whose clock was ahead. */
   readonly now?: number
-  /** What the caller knows of their age without any dates, which goes before them. */
+  /** Age bounds measured on the monotonic clock, which take precedence over timestamps. */
   readonly arrivals?: ArrivalBounds
-  /** Of its newest record batches it keeps at least so many bytes. */
+  /** At least this many bytes of the newest record batches are kept. */
   readonly bytes?: number
-  /** Of its newest messages it keeps at least so many. */
+  /** At least this many of the newest messages are kept. */
   readonly messages?: number
 }
 
@@ -32,8 +32,8 @@ interface Batch {
 }
 
 /**
- * Where a partition's log may start so that nothing that the limits keep is deleted: at the first message
- * of a batch, or at the end. It looks at a few rows, however many there are.
+ * Returns the highest log start offset that deletes nothing the limits keep. It is a batch's base offset or the
+ * partition's end. Only a few rows are read, unless the partition is compacted.
  */
 export async function retentionStart(
   db: Database,
@@ -51,18 +51,20 @@ export async function retentionStart(
   const bySize = bytes === undefined ? 0 : await startBySize(db, { groupId, state, bytes })
   const byAge = await startByAge(db, { groupId, state, limits })
   const isAtLimit = Math.max(byCount, bySize) > state.log_start
-  // Both count messages that compaction has removed, so that they delete too much.
+  // Both limits also count messages that compaction has removed, so they would delete too much.
   const byContent = state.compacted && isAtLimit ? await startByContent(db, groupId, limits) : undefined
   return Math.max(state.log_start, byAge, byContent ?? Math.max(byCount, bySize))
 }
 
-/** The same by counting what there is, from the newest batch back to the first that a limit does not keep. */
+/**
+ * Applies the size and count limits by scanning the stored batches, from the newest back to the first that exceeds one.
+ */
 async function startByContent(
   db: Database,
   groupId: number,
   { bytes, messages }: RetentionLimits,
 ): Promise<number> {
-  // Absent: the limit keeps everything.
+  // An absent limit keeps everything.
   let bytesLeft = bytes ?? Number.MAX_SAFE_INTEGER
   let messagesLeft = messages ?? Number.MAX_SAFE_INTEGER
   for (const part of (await partsOf(db, groupId)).toReversed()) {
@@ -87,8 +89,8 @@ async function startByContent(
 }
 
 /**
- * Batches are looked at from the front to the first one that is to stay; as those before it are deleted then, each is
- * looked at once. Those dated ahead of `now` came at an unknown time: they go with older ones behind them.
+ * Scans from the oldest batch to the first one that must be kept. The earlier ones are then deleted, so each batch is
+ * scanned about once. A batch dated after `now` has an unknown age, and is deleted once an expired batch follows it.
  */
 async function startByAge(
   db: Database,
@@ -114,17 +116,17 @@ async function startByAge(
 }
 
 const ANY_AGE: ArrivalBounds = { olderBefore: 0, youngerFrom: Number.POSITIVE_INFINITY }
-/** Batches of one query: few at first, since mostly there is nothing to delete. */
+/** Batches per query. The first page is small, because there is usually nothing to delete. */
 const PAGE_BATCHES_MIN = 4
 const PAGE_BATCHES_MAX = 4096
 
 interface Arrival {
   readonly lastOffset: number
-  /** Milliseconds since 1970. */
+  /** The batch's arrival time, in milliseconds since the epoch. */
   readonly arrivedAt: number
 }
 
-/** Batches from `from` on, in order, of one slice; none when there are no more. */
+/** Returns the arrival times of the batches starting at `from`, within one slice. Empty if there are no more. */
 async function readArrivals(
   db: Database,
   groupId: number,
@@ -154,7 +156,7 @@ async function startByCount(
   return (await batchAt(db, groupId, first))?.base_offset ?? 0
 }
 
-/** Sizes so far grow with the offset: the first batch that is to stay is found by halving. */
+/** Finds the first batch to keep by binary search, because the running byte total grows with the offset. */
 async function startBySize(
   db: Database,
   by: { readonly groupId: number; readonly state: State; readonly bytes: number },

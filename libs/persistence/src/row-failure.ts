@@ -9,8 +9,8 @@ import pg from 'pg'
 const ROW_CLASSES = ['22', '23', '27', '44', '54', 'P0', 'XX']
 
 /**
- * True when a flush failed because of the rows that it carried, so that a flush of other rows can succeed. Any other
- * failure, such as a lost connection or a full disk, affects every flush alike.
+ * Returns true if a flush failed because of its rows, so that a flush of other rows can succeed. Any other failure,
+ * such as a lost connection or a full disk, affects every flush.
  */
 export function isRowFailure(error: unknown): boolean {
   if (error instanceof pg.DatabaseError) return ROW_CLASSES.includes(error.code?.slice(0, 2) ?? '')

@@ -2,13 +2,13 @@ import { sql, type Transaction } from 'kysely'
 import type { Database } from './database.js'
 import type { Tables } from './tables.js'
 
-/** One transaction moves this many batches, and this many bytes of them, at most; one batch at least. */
+/** Maximum number of batches, and of bytes, that one transaction moves. It always moves at least one batch. */
 const PIECE_BATCHES = 5_000
 const PIECE_BYTES = 32 * 1024 * 1024
 
 /**
- * Moves what is kept of a slice to the newest one, in pieces: writers wait for one piece at most, and what is moved stays
- * moved when the next one fails.
+ * Moves a slice's retained batches to the newest slice, in chunks. A flush waits for at most one chunk, and completed
+ * chunks stay moved if a later one fails.
  */
 export async function moveKept(db: Database, slice: number, newest: number): Promise<void> {
   const movePiece = (transaction: Transaction<Tables>): Promise<boolean> =>
@@ -16,7 +16,7 @@ export async function moveKept(db: Database, slice: number, newest: number): Pro
   while (await db.transaction().execute(movePiece));
 }
 
-/** False when nothing is left. Nobody writes to a slice that is not the newest; who writes to its partitions waits. */
+/** Moves one chunk, and returns false if nothing is left. Flushes of the slice's partitions wait for its row locks. */
 async function moveSome(transaction: Transaction<Tables>, slice: number, newest: number): Promise<boolean> {
   await sql`
     SELECT group_id FROM partition_state
@@ -38,7 +38,7 @@ async function moveSome(transaction: Transaction<Tables>, slice: number, newest:
     WHERE position = 1 OR size_so_far <= ${PIECE_BYTES}
     GROUP BY group_id`.execute(transaction)
   if (rows.length === 0) {
-    // Ranges without a batch that is kept.
+    // Reassigns the remaining ranges, which have no retained batches.
     await sql`UPDATE batch_ranges SET slice = ${newest} WHERE slice = ${slice}`.execute(transaction)
     await sql`UPDATE partition_state SET slice = ${newest} WHERE slice = ${slice}`.execute(transaction)
     return false
@@ -48,13 +48,13 @@ async function moveSome(transaction: Transaction<Tables>, slice: number, newest:
     ${rows.map((row) => row.last_base)}::bigint[],
     ${rows.map((row) => row.ends)}::bigint[]
   ) AS moved (group_id, last_base, ends)`
-  // An UPDATE of the slice moves whole rows, with every column that there is.
+  // Updating the partition key moves the whole row, including columns that later versions add.
   await sql`
     UPDATE record_batches AS batch SET slice = ${newest}
     FROM ${moved} JOIN partition_state AS state USING (group_id)
     WHERE batch.slice = ${slice} AND batch.group_id = moved.group_id
       AND batch.base_offset <= moved.last_base AND batch.last_offset >= state.log_start`.execute(transaction)
-  // A range of which a part has moved becomes two.
+  // Splits a range that has been moved only in part.
   await sql`
     INSERT INTO batch_ranges (group_id, first_offset, slice)
     SELECT moved.group_id, moved.ends, ${slice}::integer

@@ -1,7 +1,7 @@
 import { sql } from 'kysely'
 import type { Database } from './database.js'
 
-/** Returns the string with every character replaced that the database would reject in `text` or `jsonb`. */
+/** Replaces every character that the database would reject in `text` or `jsonb`. */
 export type ToStorable = (text: string) => string
 
 /** Matches JSON that may contain such a character. `JSON.stringify` escapes NUL and unpaired surrogates. */
@@ -11,7 +11,7 @@ const NON_ASCII = /[\u0080-\uffff]/g
 const toStorableUtf8: ToStorable = (text) => text.toWellFormed().replaceAll('\0', '\ufffd')
 const toStorableAscii: ToStorable = (text) => text.replace(NON_ASCII, '?').replaceAll('\0', '?')
 
-/** True when every database accepts this JSON as it is, which is the common case. */
+/** Returns true if every database accepts this JSON unchanged, which is the common case. */
 export function isPlainJson(json: string): boolean {
   return !SUSPECT_JSON.test(json)
 }

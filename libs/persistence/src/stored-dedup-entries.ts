@@ -2,13 +2,13 @@ import { decodeDedupEntries } from '@sluice/domain'
 import { DUPLICATE_WINDOW_CALLS, type StoredDedupEntries } from '@sluice/partition'
 import type { Database } from './database.js'
 
-/** Most partitions have nothing new enough: a first look is short. Rows. */
+/** Rows in the first page, which is small because most partitions have few recent batches. */
 const FIRST_PAGE = 64
 const PAGE_MAX = 8192
-/** What is so much older than the newest is forgotten by those that never restarted, too. */
+/** Keys that are this much older than the newest are skipped. A replica that kept running has evicted them too. */
 const AGE_MAX_MS = 10 * 60_000
 
-/** Which of a partition's newest messages were sent under which id, oldest first. */
+/** Returns the idempotency keys of a partition's newest batches, oldest first. */
 export async function readStoredDedupEntries(
   db: Database,
   groupId: number,
@@ -18,7 +18,7 @@ export async function readStoredDedupEntries(
   let newestMs = -Infinity
   let before = Number.MAX_SAFE_INTEGER
   let page = FIRST_PAGE
-  // Every batch that a write manager made has an id: those of the window are among so many of the newest batches.
+  // Every batch from a write manager has at least one key, so this many batches cover the whole window.
   for (let looked = 0; looked < DUPLICATE_WINDOW_CALLS; page = Math.min(page * 8, PAGE_MAX)) {
     const range = await rangeBefore(db, groupId, before)
     if (range === undefined) break
@@ -47,7 +47,7 @@ export async function readStoredDedupEntries(
   return found.reverse()
 }
 
-/** Where the newest of the partition's batches before an offset are. */
+/** Returns the slice range that holds the partition's newest batches before an offset. */
 function rangeBefore(db: Database, groupId: number, before: number) {
   return db
     .selectFrom('batch_ranges')

@@ -31,7 +31,7 @@ export async function writeDedupKeys(
     )`.execute(transaction)
 }
 
-/** The packed dedup keys of each partition that has any, oldest first, by group. */
+/** Returns the packed dedup keys of each partition that has any, oldest first, by Raft group id. */
 export async function readDedupKeys(
   db: Database,
   groupIds: readonly number[],

@@ -9,9 +9,11 @@ import { isPlainJson, storableTextOf, type ToStorable, toAsciiJson } from './sto
  */
 interface StoredGrant extends CursorGrant {
   readonly exactError?: {
-    /** The original as a JSON string in ASCII. */
+    /** The original error, as an ASCII-only JSON string. */
     readonly json: string
-    /** The substitute that was stored with it. An earlier version may have replaced the error and kept this field. */
+    /**
+     * The substitute in `lease.error`. If they differ, an earlier version has replaced the error and kept this field.
+     */
     readonly substitute: string
   }
 }

@@ -1,6 +1,6 @@
 import type { Generated } from 'kysely'
 
-/** The columns of every table in `migrations/`; there is what they mean. A bigint is read as a number. */
+/** The columns of every table. The files in `migrations/` document their meaning. A bigint is read as a number. */
 export interface Tables {
   record_batches: {
     group_id: number
@@ -70,7 +70,7 @@ export interface Tables {
   }
   producer_sequences: {
     group_id: number
-    /** Of 64 bits: select it as text. */
+    /** A full 64-bit value, which must be selected as text. */
     producer_id: string
     epoch: number
     last_sequence: number
@@ -129,7 +129,7 @@ export interface Tables {
     ack: string
     auto_offset_reset: string
     created_at: number
-    /** The terms of one that acknowledges each message. */
+    /** The lease settings of a consumer with per-message acknowledgement. */
     leases: object | null
     paused: boolean
     group_name: string | null

@@ -3,8 +3,8 @@ import pg from 'pg'
 type Connected = (error: Error) => void
 
 /**
- * A client for pools that never falls back to the public roots. The driver reads the file in `sslrootcert` again for each
- * connection, and Node takes an empty CA for none, so a check at start misses a file that is emptied later.
+ * A client that never falls back to the public root certificates. The driver rereads the `sslrootcert` file for each
+ * connection, and Node treats an empty CA as unset, so a check at startup would miss a file that is emptied later.
  */
 export class VerifyingClient extends pg.Client {
   override connect(): Promise<pg.Client>

@@ -71,7 +71,7 @@ const one = async (): Promise<unknown> => (await sql`SELECT 1 AS one`.execute(db
 test('statements to a machine that vanished fail, alone and in a transaction, and its successor is used', async () => {
   expect(await one()).toEqual([{ one: 1 }])
   machine.vanish()
-  await expect(one()).rejects.toThrow('has not answered')
+  await expect(one()).rejects.toThrow('has not responded')
   machine.replace()
   expect(await one()).toEqual([{ one: 1 }])
   const broken = db.transaction().execute(async (transaction) => {
@@ -79,7 +79,7 @@ test('statements to a machine that vanished fail, alone and in a transaction, an
     machine.vanish()
     await sql`SELECT 1`.execute(transaction)
   })
-  await expect(broken).rejects.toThrow('has not answered')
+  await expect(broken).rejects.toThrow('has not responded')
   machine.replace()
   await eventually(async () => expect(await one()).toEqual([{ one: 1 }]))
 })

@@ -49,7 +49,7 @@ async function tables(): Promise<string[]> {
   return rows.map(({ name }) => name.replace('record_batches_', ''))
 }
 
-/** Offsets as a reader meets them who goes on from batch to batch. */
+/** Returns the offsets that a sequential read finds. */
 async function read(groupId: number): Promise<number[]> {
   const { offset: end, start } = ends.get(groupId)!
   const offsets: number[] = []

@@ -126,7 +126,7 @@ test('what compaction leaves is found at its offsets, over all slices, by reader
   expect(await stored()).toHaveLength(3)
   expect((await store.load(database.db, GROUP))?.nextOffset).toBe(30)
 
-  // Slices of which little is left are given back.
+  // Mostly empty slices are dropped.
   await slices.tidy(database.db)
   await slices.tidy(database.db)
   expect(await offsets()).toEqual([24, 25, 26, 27, 28, 29])
@@ -195,5 +195,5 @@ test('databases are compared only where both have what was compacted', async () 
       batches: [],
       digest: (await ranges.digest(database.db, { ...range, to: 4 }))!.digest,
     }),
-  ).rejects.toThrow('compacted meanwhile')
+  ).rejects.toThrow('compacted in the meantime')
 })

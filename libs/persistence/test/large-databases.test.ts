@@ -176,7 +176,7 @@ describe('a partition that moves to this broker', () => {
     await expect(restorePartition(database.db, partition, interrupted)).rejects.toThrow('the broker ends')
     const left = (await store.load(database.db, 2))!
     expect(left).toMatchObject({ isRestoring: true, cursors: [], nextOffset: 50 })
-    // Any version refuses to go on from there: no log is so long, and no snapshot has put it there.
+    // No version continues from this index: no log is that long, and no snapshot has set it.
     expect(left.appliedIndex).toBeGreaterThan(1e15)
     expect(left.configuration).toBeUndefined()
 

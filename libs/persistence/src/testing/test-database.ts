@@ -11,7 +11,7 @@ export interface TestDatabase {
   readonly url: string
   readonly db: Database
   readonly reader: BatchReader
-  /** Opens the same database once more, as another process would. */
+  /** Opens a second connection pool to the same database, as another process would. */
   open(): Promise<Database>
   drop(): Promise<void>
 }
@@ -21,8 +21,8 @@ const TEMPLATE = 'migrated_template'
 const LOCK_KEY = 741_852
 
 /**
- * Clones a template, which the first caller on a server migrates.
- * @param base URL of the server; by default that of the test run
+ * Creates a database by cloning a template, which the first caller on a server migrates.
+ * @param base the server's URL; defaults to the test run's server
  */
 export async function createTestDatabase(base: string = baseUrl()): Promise<TestDatabase> {
   const name = `test_${randomBytes(6).toString('hex')}`
@@ -51,12 +51,12 @@ export async function createTestDatabase(base: string = baseUrl()): Promise<Test
   }
 }
 
-/** The server of the tests does without fsync: it is thrown away. */
+/** Accepts a server without fsync, because the test server's data is disposable. */
 function openTestDatabase(url: string, poolMax: number): Promise<Database> {
   return openDatabase({ url, poolMax, applicationName: 'test', mayBeOff: CRASH_SAFETY_SETTINGS })
 }
 
-/** The server of this test run, from the global set-up. */
+/** Returns the URL of the server that Jest's global setup started for this test run. */
 export function baseUrl(): string {
   const url = process.env['SLUICE_TEST_POSTGRES_URL']
   invariant(url !== undefined, 'the global set-up of jest has started PostgreSQL')
@@ -79,7 +79,7 @@ export async function onServer(base: string, use: (client: pg.Client) => Promise
   }
 }
 
-/** Test files run in several processes: one of them makes the template, the others wait. */
+/** Test files run in several processes. One of them creates the template while the others wait. */
 async function ensureTemplate(client: pg.Client, base: string): Promise<void> {
   await client.query('SELECT pg_advisory_lock($1)', [LOCK_KEY])
   const { rowCount } = await client.query('SELECT FROM pg_database WHERE datname = $1', [TEMPLATE])

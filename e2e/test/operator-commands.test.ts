@@ -72,7 +72,7 @@ test('a broker is added, gets its share, and is removed again, and the trail tel
   expect(await printed('rebalance', '--dry-run')).toContain('nothing moves')
   const refused = {
     code: 1,
-    output: expect.stringContaining('orders has 3 replicas, and 2 brokers') as unknown,
+    output: expect.stringContaining('orders has 3 replicas, but only 2 brokers') as unknown,
   }
   expect(await run('broker', 'remove', '2')).toMatchObject(refused)
   extra = await ExtraBroker.start(cluster)

@@ -106,7 +106,7 @@ describe('a recovery by force', () => {
     expect(nextIds.producer).toBeGreaterThanOrEqual(before.producer + 1000)
     expect(nextIds.consumer).toBeGreaterThanOrEqual(before.consumer + 1000)
     expect(nextIds.broker).toBeGreaterThan(before.broker)
-    // What a survivor may have of a partition that nobody knows any more is dropped.
+    // A survivor drops any replica of a partition that the metadata no longer lists.
     expect(cluster.state.wasRemoved(before.group)).toBe(true)
   })
 

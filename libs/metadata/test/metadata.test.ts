@@ -159,7 +159,7 @@ describe('topics', () => {
     expect(next(state, { ...create('big'), replicationFactor: 2 } as MetadataCommand)).toMatchObject({
       error: {
         code: 'NOT_ENOUGH_BROKERS',
-        message: '2 replicas are asked for, 1 of 3 brokers can take one: 2 in maintenance',
+        message: 'the replication factor is 2, but only 1 of 3 brokers can take a replica: 2 in maintenance',
       },
     })
     next(state, {

@@ -6,8 +6,8 @@ import type { MetadataState } from '../state/metadata-state.js'
 import { mayTake } from './layouts.js'
 
 /**
- * True when a partition violates the placement rule and a plan could repair it now. This is much cheaper than planning,
- * because partitions with the same replicas are evaluated once.
+ * Returns true if a partition violates the placement rule and a plan could repair it now. This is much cheaper than
+ * planning, because partitions with the same replicas are evaluated once.
  */
 export function hasColocatedReplicas(state: MetadataState): boolean {
   const takers = state.brokers().filter((broker) => mayTake(state, broker))
@@ -33,8 +33,8 @@ function canSpread(partition: PartitionInfo, takers: readonly BrokerInfo[]): boo
 }
 
 /**
- * The partitions of a plan that an operator cancelled, which must not restart the same plan. A plan for a dead or
- * leaving broker is cancelled because that broker stays, which says nothing about racks.
+ * Returns the partitions of a plan that an operator cancelled, so that they do not trigger the same plan again. Plans
+ * for a dead or leaving broker are excluded: they are cancelled because the broker stays, which is unrelated to racks.
  */
 function declinedGroups(plan: BalancePlan | undefined): ReadonlySet<number> {
   const isDeclined =

@@ -2,37 +2,37 @@ import type { BrokerId } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
 import { betterSpread, crowding, type FailureDomain, leastCrowded } from '../entities/failure-domain.js'
 
-/** A broker as the planner sees it. */
+/** The planner's view of a broker. */
 export interface PlanBroker extends FailureDomain {
   readonly id: BrokerId
-  /** May get replicas and leaderships, and counts for what is even. */
+  /** True if the broker may receive replicas and leaderships, and is included in the balance. */
   readonly takes: boolean
-  /** May keep the replicas that it has. */
+  /** True if the broker may keep its current replicas. */
   readonly keeps: boolean
-  /** Loses its replicas even when nobody can take their place. */
+  /** True if the broker's replicas are removed even when no other broker can replace them. */
   readonly isEvicted: boolean
 }
 
 export interface PlanPartition {
   readonly groupId: number
-  /** The first is the preferred leader. */
+  /** The brokers that hold replicas. The first is the preferred leader. */
   readonly replicas: readonly BrokerId[]
   readonly replicationFactor: number
-  /** Brokers that must not become replicas of it. */
+  /** Brokers that must not receive a replica of this partition. */
   readonly barred: readonly BrokerId[]
-  /** Its replicas are being changed: it stays as it is. */
+  /** True if the planner must not change the partition, for example because a move is in progress. */
   readonly fixed: boolean
   readonly bytes: number
 }
 
-/** Who holds what, while a plan is made: replicas are changed, and loads kept up. */
+/** The planner's working copy of the replica assignment, which tracks each broker's load as replicas are moved. */
 export class Layout {
   readonly #brokers: ReadonlyMap<BrokerId, PlanBroker>
   readonly #partitions: ReadonlyMap<number, PlanPartition>
   readonly #replicas = new Map<number, BrokerId[]>()
-  /** Groups by the broker that holds a replica. */
+  /** The Raft groups that each broker has a replica of. */
   readonly #held = new Map<BrokerId, Set<number>>()
-  /** By broker and by another one: groups that could go from here to there, the cheapest last. */
+  /** The Raft groups that could be moved, by source broker and then target broker. The cheapest move is last. */
   readonly #candidates = new Map<BrokerId, Map<BrokerId, number[]>>()
 
   constructor(brokers: readonly PlanBroker[], partitions: readonly PlanPartition[]) {
@@ -60,7 +60,7 @@ export class Layout {
     return [...this.#replicas.get(groupId)!]
   }
 
-  /** The one that is to lead it. */
+  /** Returns the partition's preferred leader. */
   leaderOf(groupId: number): BrokerId {
     return this.#replicas.get(groupId)![0]!
   }
@@ -73,7 +73,7 @@ export class Layout {
     return this.#held.get(id)?.size ?? 0
   }
 
-  /** Brokers among which everything shall be even, the emptiest first. */
+  /** Returns the brokers that are included in the balance, least loaded first. */
   balanced(): readonly BrokerId[] {
     return [...this.#brokers.values()]
       .filter((broker) => broker.takes)
@@ -81,7 +81,7 @@ export class Layout {
       .sort((a, b) => this.loadOf(a) - this.loadOf(b) || a - b)
   }
 
-  /** Groups whose replicas, or whose preferred leader, are others than before. */
+  /** Returns the Raft groups whose replicas or preferred leader the plan has changed. */
   changed(): readonly number[] {
     return [...this.#partitions.values()]
       .filter(({ groupId, replicas }) => {
@@ -128,12 +128,14 @@ export class Layout {
     )
   }
 
-  /** Who should get one more replica of the partition, in place of `leaving` if given. */
+  /**
+   * Returns the best broker for a new replica of the partition, which replaces the one on `leaving` if that is given.
+   */
   bestCandidate(groupId: number, leaving?: BrokerId): BrokerId | undefined {
     return leastCrowded(this.#newcomers(groupId), this.#keepers(groupId, leaving))?.id
   }
 
-  /** The move that best separates the partition's replicas, if any does. The preferred leader moves last. */
+  /** Returns the move that best spreads the partition's replicas, if any does. The preferred leader is moved last. */
   spreadingMove(groupId: number): { readonly from: PlanBroker; readonly to: PlanBroker } | undefined {
     const leader = this.leaderOf(groupId)
     const members = this.#keepers(groupId).sort(
@@ -143,13 +145,13 @@ export class Layout {
     return isCrowded ? betterSpread(members, this.#newcomers(groupId)) : undefined
   }
 
-  /** How much the broker shares with the partition's other replicas, `leaving` not counted. */
+  /** Scores how many racks and hosts the broker shares with the partition's other replicas, ignoring `leaving`. */
   crowding(groupId: number, id: BrokerId, leaving?: BrokerId): number {
     const broker = this.#brokers.get(id)
     return broker === undefined ? 0 : crowding(broker, this.#keepers(groupId, id, leaving))
   }
 
-  /** The replica that is missed the least. */
+  /** Returns the best replica to remove: the most crowded, then the most loaded, and never the preferred leader. */
   mostLoaded(groupId: number): BrokerId {
     const [, ...others] = this.#replicas.get(groupId)!
     return others.toSorted(
@@ -157,7 +159,7 @@ export class Layout {
     )[0]!
   }
 
-  /** The smallest partition that can go from one broker to another without its replicas getting closer. */
+  /** Returns the cheapest partition that can move between two brokers without worsening its replica spread. */
   cheapestMove(from: BrokerId, to: BrokerId): number | undefined {
     const candidates = this.#candidatesOf(from, to)
     for (let groupId = candidates.pop(); groupId !== undefined; groupId = candidates.pop())
@@ -165,14 +167,14 @@ export class Layout {
     return undefined
   }
 
-  /** The brokers that may get a replica of the partition, the emptiest first. */
+  /** Returns the brokers that may receive a replica of the partition, least loaded first. */
   #newcomers(groupId: number): PlanBroker[] {
     return this.balanced()
       .filter((id) => this.mayGet(groupId, id))
       .map((id) => this.#brokers.get(id)!)
   }
 
-  /** The brokers that keep their replica of the partition, except for up to two of them. */
+  /** Returns the brokers that keep their replica of the partition, excluding `one` and `other`. */
   #keepers(groupId: number, one?: BrokerId, other?: BrokerId): PlanBroker[] {
     const keepers: PlanBroker[] = []
     for (const id of this.#replicas.get(groupId)!) {
@@ -182,7 +184,7 @@ export class Layout {
     return keepers
   }
 
-  /** Looked for once; a partition is looked at again when its replicas have changed, since nothing else matters. */
+  /** Returns the cached move candidates. A partition is re-evaluated only when its replicas change. */
   #candidatesOf(from: BrokerId, to: BrokerId): number[] {
     let targets = this.#candidates.get(from)
     if (targets === undefined) this.#candidates.set(from, (targets = new Map<BrokerId, number[]>()))
@@ -219,7 +221,7 @@ export class Layout {
     )
   }
 
-  /** One that goes back to a broker that held it costs least; among the same the smallest, then the first. */
+  /** Orders moves by cost: first a move back to a broker that had the replica, then by size, then by Raft group id. */
   #compare(one: number, other: number, to: BrokerId): number {
     const [a, b] = [this.#partitions.get(one)!, this.#partitions.get(other)!]
     const returns = (it: PlanPartition): number => (it.replicas.includes(to) ? 0 : 1)

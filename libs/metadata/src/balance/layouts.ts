@@ -5,10 +5,10 @@ import type { PlanBroker, PlanPartition } from './layout.js'
 import type { Layouts } from './planner.js'
 
 /**
- * The cluster as the planner sees it. Who is dead, or about to leave, is to keep nothing.
+ * Builds the planner's view of the cluster. Dead and leaving brokers keep no replicas.
  *
- * @param sizes bytes of partitions by group, as far as they are known
- * @param now who is dead keeps what it has until it is due to be rebuilt; without it, that is due
+ * @param sizes the known partition sizes in bytes, by Raft group id
+ * @param now a dead broker keeps its replicas until their rebuild is due at this time; if omitted, it is always due
  */
 export function layoutsOf(
   state: MetadataState,
@@ -22,7 +22,7 @@ export function layoutsOf(
     partitions: state.topics().flatMap(({ replicationFactor, partitions }) =>
       partitions.map((partition) => ({
         ...planPartition(partition, replicationFactor, sizes),
-        // Nobody is left who could change its replicas.
+        // A partition that has lost all its replicas has no leader that could carry out a move.
         ...(partition.replicas.every((id) => state.lostBy(id) !== undefined) ? { fixed: true } : {}),
       })),
     ),
@@ -57,12 +57,12 @@ function planPartition(
   }
 }
 
-/** Replicas may be placed there. */
+/** Returns true if new replicas may be placed on the broker. */
 export function mayTake(state: MetadataState, { id, state: its }: BrokerInfo): boolean {
   return (its === 'active' || its === 'joining') && state.healthCheck('broker', id)?.status === 'alive'
 }
 
-/** It is dead, and has been silent for so long that others take what it holds. */
+/** Returns true if the broker has been dead for long enough that its replicas are rebuilt on other brokers. */
 export function isRebuildDue(state: MetadataState, { id }: BrokerInfo, now: number): boolean {
   const check = state.healthCheck('broker', id)
   if (check?.status === 'alive') return false

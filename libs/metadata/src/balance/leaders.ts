@@ -7,9 +7,9 @@ interface Step {
 }
 
 /**
- * Makes preferred leaders even, without moving a replica: a leadership goes from one replica of a partition
- * to another. Where the fullest and the emptiest broker share no partition, it goes through those between
- * them, along the shortest way.
+ * Balances the preferred leaders without moving any replica, by reordering the replicas of partitions. If the brokers
+ * with the most and the fewest leaderships share no partition, leaderships are shifted along the shortest chain of
+ * brokers between them.
  */
 export function evenLeaders(layout: Layout): void {
   const balanced = new Set(layout.balanced())
@@ -17,7 +17,7 @@ export function evenLeaders(layout: Layout): void {
   for (const { groupId, fixed } of layout.partitions()) {
     const [leader] = layout.replicasOf(groupId)
     if (!fixed && leader !== undefined && !balanced.has(leader)) {
-      // Nobody shall prefer a broker that takes nothing, as long as another one is there.
+      // A broker that may not keep its replicas stays the preferred leader only if there is no alternative.
       const successor = layout
         .replicasOf(groupId)
         .filter((id) => balanced.has(id))
@@ -38,12 +38,12 @@ export function evenLeaders(layout: Layout): void {
   }
 }
 
-/** Which leaderships can go from which broker to which: looked up, so that a step costs by brokers, not by partitions. */
+/** An index of the possible leadership transfers, so that the cost of a step depends on brokers, not partitions. */
 class Leaderships {
   readonly #layout: Layout
   readonly #brokers: readonly BrokerId[]
   readonly #counts = new Map<BrokerId, number>()
-  /** By who leads them, then by who else holds a replica. */
+  /** Raft groups by preferred leader, then by each other broker that has a replica. */
   readonly #shared = new Map<BrokerId, Map<BrokerId, Set<number>>>()
 
   constructor(layout: Layout, brokers: readonly BrokerId[]) {
@@ -61,7 +61,7 @@ class Leaderships {
     }
   }
 
-  /** From one of the brokers that lead the most to one that leads at least two fewer, the shortest way. */
+  /** Finds the shortest chain of transfers from a broker with many leaderships to one with at least two fewer. */
   nextWay(): { readonly steps: readonly Step[]; readonly to: BrokerId } | undefined {
     const order = this.#brokers.toSorted((a, b) => this.#countOf(b) - this.#countOf(a) || a - b)
     for (const from of order) {
@@ -79,7 +79,9 @@ class Leaderships {
     this.#share(groupId, to)
   }
 
-  /** Over partitions that both ends of a step hold. */
+  /**
+   * Searches breadth-first. Two brokers are connected if the first leads a partition that the second has a replica of.
+   */
   #shortestWay(from: BrokerId): { readonly steps: readonly Step[]; readonly to: BrokerId } | undefined {
     const goal = this.#countOf(from) - 2
     const reached = new Map<BrokerId, readonly Step[]>([[from, []]])

@@ -10,34 +10,36 @@ import { hasColocatedReplicas } from './colocation.js'
 import { isRebuildDue, layoutsOf, mayTake } from './layouts.js'
 import { planChanges, type PlanGoal } from './planner.js'
 
-/** Moves that are under way at the same time, so that copying leaves room for the work of the day. */
+/** Maximum number of concurrent moves, so that copying does not crowd out client traffic. */
 export const MOVES_AT_ONCE = 4
-/** For one move, beside what its bytes take. Milliseconds. */
+/** Base timeout of one move. Time for copying its bytes is added. */
 export const MOVE_TIMEOUT_MS = 120_000
-/** Before the next try, when a plan could not do all that it was to do. */
+/** Delay before a new plan is created after an incomplete one. */
 const RETRY_MS = 10_000
-/** A forced recovery that has not ended after this time was abandoned, and no longer delays plans. Milliseconds. */
+/** A forced recovery that has not ended after this time counts as abandoned, and no longer delays plans. */
 const RECOVERY_MS_MAX = 60_000
-/** The topics and brokers with which a state needed no repair, so that an idle leader does not look at every partition again. */
+/**
+ * Caches the topics version and brokers for which no repair was needed, so that an idle leader does not rescan
+ * partitions.
+ */
 const soundWith = new WeakMap<MetadataState, string>()
 
-/** What the leader of the metadata knows beside the metadata. */
+/** The metadata leader's local knowledge, which is not part of the replicated state. */
 export interface LeaderView {
   readonly now: number
-  /** It has led for long enough to know who is silent because he is dead. */
+  /** True once the leader has been in office long enough to tell which brokers are dead. */
   readonly knowsTheDead: boolean
-  /** Brokers in the metadata's Raft group. */
+  /** The brokers in the metadata Raft group. */
   readonly metadataMembers: readonly number[]
-  /** As what it asks, in the audit trail. */
+  /** The leader's name in the audit trail. */
   readonly by: string
-  /** About how many bytes partitions have, by group; those that are not here count as empty. */
+  /** Estimated partition sizes in bytes, by Raft group id. A missing partition counts as empty. */
   readonly sizes?: ReadonlyMap<number, number>
 }
 
 /**
- * What the leader of the metadata should have decided next, or `undefined`: it carries plans on, makes new
- * ones for brokers that come, leave or stay dead and for replicas that are missing or colocated, and removes brokers
- * that have given everything away.
+ * Returns the next command that the metadata leader should propose, if any. It advances the running plan, starts plans
+ * for new, leaving and dead brokers and for missing or colocated replicas, and removes drained brokers.
  */
 export function nextAction(state: MetadataState, view: LeaderView): MetadataCommand | undefined {
   const { plan } = state
@@ -51,7 +53,7 @@ export function nextAction(state: MetadataState, view: LeaderView): MetadataComm
       : { kind: 'step-plan', at: view.now, planId: plan.id, ...step, by: view.by }
   }
   const endedMs = plan?.state === 'incomplete' ? view.now - plan.endedAt! : RETRY_MS
-  // An end that is still to come was noted by a clock that ran ahead.
+  // An end time in the future was recorded by a clock that was ahead, and does not delay the next plan.
   const isRetry = endedMs >= 0 && endedMs < RETRY_MS
   const action = isRecovering(state, view)
     ? removal(state, view)
@@ -59,7 +61,7 @@ export function nextAction(state: MetadataState, view: LeaderView): MetadataComm
   return action === undefined ? undefined : { ...action, by: view.by }
 }
 
-/** Every change that the goal asks for, as orders of a plan. */
+/** Returns the moves that a plan needs in order to reach the goal. */
 export function ordersFor(
   state: MetadataState,
   goal: PlanGoal,
@@ -70,7 +72,7 @@ export function ordersFor(
     groupId,
     from,
     to,
-    // What is copied: once for every new replica.
+    // The partition is copied once for each new replica.
     bytes: (sizes.get(groupId) ?? 0) * to.filter((id) => !from.includes(id)).length,
   }))
 }
@@ -85,23 +87,23 @@ function isRecovering(state: MetadataState, { now }: LeaderView): boolean {
     .some(({ at, endedAt }) => endedAt === undefined && Math.abs(now - at) < RECOVERY_MS_MAX)
 }
 
-/** Why the running plan should be cancelled, if it should. */
+/** Returns the reason to cancel the running plan, if there is one. */
 function cancellationOf(plan: BalancePlan, state: MetadataState, view: LeaderView): string | undefined {
   if (isOverdue(state, plan))
     return plan.reason === 'broker-removed' ? 'the broker stays' : 'the broker is there again'
-  // Spreading can take hours, and starts again afterwards.
+  // Spreading replicas can take hours. It restarts after the more urgent plan.
   if (isSpreading(plan) && evacuationFor(state, view) !== undefined)
     return 'a dead or leaving broker has priority'
   return undefined
 }
 
-/** Below the feature level for its own reason, such a plan is recognised by adding no replica. */
+/** Below `RACK_PLACEMENT_LEVEL`, a spreading plan has no reason of its own, and is recognised by adding no replicas. */
 function isSpreading({ reason, moves }: BalancePlan): boolean {
   if (reason === 'replicas-colocated') return true
   return reason === 'replicas-missing' && moves.every(({ from, to }) => from.length === to.length)
 }
 
-/** The broker that it is about came back, or may stay. */
+/** Returns true if the plan is obsolete, because its broker is alive again or is no longer being removed. */
 function isOverdue(
   state: MetadataState,
   plan: { readonly reason: PlanReason; readonly brokerId?: number },
@@ -116,7 +118,7 @@ function planFor(state: MetadataState, view: LeaderView): MetadataCommand | unde
   return evacuationFor(state, view) ?? shareFor(state, view) ?? repairFor(state, view)
 }
 
-/** A plan that takes the replicas off brokers that leave or stay dead. */
+/** Returns a plan that moves the replicas off leaving or dead brokers, if one is needed. */
 function evacuationFor(state: MetadataState, view: LeaderView): MetadataCommand | undefined {
   const brokers = state.brokers()
   const leaving = brokers.find((broker) => isLeaving(broker))
@@ -127,14 +129,17 @@ function evacuationFor(state: MetadataState, view: LeaderView): MetadataCommand 
   return startOf({ reason, goal: 'repair', brokerId: broker.id }, state, view)
 }
 
-/** A plan that gives a new broker its share of the replicas. */
+/** Returns a plan that gives a new broker its share of the replicas, if one is needed. */
 function shareFor(state: MetadataState, view: LeaderView): MetadataCommand | undefined {
   const broker = state.brokers().find((it) => isComing(state, it))
   if (broker === undefined) return undefined
   return startOf({ reason: 'broker-added', goal: 'even', brokerId: broker.id }, state, view)
 }
 
-/** A plan for partitions that lack replicas or violate the placement rule. Cheap enough to be asked all the time. */
+/**
+ * Returns a plan for partitions that lack replicas or violate the placement rule. It is cheap enough to call every
+ * round.
+ */
 function repairFor(state: MetadataState, view: LeaderView): MetadataCommand | undefined {
   const takers = state.brokers().flatMap((broker) => (mayTake(state, broker) ? [broker.id] : []))
   const looked = `${state.topicsVersion} ${takers.join()}`
@@ -150,7 +155,10 @@ function repairFor(state: MetadataState, view: LeaderView): MetadataCommand | un
   return plan
 }
 
-/** A plan lists its moves, so every version applies it alike. Only its reason must be one that all brokers can parse. */
+/**
+ * A plan lists its moves, so every version applies it identically. Only its reason must be one that all brokers can
+ * parse.
+ */
 function spreadReason({ settings }: MetadataState): PlanReason {
   if (settings.featureLevel >= RACK_PLACEMENT_LEVEL) return 'replicas-colocated'
   return settings.featureLevel >= MISSING_REPLICAS_LEVEL ? 'replicas-missing' : 'asked-for'
@@ -170,8 +178,8 @@ function startOf(
 }
 
 /**
- * A partition has fewer replicas than its topic asks for, and there is a broker for one more: it was made while
- * brokers were dead, or too few.
+ * Returns true if a partition has fewer replicas than its replication factor and a broker can take another. This
+ * happens when the partition was created while too few brokers were alive.
  */
 function lacksReplicas(state: MetadataState, takers: readonly BrokerId[]): boolean {
   if (state.settings.featureLevel < MISSING_REPLICAS_LEVEL) return false
@@ -187,13 +195,13 @@ function lacksReplicas(state: MetadataState, takers: readonly BrokerId[]): boole
     )
 }
 
-/** A broker that was to leave, and holds nothing any more. */
+/** Returns the command that removes a drained broker, once it has left the metadata group. */
 function removal(state: MetadataState, { now, metadataMembers }: LeaderView): MetadataCommand | undefined {
   const broker = emptied(state).find(({ id }) => !metadataMembers.includes(id))
   return broker === undefined ? undefined : { kind: 'remove-broker', at: now, brokerId: broker.id }
 }
 
-/** Brokers that leave and hold no replica any more: what is left to do is to remove them. */
+/** Returns the leaving brokers that have no replicas left, and can be removed. */
 export function emptied(state: MetadataState): readonly BrokerInfo[] {
   return state.brokers().filter((broker) => {
     if (!isLeaving(broker)) return false
@@ -202,7 +210,7 @@ export function emptied(state: MetadataState): readonly BrokerInfo[] {
   })
 }
 
-/** The plan that gives a new broker its share has been made: from now on it is one as any other. */
+/** Returns the command that marks a new broker as active, once no more replicas need to move to it. */
 function welcome(state: MetadataState, { now }: LeaderView): MetadataCommand | undefined {
   const broker = state.brokers().find((it) => isComing(state, it))
   return broker === undefined
@@ -210,7 +218,7 @@ function welcome(state: MetadataState, { now }: LeaderView): MetadataCommand | u
     : { kind: 'set-broker-state', at: now, brokerId: broker.id, state: 'active' }
 }
 
-/** Added, and heard of since. */
+/** Returns true if the broker was newly added and has sent a heartbeat since. */
 function isComing(state: MetadataState, { id, state: its, createdAt }: BrokerInfo): boolean {
   return its === 'joining' && (state.healthCheck('broker', id)?.lastSeenAt ?? 0) > createdAt
 }

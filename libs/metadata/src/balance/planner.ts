@@ -2,7 +2,7 @@ import type { BrokerId } from '@sluice/domain'
 import { evenLeaders } from './leaders.js'
 import { Layout, type PlanBroker, type PlanPartition } from './layout.js'
 
-/** What is to become of one partition; the first of `to` is its preferred leader. */
+/** A planned change of one partition's replicas. The first broker in `to` is the preferred leader. */
 export interface PlannedChange {
   readonly groupId: number
   readonly from: readonly BrokerId[]
@@ -15,16 +15,16 @@ export interface Layouts {
 }
 
 /**
- * `even`: replicas and leaders within one of even, on top of what must be. `repair`: only what must be:
- * nothing stays on a broker that is to keep nothing, and every partition has its replicas. `spread`: only the
- * moves that separate replicas in one rack or on one host, for partitions whose brokers are all in service.
+ * `repair` makes only the necessary moves: it drains dead and leaving brokers, and restores the replication factor.
+ * `even` also balances the replica and leader counts to within one per broker. `spread` only separates replicas that
+ * share a rack or host, in partitions whose brokers are all in service.
  */
 export type PlanGoal = 'even' | 'repair' | 'spread'
 
 /**
- * How the replicas shall lie, as changes of those partitions that it is about, the urgent ones first. Moves
- * as few replicas as it can; a partition whose replicas are being changed (`fixed`) counts and stays.
- * What cannot be had, such as more replicas than brokers, is left as near to it as possible.
+ * Computes the replica changes that reach a goal, with the urgent ones first and as few moves as possible. A `fixed`
+ * partition counts towards the load but is not changed. An unreachable goal, such as more replicas than brokers, is
+ * approximated as closely as possible.
  */
 export function planChanges({ brokers, partitions }: Layouts, goal: PlanGoal): readonly PlannedChange[] {
   const layout = new Layout(brokers, partitions)
@@ -50,7 +50,7 @@ export function planChanges({ brokers, partitions }: Layouts, goal: PlanGoal): r
   )
 }
 
-/** Off the brokers that are to keep nothing, and as many replicas as the partition shall have. */
+/** Moves replicas off the brokers that may not keep them, and adjusts each partition to its replication factor. */
 function repair(layout: Layout): void {
   for (const partition of layout.movable()) {
     const { groupId, replicationFactor } = partition
@@ -71,7 +71,7 @@ function repair(layout: Layout): void {
   }
 }
 
-/** Moves replicas until no other broker would share less with the rest of their partition. */
+/** Moves replicas until no move would spread a partition over more racks or hosts. */
 function spread(layout: Layout, partitions: readonly PlanPartition[]): void {
   for (const { groupId } of partitions)
     for (let move = layout.spreadingMove(groupId); move !== undefined; move = layout.spreadingMove(groupId))
@@ -82,7 +82,7 @@ function isInService(layout: Layout, { replicas }: PlanPartition): boolean {
   return replicas.every((id) => layout.broker(id)?.takes === true)
 }
 
-/** From the fullest to the emptiest broker, as long as that makes the two more even. */
+/** Moves replicas from the most loaded to the least loaded brokers for as long as that improves the balance. */
 function evenReplicas(layout: Layout): void {
   for (;;) {
     const order = layout.balanced()

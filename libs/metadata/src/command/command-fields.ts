@@ -1,24 +1,25 @@
 import { BrokerError } from '@sluice/domain'
 
-/** Readers of what another process wrote. All throw BrokerError INVALID_REQUEST that names the field and the rule. */
+/** Validates an object field. Like all validators here, it throws BrokerError INVALID_REQUEST with the field's name. */
 export function record(value: unknown, field: string): Record<string, unknown> {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) throw invalid(field, 'an object')
   return value as Record<string, unknown>
 }
 
 export function list(value: unknown, field: string): readonly unknown[] {
-  if (!Array.isArray(value)) throw invalid(field, 'a list')
+  if (!Array.isArray(value)) throw invalid(field, 'an array')
   return value
 }
 
 export function text(value: unknown, field: string): string {
-  if (typeof value !== 'string' || value.length > 1000) throw invalid(field, 'text')
+  if (typeof value !== 'string' || value.length > 1000)
+    throw invalid(field, 'a string of at most 1000 characters')
   return value
 }
 
 export function natural(value: unknown, field: string): number {
   if (typeof value !== 'number' || !Number.isSafeInteger(value) || value < 0)
-    throw invalid(field, 'a natural number')
+    throw invalid(field, 'a non-negative integer')
   return value
 }
 
@@ -34,7 +35,7 @@ export function oneOf<const T extends string>(value: unknown, field: string, cho
   return found
 }
 
-/** An object with the field when it is present, and an empty one when it is not. */
+/** Validates an optional field. Returns an object with that field, or an empty object if it is absent. */
 export function optional<K extends string, T>(
   fields: Record<string, unknown>,
   name: K,

@@ -18,7 +18,7 @@ import {
 } from '../entities/feature-level.js'
 import type { MetadataCommand } from './command.js'
 
-/** The feature level that a kind of command came with, where it is not the first one. */
+/** The feature level that introduced each kind of command. Kinds that are not listed have level 1. */
 const LEVELS: Readonly<Partial<Record<MetadataCommand['kind'], number>>> = {
   'move-replicas': 2,
   'move-done': 2,
@@ -48,17 +48,17 @@ const LEVELS: Readonly<Partial<Record<MetadataCommand['kind'], number>>> = {
   'revoke-access-key': ACCESS_KEYS_LEVEL,
 }
 
-/** The level that a cluster must be at for the command: its kind's, or that of a field it carries. */
+/** Returns the feature level that a command requires, because of its kind or one of its fields. */
 export function levelOf(command: MetadataCommand): number {
-  // The version before would pass over it, and rebuild at once.
+  // An older broker would ignore the field, and rebuild replicas immediately.
   if (command.kind === 'change-settings' && isGiven(command.rebuildAfterMs)) return 3
   if (command.kind === 'start-plan' && command.reason === 'replicas-missing') return MISSING_REPLICAS_LEVEL
   if (command.kind === 'start-plan' && command.reason === 'replicas-colocated') return RACK_PLACEMENT_LEVEL
-  // The version before would delete whichever has the name.
+  // An older broker would ignore the id, and delete any topic with that name.
   if (command.kind === 'delete-topic' && isGiven(command.groupId)) return REPEATED_DELETION_LEVEL
   if (command.kind === 'register-consumer' && command.leases?.parksDead === true) return DELIVERY_STATES_LEVEL
   if (command.kind === 'register-consumer' && command.ack === 'each') return LEASED_CONSUMERS_LEVEL
-  // The version before would pass over them, also where they are null and in the audit trail.
+  // An older broker would ignore these settings. Even a null value counts, because it appears in the audit trail.
   if (command.kind === 'create-topic' || command.kind === 'alter-topic') {
     if (command.settings?.dedupWindowMs !== undefined) return DEDUP_KEYS_LEVEL
     if (command.settings?.messageBytesMax !== undefined) return TOPIC_MESSAGE_SIZE_LEVEL

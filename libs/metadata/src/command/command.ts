@@ -14,7 +14,7 @@ import type { TopicGrowth } from '../entities/topic-growth.js'
 import type { TopicSettingsChange } from '../entities/topic-settings.js'
 import type { PlanReason } from '../plan/plan.js'
 
-/** Id and time last seen, milliseconds since 1970. */
+/** An actor's id and the time of its last activity, in milliseconds since the epoch. */
 export type Seen = readonly [id: number, at: number]
 
 export interface Mark {
@@ -31,7 +31,7 @@ export interface BrokerSeat {
   readonly uuid: string
 }
 
-/** What of a topic can be changed; what is absent stays as it is, null is what the cluster does. */
+/** A change to a topic's configuration. An absent field is unchanged, and null resets it to the cluster's default. */
 export interface TopicChange {
   readonly growth?: TopicGrowth | null
   readonly growthMax?: number | null
@@ -39,8 +39,8 @@ export interface TopicChange {
 }
 
 /**
- * What the cluster's log says. `at` is stamped by the proposer: milliseconds since 1970. `by` is who asked for it, for
- * the audit trail.
+ * An entry in the metadata log. `at` is the proposer's time in milliseconds since the epoch, and `by` names the
+ * requester for the audit trail.
  */
 export type MetadataCommand = CommandFields & { readonly by?: string }
 
@@ -85,14 +85,17 @@ type CommandFields =
       readonly at: number
       readonly groupId: number
       readonly reason: string
-      /** Of the topic, as far as the one that asks knows: somebody who came later has not read the partition. */
+      /** The topic's newest consumer that the proposer checked. If a newer one exists, the command is rejected. */
       readonly newestConsumer?: number
     }
   | {
       readonly kind: 'delete-topic'
       readonly at: number
       readonly topic: string
-      /** Of its first partition: one that began anew under the name is not meant. With it, it may be said again. */
+      /**
+       * The Raft group id of the topic's first partition. It protects a recreated topic, and makes the command safe to
+       * retry.
+       */
       readonly groupId?: number
     }
   | {
@@ -101,13 +104,13 @@ type CommandFields =
       readonly topic: string
       readonly expectedCount?: number
     }
-  /** Hides one message of a partition from all readers. The same command again changes nothing. */
+  /** Hides one message of a partition from all consumers. Idempotent. */
   | {
       readonly kind: 'erase-message'
       readonly at: number
       readonly groupId: number
       readonly offset: number
-      /** The first offset that the partition keeps. Erased offsets before it are forgotten. */
+      /** The partition's log start offset. Erased offsets before it are dropped from the metadata. */
       readonly logStart: number
     }
   | { readonly kind: 'register-producer'; readonly at: number; readonly topic: string }
@@ -117,12 +120,12 @@ type CommandFields =
       readonly topic: string
       readonly start: ConsumerStart
       readonly ack: AckMode
-      /** With `each`, and only then. */
+      /** Present if and only if `ack` is `each`. */
       readonly leases?: LeaseTerms
-      /** Default `earliest`. */
+      /** Defaults to `earliest`. */
       readonly autoOffsetReset?: AutoOffsetReset
     }
-  /** Removes a producer or consumer before its topic is deleted. The same command again changes nothing. */
+  /** Deregisters a producer or consumer. Idempotent. */
   | {
       readonly kind: 'deregister'
       readonly at: number
@@ -131,8 +134,8 @@ type CommandFields =
       readonly topic: string
     }
   /**
-   * Makes a consumer the one that readers of a group share. When the group has one, this one is removed: nobody knows its
-   * id yet. The same command again changes nothing.
+   * Assigns a newly registered consumer to a consumer group. If the group already has a consumer, the new one is
+   * removed, which is safe because no client knows its id yet. Idempotent.
    */
   | {
       readonly kind: 'name-consumer'
@@ -141,7 +144,7 @@ type CommandFields =
       readonly topic: string
       readonly groupName: string
     }
-  /** Changes settings of a consumer, which keeps its position. The same command again changes nothing. */
+  /** Changes a consumer's settings, and keeps its position. Idempotent. */
   | {
       readonly kind: 'alter-consumer'
       readonly at: number
@@ -149,7 +152,7 @@ type CommandFields =
       readonly topic: string
       readonly change: ConsumerChange
     }
-  /** Pauses a consumer, or resumes it. The same command again changes nothing. */
+  /** Pauses or resumes a consumer. Idempotent. */
   | {
       readonly kind: 'pause-consumer'
       readonly at: number
@@ -165,11 +168,11 @@ type CommandFields =
       readonly brokers: readonly Seen[]
     }
   | { readonly kind: 'mark'; readonly at: number; readonly marks: readonly Mark[] }
-  /** Said by a process whose clock went past the limit, or came back. */
+  /** Reports that a process's clock skew has exceeded the limit, or is within it again. */
   | {
       readonly kind: 'note-clock'
       readonly at: number
-      /** Such as `broker/2` or `read-manager/1`. */
+      /** The process name, such as `broker/2` or `read-manager/1`. */
       readonly process: string
       readonly isWrong: boolean
       readonly reason: string
@@ -181,9 +184,9 @@ type CommandFields =
       readonly deadAfterMs: Partial<ClusterSettings['deadAfterMs']>
       readonly rebuildAfterMs?: number
     }
-  /** The same command again changes nothing. */
+  /** Creates an access key. Idempotent. */
   | ({ readonly kind: 'create-access-key'; readonly at: number } & Omit<AccessKey, 'createdAt'>)
-  /** Refused for the last one, unless it may go. The same command again changes nothing. */
+  /** Revokes an access key. The last key is revoked only if `mayBeLast` is set. Idempotent. */
   | {
       readonly kind: 'revoke-access-key'
       readonly at: number
@@ -195,7 +198,7 @@ type CommandFields =
   | PlanCommand
   | RecoveryCommand
 
-/** About one broker's part in the cluster. */
+/** The commands that change a broker's membership state. */
 export type BrokerStateCommand =
   | {
       readonly kind: 'set-broker-state'
@@ -203,20 +206,20 @@ export type BrokerStateCommand =
       readonly brokerId: number
       readonly state: BrokerState
     }
-  /** Refused while it holds anything. Its identity is never taken back. */
+  /** Removes a broker permanently. Rejected while the broker has any replicas. */
   | { readonly kind: 'remove-broker'; readonly at: number; readonly brokerId: number }
 
-/** What an operator forces on a cluster that lost majorities for good. Each may be said again. */
+/** The commands of a forced recovery after a permanent loss of quorum. All are idempotent. */
 type RecoveryCommand =
   | {
       readonly kind: 'begin-recovery'
       readonly at: number
-      /** Of the operator's plan. */
+      /** The id of the operator's recovery plan. */
       readonly planId: string
       readonly operator: string
-      /** Brokers that are given up, for good. */
+      /** The brokers to fence permanently. */
       readonly lost: readonly number[]
-      /** Decisions of the metadata may be lost: the ids that they may have given out are not given out again. */
+      /** If true, a range of ids is skipped, because lost metadata entries may already have assigned them. */
       readonly skipsIds: boolean
       readonly summary: string
     }
@@ -230,15 +233,15 @@ type RecoveryCommand =
 
 export interface RecoveredPartition {
   readonly groupId: number
-  /** Above every number that the partition's group may know. */
+  /** A move id higher than any that the partition's Raft group may have seen. */
   readonly moveId: number
-  /** The survivors; the first is the preferred leader. */
+  /** The surviving replicas. The first is the preferred leader. */
   readonly replicas: readonly number[]
-  /** What may be lost. */
+  /** A description of the data that may have been lost. */
   readonly loss: string
 }
 
-/** About the plan that moves replicas. */
+/** The commands that start, advance and cancel a rebalancing plan. */
 export type PlanCommand =
   | {
       readonly kind: 'start-plan'
@@ -249,7 +252,7 @@ export type PlanCommand =
       readonly moveTimeoutMs: number
       readonly moves: readonly MoveOrder[]
     }
-  /** Groups whose moves begin, are undone, or are given up although they could not be undone. */
+  /** Lists the Raft groups whose moves start, are rolled back, or are abandoned because the rollback timed out. */
   | {
       readonly kind: 'step-plan'
       readonly at: number
@@ -262,34 +265,34 @@ export type PlanCommand =
       readonly kind: 'cancel-plan'
       readonly at: number
       readonly planId: number
-      /** Default: it was asked for. */
+      /** The reason for the audit trail. Defaults to an operator's request. */
       readonly reason?: string
     }
 
 export interface MoveOrder {
   readonly groupId: number
-  /** The replicas as the plan found them: of others it is not. */
+  /** The replicas when the plan was created. The move is skipped if they have changed since. */
   readonly from: readonly number[]
   readonly to: readonly number[]
   readonly bytes: number
 }
 
-/** About one partition's replicas. */
+/** The commands that change one partition's replicas. */
 export type MoveCommand =
   | {
       readonly kind: 'move-replicas'
       readonly at: number
       readonly groupId: number
-      /** The first is the preferred leader. */
+      /** The new replicas. The first is the preferred leader. */
       readonly target: readonly number[]
     }
-  /** Said by the partition's leader: the Raft group has the target of this move for its members. */
+  /** Sent by the partition's leader when the Raft group's members match the move's target. */
   | { readonly kind: 'move-done'; readonly at: number; readonly groupId: number; readonly moveId: number }
-  /** Said by the partition's leader: every replica knows of the last change. */
+  /** Sent by the partition's leader when every replica has the latest configuration. */
   | { readonly kind: 'move-settled'; readonly at: number; readonly groupId: number; readonly moveId: number }
-  /** Back to the replicas of before; refused when another move is under way by now. */
+  /** Rolls a move back. Rejected unless that move is the one in progress. */
   | { readonly kind: 'cancel-move'; readonly at: number; readonly groupId: number; readonly moveId: number }
-  /** Said by a broker that was a replica: nothing is left of it there. */
+  /** Sent by a broker when it has deleted its former replica. */
   | {
       readonly kind: 'replica-dropped'
       readonly at: number
@@ -297,10 +300,10 @@ export type MoveCommand =
       readonly brokerId: number
     }
 
-/** Of the form of commands. A new kind, or a field that may be left out, needs no other version. */
+/** Version of the command format. Adding a kind or an optional field does not require a new version. */
 export const COMMAND_VERSION = 1
 
-/** What is written into the log. */
+/** Encodes a command as a log entry. */
 export function encodeMetadataCommand(command: MetadataCommand): Uint8Array {
   return new TextEncoder().encode(JSON.stringify({ v: COMMAND_VERSION, ...command }))
 }

@@ -19,8 +19,8 @@ import {
 } from './command.js'
 
 /**
- * The gate for commands from the log or another process.
- * @throws BrokerError INVALID_REQUEST; UNSUPPORTED_VERSION when a newer version wrote it
+ * Validates a command from the log or from another process.
+ * @throws BrokerError INVALID_REQUEST; UNSUPPORTED_VERSION if a newer version wrote it
  */
 export function parseMetadataCommand(value: unknown): MetadataCommand {
   const fields = record(value, 'command')
@@ -28,7 +28,7 @@ export function parseMetadataCommand(value: unknown): MetadataCommand {
   if (version !== COMMAND_VERSION)
     throw new BrokerError(
       'UNSUPPORTED_VERSION',
-      `a metadata command of another version than ${COMMAND_VERSION}`,
+      `the metadata command has an unsupported format; this version reads format ${COMMAND_VERSION}`,
       { field: 'v' },
     )
   const command = kindFields(fields)
@@ -268,7 +268,7 @@ function kindFields(fields: Record<string, unknown>): MetadataCommand {
     default:
       throw new BrokerError(
         'UNSUPPORTED_VERSION',
-        `a metadata command of a kind that this version does not know: ${String(kind).slice(0, 100)}`,
+        `this version does not support the metadata command kind ${String(kind).slice(0, 100)}`,
         { field: 'kind' },
       )
   }
@@ -293,7 +293,7 @@ function recoveredPartition(value: unknown): RecoveredPartition {
   const fields = record(value, 'partition')
   const replicas = brokerIds(fields['replicas'], 'replicas')
   if (replicas.length === 0 || new Set(replicas).size !== replicas.length)
-    throw invalid('replicas', 'one broker or more, each once')
+    throw invalid('replicas', 'a non-empty list of distinct brokers')
   return {
     groupId: positive(fields['groupId'], 'groupId'),
     moveId: positive(fields['moveId'], 'moveId'),
@@ -313,7 +313,7 @@ function groupIds(value: unknown, field: string): readonly number[] {
 function featuresOf(fields: Record<string, unknown>): { readonly features?: FeatureRange } {
   if (fields['features'] === undefined) return {}
   const features = toFeatureRange(fields['features'])
-  if (features === undefined) throw invalid('features', 'a range of levels')
+  if (features === undefined) throw invalid('features', 'a range of feature levels')
   return { features }
 }
 
@@ -324,7 +324,7 @@ function seat(value: unknown): BrokerSeat {
 
 function address(fields: Record<string, unknown>): { host: string; port: number; uuid: string } {
   const port = natural(fields['port'], 'port')
-  if (port < 1 || port > 65_535) throw invalid('port', 'a port')
+  if (port < 1 || port > 65_535) throw invalid('port', 'between 1 and 65535')
   return { host: text(fields['host'], 'host'), port, uuid: text(fields['uuid'] ?? '', 'uuid') }
 }
 
@@ -334,7 +334,7 @@ function settings(value: unknown): ClusterSettings {
     replicationFactor: positive(fields['replicationFactor'], 'replicationFactor'),
     deadAfterMs: toThresholds(fields['deadAfterMs']),
     partitionsPerTopicMax: positive(fields['partitionsPerTopicMax'], 'partitionsPerTopicMax'),
-    // The first version had none.
+    // The first version had no feature levels.
     featureLevel: positive(fields['featureLevel'] ?? 1, 'featureLevel'),
   }
 }
@@ -350,7 +350,9 @@ function topicChange(fields: Record<string, unknown>): TopicChange {
   }
 }
 
-/** One number is for all types. @throws BrokerError INVALID_REQUEST */
+/**
+ * Validates the inactivity timeouts. A single number applies to all actor types. @throws BrokerError INVALID_REQUEST
+ */
 export function toThresholds(value: unknown): ClusterSettings['deadAfterMs'] {
   const fields =
     typeof value === 'number'

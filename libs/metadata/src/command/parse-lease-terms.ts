@@ -2,7 +2,7 @@ import { LEASE_ORDERS, type LeaseTerms, toTopicName } from '@sluice/domain'
 import type { ConsumerChange } from '../entities/consumer-settings.js'
 import { natural, oneOf, optional, positive, record } from './command-fields.js'
 
-/** The gate for the terms of a consumer's leases. @throws BrokerError INVALID_REQUEST */
+/** Validates a consumer's lease settings. @throws BrokerError INVALID_REQUEST */
 export function parseLeaseTerms(value: unknown): LeaseTerms {
   const fields = record(value, 'leases')
   const retry = record(fields['retry'], 'retry')

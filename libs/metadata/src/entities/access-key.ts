@@ -1,24 +1,24 @@
-/** How many calls the clients of a key may make. */
+/** The rate limit for requests with one access key. */
 export interface CallLimit {
-  /** In the long run. */
+  /** Sustained number of requests per second. */
   readonly perSecond: number
-  /** At once, after a pause; not fewer than `perSecond`. */
+  /** Number of requests allowed in a burst after an idle period. At least `perSecond`. */
   readonly burst: number
 }
 
-/** A key with which clients show that they may do something. The key itself is known to them alone. */
+/** A stored access key (API key). Only its hash is stored, so only clients know the key itself. */
 export interface AccessKey {
-  /** The part of the key that is no secret. */
+  /** The non-secret part of the key. */
   readonly id: string
   /** SHA-256 of the whole key, 64 hex digits. */
   readonly hash: string
-  /** What it allows, such as `publish:orders.*`. */
+  /** The permissions that the key grants, such as `publish:orders.*`. */
   readonly scopes: readonly string[]
-  /** For people. */
+  /** A human-readable label. */
   readonly name?: string
-  /** Milliseconds since 1970; absent: it does not expire. */
+  /** Expiry time in milliseconds since the epoch. If absent, the key never expires. */
   readonly expiresAt?: number
-  /** Absent: its clients may make as many calls as they can. */
+  /** If absent, the key has no rate limit. */
   readonly limit?: CallLimit
   readonly createdAt: number
 }

@@ -1,8 +1,8 @@
 import { BrokerError } from '@sluice/domain'
 
 /**
- * What can happen to a cluster. Names are public API: never renamed, never reused.
- * Those of producers and consumers, and those of moves, are kept apart, so that many of them cannot push out the others.
+ * The kinds of audit events. The names are public API, and are never renamed or reused. Client events and move events
+ * are retained in separate buffers, so that a flood of them cannot evict cluster events.
  */
 export const AUDIT_KINDS = {
   'cluster-founded': { of: 'cluster' },
@@ -47,21 +47,23 @@ export const AUDIT_KINDS = {
 
 export type AuditKind = keyof typeof AUDIT_KINDS
 
-/** Something that changed, once and for all. */
+/** An immutable record of one change to the cluster. */
 export interface AuditEvent {
-  /** From 1, growing by one with each event of the cluster; never used again. */
+  /** A cluster-wide sequence number that starts at 1 and is never reused. */
   readonly id: number
-  /** Milliseconds since 1970. */
+  /** Time of the event, in milliseconds since the epoch. */
   readonly at: number
   readonly kind: AuditKind
-  /** What it happened to: `broker/3`, `topic/orders`, `partition/orders.2`, `producer/7`, `plan/4`, `cluster`. */
+  /**
+   * The affected entity, such as `broker/3`, `topic/orders`, `partition/orders.2`, `producer/7`, `plan/4` or `cluster`.
+   */
   readonly subject: string
   readonly reason: string
-  /** Who asked for it: a call of the API, or a broker; absent where nobody did. */
+  /** The API request or broker that requested the change. Absent if the command names no requester. */
   readonly by?: string
 }
 
-/** Kept of each of the three sorts of events; the oldest go first. */
+/** Number of events retained in each of the three categories. The oldest are evicted first. */
 const EVENTS_MAX = 2000
 
 export interface AuditSnapshot {
@@ -69,7 +71,7 @@ export interface AuditSnapshot {
   readonly events: readonly AuditEvent[]
 }
 
-/** The newest events of the cluster: part of the replicated state, so the same on every broker. */
+/** The cluster's most recent audit events. They are part of the replicated state, so every broker has the same ones. */
 export class AuditTrail {
   #nextId = 1
   readonly #events = {
@@ -84,7 +86,7 @@ export class AuditTrail {
     return recorded
   }
 
-  /** In the order of their ids. */
+  /** Returns all retained events in id order. */
   all(): readonly AuditEvent[] {
     const { cluster, moves, clients } = this.#events
     return [...cluster.values(), ...moves.values(), ...clients.values()].sort((a, b) => a.id - b.id)
@@ -94,14 +96,21 @@ export class AuditTrail {
     return { nextId: this.#nextId, events: this.all() }
   }
 
-  /** Into an empty trail. @throws BrokerError UNSUPPORTED_VERSION for what only a newer version can have written */
+  /**
+   * Loads a snapshot into an empty trail. @throws BrokerError UNSUPPORTED_VERSION if an event kind is from a newer
+   * version
+   */
   load({ nextId, events }: AuditSnapshot): void {
     this.#nextId = nextId
     for (const event of events) {
       if (!Object.hasOwn(AUDIT_KINDS, event.kind))
-        throw new BrokerError('UNSUPPORTED_VERSION', `an audit event of the kind ${event.kind}`, {
-          field: 'audit',
-        })
+        throw new BrokerError(
+          'UNSUPPORTED_VERSION',
+          `this version does not support the audit event kind ${event.kind}`,
+          {
+            field: 'audit',
+          },
+        )
       this.#keep(event)
     }
   }
@@ -109,7 +118,7 @@ export class AuditTrail {
   #keep(event: AuditEvent): void {
     const events = this.#events[AUDIT_KINDS[event.kind].of]
     events.set(event.id, event)
-    // A map gives its entries in the order they came, so the first is the oldest.
+    // A Map iterates in insertion order, so the first key is the oldest.
     if (events.size > EVENTS_MAX) events.delete(events.keys().next().value!)
   }
 }

@@ -1,7 +1,7 @@
 import { type LeaseChange, withLeaseChange } from '@sluice/domain'
 import type { AutoOffsetReset, ConsumerInfo } from './entities.js'
 
-/** An absent field keeps its value. Only a consumer that acknowledges each message has lease terms. */
+/** A change to a consumer's settings. An absent field is unchanged. Lease settings need per-message acknowledgement. */
 export interface ConsumerChange extends LeaseChange {
   readonly autoOffsetReset?: AutoOffsetReset | undefined
 }
@@ -16,7 +16,7 @@ export function withConsumerChange(consumer: ConsumerInfo, change: ConsumerChang
   }
 }
 
-/** The settings under their names in the API, which the audit trail uses too. */
+/** Returns a consumer's settings under their API names, which the audit trail also uses. */
 export function settingsOf({
   autoOffsetReset,
   leases,
@@ -37,7 +37,7 @@ export function settingsOf({
   }
 }
 
-/** The settings to which the change gives another value. */
+/** Returns the settings whose values the change would alter. */
 export function changedSettings(
   consumer: ConsumerInfo,
   change: ConsumerChange,

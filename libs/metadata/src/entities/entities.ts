@@ -11,103 +11,105 @@ import type { AuditEvent } from './audit-trail.js'
 import type { FeatureRange } from './feature-level.js'
 import type { TopicGrowth } from './topic-growth.js'
 
-/** Where a new consumer begins. */
+/** The start position of a new consumer. */
 export type ConsumerStart = 'earliest' | 'latest' | { readonly time: number }
 
 export type AutoOffsetReset = 'earliest' | 'none'
 
 /**
- * `auto`: delivery moves the consumer's position. `manual`: the consumer moves it. `each`: every message is given to
- * one reader at a time, until it is acknowledged.
+ * With `auto`, delivery advances the consumer's cursor. With `manual`, the consumer advances it by acknowledging an
+ * offset. With `each`, every message is leased to one worker at a time until it is acknowledged.
  */
 export type AckMode = 'auto' | 'manual' | 'each'
 
 export type ActorType = 'producer' | 'consumer' | 'broker'
 
-/** All times are milliseconds since 1970. */
+/** A broker in the metadata. All times in this file are in milliseconds since the epoch. */
 export interface BrokerInfo {
   readonly id: BrokerId
   readonly host: string
   readonly port: number
-  /** 32 hex digits of its data directory; empty until it is known. */
+  /** The UUID of the broker's data directory, as 32 hex digits. Empty until the broker has registered. */
   readonly uuid: string
-  /** Empty: none was named. */
+  /** Empty if no rack is configured. */
   readonly rack: string
   readonly state: BrokerState
-  /** Feature levels that it can run in; absent until it says so, which the first version never does. */
+  /** The feature levels that the broker supports. Absent until it reports them, which the first version never does. */
   readonly features?: FeatureRange
   readonly createdAt: number
 }
 
 /**
- * `joining`: was added, and has no share yet. `maintenance`: keeps its replicas, leads nothing and gets nothing new. `removing`: gives everything away and
- * is removed then; `evicted`: the same, also where nobody can take the place of its replicas.
+ * `joining`: newly added, and not yet assigned its share of replicas.
+ * `maintenance`: keeps its replicas, but gives up leaderships and receives no new replicas.
+ * `removing`: is drained and then removed.
+ * `evicted`: like `removing`, but its replicas are dropped even if no other broker can replace them.
  */
 export type BrokerState = 'joining' | 'active' | 'maintenance' | 'removing' | 'evicted'
 
 export interface PartitionInfo {
   readonly groupId: GroupId
   readonly topic: TopicName
-  /** From 1. */
+  /** The partition's number within its topic, starting at 1. */
   readonly number: number
-  /** `orders.1` */
+  /** The topic name and number, such as `orders.1`. */
   readonly name: string
-  /** The first is the preferred leader. */
+  /** The brokers that hold replicas. The first is the preferred leader. */
   readonly replicas: readonly BrokerId[]
-  /** The first voters of its Raft group: what a group without a log begins with. */
+  /** The initial voters of the partition's Raft group, used when a replica has no log yet. */
   readonly founders: readonly BrokerId[]
-  /** Of the last change of its replicas that was asked for; 0 when they never changed. */
+  /** The id of the most recently requested replica move, or 0 if there has been none. */
   readonly moveId: number
-  /** The change that is under way. */
+  /** The replica move in progress. */
   readonly move?: ReplicaMove
-  /** Were replicas, and have not said yet that nothing is left there. */
+  /** Former replicas that have not yet confirmed that they have deleted their data. */
   readonly departing: readonly BrokerId[]
-  /** Dropped what they had, while others may still count on it: no candidates for the time being. */
+  /** Former replicas that have deleted their data. They cannot return until all replicas have the new configuration. */
   readonly departed: readonly BrokerId[]
-  /** Offsets of dead letters that were removed one by one. Readers see a gap there, as after compaction. */
+  /** Offsets of dead letters that were deleted individually. Consumers see a gap there, as after compaction. */
   readonly erased?: readonly number[]
   readonly createdAt: number
 }
 
-/** A recovery by force: what was given up, on whose word. Kept for good: who was lost must not come back. */
+/** A record of a forced recovery. It is kept permanently, so that the fenced brokers can never rejoin. */
 export interface RecoveryInfo {
-  /** Of the operator's plan. */
+  /** The id of the operator's recovery plan. */
   readonly planId: string
   readonly operator: string
   readonly at: number
-  /** Brokers that were given up. */
+  /** The brokers that the recovery fenced. */
   readonly lost: readonly BrokerId[]
-  /** Absent while it is under way. */
+  /** Absent while the recovery is in progress. */
   readonly endedAt?: number
 }
 
 /** A change of a partition's replicas. */
 export interface ReplicaMove {
-  /** The replicas in the end; the first is the preferred leader. */
+  /** The replicas after the move. The first is the preferred leader. */
   readonly target: readonly BrokerId[]
-  /** Hold a part of the log by now, or are about to, and are no replicas yet. */
+  /** Brokers that are receiving the log, or are about to, but are not replicas yet. */
   readonly joining: readonly BrokerId[]
   readonly since: number
 }
 
 /**
- * What an operator says of a topic and may change later. Retention holds for each partition by itself, by
- * whole record batches: a batch goes once what is left satisfies every limit that is set. Absent: no limit.
+ * A topic's changeable settings. Retention applies to each partition separately and deletes whole record batches. An
+ * absent limit means no limit.
  */
 export interface TopicSettings {
-  /** Messages older than this are deleted, by their timestamps. Milliseconds. */
+  /** Messages whose timestamps are older than this are deleted. */
   readonly retentionMs?: number
-  /** A partition keeps at least its newest messages of this size. Bytes of record batches. */
+  /** A partition keeps at least this many bytes of its newest record batches, and deletes older ones. */
   readonly retentionBytes?: number
-  /** A partition keeps at least so many of its newest messages. */
+  /** A partition keeps at least this many of its newest messages, and deletes older ones. */
   readonly retentionMessages?: number
-  /** A partition keeps the newest message of each key, and removes earlier ones in the course of time. */
+  /** Enables compaction: a partition keeps the newest message of each key, and eventually removes the older ones. */
   readonly retentionByKey?: true
-  /** Size of a message with its key and headers. Write managers hold messages against it. */
+  /** Maximum size of a message, including its key and headers. Write managers enforce it. */
   readonly messageBytesMax?: number
-  /** How long a dedup key counts, in milliseconds. Absent: ten minutes. */
+  /** The deduplication window for dedup keys. Defaults to ten minutes. */
   readonly dedupWindowMs?: number
-  /** What produce calls wait for that do not say it themselves. Absent: `quorum`. */
+  /** The default durability of produce requests that do not specify one. Defaults to `quorum`. */
   readonly acks?: Durability
 }
 
@@ -115,20 +117,20 @@ export interface TopicInfo {
   readonly name: TopicName
   readonly replicationFactor: number
   readonly settings: TopicSettings
-  /** True once retention was set, for good: partitions may not start at offset 0. */
+  /** True if retention has ever been enabled, so that partitions may start after offset 0. */
   readonly trimmed: boolean
   readonly createdAt: number
-  /** In the order of their numbers. */
+  /** The partitions, ordered by number. */
   readonly partitions: readonly PartitionInfo[]
-  /** Messages with a key go to the partitions up to this number, which is the count it was made with. */
+  /** The initial partition count. Messages with a key go only to these partitions. */
   readonly keyPartitions: number
-  /** Of the partition that is added next; none is used again. */
+  /** The number of the next partition to be added. Numbers are never reused. */
   readonly nextNumber: number
-  /** Numbers of partitions that take no messages any more. */
+  /** The numbers of the partitions that no longer accept messages. */
   readonly closing: readonly number[]
-  /** Absent: what the cluster does. */
+  /** The rule for adding partitions automatically. If absent, the cluster's default applies. */
   readonly growth?: TopicGrowth
-  /** Partitions that it may grow to by itself; absent: what the cluster allows. */
+  /** The maximum partition count that automatic growth may reach. If absent, the cluster's limit applies. */
   readonly growthMax?: number
 }
 
@@ -143,13 +145,13 @@ export interface ConsumerInfo {
   readonly topic: TopicName
   readonly start: ConsumerStart
   readonly ack: AckMode
-  /** With `each`. */
+  /** The lease settings, present when `ack` is `each`. */
   readonly leases?: LeaseTerms
-  /** What happens when messages were deleted before it read them: goes on behind them, or gets an error. */
+  /** What happens when unread messages have been deleted: `earliest` skips them, and `none` returns an error. */
   readonly autoOffsetReset: AutoOffsetReset
-  /** The name under which its readers find it, unique in its topic. */
+  /** The consumer group's name, which is unique within the topic. */
   readonly groupName?: string
-  /** It is given no messages until it is resumed. Absent until it is paused for the first time. */
+  /** A paused consumer receives no messages. Absent if the consumer has never been paused. */
   readonly isPaused?: boolean
   readonly createdAt: number
 }
@@ -160,32 +162,35 @@ export interface HealthCheck {
   readonly id: number
   readonly lastSeenAt: number
   readonly status: 'alive' | 'dead'
-  /** When the status became what it is. */
+  /** When the status last changed. */
   readonly since: number
   readonly reason: string
 }
 
 export interface ClusterSettings {
-  /** Silence of a broker after which what it held is rebuilt on others. Absent: as soon as it is dead. Milliseconds. */
+  /** How long a broker must be inactive before its replicas are rebuilt elsewhere. If absent, as soon as it is dead. */
   readonly rebuildAfterMs?: number
   readonly replicationFactor: number
-  /** Silence after which an actor of the type is dead. Milliseconds. */
+  /** The inactivity timeout after which an actor is marked dead, by actor type. */
   readonly deadAfterMs: Readonly<Record<ActorType, number>>
   readonly partitionsPerTopicMax: number
-  /** What the cluster may do; raised only when every broker can. */
+  /**
+   * Determines which features and formats the cluster uses. It can be raised only when every broker supports the new
+   * level.
+   */
   readonly featureLevel: number
-  /** When the feature level was last raised, in milliseconds since the epoch. Absent if never, and below level 5. */
+  /** When the feature level was last raised. Absent if it never was, and below level 5. */
   readonly featureLevelRaisedAt?: number
 }
 
-/** Something that is gone for good, with what was known of it by its id alone: its health, its replicas. */
+/** A permanently deleted entity. Its dependent rows, such as health checks and replicas, are deleted with it. */
 export type Removal =
   | { readonly kind: 'topic'; readonly name: TopicName }
-  /** `partition` as it was last. */
+  /** `partition` is the partition's last state before the deletion. */
   | { readonly kind: 'partition'; readonly groupId: GroupId; readonly partition: PartitionInfo }
   | { readonly kind: ActorType; readonly id: number }
 
-/** What a command touched, as whole rows, to be written to the database. Removals come first. */
+/** The rows that a command changed, to be written to the database. Removals are applied first. */
 export interface MetadataChanges {
   readonly brokers: readonly BrokerInfo[]
   readonly topics: readonly TopicInfo[]
@@ -193,13 +198,13 @@ export interface MetadataChanges {
   readonly producers: readonly ProducerInfo[]
   readonly consumers: readonly ConsumerInfo[]
   readonly healthChecks: readonly HealthCheck[]
-  /** Gone for good, with their rows in the health table. */
+  /** Brokers that were removed permanently, together with their health checks. */
   readonly removedBrokers: readonly BrokerId[]
   readonly auditEvents: readonly AuditEvent[]
   readonly removed: readonly Removal[]
 }
 
-/** True when there are other brokers now, or others than they were. */
+/** Returns true if any broker was added, changed or removed. */
 export function changesBrokers({ brokers, removedBrokers }: MetadataChanges): boolean {
   return brokers.length + removedBrokers.length > 0
 }

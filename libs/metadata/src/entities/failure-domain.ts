@@ -14,7 +14,7 @@ export interface FailureDomain {
 const SAME_RACK = 1024
 const SAME_HOST = 1
 
-/** How much a broker shares with the other brokers of a Raft group; 0 when it shares nothing. */
+/** Scores how many racks and hosts a broker shares with the other members of a Raft group. 0 means none. */
 export function crowding({ rack, host }: FailureDomain, others: readonly FailureDomain[]): number {
   let crowd = 0
   for (const other of others) {
@@ -24,7 +24,7 @@ export function crowding({ rack, host }: FailureDomain, others: readonly Failure
   return crowd
 }
 
-/** The first of the candidates that share the least with `others`. */
+/** Returns the first of the candidates that share the fewest failure domains with `others`. */
 export function leastCrowded<Broker extends FailureDomain>(
   candidates: readonly Broker[],
   others: readonly FailureDomain[],
@@ -39,11 +39,11 @@ export function leastCrowded<Broker extends FailureDomain>(
 }
 
 /**
- * The replacement of one member by one candidate that lowers the crowding of a Raft group the most, or `undefined` when
- * the group satisfies the rule. Every replacement lowers the total crowding, so repeating this terminates.
+ * Returns the swap of one member for one candidate that most reduces a Raft group's crowding, or `undefined` if the
+ * group satisfies the placement rule. Every swap reduces the total crowding, so repeated calls terminate.
  *
- * @param members in the order in which they should leave when several are equal
- * @param candidates in order of preference; none is a member
+ * @param members the current members; on a tie, the earliest one is replaced
+ * @param candidates non-members, in order of preference
  */
 export function betterSpread<Broker extends FailureDomain>(
   members: readonly Broker[],

@@ -1,68 +1,71 @@
-/** Feature levels that a build can run in. */
+/** The range of feature levels that a build supports. */
 export interface FeatureRange {
   readonly min: number
   readonly max: number
 }
 
 /**
- * The feature levels of this build. A cluster is at one level; what came with a higher one is refused until
- * every broker can do it and an operator has raised the level, so that until then a broker can go back to the
- * version before. The lowest never rises: a cluster whose level was never raised runs every later version.
+ * The feature levels that this build supports. A cluster runs at one level, and rejects features of higher levels until
+ * every broker supports them and an operator raises the level. Until then, a broker can be downgraded.
+ * The minimum never rises, so a cluster whose level was never raised can run every later version.
  */
 export const FEATURES: FeatureRange = { min: 2, max: 5 }
 
-/** From here on snapshots of partitions may come without their batches, which brokers get from each other. */
+/** From this level on, partition snapshots may omit their batches, which the receiver fetches separately. */
 export const HEAD_SNAPSHOTS_LEVEL = 3
 
 /**
- * From here on the audit trail has every step of plans and moves, and who asked for it. Below it, it says what the
- * version before says: the state that commands make is the same in both.
+ * From this level on, the audit trail records every step of plans and moves, and who requested it. Below it, the trail
+ * matches the previous version's, so that both versions compute the same state.
  */
 export const DETAILED_AUDIT_LEVEL = 3
 
-/** From here on a plan gives partitions the replicas that they lack, whatever the reason. */
+/** From this level on, a plan is started automatically for any partition that lacks replicas. */
 export const MISSING_REPLICAS_LEVEL = 3
 
-/** From here on a sign of life puts right what a clock that ran ahead has noted of when somebody was seen. */
+/** From this level on, an activity report corrects a last-seen time that a fast clock put in the future. */
 export const CLOCKS_SET_LEVEL = 3
 
-/** From here on the deletion of a topic names which one is meant, so that it can be repeated. */
+/** From this level on, a topic deletion identifies the topic by Raft group id, so that it is safe to retry. */
 export const REPEATED_DELETION_LEVEL = 3
 
-/** From here on consumers may acknowledge each message by itself. */
+/** From this level on, consumers can use per-message acknowledgement. */
 export const LEASED_CONSUMERS_LEVEL = 4
 
-/** From here on producers and consumers can be deregistered. */
+/** From this level on, producers and consumers can be deregistered. */
 export const DEREGISTRATION_LEVEL = 4
 
-/** From here on consumers can be paused. */
+/** From this level on, consumers can be paused. */
 export const PAUSED_CONSUMERS_LEVEL = 4
 
-/** From here on a topic may have a message size of its own. */
+/** From this level on, a topic can have its own message size limit. */
 export const TOPIC_MESSAGE_SIZE_LEVEL = 4
 
-/** From here on brokers may answer when a partition's leader has a message, and a topic may ask for that. */
+/** From this level on, produce requests and topics can use `acks: leader`. */
 export const LEADER_ACKS_LEVEL = 4
 
-/** From here on a topic may keep the newest message of each key only. */
+/** From this level on, topics can be compacted by key. */
 export const COMPACTED_TOPICS_LEVEL = 4
 
-/** From here on consumers can be members of a group that has a name. */
+/** From this level on, consumer groups can be used. */
 export const CONSUMER_GROUPS_LEVEL = 4
 
-/** From here on every broker reads for streams. */
+/** From this level on, every broker supports the reads that streams need. */
 export const STREAMS_LEVEL = 4
 
-/** From here on the audit trail says whose clock is wrong. */
+/** From this level on, the audit trail records processes with skewed clocks. */
 export const CLOCK_EVENTS_LEVEL = 4
 
-/** From here on leaders note in every batch when they appended it, and messages have the clock offset of their producer. */
+/** From this level on, batches carry the leader's append time, and messages carry their producer's clock offset. */
 export const APPEND_TIMES_LEVEL = 4
 
-/** From here on there may be access keys. */
+/** From this level on, access keys can be created. */
 export const ACCESS_KEYS_LEVEL = 4
 
-/** From here on new partitions are spread over racks and hosts, and a plan may have the reason `replicas-colocated`. */
+/**
+ * From this level on, new partitions are spread over racks and hosts, and a plan can have the reason
+ * `replicas-colocated`.
+ */
 export const RACK_PLACEMENT_LEVEL = 5
 
 /** From this level on, the messages of a produce request that go to one partition share one deduplication id. */
@@ -77,20 +80,20 @@ export const DELIVERY_STATES_LEVEL = 5
 /** From this level on, the settings of a consumer can change. */
 export const CONSUMER_CHANGES_LEVEL = 5
 
-/** From this level on, messages may have a dedup key, and topics a window for them. */
+/** From this level on, messages can have a dedup key, and topics a deduplication window. */
 export const DEDUP_KEYS_LEVEL = 5
 
 /** From this level on, one dead letter can be removed from the middle of a partition. */
 export const ERASED_MESSAGES_LEVEL = 5
 
-/** What a broker says that it can; one that says nothing is of the first version. */
+/** The feature levels assumed for a broker that reports none, which runs the first version. */
 export const FIRST_FEATURES: FeatureRange = { min: 1, max: 1 }
 
 export function supports({ min, max }: FeatureRange, level: number): boolean {
   return min <= level && level <= max
 }
 
-/** Undefined unless the value is a range of levels. */
+/** Parses a range of feature levels. Returns `undefined` if the value is invalid. */
 export function toFeatureRange(value: unknown): FeatureRange | undefined {
   const { min, max } = (value ?? {}) as Record<string, unknown>
   if (!isLevel(min) || !isLevel(max) || min > max) return undefined

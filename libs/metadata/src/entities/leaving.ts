@@ -1,6 +1,6 @@
 import type { BrokerState } from './entities.js'
 
-/** Gives everything away, to be removed. */
+/** Returns true if the broker is being drained for removal. */
 export function isLeaving({ state }: { readonly state: BrokerState }): boolean {
   return state === 'removing' || state === 'evicted'
 }

@@ -1,41 +1,43 @@
 import type { BrokerId, ErrorCode } from '@sluice/domain'
 import type { PartitionInfo } from './entities.js'
 
-/** Why a change of a partition's replicas is not possible; nothing is changed. */
+/** The reason why a replica move was rejected. Nothing was changed. */
 export interface MoveRefusal {
   readonly code: ErrorCode
   readonly message: string
 }
 
 /**
- * Who may hold a part of the partition's log, and on whose word it is forgotten:
+ * Returns true if the broker is a replica of the partition, or is joining it. A broker passes through these states:
  *
- *     (not a holder) ── target names it ──▶ joining ── the move is done ──▶ replica
- *          ▲                                   │                              │
- *          │                 done without it, as after a cancel       done without it
- *          │                                   ▼                              │
- *     departed ◀── it says that its copy is gone ── departing ◀───────────────┘
+ *     unassigned ── in a move's target ──▶ joining ──── move completes ────▶ replica
+ *          ▲                                  │                                 │
+ *     move settles                  move completes without it       move completes without it
+ *          │                                  ▼                                 │
+ *      departed ◀── deletes its data ──── departing ◀───────────────────────────┘
  *
- * Somebody who forgot what it voted for and acknowledged may come back only when nobody is left who
- * still counts on that: no broker is departing, and every replica knows of the last change. Until a
- * leader has seen that (`settled`), a departed broker is no candidate.
+ * A departed broker has forgotten its votes and acknowledgements, so it may return only when no replica still relies on
+ * them. The leader reports the move as settled once no broker is departing and every replica has the new configuration.
  */
 export function isHolder(partition: PartitionInfo, brokerId: number): boolean {
   return includes(partition.replicas, brokerId) || includes(partition.move?.joining ?? [], brokerId)
 }
 
-/** The replicas that the partition is to have. */
+/** Returns the target of the move in progress, or else the current replicas. */
 export function wantedReplicas(partition: PartitionInfo): readonly BrokerId[] {
   return partition.move?.target ?? partition.replicas
 }
 
-/** True for a broker that may be named in a new target. */
+/** Returns true if the broker may be included in a new move's target. */
 export function mayHold(partition: PartitionInfo, brokerId: number): boolean {
   if (includes(partition.replicas, brokerId)) return true
   return !includes(partition.departing, brokerId) && !includes(partition.departed, brokerId)
 }
 
-/** A new target, in place of one that is not reached yet. The first of it is the preferred leader. */
+/**
+ * Starts a move to `target`, which replaces any move in progress. The first broker is the preferred leader.
+ * Plans store the rejection messages in the replicated state, so they must be identical in every version.
+ */
 export function startMove(
   partition: PartitionInfo,
   target: readonly BrokerId[],
@@ -56,17 +58,17 @@ export function startMove(
   return { ...partition, moveId, move: { target, joining, since: at } }
 }
 
-/** The partition's Raft group has the target for its members. */
+/** Completes a move, once the members of the partition's Raft group match the target. */
 export function finishMove(partition: PartitionInfo, moveId: number): PartitionInfo | MoveRefusal {
   const { move, ...rest } = partition
   const { name, replicas } = rest
   if (move === undefined || partition.moveId !== moveId)
-    return refusal('MOVE_CONFLICT', `move ${moveId} of ${name} is not under way`)
+    return refusal('MOVE_CONFLICT', `move ${moveId} of ${name} is not in progress`)
   const left = [...replicas, ...move.joining].filter((id) => !move.target.includes(id))
   return { ...rest, replicas: move.target, departing: union(partition.departing, left) }
 }
 
-/** The broker says that nothing of the partition is left on it. */
+/** Records that a departing broker has deleted its data for the partition. */
 export function copyDropped(partition: PartitionInfo, brokerId: BrokerId): PartitionInfo {
   if (!partition.departing.includes(brokerId)) return partition
   return {
@@ -76,14 +78,14 @@ export function copyDropped(partition: PartitionInfo, brokerId: BrokerId): Parti
   }
 }
 
-/** Its leader has seen that every replica knows of the last change. */
+/** Allows departed brokers to return, once the leader has seen that every replica has the latest configuration. */
 export function settleMove(partition: PartitionInfo, moveId: number): PartitionInfo {
   const { move, departing, departed } = partition
   const isSettled = move === undefined && partition.moveId === moveId && departing.length === 0
   return isSettled && departed.length > 0 ? { ...partition, departed: [] } : partition
 }
 
-/** The broker is gone for good, and its identity is never taken back: nothing of it needs to be waited for. */
+/** Removes a permanently removed broker from the departing and departed lists, so that no move waits for it. */
 export function forgetBroker(partition: PartitionInfo, brokerId: BrokerId): PartitionInfo {
   const { departing, departed } = partition
   if (!departing.includes(brokerId) && !departed.includes(brokerId)) return partition
@@ -95,9 +97,9 @@ export function forgetBroker(partition: PartitionInfo, brokerId: BrokerId): Part
 }
 
 /**
- * The survivors as the replicas, on the word of an operator: nobody is asked. Nothing of those who are lost is
- * waited for; survivors that hold something and are no replicas any more drop it, as after any other change.
- * Erased offsets are forgotten, because new messages may get the offsets of lost ones.
+ * Sets the survivors of a forced recovery as the partition's replicas, without waiting for the lost brokers. Survivors
+ * that are no longer replicas drop their data, as after any move.
+ * The erased offsets are cleared, because new messages may reuse the offsets of lost ones.
  */
 export function forceReplicas(
   partition: PartitionInfo,
@@ -112,7 +114,7 @@ export function forceReplicas(
   return { groupId, topic, number, name, replicas, founders, moveId, departing, departed, createdAt }
 }
 
-/** A partition as an earlier version wrote it: its replicas had never changed. */
+/** Adds the default move fields to a partition stored by a version that could not move replicas. */
 export function withMoveFields(stored: PartitionInfo): PartitionInfo {
   const {
     founders = stored.replicas,

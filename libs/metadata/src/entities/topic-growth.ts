@@ -1,15 +1,16 @@
 import { BrokerError } from '@sluice/domain'
 
 /**
- * When a topic gets another partition: when its open partitions hold, on average, more messages or bytes than
- * the limit, or when each of them takes more messages a second; or only when it is asked for.
+ * The rule for adding a partition to a topic automatically. `messages` and `bytes` limit the average size of its open
+ * partitions, and `rate` limits their throughput in messages per second. With `off`, partitions are added only on
+ * request.
  */
 export type TopicGrowth =
   { readonly by: 'off' } | { readonly by: 'messages' | 'bytes' | 'rate'; readonly limit: number }
 
 export const GROWTH_KINDS = ['off', 'messages', 'bytes', 'rate'] as const
 
-/** The gate for a growth from the log or another process. @throws BrokerError INVALID_REQUEST */
+/** Validates a growth rule from the log or from another process. @throws BrokerError INVALID_REQUEST */
 export function parseTopicGrowth(value: unknown): TopicGrowth {
   const { by, limit } = (value ?? {}) as Record<string, unknown>
   const kind = GROWTH_KINDS.find((known) => known === by)

@@ -1,8 +1,8 @@
 import type { PartitionInfo, TopicInfo } from './entities.js'
 
 /*
- * A key belongs to one of the partitions that its topic was made with, for good; partitions that are added
- * take messages without a key. So no key ever moves, and only partitions without keys are closed again:
+ * A key maps permanently to one of the topic's initial partitions. Partitions that are added later receive only
+ * messages without a key. No key ever moves, and only the added partitions can be closed:
  *
  *     open ── closed by request ──▶ closing ── every consumer has read it, or it expired ──▶ removed
  */
@@ -11,19 +11,19 @@ export function isClosing(topic: TopicInfo, number: number): boolean {
   return topic.closing.includes(number)
 }
 
-/** Those that take messages, in the order of their numbers. */
+/** Returns the partitions that accept messages, ordered by number. */
 export function openPartitions(topic: TopicInfo): readonly PartitionInfo[] {
   if (topic.closing.length === 0) return topic.partitions
   return topic.partitions.filter(({ number }) => !isClosing(topic, number))
 }
 
-/** The partition that a request to shrink closes: the newest one that takes messages, unless it has keys. */
+/** Returns the partition to close when the topic shrinks: the newest open one, unless keys map to it. */
 export function nextToClose(topic: TopicInfo): PartitionInfo | undefined {
   const newest = openPartitions(topic).at(-1)
   return newest !== undefined && newest.number > topic.keyPartitions ? newest : undefined
 }
 
-/** A topic as an earlier version wrote it: nothing was closed, and keys went to all of its partitions. */
+/** Adds default fields to a topic stored by an older version: no partition is closing, and keys map to all of them. */
 export function withPartitionFields(stored: TopicInfo): TopicInfo {
   const { settings, trimmed, keyPartitions, nextNumber, closing } = stored as Partial<TopicInfo>
   return {

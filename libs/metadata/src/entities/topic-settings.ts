@@ -6,7 +6,7 @@ const LIMITS = [...RETENTION_FIELDS, 'messageBytesMax', 'dedupWindowMs'] as cons
 const FIELDS = [...LIMITS, 'retentionByKey', 'acks'] as const
 const DEDUP_WINDOW_MS = 10 * 60_000
 
-/** The gate for settings from the log or another process. @throws BrokerError INVALID_REQUEST */
+/** Validates topic settings from the log or from another process. @throws BrokerError INVALID_REQUEST */
 function parseTopicSettings(value: unknown): TopicSettings {
   if (value === undefined) return {}
   if (typeof value !== 'object' || value === null || Array.isArray(value))
@@ -29,7 +29,7 @@ function parseTopicSettings(value: unknown): TopicSettings {
   return { ...parsed, acks: durability }
 }
 
-/** What is absent stays as it is, null is no limit, or the default. */
+/** A change to topic settings. An absent field is unchanged, and null removes the limit or restores the default. */
 export type TopicSettingsChange = { readonly [K in keyof TopicSettings]?: TopicSettings[K] | null }
 
 /** @throws BrokerError INVALID_REQUEST */
@@ -42,7 +42,7 @@ export function parseSettingsChange(value: unknown): TopicSettingsChange {
   return change
 }
 
-/** The topic with what the change says. */
+/** Returns the topic with the change applied. */
 export function withSettingsChange(topic: TopicInfo, change: TopicSettingsChange): TopicInfo {
   const merged = { ...topic.settings, ...change }
   return withSettings(topic, parseTopicSettings(withoutNulls(merged)))
@@ -52,7 +52,7 @@ function withoutNulls(settings: object): object {
   return Object.fromEntries(Object.entries(settings).filter(([, limit]) => limit !== null))
 }
 
-/** True when something of the topic is deleted in the course of time. */
+/** Returns true if the topic has any retention limit. */
 export function hasRetention(settings: TopicSettings): boolean {
   return RETENTION_FIELDS.some((field) => settings[field] !== undefined)
 }
@@ -61,7 +61,7 @@ export function dedupWindowMsOf(settings: TopicSettings): number {
   return settings.dedupWindowMs ?? DEDUP_WINDOW_MS
 }
 
-/** The topic under new settings. That messages of it may have been deleted is never forgotten. */
+/** Returns the topic with new settings. `trimmed` stays true once retention has been enabled. */
 function withSettings(topic: TopicInfo, settings: TopicSettings): TopicInfo {
   return { ...topic, settings, trimmed: topic.trimmed || hasRetention(settings) }
 }

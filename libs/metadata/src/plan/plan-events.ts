@@ -2,7 +2,7 @@ import { unreachable } from '@sluice/foundation'
 import type { AuditKind } from '../entities/audit-trail.js'
 import { type BalancePlan, isRunning, type PlannedMove } from './plan.js'
 
-/** What is told of a plan; the trail gives it an id and a time. */
+/** An audit event about a plan, before the audit trail assigns its id and time. */
 export interface PlanEvent {
   readonly kind: AuditKind
   readonly subject: string
@@ -10,11 +10,11 @@ export interface PlanEvent {
 }
 
 /**
- * What has happened to the newest plan, as events. That a move under way has ended is told with the partition whose
- * replicas it changed, and not here.
+ * Returns the audit events for a change to the newest plan. The completion of a running move is not included: it is
+ * recorded with the change to its partition.
  *
- * @param nameOf of a partition, by its group; undefined when it is gone
- * @param why the plan was called off
+ * @param nameOf returns the name of a Raft group's partition, or `undefined` if it was deleted
+ * @param why the reason why the plan was cancelled
  */
 export function planEvents(
   before: BalancePlan | undefined,
@@ -49,7 +49,7 @@ function moveEvent(
     case 'moving':
       return { kind: 'move-started', reason: `from ${from.join(', ')} to ${to.join(', ')}` }
     case 'done':
-      // Only another preferred leader: nothing was under way.
+      // A move that only changes the preferred leader completes without ever running.
       return before.state === 'waiting'
         ? { kind: 'replicas-moved', reason: `replicas are ${to.join(', ')}` }
         : undefined
@@ -76,7 +76,7 @@ function startText({ reason, brokerId, moves, movesAtOnce }: BalancePlan): strin
   return `${reason}${about}: ${moves.length} moves, ${movesAtOnce} at once`
 }
 
-/** `incomplete: 7 done, 1 undone, 2 skipped` */
+/** Summarises a finished plan, for example `incomplete: 7 done, 1 undone, 2 skipped`. */
 function endText({ state, moves }: BalancePlan): string {
   const counts = new Map<PlannedMove['state'], number>()
   for (const move of moves) counts.set(move.state, (counts.get(move.state) ?? 0) + 1)

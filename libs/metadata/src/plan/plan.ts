@@ -1,6 +1,6 @@
 import type { BrokerId } from '@sluice/domain'
 
-/** Why replicas are moved. */
+/** The reasons for starting a rebalancing plan. */
 export const PLAN_REASONS = [
   'asked-for',
   'broker-added',
@@ -14,7 +14,7 @@ export type PlanReason = (typeof PLAN_REASONS)[number]
 
 /**
  *     waiting ──▶ moving ──▶ done
- *        │           └─▶ undoing ──▶ undone ──  or failed, when that does not end either
+ *        │           └─▶ undoing ──▶ undone, or failed if the rollback also times out
  *        └─▶ skipped
  */
 type PlannedMoveState = 'waiting' | 'moving' | 'done' | 'undoing' | 'undone' | 'failed' | 'skipped'
@@ -23,45 +23,47 @@ export interface PlannedMove {
   readonly groupId: number
   readonly from: readonly BrokerId[]
   readonly to: readonly BrokerId[]
-  /** What has to be copied, as far as it is known. */
+  /** Estimated number of bytes to copy. */
   readonly bytes: number
   readonly state: PlannedMoveState
-  /** When it came to its state. */
+  /** When the move entered its current state. */
   readonly since: number
-  /** Of the partition's change of replicas that is under way for it. */
+  /** The id of the partition's replica move that carries out this step. */
   readonly moveId?: number
-  /** Why it was undone, failed or skipped. */
+  /** Why the move was undone, failed or skipped. */
   readonly reason?: string
 }
 
-/** A number of moves, carried out some at a time. The newest plan is kept when it has ended. */
+/** A rebalancing plan: a list of replica moves, a few of which run at a time. The newest plan is kept after it ends. */
 export interface BalancePlan {
   readonly id: number
   readonly reason: PlanReason
-  /** The broker that it is about; absent when it is about all. */
+  /** The broker that triggered the plan. Absent if the plan concerns the whole cluster. */
   readonly brokerId?: BrokerId
   readonly movesAtOnce: number
-  /** For one move, beside what its bytes take. Milliseconds. */
+  /** Base timeout of one move. Time for copying its bytes is added. */
   readonly moveTimeoutMs: number
   readonly startedAt: number
   readonly endedAt?: number
-  /** `incomplete`: ended, and some moves were undone, failed or skipped. */
+  /** `incomplete` means that the plan ended with some moves undone, failed or skipped. */
   readonly state: 'running' | 'cancelling' | 'cancelled' | 'done' | 'incomplete'
   readonly moves: readonly PlannedMove[]
 }
 
-/** What the leader of the metadata wants done next about a plan. */
+/** The Raft groups whose moves the metadata leader will start, roll back or abandon next. */
 export interface PlanStep {
   readonly start: readonly number[]
   readonly undo: readonly number[]
   readonly giveUp: readonly number[]
 }
 
-/** A move may take this long per byte, so that large partitions are not undone while they get on. */
+/** The copy rate assumed for a move's timeout, so that a large partition is not rolled back while it makes progress. */
 const BYTES_PER_MS = 1000
-/** What began later than that, by another leader's clock, began by a clock that was wrong. Milliseconds. */
+/**
+ * A move whose start time is more than this far in the future was stamped by a wrong clock, and counts as timed out.
+ */
 const CLOCK_SKEW_MS = 60_000
-/** Steps in one command. */
+/** Maximum number of moves in each list of one command. */
 const STEPS_MAX = 256
 
 type RunningPlan = BalancePlan & { readonly state: 'running' | 'cancelling' }
@@ -70,7 +72,7 @@ export function isRunning(plan: BalancePlan | undefined): plan is RunningPlan {
   return plan?.state === 'running' || plan?.state === 'cancelling'
 }
 
-/** What is due now; `undefined` when nothing is. */
+/** Returns the plan's next step, or `undefined` if nothing is due. */
 export function duePlanStep(plan: BalancePlan, now: number): PlanStep | undefined {
   if (!isRunning(plan)) return undefined
   const late = (move: PlannedMove): boolean => {
@@ -91,7 +93,7 @@ export function duePlanStep(plan: BalancePlan, now: number): PlanStep | undefine
   return step.start.length + step.undo.length + step.giveUp.length > 0 ? step : undefined
 }
 
-/** The plan with some of its moves changed; it ends when nothing of it is left to do. */
+/** Returns the plan with `change` applied to its moves, and ends the plan if none is left to do. */
 export function withMoves(
   plan: BalancePlan,
   change: (move: PlannedMove) => PlannedMove,
@@ -109,7 +111,7 @@ export function withMoves(
   return { ...changed, state: end, endedAt: at }
 }
 
-/** The metadata says that a partition's change of replicas is done. */
+/** Returns the plan after a partition's replica move has completed. */
 export function moveEnded(
   plan: BalancePlan,
   ended: { readonly groupId: number; readonly moveId: number },
@@ -125,7 +127,7 @@ export function moveEnded(
   )
 }
 
-/** Partitions were deleted: what was to become of their replicas is over. */
+/** Returns the plan with the moves of deleted partitions marked as skipped or failed. */
 export function partitionsGone(plan: BalancePlan, groupIds: ReadonlySet<number>, at: number): BalancePlan {
   const isOver = ({ groupId, state }: PlannedMove): boolean =>
     groupIds.has(groupId) && (state === 'waiting' || state === 'moving' || state === 'undoing')

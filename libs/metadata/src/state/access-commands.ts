@@ -19,13 +19,17 @@ export function createAccessKey(tables: ClusterTables, command: CommandOf<'creat
   return { result: { id }, changes: { auditEvents: [created] } }
 }
 
-/** Without any key the cluster may be open to everybody, which must not happen by accident. */
+/** Revoking the last key can leave the cluster open to everyone, so it requires explicit confirmation. */
 export function revokeAccessKey(tables: ClusterTables, command: CommandOf<'revoke-access-key'>): Outcome {
   const { id, mayBeLast } = command
   const key = tables.accessKeys.get(id)
   if (key === undefined) return { result: {}, changes: {} }
   if (tables.accessKeys.size === 1 && !mayBeLast)
-    return refused('LAST_ACCESS_KEY', `access key ${id} is the last one`, 'key_id')
+    return refused(
+      'LAST_ACCESS_KEY',
+      `access key ${id} is the last one; revoking it requires explicit confirmation`,
+      'key_id',
+    )
   tables.accessKeys.delete(id)
   const revoked = tables.record(command, 'access-key-revoked', `access-key/${id}`, key.name ?? 'asked for')
   return { result: {}, changes: { auditEvents: [revoked] } }

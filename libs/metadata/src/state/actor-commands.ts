@@ -51,8 +51,8 @@ export function registerConsumer(tables: ClusterTables, command: CommandOf<'regi
 }
 
 /**
- * Removes a producer or consumer. Ids are never used again: one below the next id that is not there was deregistered before,
- * or went with its topic, and the command changes nothing.
+ * Removes a producer or consumer. Ids are never reused, so an unknown id below the next id was already deregistered or
+ * deleted with its topic. The command then succeeds without a change.
  */
 export function deregister(tables: ClusterTables, command: CommandOf<'deregister'>): Outcome {
   const { actor: kind, id, topic } = command
@@ -65,7 +65,7 @@ export function deregister(tables: ClusterTables, command: CommandOf<'deregister
   return { result: { removed: true }, changes: { removed: [{ kind, id }] } }
 }
 
-/** Gives a group its consumer, unless it has one. */
+/** Assigns a consumer to a consumer group, unless the group already has one. */
 export function nameConsumer(tables: ClusterTables, command: CommandOf<'name-consumer'>): Outcome {
   const { id, topic, groupName } = command
   const consumer = tables.consumers.get(id)
@@ -98,7 +98,6 @@ export function alterConsumer(tables: ClusterTables, command: CommandOf<'alter-c
   return { result: {}, changes: { consumers: [changed], auditEvents: [event] } }
 }
 
-/** Pauses a consumer, or resumes it. */
 export function pauseConsumer(tables: ClusterTables, command: CommandOf<'pause-consumer'>): Outcome {
   const { id, topic, isPaused } = command
   const consumer = tables.consumers.get(id)
@@ -109,7 +108,7 @@ export function pauseConsumer(tables: ClusterTables, command: CommandOf<'pause-c
   return { result: {}, changes: { consumers: [changed] } }
 }
 
-/** @param actor the one that has the id, for another topic */
+/** @param actor the producer or consumer with this id, if it is registered for a different topic */
 function notRegistered(
   kind: 'producer' | 'consumer',
   { id, topic }: { readonly id: number; readonly topic: string },
@@ -149,7 +148,7 @@ export function mark(tables: ClusterTables, command: CommandOf<'mark'>): Outcome
   return { result: {}, changes: { healthChecks, auditEvents } }
 }
 
-/** The clock of a process went past the limit, or came back. */
+/** Records in the audit trail that a process's clock skew has exceeded the limit, or is within it again. */
 export function noteClock(tables: ClusterTables, command: CommandOf<'note-clock'>): Outcome {
   const { process, isWrong, reason } = command
   const event = tables.record(command, isWrong ? 'clock-wrong' : 'clock-right', process, reason)

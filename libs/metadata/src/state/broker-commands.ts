@@ -30,12 +30,12 @@ export function bootstrap(tables: ClusterTables, command: CommandOf<'bootstrap'>
 export function addBroker(tables: ClusterTables, command: CommandOf<'add-broker'>): Outcome {
   for (const known of tables.brokers.values()) {
     if (known.uuid !== '' && known.uuid === command.uuid)
-      return refused('BROKER_EXISTS', `broker ${known.id} is part of the cluster already`, 'port')
-    // One that was given up does not come back: its address may be another's now.
+      return refused('BROKER_EXISTS', `broker ${known.id} is already part of the cluster`, 'port')
+    // A fenced broker never returns, so a new broker may reuse its address.
     if (known.host === command.host && known.port === command.port && !tables.lost.has(known.id))
       return refused(
         'BROKER_REFUSED',
-        `broker ${known.id} is at ${known.host}:${known.port}, with another data directory: give it its own back, or remove broker ${known.id} first`,
+        `broker ${known.id} is registered at ${known.host}:${known.port} with a different data directory: restore that directory, or remove broker ${known.id} first`,
         'port',
       )
   }
@@ -61,7 +61,11 @@ export function updateBroker(tables: ClusterTables, command: CommandOf<'update-b
   const known = tables.brokers.get(command.id)
   if (known === undefined) return refused('BROKER_NOT_FOUND', `broker ${command.id} does not exist`, 'id')
   if (known.uuid !== '' && command.uuid !== known.uuid)
-    return refused('BROKER_REFUSED', `broker ${command.id} had another data directory before`, 'id')
+    return refused(
+      'BROKER_REFUSED',
+      `broker ${command.id} is registered with a different data directory`,
+      'id',
+    )
   const misfit = levelMisfit(tables, command.features)
   if (misfit !== undefined) return misfit
   const { host, port, uuid, rack = known.rack, features } = command
@@ -76,18 +80,18 @@ export function updateBroker(tables: ClusterTables, command: CommandOf<'update-b
 function fenced(tables: ClusterTables, brokerId: number): Outcome {
   return refused(
     'BROKER_FENCED',
-    `broker ${brokerId} was given up by recovery ${tables.lost.get(brokerId)}: start it with an empty data directory and a database of its own, and add it as a new one`,
+    `broker ${brokerId} was fenced by forced recovery ${tables.lost.get(brokerId)}: start it with an empty data directory and an empty database, and add it as a new broker`,
     'broker_id',
   )
 }
 
-/** Why a broker of these levels cannot be part of the cluster. */
+/** Rejects a broker that does not support the cluster's feature level. */
 function levelMisfit(tables: ClusterTables, features: FeatureRange | undefined): Outcome | undefined {
   const { featureLevel } = tables.settings
   if (features === undefined || supports(features, featureLevel)) return undefined
   return refused(
     'UNSUPPORTED_VERSION',
-    `the cluster is at feature level ${featureLevel}, the broker runs in ${features.min} to ${features.max}`,
+    `the cluster is at feature level ${featureLevel}, but the broker supports levels ${features.min} to ${features.max}`,
     'port',
   )
 }
@@ -99,7 +103,11 @@ export function changeBroker(tables: ClusterTables, command: BrokerStateCommand)
   const leaves = command.kind === 'remove-broker' || isLeaving(command)
   const stay = [...tables.brokers.values()].filter((it) => it.id !== broker.id && !isLeaving(it))
   if (leaves && stay.length === 0)
-    return refused('LAST_BROKER', `broker ${broker.id} is the last one that stays`, 'broker_id')
+    return refused(
+      'LAST_BROKER',
+      `broker ${broker.id} cannot be removed: no other broker would remain`,
+      'broker_id',
+    )
   const result = { brokerId: broker.id }
   if (command.kind === 'set-broker-state') {
     if (tables.lost.has(broker.id)) return fenced(tables, broker.id)
@@ -117,7 +125,7 @@ export function changeBroker(tables: ClusterTables, command: BrokerStateCommand)
   return { result, changes: { partitions, removedBrokers: [broker.id], auditEvents: [event] } }
 }
 
-/** Why the cluster cannot do without the broker. */
+/** Returns the reason why removing the broker would leave too few brokers, if it would. */
 function missedWithout(tables: ClusterTables, brokerId: BrokerId): string | undefined {
   const stay = tables.placeable().filter(({ id }) => id !== brokerId).length
   for (const { name, replicationFactor } of tables.topics.values())
@@ -125,11 +133,11 @@ function missedWithout(tables: ClusterTables, brokerId: BrokerId): string | unde
       replicationFactor > stay &&
       tables.topics.get(name)!.partitions.some((it) => it.replicas.length > stay)
     )
-      return `topic ${name} has ${replicationFactor} replicas, and ${stay} brokers would be left to hold them`
+      return `topic ${name} has ${replicationFactor} replicas, but only ${stay} brokers would be left to hold them`
   return undefined
 }
 
-/** The partitions that are different without it, or why it cannot go. */
+/** Removes a broker and returns the partitions that changed. Rejected while the broker has any replicas. */
 function removeBroker(tables: ClusterTables, brokerId: BrokerId): Outcome | PartitionInfo[] {
   for (const partition of tables.partitions.values())
     if (isHolder(partition, brokerId))

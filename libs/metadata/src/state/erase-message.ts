@@ -2,10 +2,10 @@ import type { PartitionInfo } from '../entities/entities.js'
 import { type CommandOf, type Outcome, refused } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 
-/** Erased offsets of one partition. Every broker and manager holds them in memory. */
+/** Maximum number of erased offsets per partition. Every broker and manager holds them in memory. */
 export const ERASED_MESSAGES_MAX = 1000
 
-/** The erased offsets that the partition still stores. */
+/** Returns the erased offsets that retention has not deleted yet. */
 export function erasedFrom({ erased = [] }: PartitionInfo, logStart: number): readonly number[] {
   return erased.filter((offset) => offset >= logStart)
 }
@@ -14,7 +14,7 @@ export function eraseMessage(tables: ClusterTables, command: CommandOf<'erase-me
   const { groupId, offset, logStart } = command
   const partition = tables.partitions.get(groupId)
   if (partition === undefined)
-    return refused('PARTITION_NOT_FOUND', `there is no partition of group ${groupId}`, 'partition')
+    return refused('PARTITION_NOT_FOUND', `no partition has Raft group id ${groupId}`, 'partition')
   const erased = erasedFrom(partition, logStart)
   if (erased.includes(offset)) return { result: {}, changes: {} }
   if (erased.length >= ERASED_MESSAGES_MAX)

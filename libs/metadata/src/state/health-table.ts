@@ -1,12 +1,12 @@
 import type { Mark, Seen } from '../command/command.js'
 import type { ActorType, ClusterSettings, HealthCheck } from '../entities/entities.js'
 
-/** Rows looked at in one round, those of brokers apart: with more actors a round takes turns among them. */
+/** Maximum number of producers, and of consumers, checked in one round. Brokers are always all checked. */
 const CHECKED_PER_ROUND = 10_000
 
 const TYPES = ['broker', 'producer', 'consumer'] as const
 
-/** When everybody was last active, and who counts as dead. */
+/** Tracks the last activity of every broker, producer and consumer, and whether it counts as dead. */
 export class HealthTable {
   readonly #checks = {
     broker: new Map<number, HealthCheck>(),
@@ -14,7 +14,7 @@ export class HealthTable {
     consumer: new Map<number, HealthCheck>(),
   }
 
-  /** Where the next look at producers and consumers goes on. */
+  /** The positions from which the next round continues checking producers and consumers. */
   readonly #turn = { producer: this.#checks.producer.values(), consumer: this.#checks.consumer.values() }
 
   get(type: ActorType, id: number): HealthCheck | undefined {
@@ -22,8 +22,9 @@ export class HealthTable {
   }
 
   /**
-   * Brokers first, then producers, then consumers, each in the order of their ids; only those of `only`, and
-   * only those that follow the row `after`, which need not exist any more.
+   * Yields the rows of brokers, then producers, then consumers, each in id order.
+   * @param only restricts the result to one actor type
+   * @param after starts after this row, which need not exist any more
    */
   *all(only?: ActorType, after?: { readonly type: ActorType; readonly id: number }): Generator<HealthCheck> {
     const from = after === undefined ? 0 : TYPES.indexOf(after.type)
@@ -48,9 +49,9 @@ export class HealthTable {
   }
 
   /**
-   * Last seen never goes back, unless a clock that ran ahead has put it behind `now`; who is not known is left
-   * out; who was dead is alive again, unless it was seen too long before `now`. Gives the rows that changed, and
-   * which of them are alive again.
+   * Records activity, and returns the changed rows and the revived actors. Unknown actors are ignored. A dead actor is
+   * revived unless the activity is older than `deadAfterMs`.
+   * The last-seen time never decreases, except that `goesBack` allows correcting one that is in the future.
    */
   seen(
     type: ActorType,
@@ -77,7 +78,7 @@ export class HealthTable {
     return { changed, revived }
   }
 
-  /** Gives the rows that changed. */
+  /** Sets the status of actors, and returns the changed rows. */
   mark(marks: readonly Mark[], at: number): readonly HealthCheck[] {
     const changed: HealthCheck[] = []
     for (const { type, id, status, reason } of marks) {
@@ -89,11 +90,11 @@ export class HealthTable {
   }
 
   /**
-   * Actors that are silent for longer than their threshold and still count as alive. Of many producers and
-   * consumers a call looks at some, and the next one at those that follow.
+   * Returns the actors that count as alive but have exceeded their inactivity timeout. If there are many producers and
+   * consumers, each call checks only the next share of them.
    *
-   * @param heardSince before it nobody listened by this clock: no silence is longer
-   * @param goesBack false: who was seen in the future stays so, whatever is heard of it, and is not silent before
+   * @param heardSince when the leader started collecting activity; inactivity is counted from this time at the earliest
+   * @param goesBack if false, an actor whose last-seen time is in the future cannot time out before that time
    */
   silent(
     now: number,
@@ -121,7 +122,7 @@ export class HealthTable {
     return marks
   }
 
-  /** From the start again after the end; there must be one. */
+  /** Returns the next row, wrapping around at the end. There must be at least one row. */
   #nextInTurn(type: 'producer' | 'consumer'): HealthCheck {
     const next = this.#turn[type].next()
     if (next.done !== true) return next.value

@@ -60,7 +60,9 @@ const NO_CHANGES: MetadataChanges = {
   removed: [],
 }
 
-/** The cluster as its log makes it: the same commands give the same state everywhere. Look-ups cost O(1). */
+/**
+ * The deterministic state machine of the cluster metadata: the same commands produce the same state. Lookups are O(1).
+ */
 export class MetadataState {
   #version: number
   #topicsVersion: number
@@ -78,14 +80,14 @@ export class MetadataState {
   }
 
   /**
-   * No topic or partition has changed since this version. Reports of activity move `version` every second and leave this
-   * one, so an idle cluster need not look through its topics again.
+   * No topic or partition has changed since this version. Activity reports advance `version` every second but not this
+   * one, so an idle cluster does not need to rescan its topics.
    */
   get topicsVersion(): number {
     return this.#topicsVersion
   }
 
-  /** Empty before the first command. */
+  /** Empty until the cluster is bootstrapped. */
   get clusterId(): string {
     return this.#tables.clusterId
   }
@@ -94,7 +96,7 @@ export class MetadataState {
     return this.#tables.settings
   }
 
-  /** Topics, partitions, producers and consumers, all together. */
+  /** The total number of topics, partitions, producers and consumers. */
   get size(): number {
     return (
       this.#tables.topics.size +
@@ -120,7 +122,7 @@ export class MetadataState {
     return this.#tables.partitions.get(groupId)
   }
 
-  /** True once the group was a partition's, and is no more. */
+  /** Returns true if the Raft group belonged to a partition that has been deleted. */
   wasRemoved(groupId: number): boolean {
     return (
       groupId > METADATA_GROUP &&
@@ -129,7 +131,9 @@ export class MetadataState {
     )
   }
 
-  /** True once the consumer was deregistered, or went with its topic; always false below the level for that. */
+  /**
+   * Returns true if the consumer was deregistered or deleted with its topic. Always false below `DEREGISTRATION_LEVEL`.
+   */
   wasDeregistered(consumerId: number): boolean {
     const { settings, nextIds, consumers } = this.#tables
     return (
@@ -140,7 +144,7 @@ export class MetadataState {
     )
   }
 
-  /** Every group that is ever made from now on has this id or a higher one. */
+  /** The lowest id that any future Raft group can have. */
   get nextGroupId(): number {
     return this.#tables.nextIds.group
   }
@@ -153,27 +157,27 @@ export class MetadataState {
     return this.#tables.producers.get(id)
   }
 
-  /** Topics of which partitions are closing. */
+  /** Returns the topics that have closing partitions. */
   closingTopics(): readonly TopicInfo[] {
     return Array.from(this.#tables.closing, (name) => this.#tables.topics.get(name)!)
   }
 
-  /** Ids of the consumers of a topic. */
+  /** Returns the ids of a topic's consumers. */
   consumersOf(topic: string): ReadonlySet<number> {
     return this.#tables.consumers.of(topic)
   }
 
-  /** The partition of this number, whether it takes messages or not. */
+  /** Returns a partition by number, whether it is open or closing. */
   partition(topic: string, number: number): PartitionInfo | undefined {
     return this.#tables.topics.get(topic)?.partitions.find((partition) => partition.number === number)
   }
 
-  /** The consumer that the readers of a group share. */
+  /** Returns the consumer that the members of a consumer group share. */
   consumerOfGroup(topic: string, groupName: string): ConsumerInfo | undefined {
     return this.#tables.consumers.ofGroup(topic, groupName)
   }
 
-  /** The consumers of groups, in the order they came. */
+  /** Yields the consumers of all consumer groups, in registration order. */
   *groupConsumers(): Generator<ConsumerInfo> {
     for (const consumer of this.#tables.consumers.all()) if (consumer.groupName !== undefined) yield consumer
   }
@@ -190,12 +194,12 @@ export class MetadataState {
     return [...this.#tables.brokers.values()]
   }
 
-  /** The newest plan of moves, running or not. */
+  /** The newest rebalancing plan, whether it is running or has ended. */
   get plan(): BalancePlan | undefined {
     return this.#tables.plans.plan
   }
 
-  /** A recovery by force, by the id of its plan. */
+  /** Returns a forced recovery by the id of its plan. */
   recovery(planId: string): RecoveryInfo | undefined {
     return this.#tables.recoveries.get(planId)
   }
@@ -204,7 +208,7 @@ export class MetadataState {
     return [...this.#tables.recoveries.values()]
   }
 
-  /** The recovery that gave the broker up, for good; `undefined` for every other broker. */
+  /** Returns the forced recovery that fenced the broker, or `undefined` if it is not fenced. */
   lostBy(brokerId: number): RecoveryInfo | undefined {
     const planId = this.#tables.lost.get(brokerId)
     return planId === undefined ? undefined : this.#tables.recoveries.get(planId)
@@ -214,7 +218,7 @@ export class MetadataState {
     return this.#tables.accessKeys.get(id)
   }
 
-  /** In the order they were made. */
+  /** Returns the access keys in creation order. */
   accessKeys(): readonly AccessKey[] {
     return [...this.#tables.accessKeys.values()]
   }
@@ -227,19 +231,19 @@ export class MetadataState {
     return this.#tables.health.get(type, id)
   }
 
-  /** Brokers first, then producers, then consumers; of one type, or after a row, when that is given. */
+  /** Yields the health checks of brokers, producers and consumers, optionally of one type or after a given row. */
   healthChecks(...page: Parameters<HealthTable['all']>): IterableIterator<HealthCheck> {
     return this.#tables.health.all(...page)
   }
 
-  /** The newest events, oldest first. */
+  /** Returns the retained audit events, oldest first. */
   auditEvents(): readonly AuditEvent[] {
     return this.#tables.audit.all()
   }
 
   /**
-   * Actors that count as alive and are silent for too long: what a leader proposes to mark.
-   * @param heardSince since when the leader has listened, by a clock that nobody has set meanwhile
+   * Returns the actors that the leader should mark as dead because they have been inactive for too long.
+   * @param heardSince the time since which the leader has collected activity without a jump in its clock
    */
   silentActors(now: number, heardSince: number): readonly Mark[] {
     const { deadAfterMs, featureLevel } = this.#tables.settings
@@ -261,14 +265,14 @@ export class MetadataState {
     return { result, changes: { ...NO_CHANGES, ...changes } }
   }
 
-  /** Why the cluster cannot take the command yet: it came with a later feature level. `undefined` when it can. */
+  /** Returns a rejection if the command needs a higher feature level than the cluster's, and otherwise `undefined`. */
   levelRefusal(command: MetadataCommand): MetadataResult | undefined {
     const level = levelOf(command)
     const { featureLevel } = this.#tables.settings
     if (level <= featureLevel) return undefined
     return refused(
       'UNSUPPORTED_VERSION',
-      `${command.kind} takes feature level ${level}, the cluster is at ${featureLevel}: raise it when every broker can`,
+      `${command.kind} needs feature level ${level}, but the cluster is at ${featureLevel}: upgrade every broker, then raise the feature level`,
     ).result
   }
 
@@ -276,7 +280,7 @@ export class MetadataState {
     return snapshotOf(this.#version, this.#tables)
   }
 
-  /** The state of a snapshot that this code wrote, here or in another process of the cluster. */
+  /** Restores the state from a snapshot that this or another process of the cluster wrote. */
   static fromJSON(value: unknown): MetadataState {
     const { version, tables } = restored(value)
     return new MetadataState(version, tables)

@@ -2,7 +2,7 @@ import type { ErrorCode } from '@sluice/domain'
 import type { MetadataCommand } from '../command/command.js'
 import type { MetadataChanges } from '../entities/entities.js'
 
-/** What a command answers: its fields, or why it was refused; a refusal changes nothing. */
+/** The result of a command: its return fields, or the error with which it was rejected. A rejection changes nothing. */
 export type MetadataResult =
   | {
       readonly error: {
@@ -14,7 +14,7 @@ export type MetadataResult =
     }
   | Readonly<Record<string, unknown>>
 
-/** The rows that a command touched; tables that it left alone are absent. */
+/** The rows that a command changed. Unchanged tables are absent. */
 export type Change = { -readonly [K in keyof MetadataChanges]?: MetadataChanges[K][number][] }
 
 export interface Outcome {

@@ -1,11 +1,11 @@
 import type { BrokerId } from '@sluice/domain'
 import { type FailureDomain, leastCrowded } from '../entities/failure-domain.js'
 
-/** How much a broker that may take replicas carries. */
+/** The current load of a broker that can take new replicas. */
 export interface BrokerLoad extends FailureDomain {
   readonly id: BrokerId
   readonly replicas: number
-  /** Partitions whose preferred leader it is. */
+  /** The number of partitions that have this broker as their preferred leader. */
   readonly preferred: number
 }
 

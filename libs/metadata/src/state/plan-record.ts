@@ -17,7 +17,7 @@ export interface PlansSnapshot {
   readonly newest?: BalancePlan
 }
 
-/** The partitions and brokers that plans are about. */
+/** A plan's access to the partitions and brokers in the metadata. */
 export interface PlanSubjects {
   partition(groupId: number): PartitionInfo | undefined
   knowsBroker(id: number): boolean
@@ -26,7 +26,9 @@ export interface PlanSubjects {
 
 type Step = Extract<PlanCommand, { kind: 'step-plan' }>
 
-/** The newest plan of moves, and what commands make of it: part of the replicated state. One runs at a time. */
+/**
+ * Holds the newest rebalancing plan in the replicated state, and applies plan commands. Only one plan runs at a time.
+ */
 export class PlanRecord {
   #nextId = 1
   #newest: BalancePlan | undefined
@@ -55,12 +57,12 @@ export class PlanRecord {
     return { planId: plan.id }
   }
 
-  /** The metadata says that a partition's change of replicas is done. */
+  /** Updates the plan when a partition's replica move has completed. */
   moveEnded(ended: { readonly groupId: number; readonly moveId: number }, at: number): void {
     if (this.#newest !== undefined) this.#newest = moveEnded(this.#newest, ended, at)
   }
 
-  /** Partitions were deleted. */
+  /** Ends the plan's moves for deleted partitions. */
   partitionsGone(groupIds: ReadonlySet<number>, at: number): void {
     if (this.#newest !== undefined) this.#newest = partitionsGone(this.#newest, groupIds, at)
   }
@@ -69,7 +71,7 @@ export class PlanRecord {
     return { nextId: this.#nextId, ...(this.#newest === undefined ? {} : { newest: this.#newest }) }
   }
 
-  /** Absent in snapshots of the first version. */
+  /** Loads the plan from a snapshot. Snapshots of the first version have none. */
   load(snapshot: PlansSnapshot | undefined): void {
     this.#nextId = snapshot?.nextId ?? 1
     this.#newest = snapshot?.newest
@@ -77,7 +79,10 @@ export class PlanRecord {
 
   #start(command: Extract<PlanCommand, { kind: 'start-plan' }>): { readonly planId: number } | MoveRefusal {
     if (isRunning(this.#newest))
-      return { code: 'PLAN_RUNNING', message: `plan ${this.#newest.id} is running` }
+      return {
+        code: 'PLAN_RUNNING',
+        message: `plan ${this.#newest.id} is still running; wait for it to end, or cancel it`,
+      }
     const { at, reason, brokerId, movesAtOnce, moveTimeoutMs } = command
     const plan: BalancePlan = {
       id: this.#nextId++,
@@ -135,10 +140,14 @@ function undone(move: PlannedMove, { step, subjects, isCancelling }: StepContext
   const failed = (reason: string): PlannedMove => ({ ...move, state: 'failed', since: step.at, reason })
   const partition = subjects.partition(move.groupId)
   if (partition === undefined) return failed('the partition is gone')
+  // The reason is replicated state, so 0.3.0 brokers must compute the same text.
+  // Older clients match on this wording.
   if (partition.moveId !== move.moveId) return failed('its replicas are being changed by somebody else')
   const changed = startMove(partition, partition.replicas, step.at)
   if (isRefusal(changed)) return failed(changed.message)
   subjects.replace(partition, changed)
+  // The reason is replicated state, so 0.3.0 brokers must compute the same text.
+  // Older clients match on this wording.
   const reason = isCancelling ? 'called off' : 'took too long'
   return { ...move, state: 'undoing', since: step.at, moveId: changed.moveId, reason }
 }

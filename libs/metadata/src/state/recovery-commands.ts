@@ -6,27 +6,30 @@ import { forceReplicas } from '../entities/replica-move.js'
 import { type CommandOf, type Outcome, refused } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 
-/** They are kept for good, and each is an operator's work. */
+/** Maximum number of forced recoveries. Their records are kept permanently, and each requires an operator. */
 const RECOVERIES_MAX = 1000
-/** More than a metadata group decides while its followers fall behind. */
+/** More ids than the metadata leader can assign while its followers lag. */
 const IDS_SKIPPED = 1000
 const BROKER_IDS_SKIPPED = 10
-/** More clients than register between a backup and the loss of the cluster. */
+/** More ids than clients can register between a backup and the loss of the cluster. */
 const IDS_SKIPPED_BY_RESTORE = 1_000_000
 
 /**
- * Gives brokers up, or none of them in a cluster that comes from a backup. They are evicted, so that whatever they hold is placed
- * on others, and their ids are never part of the cluster again, also after they are removed.
+ * Starts a forced recovery and fences the lost brokers, of which a restore from a backup has none. They are evicted, so
+ * that their replicas are rebuilt elsewhere. Their ids can never rejoin the cluster, even after they are removed.
  */
 export function beginRecovery(tables: ClusterTables, command: CommandOf<'begin-recovery'>): Outcome {
   const { planId, operator, at } = command
   const known = tables.recoveries.get(planId)
   if (known !== undefined) return { result: { planId }, changes: {} }
   if (tables.recoveries.size >= RECOVERIES_MAX)
-    return refused('RECOVERY_REFUSED', `${RECOVERIES_MAX} recoveries were forced on this cluster already`)
+    return refused(
+      'RECOVERY_REFUSED',
+      `this cluster has reached its limit of ${RECOVERIES_MAX} forced recoveries`,
+    )
   const lost = command.lost as readonly BrokerId[]
   const stay = [...tables.brokers.values()].filter((it) => !lost.includes(it.id) && !isLeaving(it))
-  if (stay.length === 0) return refused('LAST_BROKER', 'no broker would stay', 'lost')
+  if (stay.length === 0) return refused('LAST_BROKER', 'no broker would remain after this recovery', 'lost')
   tables.putRecovery({ planId, operator, at, lost })
   const asked = { at, by: operator }
   const auditEvents = [tables.record(asked, 'recovery-begun', `recovery/${planId}`, command.summary)]
@@ -43,7 +46,7 @@ export function beginRecovery(tables: ClusterTables, command: CommandOf<'begin-r
   return { result: { planId }, changes: { brokers, auditEvents } }
 }
 
-/** Those that have the number of this recovery, or a later one, already are left as they are. */
+/** Sets the surviving replicas of partitions. A partition that already has this move id or a later one is unchanged. */
 export function recoverPartitions(tables: ClusterTables, command: CommandOf<'recover-partitions'>): Outcome {
   const { planId } = command
   const recovery = tables.recoveries.get(planId)
@@ -52,7 +55,11 @@ export function recoverPartitions(tables: ClusterTables, command: CommandOf<'rec
     .flatMap(({ replicas }) => replicas)
     .find((id) => !tables.brokers.has(id) || tables.lost.has(id))
   if (unfit !== undefined)
-    return refused('RECOVERY_REFUSED', `broker ${unfit} is no survivor of this cluster`, 'replicas')
+    return refused(
+      'RECOVERY_REFUSED',
+      `broker ${unfit} is not a surviving broker of this cluster`,
+      'replicas',
+    )
   const asked = { at: command.at, by: recovery.operator }
   const partitions: PartitionInfo[] = []
   const auditEvents: AuditEvent[] = []
@@ -81,7 +88,10 @@ export function endRecovery(tables: ClusterTables, command: CommandOf<'end-recov
   return { result: { planId }, changes: { auditEvents: [event] } }
 }
 
-/** Partitions are no business of clients: their ids, which are smaller, skip what a leader may have decided alone. */
+/**
+ * Skips ids that lost entries may have assigned. Clients never see Raft group ids, so a smaller skip is enough for
+ * those.
+ */
 function skipIds({ nextIds }: ClusterTables, clientIds: number): void {
   nextIds.group += IDS_SKIPPED
   nextIds.producer += clientIds
@@ -90,5 +100,5 @@ function skipIds({ nextIds }: ClusterTables, clientIds: number): void {
 }
 
 function unknownPlan(planId: string): Outcome {
-  return refused('RECOVERY_REFUSED', `no recovery with plan ${planId} has begun`, 'planId')
+  return refused('RECOVERY_REFUSED', `no recovery has been started with plan ${planId}`, 'planId')
 }

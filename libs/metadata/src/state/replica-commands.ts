@@ -20,7 +20,7 @@ import type { ClusterTables } from './tables.js'
 export function changeReplicas(tables: ClusterTables, command: MoveCommand): Outcome {
   const partition = tables.partitions.get(command.groupId)
   if (partition === undefined)
-    return refused('PARTITION_NOT_FOUND', `there is no partition of group ${command.groupId}`, 'groupId')
+    return refused('PARTITION_NOT_FOUND', `no partition has Raft group id ${command.groupId}`, 'groupId')
   const changed = afterMoveCommand(tables, partition, command)
   if (isRefusal(changed)) return refused(changed.code, changed.message)
   const planBefore = tables.plans.plan
@@ -41,7 +41,7 @@ function tellsEveryStep({ settings }: ClusterTables): boolean {
   return settings.featureLevel >= DETAILED_AUDIT_LEVEL
 }
 
-/** As the version before tells it. */
+/** Returns the audit event that brokers record for a move below `DETAILED_AUDIT_LEVEL`. */
 function briefMoveEvent(
   after: PartitionInfo,
   { kind }: MoveCommand,
@@ -50,7 +50,7 @@ function briefMoveEvent(
   return { kind: 'replicas-moved', reason: `replicas are ${after.replicas.join(', ')}` }
 }
 
-/** That a copy may be a candidate again is bookkeeping, and no event. */
+/** Returns the audit event for a move command. `move-settled` is internal bookkeeping and has none. */
 function moveEvent(
   before: PartitionInfo,
   after: PartitionInfo,
@@ -65,6 +65,8 @@ function moveEvent(
         reason: `from ${before.replicas.join(', ')} to ${after.move.target.join(', ')}`,
       }
     case 'cancel-move':
+      // The reason is replicated state, so 0.3.0 brokers must compute the same text.
+      // Older clients match on this wording.
       return { kind: 'move-undoing', reason: 'called off' }
     case 'move-done':
       return { kind: isUndone(before) ? 'move-undone' : 'replicas-moved', reason: replicas }
@@ -77,7 +79,7 @@ function moveEvent(
   }
 }
 
-/** What the move ended with is what was there before. */
+/** Returns true if the move's target is the original set of replicas, which means that it is a rollback. */
 function isUndone({ replicas, move }: PartitionInfo): boolean {
   return move?.target.length === replicas.length && replicas.every((id) => move.target.includes(id))
 }
@@ -102,7 +104,7 @@ function afterMoveCommand(
       if (partition.move === undefined || partition.moveId !== command.moveId)
         return {
           code: 'MOVE_CONFLICT',
-          message: `move ${command.moveId} of ${partition.name} is not under way`,
+          message: `move ${command.moveId} of ${partition.name} is not in progress`,
         }
       return startMove(partition, partition.replicas, command.at)
     case 'replica-dropped':
@@ -130,7 +132,7 @@ export function changePlan(tables: ClusterTables, command: PlanCommand): Outcome
   return { result: outcome, changes: { partitions, auditEvents } }
 }
 
-/** As the version before tells it. */
+/** Records the audit events that brokers record for a plan below `DETAILED_AUDIT_LEVEL`. */
 function recordPlanBriefly(tables: ClusterTables, command: PlanCommand, planId: number): AuditEvent[] {
   const subject = `plan/${planId}`
   switch (command.kind) {
@@ -147,13 +149,13 @@ function recordPlanBriefly(tables: ClusterTables, command: PlanCommand, planId: 
   }
 }
 
-/** Ends the moves of partitions that are deleted: nobody else would, before they took too long. */
+/** Ends the planned moves of deleted partitions, which would otherwise run until they time out. */
 export function endMoves(
   tables: ClusterTables,
   command: MetadataCommand,
   deleted: readonly PartitionInfo[],
 ): AuditEvent[] {
-  // The version before lets such moves run out.
+  // Older versions let these moves time out, and every version must compute the same state.
   if (!tellsEveryStep(tables)) return []
   const before = tables.plans.plan
   tables.plans.partitionsGone(new Set(deleted.map(({ groupId }) => groupId)), command.at)

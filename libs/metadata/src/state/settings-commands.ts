@@ -2,7 +2,7 @@ import { FIRST_FEATURES, RAISE_TIME_LEVEL, supports } from '../entities/feature-
 import { type CommandOf, type Outcome, refused } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 
-/** Brokers that are dead count too: they may come back. */
+/** Raises the feature level if every broker supports it. Dead brokers count too, because they may return. */
 export function raiseFeatureLevel(tables: ClusterTables, command: CommandOf<'raise-feature-level'>): Outcome {
   const { featureLevel } = tables.settings
   if (command.level <= featureLevel) return { result: { featureLevel }, changes: {} }
@@ -10,7 +10,7 @@ export function raiseFeatureLevel(tables: ClusterTables, command: CommandOf<'rai
     if (!supports(features, command.level))
       return refused(
         'UNSUPPORTED_VERSION',
-        `broker ${id} runs in feature levels ${features.min} to ${features.max}, not in ${command.level}`,
+        `broker ${id} supports feature levels ${features.min} to ${features.max}, not ${command.level}: upgrade it first`,
         'feature_level',
       )
   const raisedAt = command.level >= RAISE_TIME_LEVEL ? { featureLevelRaisedAt: command.at } : {}

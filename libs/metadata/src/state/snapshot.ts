@@ -17,7 +17,7 @@ import { withPartitionFields } from '../entities/topic-partitions.js'
 import type { PlansSnapshot } from './plan-record.js'
 import { ClusterTables } from './tables.js'
 
-/** Of the form of snapshots; what is added and may be absent needs no other one. */
+/** Version of the snapshot format. Adding an optional field does not require a new version. */
 const SNAPSHOT_FORMAT = 1
 
 export interface MetadataSnapshot {
@@ -38,9 +38,9 @@ export interface MetadataSnapshot {
   readonly healthChecks: readonly HealthCheck[]
   readonly plans: PlansSnapshot
   readonly audit: AuditSnapshot
-  /** Absent when there was none. */
+  /** Absent if there has been no forced recovery. */
   readonly recoveries?: readonly RecoveryInfo[]
-  /** Absent when there is none. */
+  /** Absent if there are no access keys. */
   readonly accessKeys?: readonly AccessKey[]
 }
 
@@ -63,7 +63,7 @@ export function snapshotOf(version: number, tables: ClusterTables): MetadataSnap
   }
 }
 
-/** @throws BrokerError UNSUPPORTED_VERSION when a newer version wrote it */
+/** Rebuilds the tables from a snapshot. @throws BrokerError UNSUPPORTED_VERSION if a newer version wrote it */
 export function restored(value: unknown): { readonly version: number; readonly tables: ClusterTables } {
   const snapshot = value as MetadataSnapshot
   invariant(
@@ -74,13 +74,13 @@ export function restored(value: unknown): { readonly version: number; readonly t
   if (format !== SNAPSHOT_FORMAT)
     throw new BrokerError(
       'UNSUPPORTED_VERSION',
-      `a metadata snapshot of format ${format}; this version knows ${SNAPSHOT_FORMAT}`,
+      `the metadata snapshot has format ${format}, but this version reads only format ${SNAPSHOT_FORMAT}`,
     )
   const tables = new ClusterTables()
   tables.clusterId = snapshot.clusterId
   tables.settings = {
     ...snapshot.settings,
-    // The first version had none.
+    // The first version had no feature levels.
     featureLevel: (snapshot.settings as Partial<ClusterSettings>).featureLevel ?? 1,
     deadAfterMs: toThresholds(snapshot.settings.deadAfterMs),
   }

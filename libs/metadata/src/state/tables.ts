@@ -26,9 +26,9 @@ export const DEFAULT_SETTINGS: ClusterSettings = {
   featureLevel: FEATURES.max,
 }
 
-/** What commands work on: the rows of the cluster, with what must change together changed in one place. */
+/** The mutable tables that metadata commands operate on. Its methods keep related rows consistent. */
 export class ClusterTables {
-  /** Empty before the first command. */
+  /** Empty until the cluster is bootstrapped. */
   clusterId = ''
   settings = DEFAULT_SETTINGS
   nextIds = { broker: 1, producer: 1, consumer: 1, group: METADATA_GROUP + 1 }
@@ -38,20 +38,23 @@ export class ClusterTables {
   readonly partitions = new Map<number, PartitionInfo>()
   readonly producers = new TopicActors<ProducerInfo>()
   readonly consumers = new TopicActors<ConsumerInfo>()
-  /** Topics with partitions that are closing. */
+  /** The names of the topics that have closing partitions. */
   readonly closing = new Set<string>()
   readonly health = new HealthTable()
   readonly audit = new AuditTrail()
-  /** By the id of the plan, in the order they began. */
+  /** Forced recoveries by plan id, in the order in which they started. */
   readonly recoveries = new Map<string, RecoveryInfo>()
-  /** Brokers that were given up, each with the recovery that did so. */
+  /** The fenced brokers, each with the plan id of the recovery that fenced it. */
   readonly lost = new Map<number, string>()
-  /** By id. */
+  /** Access keys by id. */
   readonly accessKeys = new Map<string, AccessKey>()
-  /** Per broker: how many replicas it holds and how many partitions prefer it. */
+  /** Each broker's number of replicas and of preferred leaderships. */
   readonly #loads = new Map<number, { replicas: number; preferred: number }>()
 
-  /** `by`: who asked for it, where the command says so. */
+  /**
+   * Records an audit event. `reason` is replicated state, so every version must word it identically for the same
+   * command.
+   */
   record(
     { at, by }: { readonly at: number; readonly by?: string },
     kind: AuditKind,
@@ -75,7 +78,7 @@ export class ClusterTables {
     this.topics.set(topic.name, { ...topic, partitions })
   }
 
-  /** Brokers that may get replicas. */
+  /** Returns the brokers that can take new replicas, with their loads. */
   placeable(): readonly BrokerLoad[] {
     const loads: BrokerLoad[] = []
     // Earlier versions place by load alone, and every version must compute the same replicas from the same log.
@@ -168,7 +171,7 @@ export class ClusterTables {
     this.#count(partition, 1)
   }
 
-  /** What a partition is to have counts, from the moment that it is decided. */
+  /** Counts a partition's target replicas, so that a move affects the load as soon as it starts. */
   #count(partition: PartitionInfo, sign: 1 | -1): void {
     for (const [position, id] of wantedReplicas(partition).entries()) {
       const load = this.#loads.get(id)

@@ -3,25 +3,25 @@ import { isLeaving } from '../entities/leaving.js'
 import { type Outcome, refused } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 
-/** The refusal of a new partition that no broker can take. */
+/** Rejects a new partition because no broker can take a replica. */
 export function noBrokerTakesReplicas(tables: ClusterTables): Outcome {
   const advice = Array.from(tables.brokers.values()).some(({ state }) => state === 'maintenance')
-    ? '; POST /broker/{broker_id}/maintenance with "enabled": false ends the maintenance of a broker'
+    ? '; to end maintenance on a broker, use POST /broker/{broker_id}/maintenance with "enabled": false'
     : ''
   return refused('NOT_ENOUGH_BROKERS', `no broker can take a new partition${reasons(tables)}${advice}`)
 }
 
-/** The refusal of a topic with more replicas than there are brokers that can take one. */
+/** Rejects a topic whose replication factor exceeds the number of brokers that can take a replica. */
 export function tooFewBrokers(tables: ClusterTables, replicationFactor: number): Outcome {
   const count = tables.placeable().length
   return refused(
     'NOT_ENOUGH_BROKERS',
-    `${replicationFactor} replicas are asked for, ${count} of ${tables.brokers.size} brokers can take one${reasons(tables)}`,
+    `the replication factor is ${replicationFactor}, but only ${count} of ${tables.brokers.size} brokers can take a replica${reasons(tables)}`,
     'replication_factor',
   )
 }
 
-/** What keeps brokers from taking replicas: `: 2 in maintenance, 1 dead`; empty when nothing does. */
+/** Lists why brokers cannot take replicas, such as `: 2 in maintenance, 1 dead`. Empty if all of them can. */
 function reasons(tables: ClusterTables): string {
   const counts = new Map<string, number>()
   for (const broker of tables.brokers.values()) {

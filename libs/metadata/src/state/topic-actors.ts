@@ -1,17 +1,15 @@
 interface TopicActor {
   readonly id: number
   readonly topic: string
-  /** Unique in its topic, and never changed once it is set. */
+  /** The consumer group's name. It is unique within the topic, and never changes once it is set. */
   readonly groupName?: string
 }
 
-/**
- * Producers or consumers: by id, by the topic that each is registered for, and by group. Every look-up costs O(1).
- */
+/** A set of producers or consumers, indexed by id, topic and consumer group. Every lookup is O(1). */
 export class TopicActors<T extends TopicActor> {
   readonly #byId = new Map<number, T>()
   readonly #byTopic = new Map<string, Set<number>>()
-  /** Ids by topic and name. */
+  /** Consumer ids by topic and group name. */
   readonly #byGroup = new Map<string, number>()
 
   get size(): number {
@@ -27,7 +25,7 @@ export class TopicActors<T extends TopicActor> {
     return id === undefined ? undefined : this.#byId.get(id)
   }
 
-  /** In the order they came. */
+  /** Returns all actors in registration order. */
   all(): IterableIterator<T> {
     return this.#byId.values()
   }
@@ -53,7 +51,7 @@ export class TopicActors<T extends TopicActor> {
     if (ids.size === 0) this.#byTopic.delete(actor.topic)
   }
 
-  /** Takes all of a topic out; returns their ids. */
+  /** Removes all actors of a topic, and returns their ids. */
   removeOf(topic: string): readonly number[] {
     const ids = [...this.of(topic)]
     for (const id of ids) this.#forget(this.#byId.get(id)!)
@@ -69,7 +67,7 @@ export class TopicActors<T extends TopicActor> {
 
 const NOBODY: ReadonlySet<number> = new Set()
 
-/** No topic has a slash in its name. */
+/** The key is unambiguous, because a topic name cannot contain a slash. */
 function groupKey(topic: string, groupName: string): string {
   return `${topic}/${groupName}`
 }

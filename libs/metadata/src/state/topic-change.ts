@@ -2,7 +2,7 @@ import type { TopicChange } from '../command/command.js'
 import type { TopicInfo } from '../entities/entities.js'
 import { withSettingsChange } from '../entities/topic-settings.js'
 
-/** The topic with what the change says; null takes a setting away. */
+/** Returns the topic with the change applied. A null value removes a setting. */
 export function withTopicChange(topic: TopicInfo, { growth, growthMax, settings }: TopicChange): TopicInfo {
   const {
     growth: growthBefore,

@@ -59,7 +59,7 @@ export function closePartition(tables: ClusterTables, command: CommandOf<'close-
   if (partition === undefined)
     return refused(
       'PARTITION_LIMIT',
-      `topic ${topic.name} keeps the ${topic.keyPartitions} partitions that it was made with, to which its keys belong`,
+      `topic ${topic.name} cannot shrink below the ${topic.keyPartitions} partitions that it was created with, because its keys map to them`,
       'partitions',
     )
   const shrunk = { ...topic, closing: [...topic.closing, partition.number] }
@@ -72,13 +72,13 @@ export function closePartition(tables: ClusterTables, command: CommandOf<'close-
   }
 }
 
-/** Only what takes no messages any more. Once more, it is gone already. */
+/** Removes a closing partition. Idempotent. */
 export function removePartition(tables: ClusterTables, command: CommandOf<'remove-partition'>): Outcome {
   const partition = tables.partitions.get(command.groupId)
   if (partition === undefined) return { result: { removed: false }, changes: {} }
   const topic = tables.topics.get(partition.topic)!
   if (!isClosing(topic, partition.number))
-    return refused('PARTITION_LIMIT', `${partition.name} takes messages: it is closed first`)
+    return refused('PARTITION_LIMIT', `partition ${partition.name} still accepts messages: close it first`)
   const newest = Math.max(0, ...tables.consumers.of(topic.name))
   if (command.newestConsumer !== undefined && newest > command.newestConsumer)
     return refused('PARTITION_LIMIT', `consumer ${newest} has not read ${partition.name} yet`)
@@ -102,8 +102,8 @@ export function removePartition(tables: ClusterTables, command: CommandOf<'remov
 }
 
 /**
- * With everything that belongs to it. Ids are not used again, so nothing of it can come back. A topic's first
- * partition is there as long as the topic: one that is named by it and is not there is gone already.
+ * Deletes a topic with its partitions, producers and consumers, whose ids are never reused. A topic's first partition
+ * exists as long as the topic does, so if `groupId` does not match it, the intended topic is already deleted.
  */
 export function deleteTopic(tables: ClusterTables, command: CommandOf<'delete-topic'>): Outcome {
   const topic = tables.topics.get(command.topic)
@@ -170,7 +170,7 @@ export function addPartition(tables: ClusterTables, command: CommandOf<'add-part
   }
 }
 
-/** Null is what the cluster does. */
+/** Formats a topic change for the audit trail. Null means the cluster's default. */
 function changeText({ growth, growthMax, settings }: TopicChange): string {
   return JSON.stringify({ growth, growthMax, ...settings })
 }

@@ -125,7 +125,7 @@ test('an empty disk under the address of a broker: BROKER_REFUSED, and its own i
     await rm(first.dataDirectory, { recursive: true })
     // Beside the database that it had it does not even start.
     await expect(ExtraBroker.start(cluster, first.port)).rejects.toThrow(
-      /BROKER_REFUSED: the data directory .* is empty, and the database has partitions of a broker/,
+      /BROKER_REFUSED: the data directory .* is empty, but the database already contains a broker's partitions/,
     )
     await inDatabase(cluster.postgresUrl, (client) =>
       client.query(`DROP DATABASE sluice_broker_${first.port} WITH (FORCE)`),

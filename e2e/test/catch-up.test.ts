@@ -88,7 +88,9 @@ test('a broker that was away for longer than the log is kept gets a snapshot, an
     expected,
     expected,
   ])
-  expect((await readFile(logFile, 'utf8')).slice(loggedBefore)).toContain('took a snapshot of a partition')
+  expect((await readFile(logFile, 'utf8')).slice(loggedBefore)).toContain(
+    'received a snapshot of a partition',
+  )
   await produce('and on')
   await acknowledgedInEachDatabase(cluster, ['paused'], expected + MESSAGES_A_CALL)
 })

@@ -109,7 +109,7 @@ test('a broker whose directory is gone does not start beside the database that i
   await rename(directory, `${directory}.away`)
   await cluster.up()
   await until(
-    () => cluster.output.includes('is empty, and the database has partitions of a broker'),
+    () => cluster.output.includes("is empty, but the database already contains a broker's partitions"),
     LIMIT_MS,
     () => cluster.output,
   )

@@ -195,10 +195,10 @@ async function nothingIsForcedOnTheHealthy(running: LocalCluster): Promise<void>
     const { cluster_id } = await api.must('GET', '/recovery')
     const order = { format: 1, plan_id: 'x', confirm: 'x', cluster_id, lost: [2, 3], groups: [] }
     for (const [body, code, why] of [
-      [order, 'RECOVERY_REFUSED', /broker 2 was heard 0 ms ago: it is not lost/],
-      [{ ...order, confirm: 'y' }, 'RECOVERY_REFUSED', /another one was confirmed/],
+      [order, 'RECOVERY_REFUSED', /broker 2 is not lost: it was reachable 0 ms ago/],
+      [{ ...order, confirm: 'y' }, 'RECOVERY_REFUSED', /the confirmed plan id does not match/],
       [{ ...order, cluster_id: 'z' }, 'RECOVERY_REFUSED', /this broker belongs to cluster/],
-      [{ ...order, lost: [1] }, 'RECOVERY_REFUSED', /broker 1 is alive/],
+      [{ ...order, lost: [1] }, 'RECOVERY_REFUSED', /broker 1 is not lost: it is handling this request/],
       [{ ...order, lost: 'all' }, 'INVALID_REQUEST', /lost must be a list/],
       [{ ...order, format: 2 }, 'UNSUPPORTED_VERSION', /format 1/],
     ] as const) {
@@ -244,7 +244,7 @@ test('two of three brokers are lost for good: nothing happens by itself, and an 
     AbortSignal.timeout(60_000),
   )
   expect(forgetful.code).toBeGreaterThan(0)
-  expect(forgetful.output).toMatch(/broker 3 of this cluster has another data directory/)
+  expect(forgetful.output).toMatch(/the cluster knows broker 3 with a different data directory/)
   await destroy(running, second, old)
 
   // The survivor may have led a partition, and stored what it cannot commit: that outcome is unknown.
@@ -318,7 +318,7 @@ test('two of three brokers are lost for good: nothing happens by itself, and an 
   const returned = await relaunch(launch, { BROKER_DATA_DIR: old }, AbortSignal.timeout(60_000))
   expect(returned.code).toBeGreaterThan(0)
   expect(returned.output).toMatch(/BROKER_FENCED/)
-  expect(returned.output).toMatch(/was given up by recovery .* Start it with an empty data directory/)
+  expect(returned.output).toMatch(/was fenced by forced recovery .* Start it with an empty data directory/)
 
   await addTwoBrokers(running)
   let rows: readonly { readonly broker_id: number; readonly replicas: number }[] = []

@@ -106,12 +106,12 @@ test('founders with new disks wait for all the others, and are refused by the on
   const limit = AbortSignal.timeout(LIMIT_MS)
   const ends = Promise.all([second!, third!].map((broker) => anew(broker, 'anew', limit)))
   for (const broker of [second!, third!])
-    expect(await whatItWaitsFor(broker)).toContain('waits until every founder of the cluster answers')
+    expect(await whatItWaitsFor(broker)).toContain('is waiting for every bootstrap member to respond')
   const end = new AbortController()
   const survivor = relaunch(first!.launch, { BROKER_DATA_DIR: first!.oldDirectory }, end.signal)
   for (const { code, output } of await ends) {
     expect(code).toBe(1)
-    expect(output).toMatch(/BROKER_REFUSED.*of this cluster has another data directory/)
+    expect(output).toMatch(/BROKER_REFUSED.*the cluster knows broker \d+ with a different data directory/)
   }
   // The broker has all the data, and waits for an operator's decision.
   let said = ''

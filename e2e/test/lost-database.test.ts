@@ -223,7 +223,7 @@ test('a broker whose database came back from an old backup, without metadata, st
   await acknowledgedInEachDatabase(cluster, [TOPIC], load.produced)
   const log = await logged()
   expect(log).toContain('the database has lost data')
-  expect(log).toContain('the metadata is whole again')
+  expect(log).toContain('restored the metadata in the database')
   // It takes part again: it leads, and serves what it copied.
   for (const other of brokersOf().filter(({ id }) => id !== broker.id)) {
     const all = await statusOf(brokersOf().find(({ id }) => id === broker.id)!)

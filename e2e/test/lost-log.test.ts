@@ -99,8 +99,8 @@ test.each(DAMAGES)(
     expect(await growing).toBeGreaterThan(0)
     const logged = async (): Promise<string> => (await readFile(logFile, 'utf8')).slice(loggedBefore)
     await eventually(async () => {
-      expect(await logged()).toContain('the log has lost what was durable')
-      expect(await logged()).toContain('everything that the log had lost is here again')
+      expect(await logged()).toContain('the write-ahead log has lost durable data')
+      expect(await logged()).toContain('recovered from the loss of the write-ahead log')
     }, 60_000)
     expect(await acknowledgedInEachDatabase(cluster, [topic], sent)).toEqual([sent, sent, sent])
 

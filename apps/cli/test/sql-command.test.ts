@@ -42,8 +42,8 @@ test('a query is answered as a table, a row a line, and no more rows than asked 
 })
 
 test('nothing is changed, and what cannot be answered says why', async () => {
-  await expect(run('CREATE TABLE forbidden ()')).rejects.toThrow(/refuses the query: syntax error/)
-  await expect(run("SELECT setval('s', 1)")).rejects.toThrow(/refuses the query/)
+  await expect(run('CREATE TABLE forbidden ()')).rejects.toThrow(/rejected the query: syntax error/)
+  await expect(run("SELECT setval('s', 1)")).rejects.toThrow(/rejected the query/)
   await expect(run('SELECT 1; COMMIT; CREATE TABLE forbidden ()')).rejects.toThrow(/multiple commands/)
   expect(await run("SELECT to_regclass('forbidden') IS NULL AS absent")).toContain('t')
   await expect(run('SELECT 1', { brokerId: 7 })).rejects.toThrow('no broker has the number 7; there are 1, 2')

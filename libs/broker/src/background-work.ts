@@ -25,20 +25,20 @@ export interface BackgroundWorkParts extends Pick<
   readonly forced: Pick<ForcedRecovery, 'observe'>
 }
 
-/** Everything that a broker does by itself while it is part of a cluster, and how often. */
+/** Lists the periodic tasks that a broker runs while it is a cluster member, with their intervals. */
 export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundTask[] {
   const { config, clock, placement, metadata, upkeep, forced } = parts
   const { replica, source, activity, balancer } = metadata
   const { replicas, mover, closer } = placement
-  /** Skips a round while this broker does not know the metadata of its cluster. */
+  /** Skips a run until this broker has loaded the cluster metadata. */
   const whenReady = (run: () => Promise<void>) => async (): Promise<void> => {
     if (source.ready) await run()
   }
-  /** Skips a round while the metadata of a new cluster is empty: its leader has nobody to decide about. */
+  /** Skips a run while the metadata of a new cluster is still empty. */
   const whenBootstrapped = (run: () => Promise<void>) => async (): Promise<void> => {
     if (replica.state.clusterId !== '') await run()
   }
-  /** Gives each round the replicas that are in use, and some of the idle ones in turn. */
+  /** Passes each run the active replicas, plus a rotating share of the idle ones. */
   const sweeping = (
     run: (some: readonly PartitionReplica[], signal: AbortSignal) => Promise<void> | void,
   ): BackgroundTask['run'] => {
@@ -50,7 +50,7 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       )
   }
   return [
-    // Other brokers wait to hear where this one is.
+    // Starts immediately, because other brokers need this broker's address.
     {
       name: 'registration',
       everyMs: 250,
@@ -58,17 +58,17 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       run: () => registerBroker({ ...parts, metadata: replica, source }, clock.now()),
     },
     {
-      name: 'report that this broker is alive',
+      name: 'broker heartbeat',
       everyMs: 2000,
       beginsAtOnce: true,
       run: whenReady(async () => {
-        // The first report of a new broker starts the plan that gives it replicas, and that plan needs its rack.
+        // A new broker's first heartbeat starts the plan that assigns it replicas, and that plan needs its rack.
         const known = source.state.broker(parts.brokerId)
         if (known?.state !== 'joining' || known.rack === config.rack) await source.reportAlive()
       }),
     },
     { name: 'failure detector for forced recovery', everyMs: 250, run: () => forced.observe() },
-    { name: 'moves of replicas', everyMs: 250, run: whenReady(() => mover.round(replicas.moved())) },
+    { name: 'replica moves', everyMs: 250, run: whenReady(() => mover.round(replicas.moved())) },
     { name: 'closing partitions', everyMs: 250, run: whenReady(() => closer.round()) },
     { name: 'reports of dropped replicas', everyMs: 250, run: whenReady(placement.reportDropped) },
     { name: 'preferred leaders', everyMs: 1000, run: sweeping((some) => giveBackLeaderships(parts, some)) },
@@ -77,8 +77,8 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       everyMs: 1000,
       run: whenBootstrapped(() => activity.decide(replica)),
     },
-    { name: 'balance of the cluster', everyMs: 1000, run: whenBootstrapped(() => balancer.round(replica)) },
-    { name: 'log compaction', everyMs: 1000, run: sweeping((some) => freeLog(parts, some)) },
+    { name: 'cluster rebalancing', everyMs: 1000, run: whenBootstrapped(() => balancer.round(replica)) },
+    { name: 'log truncation', everyMs: 1000, run: sweeping((some) => freeLog(parts, some)) },
     { name: 'log recovery', everyMs: 1000, run: () => recoverLog(parts) },
     { name: 'database watch', everyMs: 2000, run: () => upkeep.databaseWatch.look() },
     {
@@ -87,22 +87,22 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       run: (signal) => upkeep.retention.enforce(signal),
     },
     {
-      name: 'compaction of topics',
+      name: 'topic compaction',
       everyMs: config.retentionCheckMs,
       run: (signal) => upkeep.compaction.compact(signal),
     },
     {
-      name: 'batches of partitions that are gone',
+      name: 'cleanup of deleted partitions',
       everyMs: 5000,
       run: (signal) => upkeep.deleteLeftovers(signal),
     },
     {
-      name: 'positions of consumers that are gone',
+      name: 'cleanup of deregistered consumers',
       everyMs: 5000,
       run: sweeping((some, signal) => upkeep.departedConsumers.forget(some, signal)),
     },
     {
-      name: 'comparison of replicas',
+      name: 'replica comparison',
       everyMs: config.replicaCheckMs,
       run: () => upkeep.replicaChecks.checkNext(),
     },
@@ -123,7 +123,7 @@ function giveBackLeaderships(
   })
 }
 
-/** Frees the log of what the database has, unless a crash of the database server could lose it again. */
+/** Truncates the Raft logs up to the last database flush, unless a database crash could still lose that flush. */
 function freeLog(
   { host, wal, config, metadata, upkeep }: BackgroundWorkParts,
   replicas: readonly PartitionReplica[],
@@ -138,7 +138,7 @@ function freeLog(
   })
 }
 
-/** Ends the recovery of a damaged log once every group knows from the others what it may have forgotten. */
+/** Ends the recovery from a damaged write-ahead log once every Raft group has caught up from its peers. */
 async function recoverLog({ host, placement, metadata, copying }: BackgroundWorkParts): Promise<void> {
   const { replica, source } = metadata
   const { recovery, logRecovery } = copying

@@ -6,7 +6,7 @@ export interface BrokerAddress {
   readonly port: number
 }
 
-/** The gate for an address from a file or another process. @throws BrokerError INVALID_REQUEST */
+/** Validates a broker address read from a file or sent by another process. @throws BrokerError INVALID_REQUEST */
 export function toBrokerAddress(value: unknown): BrokerAddress {
   const { id, host, port } = (typeof value === 'object' && value !== null ? value : {}) as Record<
     string,
@@ -19,6 +19,9 @@ export function toBrokerAddress(value: unknown): BrokerAddress {
     port < 1 ||
     port > 65_535
   )
-    throw new BrokerError('INVALID_REQUEST', 'a broker address has an id, a host and a port')
+    throw new BrokerError(
+      'INVALID_REQUEST',
+      'a broker address needs an id, a host and a port from 1 to 65535',
+    )
   return { id: toBrokerId(id), host, port }
 }

@@ -56,19 +56,19 @@ import { TimeOrderedLeases } from './partition/time-ordered-leases.js'
 import type { ReplicaSet } from './placement/replica-set.js'
 
 const FETCH_BYTES_MAX = 8 * 1024 * 1024
-/** New metadata is not held back for longer. */
+/** Longest time that metadata changes are delayed in order to batch them for a follower. */
 const GATHER_MS_MAX = 100
-/** Entries in one response of FIND_DEAD. */
+/** Maximum number of entries in one FIND_DEAD response. */
 const DEAD_BACKLOGS_MAX = 10_000
 
-/** What a broker that is part of a cluster answers to managers and other brokers. */
+/** Handles the RPC requests that managers and other brokers send to a cluster member. */
 export class BrokerCalls {
   readonly #parts: {
     readonly replicas: ReplicaSet
     readonly fetches: ConsumerFetches
     readonly clock: Clock
     readonly metadata: MetadataReplica
-    /** True for the group of a partition that was deleted. */
+    /** Returns true if the Raft group belongs to a deleted partition. */
     readonly isGone: (groupId: number) => boolean
     readonly activity: ActivityGatherer
     readonly copies: DatabaseCopies
@@ -82,7 +82,7 @@ export class BrokerCalls {
     readonly fetches: ConsumerFetches
     readonly clock: Clock
     readonly metadata: MetadataReplica
-    /** True for the group of a partition that was deleted. */
+    /** Returns true if the Raft group belongs to a deleted partition. */
     readonly isGone: (groupId: number) => boolean
     readonly activity: ActivityGatherer
     readonly copies: DatabaseCopies
@@ -186,7 +186,7 @@ export class BrokerCalls {
         return encodeJson(this.#parts.metadata.copy())
       case RpcMethod.ACTIVITY:
         if (!this.#parts.metadata.serving)
-          throw new BrokerError('NOT_LEADER', 'this broker does not lead the metadata', {
+          throw new BrokerError('NOT_LEADER', 'this broker is not the metadata leader', {
             ...(this.#parts.metadata.leader > 0 ? { leaderId: this.#parts.metadata.leader } : {}),
           })
         this.#parts.activity.report(decodeJson(payload))
@@ -194,7 +194,11 @@ export class BrokerCalls {
       case RpcMethod.BROKER_STATUS:
         return encodeJson(await this.#status())
       default:
-        throw new BrokerError('UNSUPPORTED_VERSION', `this version has no call ${method}`, { outcome: 'no' })
+        throw new BrokerError(
+          'UNSUPPORTED_VERSION',
+          `this broker version does not support RPC method ${method}`,
+          { outcome: 'no' },
+        )
     }
   }
 
@@ -207,7 +211,7 @@ export class BrokerCalls {
     const call = decodeFetchCall(payload)
     const request = { ...call, bytesMax: Math.min(call.bytesMax, FETCH_BYTES_MAX) }
     if (request.messagesMax < 1)
-      throw new BrokerError('INVALID_REQUEST', 'a fetch asks for at least one message')
+      throw new BrokerError('INVALID_REQUEST', 'a fetch request must ask for at least one message')
     try {
       const replica = this.#replica(call.groupId)
       const answer = await this.#parts.fetches.of(replica).fetch(request)
@@ -221,7 +225,8 @@ export class BrokerCalls {
   async #read(payload: Uint8Array): Promise<Uint8Array> {
     const call = decodeReadCall(payload)
     const request = { ...call, bytesMax: Math.min(call.bytesMax, FETCH_BYTES_MAX) }
-    if (request.messagesMax < 1) throw new BrokerError('INVALID_REQUEST', 'a read is of at least one message')
+    if (request.messagesMax < 1)
+      throw new BrokerError('INVALID_REQUEST', 'a read request must ask for at least one message')
     try {
       const replica = this.#replica(call.groupId)
       const answer = await this.#parts.fetches.of(replica).read(request)
@@ -261,9 +266,9 @@ export class BrokerCalls {
     const call = decodeLeaseCall(payload)
     const request = { ...call, bytesMax: Math.min(call.bytesMax, FETCH_BYTES_MAX) }
     if (request.messagesMax < 1)
-      throw new BrokerError('INVALID_REQUEST', 'a lease is of at least one message')
+      throw new BrokerError('INVALID_REQUEST', 'a lease request must ask for at least one message')
     const leases = this.#leases(call.groupId)
-    // The read manager and this broker must both know of the change, because either may lag behind the metadata.
+    // Unblocks only if the read manager and this broker both see the new setting: either may have stale metadata.
     if (method === 'leaseDead' && call.parksDead !== true) {
       const terms = this.#parts.metadata.state.consumer(call.consumerId)?.leases
       if (terms !== undefined && terms.parksDead !== true) await leases.unpark(call.consumerId)
@@ -329,7 +334,7 @@ export class BrokerCalls {
     const { groupId, consumerId, silenceMs, ...sign } = decodeMemberCall(payload)
     const { clock, metadata } = this.#parts
     const replica = this.#replica(groupId)
-    // Only a leader has one. The barrier finds out whether it still leads.
+    // projection() throws unless this replica is the leader. The barrier confirms that it still is.
     replica.projection()
     await replica.barrier()
     const times = { now: clock.monotonic(), date: clock.now() }
@@ -397,7 +402,7 @@ export class BrokerCalls {
     if (replica === undefined && this.#parts.isGone(groupId))
       throw new BrokerError('TOPIC_NOT_FOUND', 'the topic was deleted', { outcome: 'no' })
     if (replica === undefined)
-      throw new BrokerError('NOT_LEADER', `this broker holds no replica of group ${groupId}`, {
+      throw new BrokerError('NOT_LEADER', `this broker has no replica of Raft group ${groupId}`, {
         outcome: 'no',
       })
     return replica

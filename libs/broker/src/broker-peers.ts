@@ -6,7 +6,7 @@ import type { Logger } from 'pino'
 import type { BrokerAddress } from './broker-address.js'
 import type { BrokerConfig } from './config.js'
 
-/** The connections to the other brokers: one each, over which all groups talk. */
+/** Keeps one connection to each other broker, shared by all Raft groups. */
 export class BrokerPeers implements RaftTransport {
   readonly #links = new Map<number, { readonly address: BrokerAddress; readonly link: RpcLink }>()
   readonly #parts: {
@@ -14,7 +14,7 @@ export class BrokerPeers implements RaftTransport {
     readonly identity: RpcIdentity
     readonly random: Random
     readonly logger: Logger
-    /** A peer does not take this broker, and says why. */
+    /** Called with the reason when a peer rejects this broker's connection. */
     readonly onRefused?: RpcLinkOptions['onRefused']
   }
   readonly #fenced = new Set<number>()
@@ -25,18 +25,18 @@ export class BrokerPeers implements RaftTransport {
     readonly identity: RpcIdentity
     readonly random: Random
     readonly logger: Logger
-    /** A peer does not take this broker, and says why. */
+    /** Called with the reason when a peer rejects this broker's connection. */
     readonly onRefused?: RpcLinkOptions['onRefused']
   }) {
     this.#parts = parts
   }
 
-  /** Who is told when the connection to a peer breaks. */
+  /** Sets the listener that is called when the connection to a peer breaks. */
   onDown(listener: (peer: NodeId) => void): void {
     this.#onDown = listener
   }
 
-  /** Learns where the brokers are; an address that changed gets a new connection. */
+  /** Updates the peers' addresses, and reconnects to any peer whose address has changed. */
   update(addresses: Iterable<BrokerAddress>): void {
     for (const address of addresses) {
       if (address.id === this.#parts.self || this.#fenced.has(address.id)) continue
@@ -47,7 +47,7 @@ export class BrokerPeers implements RaftTransport {
     }
   }
 
-  /** Nothing is said to the broker any more, for good. */
+  /** Closes the connection to a broker and never reconnects to it. */
   fence(brokerId: number): void {
     if (this.#fenced.has(brokerId)) return
     this.#fenced.add(brokerId)
@@ -59,12 +59,12 @@ export class BrokerPeers implements RaftTransport {
     return this.#links.get(peer)?.link.send(RpcMethod.RAFT, frame) ?? false
   }
 
-  /** Raft's turn is over: its frames, and the calls that wait beside them, leave now. */
+  /** Sends the buffered Raft frames and RPC requests. Called at the end of each Raft turn. */
   flush(): void {
     for (const { link } of this.#links.values()) link.flush()
   }
 
-  /** For calls between brokers that are not Raft's. */
+  /** Returns the connection to a peer, for RPC requests outside Raft. */
   link(peer: number): RpcLink | undefined {
     return this.#links.get(peer)?.link
   }
@@ -76,7 +76,7 @@ export class BrokerPeers implements RaftTransport {
 
   #open(address: BrokerAddress): RpcLink {
     const { identity, random, logger, onRefused } = this.#parts
-    invariant(identity.role === 'broker', 'brokers speak to each other as brokers')
+    invariant(identity.role === 'broker', 'peer connections use the broker role')
     return new RpcLink({
       host: address.host,
       port: address.port,
@@ -86,9 +86,9 @@ export class BrokerPeers implements RaftTransport {
       ...(onRefused === undefined ? {} : { onRefused }),
       onUp: () => logger.info({ peer: address.id }, 'connected to a broker'),
       onUnsupported: (err) =>
-        logger.error({ peer: address.id, err }, 'a broker is of an incompatible version'),
+        logger.error({ peer: address.id, err }, 'a peer broker runs an incompatible version'),
       onUntrusted: (err) =>
-        logger.error({ peer: address.id, err }, 'a broker and this one do not trust each other'),
+        logger.error({ peer: address.id, err }, 'this broker and a peer do not trust each other'),
       onDown: (error) => {
         logger.debug({ peer: address.id, err: error }, 'connection to a broker is down')
         this.#onDown(address.id as NodeId)
@@ -97,7 +97,7 @@ export class BrokerPeers implements RaftTransport {
   }
 }
 
-/** What a broker says of itself to those that it calls. */
+/** Returns the identity that a broker presents when it opens an RPC connection. */
 export function brokerIdentity({
   clusterId,
   brokerId,
@@ -110,12 +110,12 @@ export function brokerIdentity({
   return { clusterId, nodeId: nodeName(brokerId), role: 'broker', credentials: config.credentials }
 }
 
-/** How a broker calls itself in the hello of a connection. */
+/** Returns the node name that a broker sends in the connection handshake. */
 export function nodeName(brokerId: number): string {
   return `broker-${brokerId}`
 }
 
-/** The broker id in a peer's hello; `undefined` for anyone else. */
+/** Parses the broker id from a handshake's node name. Returns `undefined` if the peer is not a broker. */
 export function brokerIdOf(nodeId: string): number | undefined {
   const match = /^broker-([1-9][0-9]{0,9})$/.exec(nodeId)
   return match === null ? undefined : Number(match[1])

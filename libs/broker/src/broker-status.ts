@@ -3,23 +3,23 @@ import type { BrokerStatus, FlushStall } from '@sluice/contracts'
 import { BUILD_VERSION } from '@sluice/foundation'
 import type { PartitionReplica } from './partition/partition-replica.js'
 
-/** What this broker says of itself when it is asked. */
+/** Builds the response to BROKER_STATUS: disk space, partition sizes, replication lag and flush stalls. */
 export async function brokerStatus(parts: {
   readonly dataDirectory: string
   readonly replicas: Iterable<PartitionReplica>
-  /** What the batches of all partitions take in the database. */
+  /** Returns the total size of all partitions' record batches in the database. */
   readonly batchBytes: () => Promise<number>
   readonly flushStall: FlushStall | undefined
 }): Promise<BrokerStatus> {
   const { flushStall } = parts
-  // A database that is down or hangs must not keep the broker from reporting that. Sizes are 0 meanwhile.
+  // The broker must still be able to report that its database is down or hanging. Sizes are then 0.
   const isDatabaseUnavailable = flushStall?.partitions.length === 0
   const [{ bavail, blocks, bsize }, batchBytes] = await Promise.all([
     statfs(parts.dataDirectory),
     isDatabaseUnavailable ? 0 : parts.batchBytes(),
   ])
   const replicas = [...parts.replicas]
-  // The database knows the size of all of them together; each has its share by the number of its messages.
+  // The database reports only the total size, so each partition's size is estimated from its message count.
   const messages = replicas.reduce((sum, replica) => sum + messagesOf(replica), 0)
   const led: (readonly [number, number])[] = []
   const behind = new Map<number, number>()

@@ -71,13 +71,13 @@ const BODY_BYTES_MAX = 64 * 1024
 const DISK_CHECK_MS = 500
 
 export interface BrokerHooks {
-  /** Something broke that no retry repairs: must end the process. */
+  /** Called on an unrecoverable error. Must exit the process. */
   readonly onFatal: (error: Error) => void
-  /** Absent: calls are not traced. */
+  /** If absent, requests are not traced. */
   readonly tracing?: Tracing | undefined
 }
 
-/** A broker process: waits to be added to a cluster, or takes its place in the one it belongs to. */
+/** A broker service. It rejoins its cluster on start, or waits to be added to one. */
 export class Broker implements Service {
   readonly #config: BrokerConfig
   readonly #logger: Logger
@@ -89,7 +89,7 @@ export class Broker implements Service {
   readonly #tracedCommits: TracedCommits | undefined
   #identity: NodeIdentity
   #saving: Promise<void> = Promise.resolve()
-  /** Of the identity on disk. */
+  /** The feature level that has been written to node.json. */
   #savedLevel = 0
   readonly #sql: SqlCalls
   #port = 0
@@ -117,14 +117,14 @@ export class Broker implements Service {
     describeClock(this.#metrics, this.#time)
     this.#metrics.histogram(
       'sluice_broker_call_duration_seconds',
-      'Calls of managers, by kind and outcome; those with messages end when a majority has them on disk',
+      'Latency of RPC requests from managers, by method and outcome; for produce requests it includes the wait for a quorum to fsync',
       () => this.#callTimes.durations(),
     )
   }
 
   /**
-   * @param signal aborts a start that waits for other brokers
-   * @throws the reason of `signal`, with everything closed again
+   * @param signal aborts a start that is waiting for other brokers
+   * @throws the reason of `signal`, after closing everything that was opened
    */
   static async start(
     config: BrokerConfig,
@@ -132,7 +132,7 @@ export class Broker implements Service {
     hooks: BrokerHooks,
     signal: AbortSignal = new AbortController().signal,
   ): Promise<Broker> {
-    // Everything below may need its room: the identity, the database, the log.
+    // Frees disk space first, because node.json, the database and the write-ahead log may all need it.
     await freeReserveOfFullDisk(logDirectory(config))
     const stored = await openIdentity(config.dataDirectory)
     const identity = foundingIdentity(stored, config)
@@ -157,22 +157,22 @@ export class Broker implements Service {
   }
 
   stop(): Promise<void> {
-    this.#stopping.abort(new Error('the broker stops'))
+    this.#stopping.abort(new Error('the broker is stopping'))
     return this.#closers.closeAll()
   }
 
   async #open(): Promise<void> {
     const config = this.#config
     this.#time.start((change) => this.#noteClock(change))
-    this.#closers.add('comparison of the clock', () => this.#time.close())
+    this.#closers.add('clock synchronisation', () => this.#time.close())
     await ensureDatabase(config.databaseUrl)
-    // A third of the connections is for consumers that are behind.
+    // A third of the connections is reserved for reads by lagging consumers.
     const readersMax = Math.max(1, Math.floor(config.databasePoolMax / 3))
     const connections = {
       url: config.databaseUrl,
       mayBeOff: config.databaseMayBeOff,
       applicationName: `sluice broker ${this.#identity.brokerId}`,
-      onError: (err: Error) => this.#logger.warn({ err }, 'a connection to the database broke'),
+      onError: (err: Error) => this.#logger.warn({ err }, 'lost a database connection'),
     }
     await migrateDatabase(connections)
     const database = await openDatabase({
@@ -183,7 +183,7 @@ export class Broker implements Service {
     this.#closers.add('database', () => database.destroy())
     const batches = new BatchReader({ ...connections, poolMax: readersMax })
     this.#batches = batches
-    this.#closers.add('readers of the database', () => batches.close())
+    this.#closers.add('database readers', () => batches.close())
     if (!this.#identity.isPlaced) await this.#checkEmpty(database)
     const disk = await this.#watchDisk()
     const syncSeconds = new Histogram(LATENCY_BOUNDS)
@@ -202,10 +202,10 @@ export class Broker implements Service {
     this.#log = log
     this.#wal = wal
     this.#closers.add('log', () => wal.close())
-    this.#logger.info(wal.report, 'the log is open')
+    this.#logger.info(wal.report, 'opened the write-ahead log')
     const snapshots = await openSnapshotStore({
       directory: path.join(config.dataDirectory, 'snapshots'),
-      onEvent: (event) => this.#logger.debug(event, 'snapshots on disk'),
+      onEvent: (event) => this.#logger.debug(event, 'snapshot store event'),
     })
     this.#snapshots = snapshots
     this.#closers.add('snapshots', () => snapshots.close())
@@ -239,20 +239,22 @@ export class Broker implements Service {
     return disk
   }
 
-  /** An empty directory beside a database that is not: one of them was lost, or belongs to another broker. */
+  /**
+   * Rejects an empty data directory with a used database: the directory was lost, or the database is another broker's.
+   */
   async #checkEmpty(database: Database): Promise<void> {
     if (await isUnused(database)) return
     throw new BrokerError(
       'BROKER_REFUSED',
-      `the data directory ${this.#config.dataDirectory} is empty, and the database has partitions of a broker: give this broker the directory back that belongs to its database, or an empty database as well`,
+      `the data directory ${this.#config.dataDirectory} is empty, but the database already contains a broker's partitions: restore the data directory that belongs to this database, or use an empty database`,
       { component: 'broker', outcome: 'no' },
     )
   }
 
   #whatItWaitsFor(): string {
     return this.#identity.clusterId === ''
-      ? 'this broker waits to be added to a cluster'
-      : 'this broker waits until every founder of the cluster answers'
+      ? 'this broker is waiting to be added to a cluster'
+      : 'this broker is waiting for every bootstrap member to respond'
   }
 
   async #listen(): Promise<void> {
@@ -301,7 +303,7 @@ export class Broker implements Service {
       },
       admit: (peer) => this.#admit(peer),
       encodeError: (error) => ({ ...errorBody(this.#toFailure(error), 'broker') }),
-      onError: (err, peer) => this.#logger.debug({ err, peer: peer.nodeId }, 'a connection ended'),
+      onError: (err, peer) => this.#logger.debug({ err, peer: peer.nodeId }, 'an RPC connection failed'),
       onUntrusted: strangerLog(this.#logger),
     })
     rpc.attach(app.server)
@@ -331,7 +333,7 @@ export class Broker implements Service {
     await saveIdentity(this.#config.dataDirectory, this.#identity)
   }
 
-  /** Addresses that this process was started with: newer than what the data directory and the metadata remember. */
+  /** Broker addresses from the configuration. They override those stored in node.json and in the metadata. */
   #givenAddresses(): readonly BrokerAddress[] {
     return [...this.#config.bootstrap, ...this.#config.peers]
   }
@@ -379,7 +381,7 @@ export class Broker implements Service {
     this.#member = member
     member.measure(this.#metrics)
     this.#closers.add('membership', () => member.stop())
-    this.#logger.info({ clusterId, brokerId }, 'part of the cluster')
+    this.#logger.info({ clusterId, brokerId }, 'joined the cluster')
   }
 
   async #answer(method: number, payload: Uint8Array, peer: RpcPeer): Promise<Uint8Array> {
@@ -387,7 +389,7 @@ export class Broker implements Service {
     if (method === RpcMethod.CLOCK) return encodeJson(this.#time.report)
     if (method === RpcMethod.NODE_JOIN) return encodeJson(await this.#join(decodeJson(payload)))
     if (peer.role === 'admin')
-      throw new BrokerError('INVALID_REQUEST', 'only members of the cluster make this call', {
+      throw new BrokerError('INVALID_REQUEST', 'only cluster members may call this RPC method', {
         outcome: 'no',
       })
     if (this.#member === undefined)
@@ -426,11 +428,14 @@ export class Broker implements Service {
       this.#member.host.receive(from as NodeId, payload)
     } catch (error) {
       if (!(error instanceof RaftDecodeError)) throw error
-      this.#logger.warn({ err: error, peer: peer.nodeId }, 'a frame of another broker cannot be read')
+      this.#logger.warn(
+        { err: error, peer: peer.nodeId },
+        'could not decode a Raft frame from another broker',
+      )
     }
   }
 
-  /** A broker that was given up is refused, so that nothing of what it has comes back. */
+  /** Rejects connections from a broker that a forced recovery fenced, so that its stale data cannot return. */
   #admit({ nodeId }: RpcPeer): { readonly code: string; readonly message: string } | undefined {
     const id = brokerIdOf(nodeId)
     const message = id === undefined ? undefined : this.#member?.fenceAgainst(id)
@@ -446,11 +451,17 @@ export class Broker implements Service {
   async #join(json: unknown): Promise<Record<string, unknown>> {
     const { clusterId, brokerId, brokers } = (json ?? {}) as Partial<Record<keyof NodeJoinCall, unknown>>
     if (typeof clusterId !== 'string' || clusterId === '' || !Array.isArray(brokers))
-      throw new BrokerError('INVALID_REQUEST', 'joining takes a cluster, an id and the brokers')
+      throw new BrokerError(
+        'INVALID_REQUEST',
+        'a join request needs a cluster id, a broker id and a list of brokers',
+      )
     const id = toBrokerId(brokerId)
     if (this.#identity.clusterId === clusterId && this.#identity.brokerId === id) return {}
     if (this.#identity.clusterId !== '' || this.#joining !== undefined)
-      throw new BrokerError('BROKER_REFUSED', `this broker is part of cluster ${this.#identity.clusterId}`)
+      throw new BrokerError(
+        'BROKER_REFUSED',
+        `this broker already belongs to cluster ${this.#identity.clusterId}`,
+      )
     const place = { clusterId, brokerId: id, isPlaced: true }
     const identity = { ...this.#identity, ...place, brokers: brokers.map(toBrokerAddress) }
     this.#joining = saveIdentity(this.#config.dataDirectory, identity).then(() => {
@@ -518,7 +529,7 @@ export class Broker implements Service {
     }
   }
 
-  /** Compares one range of a partition that this broker leads, now. */
+  /** Compares one offset range across the replicas of a partition that this broker leads. */
   async #verify(body: unknown): Promise<Record<string, unknown>> {
     const { partition, from } = (body ?? {}) as { partition?: unknown; from?: unknown }
     if (typeof partition !== 'string')
@@ -530,7 +541,7 @@ export class Broker implements Service {
       ({ info }) => info.name === partition,
     )
     if (member === undefined || replica?.isLeading !== true)
-      throw new BrokerError('NOT_LEADER', `this broker does not lead ${partition}`, { outcome: 'no' })
+      throw new BrokerError('NOT_LEADER', `this broker is not the leader of ${partition}`, { outcome: 'no' })
     return { status: 'success', ...(await member.upkeep.check.check(replica, from, { awaitReplicas: true })) }
   }
 
@@ -547,7 +558,7 @@ export class Broker implements Service {
     return member.copying.recovery.recoveries.length > 0 ? 'recovering' : 'ok'
   }
 
-  /** As long as not all groups have recovered; none is open yet while this broker takes its place. */
+  /** Reports a lost write-ahead log until all Raft groups have recovered. No Raft group is open during startup. */
   #lostLog(): { readonly lost: string; readonly groups: number } | undefined {
     if (this.#member !== undefined) return this.#member.copying.logRecovery.status
     const lost = this.#log?.lost
@@ -561,14 +572,14 @@ export class Broker implements Service {
         await saveIdentity(this.#config.dataDirectory, identity)
         this.#savedLevel = identity.featureLevel
       })
-      .catch((err: unknown) => this.#logger.warn({ err }, 'what the cluster is like could not be noted'))
+      .catch((err: unknown) => this.#logger.warn({ err }, 'could not write node.json'))
   }
 
-  /** @param call as the log names it */
+  /** @param call fields that identify the failed request in the log */
   #toFailure(error: unknown, call: Readonly<Record<string, unknown>> = {}): BrokerError {
     if (error instanceof BrokerError) return error
-    this.#logger.error({ err: error, ...call }, 'a call failed for a reason of our own')
-    return new BrokerError('INTERNAL', `a broker failed: ${messageOf(error)}`, {
+    this.#logger.error({ err: error, ...call }, 'an RPC request failed with an internal error')
+    return new BrokerError('INTERNAL', `internal error in a broker: ${messageOf(error)}`, {
       outcome: 'unknown',
       cause: error,
     })
@@ -580,8 +591,10 @@ function logDirectory({ dataDirectory }: BrokerConfig): string {
 }
 
 /**
- * A founder is told its place by its configuration, for good: a directory serves one place only. A founder that never got
- * its place belongs to no cluster, and waits to be added to one when it is started without a place.
+ * Applies the cluster id and broker id from a bootstrap member's configuration. A data directory is permanently bound
+ * to one such pair.
+ * If bootstrapping never completed and the broker is restarted without these ids, it belongs to no cluster and waits to
+ * be added to one.
  */
 function foundingIdentity(identity: NodeIdentity, config: BrokerConfig): NodeIdentity {
   if (config.clusterId === '')

@@ -28,8 +28,8 @@ import { BackgroundTasks } from './upkeep/background-tasks.js'
 import { openUpkeep, type Upkeep } from './upkeep/open-upkeep.js'
 
 /**
- * A broker as part of a cluster. Each folder opens its own parts; this class puts them together, and starts and stops
- * them in order.
+ * The parts of a broker that exist only while it is a cluster member. Each folder opens its own parts; this class wires
+ * them together, and starts and stops them in order.
  */
 export class ClusterMember {
   readonly calls: BrokerCalls
@@ -45,7 +45,7 @@ export class ClusterMember {
   readonly #tasks: BackgroundTasks
   readonly #closers = new Closers()
 
-  /** @param dropped by group: the change of replicas at which this broker dropped its own */
+  /** @param dropped for each Raft group, the id of the replica move in which this broker dropped its replica */
   private constructor(parts: MemberParts, loaded: LoadedMetadata, dropped: Map<number, number>) {
     this.#parts = parts
     const peers = openPeers(parts)
@@ -131,7 +131,7 @@ export class ClusterMember {
     return member
   }
 
-  /** How far the metadata is here, and who votes on it. */
+  /** The applied and truncated indexes of the local metadata replica, and the voters of the metadata group. */
   get metadataProgress(): {
     readonly applied: number
     readonly compacted: number
@@ -147,7 +147,7 @@ export class ClusterMember {
     return stall && { ...stall, partitions: this.partitions.flusher.stall?.partitions ?? [] }
   }
 
-  /** Why the database does not work as it must; `undefined` while it does. */
+  /** The current database failure, or `undefined` while the database is healthy. */
   get databaseFailure(): string | undefined {
     const stall = this.flushStall
     const { failure } = this.upkeep.databaseWatch
@@ -159,21 +159,21 @@ export class ClusterMember {
     return this.#metadata.source
   }
 
-  /** Why the broker is never part of this cluster again; `undefined` for one that may be. */
+  /** Returns the error message for a broker that a forced recovery fenced, or `undefined` if it is not fenced. */
   fenceAgainst(brokerId: number): string | undefined {
     const { replica, source } = this.#metadata
     const recovery = replica.state.lostBy(brokerId) ?? source.state.lostBy(brokerId)
     if (recovery === undefined) return undefined
     const { planId, at, operator } = recovery
-    return `broker ${brokerId} was given up by recovery ${planId} (${operator}, ${new Date(at).toISOString()}): what it has must not come back. Start it with an empty data directory and an empty database, without BROKER_ID, and add it with POST /broker`
+    return `broker ${brokerId} was fenced by forced recovery ${planId} (${operator}, ${new Date(at).toISOString()}) and cannot rejoin with its old data. Start it with an empty data directory and an empty database, without BROKER_ID, and add it with POST /broker`
   }
 
-  /** Free bytes on the disk of each other broker; `undefined` for one that does not answer. */
+  /** Returns the free disk space of each other broker in bytes, or `undefined` for a broker that does not respond. */
   freeElsewhere(): Promise<readonly (number | undefined)[]> {
     return this.#metadata.freeElsewhere()
   }
 
-  /** Has the metrics tell what this broker does as part of the cluster. */
+  /** Registers the metrics that only a cluster member has. */
   measure(metrics: Metrics): void {
     const { partitions, copying, upkeep } = this
     describeMember(metrics, {
@@ -186,7 +186,7 @@ export class ClusterMember {
     })
   }
 
-  /** Has the audit trail say that the clock of this machine is wrong, or right again. @throws BrokerError */
+  /** Records in the audit trail that this machine's clock is skewed, or has recovered. @throws BrokerError */
   async noteClock(change: SkewChange): Promise<void> {
     const { source } = this.#metadata
     await noteClock(change, {
@@ -197,18 +197,18 @@ export class ClusterMember {
     })
   }
 
-  /** True, or what is missing. */
+  /** True if the broker is ready to serve requests, otherwise the reason why it is not. */
   get ready(): true | string {
     const { source } = this.#metadata
     const { openingCount } = this.placement.replicas
-    if (!source.ready) return 'the metadata is not here yet'
+    if (!source.ready) return 'the cluster metadata has not been loaded yet'
     if (!isWhereKnown({ ...this.#parts, source }))
-      return 'the cluster still looks for this broker where it was before'
+      return "the cluster metadata still has this broker's previous address"
     if (openingCount > 0) return `${openingCount} partitions are being opened`
     return true
   }
 
-  /** Hands leaderships over, then closes. */
+  /** Transfers this broker's leaderships to other replicas, then closes everything. */
   async stop(): Promise<void> {
     await handOver(this.host, this.#parts.brokerId, this.#parts.clock)
     await this.#closers.closeAll()
@@ -237,26 +237,26 @@ export class ClusterMember {
     this.#closers.add('background tasks', () => this.#tasks.stop())
   }
 
-  /** The last of these is closed first: the Raft groups before what they stand on. Background tasks are added later. */
+  /** Registers the closers, which run in reverse order, so Raft groups stop before their dependencies. */
   #closeInOrder({ exchange, arrivals }: OpenedRaftHost): void {
     const { replicas, removal } = this.placement
     const closers = this.#closers
     closers.add('connections to brokers', () => this.#peers.close())
-    closers.add('snapshots under way', () => exchange.close())
+    closers.add('snapshot transfers', () => exchange.close())
     closers.add('flusher', () => this.partitions.flusher.stop())
-    closers.add('deletion of partitions', () => removal.close())
+    closers.add('partition deletion', () => removal.close())
     closers.add('replicas', () => replicas.close())
     closers.add('recovery', () => this.copying.recovery.stop())
-    closers.add('snapshots that arrived', () => arrivals.stop())
+    closers.add('received snapshots', () => arrivals.stop())
     closers.add('groups', () => this.host.stop())
-    closers.add('source of the metadata', this.#metadata.closeSource)
+    closers.add('metadata source', this.#metadata.closeSource)
     closers.add('metadata flusher', () => this.#metadata.flusher.stop())
     closers.add('metadata', () => this.#metadata.replica.close())
     closers.add('copies', () => this.copying.copies.close())
   }
 }
 
-/** Connections to the other brokers; one that says that this broker was removed by force ends it. */
+/** Opens the connections to other brokers. If a peer reports that this broker is fenced, the process exits. */
 function openPeers(parts: MemberParts): BrokerPeers {
   const { brokerId, random, logger, onFatal } = parts
   return new BrokerPeers({

@@ -14,65 +14,65 @@ import {
 } from '@sluice/service'
 import type { BrokerAddress } from './broker-address.js'
 
-/** What a broker is told when it starts. */
+/** A broker's startup configuration. */
 export interface BrokerConfig {
   readonly host: string
-  /** For HTTP and for binary connections; 0 lets the system choose. */
+  /** Port for both HTTP and RPC connections. 0 picks a free port. */
   readonly port: number
-  /** The name under which others reach this broker. */
+  /** Host name or address that other processes use to reach this broker. */
   readonly advertisedHost: string
-  /** Holds the identity and the write-ahead log. */
+  /** Directory for node.json and the write-ahead log. */
   readonly dataDirectory: string
   readonly databaseUrl: string
-  /** Connections to the database. */
+  /** Maximum number of database connections. */
   readonly databasePoolMax: number
-  /** PostgreSQL settings that the server may have off although a crash can then lose messages. */
+  /** PostgreSQL durability settings that are allowed to be off, although a crash can then lose messages. */
   readonly databaseMayBeOff: readonly CrashSafetySetting[]
-  /** Set with `brokerId` and `bootstrap`: a member of the first brokers. All absent: waits to be added. */
+  /** Set together with `brokerId` and `bootstrap` on a bootstrap member. Without them, the broker waits to be added. */
   readonly clusterId: string
   readonly brokerId: number
   readonly bootstrap: readonly BrokerAddress[]
-  /** Addresses of other brokers, where whoever starts this one knows them better than its data directory does. */
+  /** Addresses of other brokers, which override those stored in the data directory. */
   readonly peers: readonly BrokerAddress[]
-  /** Size of a log segment, bytes. Larger means fewer files, smaller means log space is freed sooner. */
+  /** Size of a write-ahead log segment in bytes. Larger segments mean fewer files; smaller ones free space sooner. */
   readonly segmentBytes: number
-  /** Beyond it the log is given up although a member that is away may need it: it gets a snapshot. Bytes. */
+  /**
+   * Log size in bytes above which the log is truncated even if an offline replica needs it. That replica gets a
+   * snapshot.
+   */
   readonly logBytesMax: number
-  /** Entries kept in memory for followers, all partitions together, bytes. */
+  /** Size in bytes of the cache of log entries for followers, shared by all partitions. */
   readonly logCacheBytesMax: number
-  /** Recent batches kept in memory for readers, all partitions together, bytes. */
+  /** Size in bytes of the cache of recent batches for consumers, shared by all partitions. */
   readonly recentBytesMax: number
-  /** Older batches that were read back for consumers and are kept for the next ones, bytes. */
+  /** Size in bytes of the cache of older batches that were read from storage for lagging consumers. */
   readonly readCacheBytesMax: number
-  /** Batches kept in memory that the database does not have; the others of them are in the log only. Bytes. */
+  /** Maximum bytes of unflushed batches to keep in memory. Any more are kept only in the write-ahead log. */
   readonly heldBytesMax: number
-  /** What may wait for the database before produce is answered with OVERLOADED, bytes. */
+  /** Maximum bytes waiting to be flushed to the database before produce requests fail with OVERLOADED. */
   readonly unflushedBytesMax: number
-  /** Copied from other brokers' databases to this one, all partitions together, bytes a second. */
+  /** Rate limit for copying from other brokers' databases, shared by all partitions. */
   readonly copyBytesPerSecond: number
-  /** Between two looks at what topics no longer keep. Milliseconds. */
+  /** Interval between retention checks. */
   readonly retentionCheckMs: number
   /**
-   * Silence after which a broker, producer or consumer is dead. Milliseconds. What a cluster is founded with;
-   * afterwards `PATCH /settings` changes it.
+   * Inactivity timeout after which a broker, producer or consumer is marked dead. This is the initial value for a new
+   * cluster; `PATCH /settings` changes it afterwards.
    */
   readonly deadAfterMs: ClusterSettings['deadAfterMs']
-  /** From the last message read in a closed partition to its end: lost answers may be asked for again. Milliseconds. */
+  /** Delay before a fully consumed, closed partition is deleted, so that clients can retry after a lost response. */
   readonly closedPartitionGraceMs: number
-  /** Between two ranges that replicas compare. Milliseconds. Less finds damage sooner and costs more reading. */
+  /** Interval between replica comparisons. A shorter interval finds corruption sooner but reads more data. */
   readonly replicaCheckMs: number
-  /**
-   * A group must have been without a leader, and a broker silent, for so long before an operator may give it up.
-   * Milliseconds.
-   */
+  /** How long a Raft group must be leaderless, and a broker unreachable, before an operator may force a recovery. */
   readonly recoveryQuietMs: number
   readonly replicationFactor: number
-  /** Replicas of a partition are put on different racks where possible; empty: no matter. */
+  /** Replicas of a partition are placed on different racks where possible. Empty if the broker has no rack. */
   readonly rack: string
   readonly time: TimeSettings
   readonly credentials: Credentials
   readonly access: PublicAccess
-  /** With which metrics are read where the cluster has a secret. */
+  /** Access key settings, used to authorise `/metrics` requests when the cluster has a secret. */
   readonly keys: AccessSettings
 }
 
@@ -145,7 +145,7 @@ export function readBrokerConfig(env: NodeJS.ProcessEnv): BrokerConfig {
     closedPartitionGraceMs: reader.integer('SLUICE_CLOSED_PARTITION_GRACE_MS', {
       min: 0,
       max: 86_400_000,
-      // For so long it is known which messages were stored under which ids.
+      // Matches the time for which a partition remembers idempotency keys.
       fallback: 600_000,
     }),
     replicaCheckMs: reader.integer('BROKER_REPLICA_CHECK_MS', { min: 10, max: 3_600_000, fallback: 5000 }),
@@ -163,7 +163,7 @@ export function readBrokerConfig(env: NodeJS.ProcessEnv): BrokerConfig {
   }
   const given = [config.clusterId !== '', config.brokerId !== 0, config.bootstrap.length > 0]
   if (given.some(Boolean) && !given.every(Boolean))
-    reader.reject('SLUICE_CLUSTER_ID, BROKER_ID and SLUICE_BOOTSTRAP_BROKERS go together')
+    reader.reject('SLUICE_CLUSTER_ID, BROKER_ID and SLUICE_BOOTSTRAP_BROKERS must be set together')
   if (config.brokerId !== 0 && !config.bootstrap.some((broker) => broker.id === config.brokerId))
     reader.reject(`BROKER_ID ${config.brokerId} is not in SLUICE_BOOTSTRAP_BROKERS`)
   checkLogLevel(reader)
@@ -171,7 +171,7 @@ export function readBrokerConfig(env: NodeJS.ProcessEnv): BrokerConfig {
   return config
 }
 
-/** One setting for all types of actors, and one for each type. */
+/** Reads the inactivity timeouts: one default, and an override each for brokers, producers and consumers. */
 function readThresholds(reader: EnvReader): ClusterSettings['deadAfterMs'] {
   const bounds = { min: 1000, max: 86_400_000 }
   const fallback = reader.integer('SLUICE_DEAD_AFTER_MS', { ...bounds, fallback: 300_000 })
@@ -182,7 +182,7 @@ function readThresholds(reader: EnvReader): ClusterSettings['deadAfterMs'] {
   }
 }
 
-/** `fsync,full_page_writes`, or one of them. */
+/** Parses a comma-separated list such as `fsync,full_page_writes`. */
 function parseCrashSafetySettings(text: string): readonly CrashSafetySetting[] {
   return text.split(',').map((part) => {
     const found = CRASH_SAFETY_SETTINGS.find((name) => name === part.trim())
@@ -191,7 +191,7 @@ function parseCrashSafetySettings(text: string): readonly CrashSafetySetting[] {
   })
 }
 
-/** `1=127.0.0.1:7001,2=127.0.0.1:7002` */
+/** Parses a list such as `1=127.0.0.1:7001,2=127.0.0.1:7002`. */
 function parseBrokers(text: string): readonly BrokerAddress[] {
   const brokers = text.split(',').map((part) => {
     const match = /^([1-9][0-9]*)=(.+):([0-9]{1,5})$/.exec(part.trim())
@@ -199,6 +199,6 @@ function parseBrokers(text: string): readonly BrokerAddress[] {
     return { id: Number(match[1]), host: match[2]!, port: Number(match[3]) }
   })
   if (new Set(brokers.map((broker) => broker.id)).size !== brokers.length)
-    throw new Error('an id is there twice')
+    throw new Error('a broker id is listed twice')
   return brokers
 }

@@ -19,7 +19,7 @@ export class FlushProgress {
     return this.#failure !== undefined
   }
 
-  /** `undefined` while the first attempt is still within its time. */
+  /** The stall, or `undefined` while the first attempt has neither failed nor become slow. */
   get stall(): FlushStall | undefined {
     const durationMs = Math.round(this.#clock.monotonic() - this.#startedMs)
     if (this.#failure === undefined && durationMs < SLOW_MS) return undefined
@@ -31,7 +31,7 @@ export class FlushProgress {
   }
 
   failed(error: unknown): void {
-    // A rejected connection is an aggregate error without a message.
+    // ECONNREFUSED arrives as an AggregateError, which has no message.
     this.#failure = messageOf(error instanceof AggregateError ? error.errors[0] : error)
   }
 }

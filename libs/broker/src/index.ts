@@ -2,15 +2,15 @@ import { openTracing, type StartService } from '@sluice/service'
 import { Broker } from './broker.js'
 import { readBrokerConfig } from './config.js'
 
-/** Distinct from a start that failed: the disk failed, or an invariant broke, while serving. */
+/** Exit code for a disk failure or broken invariant while serving, as opposed to a failed start. */
 const EXIT_FATAL = 70
 
-/** A broker that cannot continue ends its process, and with it every other service in that process. */
+/** Starts a broker. A fatal error exits the process, including any other services that run in it. */
 export const startService: StartService = async ({ env, logger, signal }) => {
   const config = readBrokerConfig(env)
   const tracing = await openTracing(env, { component: 'broker', logger })
   const onFatal = (err: Error): void => {
-    logger.fatal({ err }, 'this broker cannot go on; it ends without acknowledging anything more')
+    logger.fatal({ err }, 'fatal error; the broker is exiting without acknowledging any more requests')
     process.exit(EXIT_FATAL)
   }
   return Broker.start(config, logger, { onFatal, tracing }, signal)

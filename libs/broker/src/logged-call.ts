@@ -10,14 +10,15 @@ import {
 import { readDedupEntries } from '@sluice/domain'
 
 /**
- * By what the log names a call that failed: the ids of the clients' calls behind it. A batch holds messages of several calls,
- * each with an id of its own, which is that of the call where the call has a single message.
+ * Returns the log fields for a failed RPC request: its method and the ids of the client requests behind it. A produce
+ * batch can combine several client requests, so it has a list of ids. For a single-message request, the id is the
+ * request's own.
  */
 export function loggedCall(method: number, payload: Uint8Array): Readonly<Record<string, unknown>> {
   try {
     return { method, ...idsIn(method, payload) }
   } catch {
-    // A payload that cannot be read is perhaps why the call failed.
+    // A malformed payload may be the reason why the request failed.
     return { method }
   }
 }

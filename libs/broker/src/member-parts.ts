@@ -11,35 +11,35 @@ export interface MemberParts {
   readonly clusterId: string
   readonly brokerId: number
   readonly nodeUuid: string
-  /** Where to find others at first; the metadata knows better later. */
+  /** Broker addresses to use at startup, until the metadata provides current ones. */
   readonly brokers: readonly BrokerAddress[]
-  /** Ids of the brokers whose address this process was started with: the metadata may remember an earlier one. */
+  /** Ids of the brokers whose address comes from the configuration, and overrides the one in the metadata. */
   readonly addressesGiven: ReadonlySet<number>
-  /** Of the brokers that made the cluster; empty on one that was added. */
+  /** Addresses of the bootstrap members. Empty on a broker that was added later. */
   readonly founders: readonly BrokerAddress[]
   readonly address: { readonly host: string; readonly port: number }
   readonly database: Database
-  /** Reads messages for consumers, beside everything else that the database does. */
+  /** Reads batches for consumers, over a separate connection pool. */
   readonly batches: Pick<BatchReader, 'read'>
   readonly wal: Wal
-  /** Why there is no room on the disk for more messages; `undefined` while there is. */
+  /** Describes the lack of disk space that blocks publishing, or returns `undefined` if there is enough. */
   readonly diskShortage: () => string | undefined
-  /** How often this broker was started. */
+  /** Number of times this broker has started. */
   readonly starts: number
   readonly lostLog: Omit<LogRecoveryParts, 'logger'>
-  /** Where snapshots of peers arrive. */
+  /** Stores the snapshots received from peers. */
   readonly snapshots: SnapshotStore
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
-  /** Aborted when the broker stops while it starts. */
+  /** Aborted if the broker is stopped during startup. */
   readonly signal: AbortSignal
   readonly onFatal: (error: Error) => void
-  /** Of the cluster, as soon as it is known; must be on disk before `featureLevel` gives it. */
+  /** Called with the cluster's feature level, which must be saved to disk before `featureLevel` returns it. */
   readonly onFeatureLevel: (level: number) => void
-  /** Up to which this broker may write; only ever rises. */
+  /** Returns the highest feature level whose formats this broker may write. It never decreases. */
   readonly featureLevel: () => number
-  /** The highest that this broker has seen; 0: none. */
+  /** Returns the highest feature level that this broker has seen, or 0 if it has seen none. */
   readonly highestLevel: () => number
   readonly onBrokersChanged: (brokers: readonly BrokerAddress[]) => void
 }

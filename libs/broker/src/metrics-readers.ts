@@ -10,14 +10,14 @@ interface HttpCall {
 }
 
 /**
- * Whoever collects metrics has no cluster secret. A broker that answers only who knows it also takes a key that may view, as
- * managers do.
+ * Authorises `/metrics` requests by access key. A metrics collector does not have the cluster secret, so brokers, like
+ * managers, also accept a key with the `view` scope.
  */
 export class MetricsReaders {
   readonly #access: AccessControl
   readonly #source: () => MetadataSource | undefined
 
-  /** @param source absent while the broker belongs to no cluster */
+  /** @param source returns `undefined` while the broker belongs to no cluster */
   constructor(settings: AccessSettings, source: () => MetadataSource | undefined, clock: Clock) {
     this.#source = source
     const known = (): MetadataSource => source()!

@@ -5,7 +5,7 @@ import { BrokerError } from '@sluice/domain'
 import { networkReason, readIfPresent, writeDurably } from '@sluice/foundation'
 import { ReaderRoleError, SqlReader } from '@sluice/postgres'
 
-/** What users may look at. `metadata_state` is not among it: it holds the hashes of access keys. */
+/** The tables that users may query. `metadata_state` is excluded, because it contains the hashes of access keys. */
 const TABLES = [
   'record_batches',
   'messages',
@@ -25,14 +25,14 @@ const TABLES = [
   'audit_events',
 ]
 const TIMEOUT_MS = 10_000
-/** Of an answer, which is one frame. */
+/** Size limit of a query result, which must fit in one RPC frame. */
 const CHARACTERS_MAX = 2_000_000
-/** Classes of SQLSTATE: the server cannot be reached, lacks something, or is being stopped. */
+/** SQLSTATE classes for server-side failures: connection errors, lack of resources, shutdown and internal errors. */
 const SERVER_FAILURES = /^(08|53|57P|58|XX)/
 const QUERY_CANCELED = '57014'
 const TOO_MANY_CONNECTIONS = '53300'
 
-/** Answers queries of users from the database of this broker, under a role that may only read. */
+/** Runs users' SQL queries on this broker's database, under a read-only role. */
 export class SqlCalls {
   readonly #databaseUrl: string
   readonly #passwordFile: string
@@ -62,7 +62,7 @@ export class SqlCalls {
     }
   }
 
-  /** The password stays the same, for a role that the broker may not change. */
+  /** Reuses the stored password, because the broker may lack the privilege to change the role's password. */
   async #open(): Promise<SqlReader> {
     let password = (await readIfPresent(this.#passwordFile))?.trim() ?? ''
     if (password === '') {
@@ -78,18 +78,14 @@ function failureOf(error: unknown): BrokerError {
     return new BrokerError('SQL_ROLE_MISSING', error.message, { outcome: 'no' })
   const { code } = error as { readonly code?: unknown }
   if (code === QUERY_CANCELED)
-    return refusal(`the query takes more than the ${TIMEOUT_MS / 1000} seconds that it may`)
+    return refusal(`the query exceeded the time limit of ${TIMEOUT_MS / 1000} seconds`)
   if (code === TOO_MANY_CONNECTIONS)
-    return new BrokerError('OVERLOADED', 'other queries are running', { outcome: 'no' })
+    return new BrokerError('OVERLOADED', 'too many SQL queries are running; retry later', { outcome: 'no' })
   const isOfServer = typeof code !== 'string' || code.length !== 5 || SERVER_FAILURES.test(code)
-  if (!isOfServer) return refusal(`PostgreSQL refuses the query: ${networkReason(error)}`)
-  return new BrokerError(
-    'STORAGE_FAILED',
-    `the database does not answer the query: ${networkReason(error)}`,
-    {
-      outcome: 'no',
-    },
-  )
+  if (!isOfServer) return refusal(`PostgreSQL rejected the query: ${networkReason(error)}`)
+  return new BrokerError('STORAGE_FAILED', `the database could not run the query: ${networkReason(error)}`, {
+    outcome: 'no',
+  })
 }
 
 function refusal(message: string): BrokerError {

@@ -2,7 +2,7 @@ import { decodeProduceCall, decodeTracedBatch, RpcMethod } from '@sluice/contrac
 import { readDedupEntries } from '@sluice/domain'
 import type { TracedStep, Tracing } from '@sluice/service'
 
-/** Messages that were announced and have not come. The oldest are forgotten. */
+/** Maximum number of announced messages that have not arrived yet. The oldest are evicted. */
 const MESSAGES_MAX = 10_000
 
 interface Announced {
@@ -10,7 +10,7 @@ interface Announced {
   readonly trace: string
 }
 
-/** Records how long it takes to store the messages of calls that are traced. */
+/** Records a `commit` span for the messages of traced produce requests. */
 export class TracedCommits {
   readonly #tracing: Tracing
   readonly #announced = new Map<string, Announced>()
@@ -19,7 +19,7 @@ export class TracedCommits {
     this.#tracing = tracing
   }
 
-  /** @param payload of a call TRACED_BATCH */
+  /** Registers the messages that a TRACED_BATCH request announces. */
   announced(payload: Uint8Array): void {
     const { partition, traces } = decodeTracedBatch(payload)
     for (const [id, trace] of Object.entries(traces)) this.#announced.set(id, { partition, trace })
@@ -29,7 +29,7 @@ export class TracedCommits {
     }
   }
 
-  /** Carries out a call, and records it if it stores such messages. */
+  /** Runs an RPC request, within a span if it produces announced messages. */
   async during<T>(method: number, payload: Uint8Array, run: () => Promise<T>): Promise<T> {
     const isProduce = method === RpcMethod.PRODUCE || method === RpcMethod.PRODUCE_TO_LEADER
     const steps = isProduce && this.#announced.size > 0 ? this.#begin(payload) : []
@@ -43,7 +43,7 @@ export class TracedCommits {
     }
   }
 
-  /** One step for each call: the batch is part of all their traces. */
+  /** Starts one span for each traced client request that has messages in the batch. */
   #begin(payload: Uint8Array): readonly TracedStep[] {
     const calls = new Map<string, string>()
     for (const { id } of readDedupEntries(decodeProduceCall(payload).batch)) {

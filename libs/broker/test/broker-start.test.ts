@@ -35,7 +35,7 @@ beforeEach(async () => {
 
 afterEach(() => rm(directory, { recursive: true, force: true }))
 
-/** A founder whose other founder is not there. */
+/** A bootstrap member whose only peer is not running. */
 function lonelyFounder(otherPort: number): Record<string, string> {
   return {
     ...env,
@@ -45,7 +45,7 @@ function lonelyFounder(otherPort: number): Record<string, string> {
   }
 }
 
-/** Of this machine, where nothing listens. */
+/** Returns a local port on which nothing listens. */
 async function closedPort(): Promise<number> {
   const server = createServer()
   await new Promise<void>((resolve) => {

@@ -34,7 +34,7 @@ test('a database that does not answer is failing while it is waited for, and not
   const silent = new Promise<ReadonlyMap<number, number>>((resolve) => (answer = resolve))
   const database = start({ appliedIndexes: () => silent })
   expect(database.failure).toBeUndefined()
-  await eventually(() => expect(database.failure).toBe('it has not answered for 20 ms'))
+  await eventually(() => expect(database.failure).toBe('PostgreSQL has not responded for 20 ms'))
   answer(new Map())
   await eventually(() => expect(database.failure).toBeUndefined())
 })
@@ -50,7 +50,7 @@ test('a server whose fsync is turned off while it runs is not safe until it is o
   const database = start({ unsafeSettings: () => Promise.resolve(off) })
   expect(database.isSafe).toBe(true)
   await eventually(() => expect(database.isSafe).toBe(false))
-  expect(database.failure).toBe('it runs with fsync off')
+  expect(database.failure).toBe('PostgreSQL runs with fsync off')
   off = []
   await eventually(() => expect(database.isSafe).toBe(true))
   expect(database.failure).toBeUndefined()

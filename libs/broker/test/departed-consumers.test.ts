@@ -79,7 +79,7 @@ test('what a call leaves that was under way is forgotten in the next round', asy
   // As after a dead letter that was stored meanwhile.
   const messages = [{ requestId: requestId(2), from: 0, to: 1 }]
   await one.leases.settle({ consumerId: 2, settlement: { kind: 'acknowledge' }, messages })
-  // Messages whose answer did not arrive.
+  // A delivery whose response was lost.
   await one.fetches.release({ ...call(1, 1), from: 0, orEarlier: false })
   expect([...one.replica.consumerIds()]).toEqual([1, 2])
   await forget()

@@ -37,7 +37,7 @@ test('a disk that is nearly full has no room for messages until twice as much is
   await world.watch.look()
   const reason = expect.stringMatching(/nearly full \(255 MiB free\): .* when 512 MiB are free/)
   expect(world.watch.shortage).toEqual(reason)
-  // The reserves that the brokers on this disk give up are no reason to go on.
+  // Reserves that other brokers on this disk release must not resume publishing.
   world.free = 511 * MIB
   await world.watch.look()
   expect(world.watch.shortage).toEqual(reason)

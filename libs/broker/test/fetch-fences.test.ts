@@ -13,15 +13,15 @@ test('after a lookup only the try that looked up is given anything, until a late
   const fences = new FetchFences(() => false)
   fences.pass(GROUP, tryOf(1))
   fences.pass(GROUP, tryOf(2, true))
-  expect(() => fences.pass(GROUP, tryOf(1))).toThrow(/taken over/)
+  expect(() => fences.pass(GROUP, tryOf(1))).toThrow(/superseded by a retry/)
   fences.pass(GROUP, tryOf(2))
   fences.pass(GROUP, tryOf(3, true))
-  expect(() => fences.pass(GROUP, tryOf(2))).toThrow(/taken over/)
+  expect(() => fences.pass(GROUP, tryOf(2))).toThrow(/superseded by a retry/)
 })
 
 test('a lookup of an earlier try that comes late takes nothing over', () => {
   const fences = new FetchFences(() => false)
   fences.pass(GROUP, tryOf(2, true))
-  expect(() => fences.pass(GROUP, tryOf(1, true))).toThrow(/taken over/)
+  expect(() => fences.pass(GROUP, tryOf(1, true))).toThrow(/superseded by a retry/)
   fences.pass(GROUP, tryOf(2))
 })

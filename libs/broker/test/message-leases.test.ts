@@ -129,7 +129,7 @@ describe('messages under lease', () => {
     partition.clock.advance(-3_600_000)
     await partition.open()
     expect(await take(2)).toEqual([])
-    // Until the clock has caught up, the time of the partition goes on at half its pace.
+    // Until the clock has caught up, the partition's append clock runs at half speed.
     expect(partition.replica.countLeased(CONSUMER)).toBe(1)
     partition.clock.advance(2 * LEASE_MS)
     expect(partition.replica.countLeased(CONSUMER)).toBe(0)

@@ -47,15 +47,15 @@ test('one whose founders cannot be read is refused as it is', async () => {
   ]) {
     await openIdentity(directory)
     await change(fields)
-    await expect(openIdentity(directory)).rejects.toThrow(/is no broker identity/)
+    await expect(openIdentity(directory)).rejects.toThrow(/is not a valid broker identity/)
     await rm(file())
   }
 })
 
 test.each([
   { featureLevel: FEATURES.max + 1, remedy: 'start version 9.9.9 or a later one' },
-  { featureLevel: 1, range: { min: 2, max: 3 }, remedy: 'raise the feature level with the version before' },
-  { format: 2, remedy: `version ${BUILD_VERSION} reads format 1` },
+  { featureLevel: 1, range: { min: 2, max: 3 }, remedy: 'raise the feature level with the previous version' },
+  { format: 2, remedy: `version ${BUILD_VERSION} reads only format 1` },
 ])(
   'a directory that this build must not touch is left as it is: %j',
   async ({ range, remedy, ...fields }) => {

@@ -220,7 +220,7 @@ describe('a replica that lacks part of a partition', () => {
     await sql`ALTER TABLE partition_state ADD CONSTRAINT no_room CHECK (next_offset < 60)`.execute(database)
     await expect(bringUp(catchUp(), await snapshot())).rejects.toThrow('no_room')
     await sql`ALTER TABLE partition_state DROP CONSTRAINT no_room`.execute(database)
-    // The broker is started again, and finds a partition from which its log cannot go on.
+    // The broker restarts, and finds a partition from which its log cannot continue.
     const left = (await to.store.load(database, 2))!
     expect(left.isRestoring).toBe(true)
     expect(left.nextOffset).toBeGreaterThan(20)

@@ -111,7 +111,9 @@ describe('a snapshot of a partition', () => {
     for (const read of [readPartitionSnapshot, readPartitionHead]) {
       const reading = read(sourceOf(bytes, source.meta))
       await expect(reading).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION', outcome: 'no' })
-      await expect(reading).rejects.toThrow(`has version 99, version ${BUILD_VERSION} reads 1`)
+      await expect(reading).rejects.toThrow(
+        `has format 99, but version ${BUILD_VERSION} reads only formats 1`,
+      )
     }
   })
 

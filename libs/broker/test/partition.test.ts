@@ -178,7 +178,7 @@ describe('produce', () => {
 
 describe('produce that comes again', () => {
   const at = 1_700_000_000_000
-  /** Of one write manager, which is another producer than any other one. */
+  /** A batch from one write manager. Each write manager has its own producer id. */
   const batchUnderIds = (
     producerId: bigint,
     messages: readonly (readonly [string, number])[],
@@ -206,7 +206,7 @@ describe('produce that comes again', () => {
         ['b', 2],
       ]),
     )
-    // Under way at the same time.
+    // Both are in flight at the same time.
     const again = one.replica.produce(
       batchUnderIds(2n, [
         ['c', 3],
@@ -319,7 +319,7 @@ describe('consume', () => {
     await release(first, 10)
     await release(first, 10)
     expect(await one.fetches.offsets(1)).toMatchObject({ cursor: 0 })
-    // What of the released try is late is refused, so that nobody has what nobody asks for.
+    // A late fetch of the released attempt is rejected, because no client would receive its messages.
     await expect(fetch({ requestId: first, holder: 10 })).rejects.toMatchObject({
       code: 'MANAGER_UNAVAILABLE',
       outcome: 'no',
@@ -392,7 +392,7 @@ describe('consume', () => {
     await expect(fetch({ requestId: id, holder: 1 })).rejects.toMatchObject(late)
     await expect(fetch({ requestId: id, holder: 1, lookupOnly: true })).rejects.toMatchObject(late)
     expect(valuesOf(await fetch({ requestId: id, holder: 2 }))).toEqual(['a'])
-    // Nor does it take back what the later one has, or has given back.
+    // Nor does it requeue a delivery that the later attempt holds or has already released.
     const release = (holder: number) =>
       one.fetches.release({ consumerId: 1, requestId: id, from: 0, holder, orEarlier: true })
     await release(1)

@@ -13,7 +13,7 @@ class Databases {
   readonly ends = new Map<number, number>()
   /** How far the log is applied, and the newest entry that the range comes from; absent: nothing was compacted. */
   readonly compacted = new Map<number, Pick<RangeDigest, 'appliedIndex' | 'newestIndex'>>()
-  /** Brokers whose databases refuse to be changed. */
+  /** Brokers whose databases reject repairs. */
   readonly stuck = new Set<number>()
 
   constructor(...contents: readonly string[]) {
@@ -120,7 +120,7 @@ test('replicas that are behind or do not answer are named, and waited for where 
   const check = databases.check()
   const found = await check.check(replica, 0, { awaitReplicas: false })
   expect(found.unchecked).toEqual([
-    { broker: 2, reason: 'behind: its database ends at 4' },
+    { broker: 2, reason: 'lagging: its database ends at offset 4' },
     { broker: 3, reason: 'broker 3 does not answer' },
   ])
   expect(check.counters.rangesChecked).toBe(0)

@@ -35,7 +35,7 @@ export const INFO: PartitionInfo = {
   createdAt: 0,
 }
 
-/** Of the replica, the recent batches in bytes. */
+/** The replica's limits, with the memory budgets given in bytes. */
 interface Limits extends Omit<
   ReplicaLimits,
   'duplicates' | 'dedupKeyPolicy' | 'recent' | 'pages' | 'clock' | 'earlyAnswers' | 'counts'
@@ -69,7 +69,7 @@ export class SingleReplica {
   fetches!: PartitionFetches
   leases!: MessageLeases
   inOrder!: TimeOrderedLeases
-  /** Of the leases, and of what is appended. */
+  /** The clock for leases and append times. */
   readonly clock = new ManualClock()
   readonly deregistered = new Set<number>()
   flusher!: PartitionFlusher

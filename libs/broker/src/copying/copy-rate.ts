@@ -1,11 +1,11 @@
 import { type Clock, delay } from '@sluice/foundation'
 
-/** Keeps what is copied to this broker below a rate, all its partitions together: the work of the day comes first. */
+/** Rate-limits the data copied to this broker across all partitions, so that client traffic has priority. */
 export class CopyRate {
   readonly #bytesPerSecond: number
   readonly #clock: Clock
   readonly #pause: (ms: number, signal: AbortSignal) => Promise<void>
-  /** By then what was copied so far may have been. Monotonic milliseconds. */
+  /** Monotonic time at which the bytes copied so far are within the rate limit. */
   #paidMs = 0
 
   constructor(bytesPerSecond: number, clock: Clock, pause = delay) {
@@ -14,7 +14,7 @@ export class CopyRate {
     this.#pause = pause
   }
 
-  /** Resolves once the rate has room for what has just been copied. @throws the signal's reason */
+  /** Counts copied bytes, and waits until the rate limit allows more. @throws the signal's reason */
   async copied(bytes: number, signal: AbortSignal): Promise<void> {
     const now = this.#clock.monotonic()
     this.#paidMs = Math.max(this.#paidMs, now) + (bytes / this.#bytesPerSecond) * 1000

@@ -6,7 +6,7 @@ import type { SnapshotSource } from '@sluice/raft'
 import type { RpcLink } from '@sluice/rpc'
 import { RpcMethod } from '@sluice/contracts'
 
-/** Copies that are being read at a time; the one that was not read for longest makes room. */
+/** Maximum number of open copies. The least recently read one is closed to make room for a new one. */
 const COPIES_MAX = 16
 const IDLE_MS_MAX = 60_000
 const READ_BYTES_MAX = 1024 * 1024
@@ -17,22 +17,23 @@ interface OpenCopy {
   usedAt: number
 }
 
-/** Snapshots of partitions that other brokers read out of this one's database, because theirs has lost them. */
+/** Serves partition snapshots from this broker's database to brokers whose databases have lost the partition. */
 export class DatabaseCopies {
   readonly #open: (groupId: number) => Promise<SnapshotSource>
   readonly #clock: Clock
   readonly #copies = new Map<string, OpenCopy>()
 
-  /** @param open the partition as the database has it; throws when it is not here */
+  /** @param open opens a snapshot of the stored partition, and throws if this broker has no replica of it */
   constructor(open: (groupId: number) => Promise<SnapshotSource>, clock: Clock) {
     this.#open = open
     this.#clock = clock
   }
 
-  /** The answer of COPY_OPEN. */
+  /** Handles COPY_OPEN. */
   async open(payload: Uint8Array): Promise<Uint8Array> {
     const { groupId } = decodeJson(payload) as { groupId?: unknown }
-    if (typeof groupId !== 'number') throw new BrokerError('INVALID_REQUEST', 'a copy is of a group')
+    if (typeof groupId !== 'number')
+      throw new BrokerError('INVALID_REQUEST', 'a copy request needs a Raft group id')
     const source = await this.#open(groupId)
     await this.#makeRoom()
     const id = randomBytes(8).toString('hex')
@@ -47,12 +48,14 @@ export class DatabaseCopies {
     })
   }
 
-  /** The answer of COPY_READ. */
+  /** Handles COPY_READ. */
   async read(payload: Uint8Array): Promise<Uint8Array> {
     const { id, offset, length } = decodeJson(payload) as { id?: unknown; offset?: unknown; length?: unknown }
     const copy = typeof id === 'string' ? this.#copies.get(id) : undefined
     if (copy === undefined || typeof offset !== 'number' || typeof length !== 'number')
-      throw new BrokerError('INVALID_REQUEST', 'this copy is not open, or not any more', { outcome: 'no' })
+      throw new BrokerError('INVALID_REQUEST', 'the partition copy is not open or has expired', {
+        outcome: 'no',
+      })
     copy.usedAt = this.#clock.monotonic()
     return copy.source.read(offset, Math.min(length, READ_BYTES_MAX))
   }
@@ -73,7 +76,7 @@ export class DatabaseCopies {
   }
 }
 
-/** A partition in another broker's database. @throws BrokerError, RpcError when it is not there to be had */
+/** Opens a snapshot of a partition in another broker's database. @throws BrokerError, RpcError if it is unavailable */
 export async function openRemoteCopy(
   link: Pick<RpcLink, 'request'>,
   groupId: number,

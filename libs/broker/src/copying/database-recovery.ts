@@ -10,13 +10,13 @@ import type { PartitionCatchUp } from './partition-catch-up.js'
 
 export interface Recovery {
   readonly partition: string
-  /** Up to where the database has the partition; 0 when it has nothing. */
+  /** The last log index that the database has for the partition, or 0 if it has no data. */
   readonly storedIndex: number
-  /** The log has entries from behind here on only. */
+  /** The Raft log is truncated up to and including this index. */
   readonly compactedIndex: number
-  /** Milliseconds since 1970. */
+  /** When the recovery started, in milliseconds since the epoch. */
   readonly since: number
-  /** Why the last peer asked could not help. */
+  /** Why the last attempt to copy from a peer failed. */
   readonly failure: string | undefined
 }
 
@@ -33,7 +33,9 @@ export interface DatabaseRecoveryParts {
   readonly catchUp: {
     prepare(...of: Parameters<PartitionCatchUp['prepare']>): Promise<SnapshotSource>
   }
-  /** A group's log, which holds what is behind `compactedIndex`; undefined when it has none yet. */
+  /**
+   * Returns a Raft group's log, which holds the entries after `compactedIndex`, or `undefined` if it has no log yet.
+   */
   readonly logOf: (groupId: number) => GroupLogView | undefined
   readonly now: () => number
   readonly logger: Logger
@@ -42,15 +44,16 @@ export interface DatabaseRecoveryParts {
 const RETRY_MS = 500
 
 /**
- * A database that was emptied, or restored from a backup, lacks what it had confirmed and the log was then
- * relieved of. A partition with such a hole is copied from a peer before this broker takes part in it again:
- * its log and its votes are kept, so nothing that it acknowledged is in danger meanwhile.
+ * Rebuilds partitions that the database has lost. A database that was emptied or restored from a backup can lack
+ * entries that it had confirmed and that were then truncated from the log.
+ * Such a partition is copied from a peer before its replica is reopened. The replica keeps its log and votes, so no
+ * acknowledged message is at risk in the meantime.
  */
 export class DatabaseRecovery {
   readonly #parts: DatabaseRecoveryParts
   readonly #stopped = new AbortController()
   readonly #recoveries = new Map<number, Recovery>()
-  /** What was copied last of each partition since this broker was started. */
+  /** The index and term of each partition's latest copy since this process started. */
   readonly #copied = new Map<number, { readonly index: number; readonly term: number }>()
   readonly #running = new Map<
     number,
@@ -61,16 +64,18 @@ export class DatabaseRecovery {
     this.#parts = parts
   }
 
-  /** What is being recovered. */
+  /** The recoveries in progress. */
   get recoveries(): readonly Recovery[] {
     return [...this.#recoveries.values()]
   }
 
   /**
-   * True when the log goes on from what the database has. Else there would be a hole between the two, or the
-   * database is not this broker's, or of another time. One that a snapshot has just put behind the log's end says
-   * what the log is to follow; where the log has another entry, only what this process copied itself is believed:
-   * a crash may have come before the log followed, but a backup of another history looks the same.
+   * Returns true if the Raft log continues from the state in the database. Otherwise there is a gap between the two, or
+   * the database is from another broker or another history.
+   *
+   * A database that a snapshot moved past the end of the log is accepted, and the log follows it. If the log has a
+   * different entry at the stored index, the database is trusted only if this process made the copy: a crash before the
+   * log was updated looks the same as a backup of another history.
    */
   fitsLog(groupId: number, stored: StoredPartition | undefined): boolean {
     if (stored?.isRestoring === true) return false
@@ -82,7 +87,7 @@ export class DatabaseRecovery {
     return index === 0 || log.term(index) === stored?.appliedTerm || this.#isCopied(groupId, stored)
   }
 
-  /** Copies the partition from a peer, however long it takes to find one; then calls `done`. */
+  /** Copies the partition from a peer, retrying until it succeeds, then calls `done`. */
   start(info: PartitionInfo, stored: StoredPartition | undefined, done: () => void): void {
     const { groupId, name } = info
     if (this.#recoveries.has(groupId)) return
@@ -95,7 +100,7 @@ export class DatabaseRecovery {
       failure: undefined,
     }
     this.#recoveries.set(groupId, recovery)
-    logger.error(recovery, 'the database has lost data: the partition is copied from another broker')
+    logger.error(recovery, 'the database has lost data; copying the partition from another broker')
     const controller = new AbortController()
     const signal = AbortSignal.any([controller.signal, this.#stopped.signal])
     const ended = this.#recover(info, signal).then((isDone) => {
@@ -106,15 +111,15 @@ export class DatabaseRecovery {
     this.#running.set(groupId, { controller, ended })
   }
 
-  /** The partition is not needed here any more; resolves when nothing of it goes into the database. */
+  /** Cancels a partition's recovery. Resolves once the recovery has stopped writing to the database. */
   async cancel(groupId: number): Promise<void> {
     const running = this.#running.get(groupId)
-    running?.controller.abort(new Error('the partition was moved away'))
+    running?.controller.abort(new Error('the replica was moved to another broker'))
     await running?.ended
   }
 
   async stop(): Promise<void> {
-    this.#stopped.abort(new Error('the broker stops'))
+    this.#stopped.abort(new Error('the broker is stopping'))
     await Promise.all(Array.from(this.#running.values(), ({ ended }) => ended))
   }
 
@@ -137,7 +142,7 @@ export class DatabaseRecovery {
         this.#recoveries.set(info.groupId, { ...recovery, failure })
         this.#parts.logger.warn(
           { partition: info.name, peer, err: error },
-          'the partition could not be copied; another broker is asked',
+          'could not copy the partition; retrying with the next broker',
         )
         await delay(RETRY_MS, signal).catch(() => undefined)
       }
@@ -152,13 +157,15 @@ export class DatabaseRecovery {
     const source = await openRemoteCopy(link, info.groupId, signal)
     const needed = logOf(info.groupId)?.compactedIndex ?? 0
     if (source.meta.index < needed)
-      throw new Error(`broker ${peer} has it up to ${source.meta.index}, the log begins behind ${needed}`)
+      throw new Error(
+        `broker ${peer} has the partition only up to index ${source.meta.index}, but the local log starts after index ${needed}`,
+      )
     const prepared = await catchUp.prepare(info, source, { brokers: [peer], signal })
     const { appliedIndex, appliedTerm, nextOffset } = await snapshots.restore(info, prepared)
     this.#copied.set(info.groupId, { index: appliedIndex, term: appliedTerm })
     logger.info(
       { partition: info.name, from: peer, appliedIndex, nextOffset },
-      'the partition is whole again in the database',
+      'restored the partition in the database',
     )
   }
 }

@@ -13,7 +13,9 @@ import type { ReplicaSnapshots } from '../partition/partition-replica.js'
 import { PreparedSnapshot } from './partition-catch-up.js'
 import { PartitionHeadSource, PartitionSnapshotSource, readPartitionSnapshot } from './partition-snapshot.js'
 
-/** Snapshots of partitions as the database has them: what waits for it is still in the log. */
+/**
+ * Creates and restores partition snapshots in the database. Unflushed entries are not included: they are in the log.
+ */
 export class DatabaseSnapshots implements ReplicaSnapshots {
   readonly #database: Database
   readonly #store: PartitionStore
@@ -21,7 +23,7 @@ export class DatabaseSnapshots implements ReplicaSnapshots {
   readonly #snapshots = new PartitionSnapshots()
   readonly #copied = new CopiedBatches()
 
-  /** @param mayOmitBatches every broker of the cluster can get batches by itself */
+  /** @param mayOmitBatches returns true if every broker in the cluster can fetch missing batches separately */
   constructor(database: Database, store: PartitionStore, mayOmitBatches: () => boolean) {
     this.#database = database
     this.#store = store
@@ -34,7 +36,7 @@ export class DatabaseSnapshots implements ReplicaSnapshots {
     return new PartitionHeadSource(meta, state)
   }
 
-  /** With all its batches. */
+  /** Opens a snapshot that includes all of the partition's batches. */
   async openWhole(
     info: PartitionInfo,
     configurationAt: (index: number) => Uint8Array,
@@ -69,7 +71,11 @@ export class DatabaseSnapshots implements ReplicaSnapshots {
   ): Promise<{ readonly state: PartitionSnapshot; readonly meta: SnapshotMeta }> {
     const state = await this.#store.load(this.#database, groupId)
     if (state === undefined || state.isRestoring === true)
-      throw new BrokerError('INTERNAL', `the database does not have ${name} yet`, { component: 'broker' })
+      throw new BrokerError(
+        'INTERNAL',
+        `cannot create a snapshot: partition ${name} is not in the database yet`,
+        { component: 'broker' },
+      )
     const { appliedIndex, appliedTerm } = state
     return {
       state,

@@ -2,22 +2,26 @@ import type { RaftGroup } from '@sluice/raft'
 import type { Logger } from 'pino'
 
 export interface LogRecoveryParts {
-  /** What the log has lost; undefined when nothing is missing. */
+  /** Describes the data that the write-ahead log has lost, or `undefined` if the log is intact. */
   readonly lost: string | undefined
-  /** Makes the next start one like any other. */
+  /** Records that the recovery is complete, so that the next start is a normal one. */
   readonly recovered: () => Promise<void>
   readonly logger: Logger
 }
 
 /**
- * A broker whose log was damaged, or gone, has forgotten votes and acknowledgements: its groups take part again only
- * once the other brokers have told them what they may have forgotten. Until all have, every group is opened so,
- * over restarts too; only one that was made meanwhile is like any other.
+ * Tracks the recovery from a damaged or missing write-ahead log. The broker has forgotten its votes and
+ * acknowledgements, so each Raft group participates again only after its peers have reported the state that it may have
+ * lost.
+ * Until all Raft groups have recovered, every one of them is opened in recovery mode, even after a restart. Raft groups
+ * created since this process started are exempt.
  */
 export class LogRecovery {
   readonly #parts: LogRecoveryParts
   #isRunning: boolean
-  /** Groups from here on were made after this process was started: the lost log cannot have had anything of them. */
+  /**
+   * Raft groups with this id or a higher one were created after this process started, so they were not in the lost log.
+   */
   #newFrom: number | undefined
   #waitingCount = -1
 
@@ -27,7 +31,7 @@ export class LogRecovery {
     if (parts.lost !== undefined)
       parts.logger.error(
         { lost: parts.lost },
-        'the log has lost what was durable: this broker votes for nobody until the others have told it what it may have forgotten',
+        'the write-ahead log has lost durable data; this broker will not vote until it has recovered its Raft state from the other brokers',
       )
   }
 
@@ -35,12 +39,12 @@ export class LogRecovery {
     return this.#isRunning
   }
 
-  /** Whether the lost log can have had anything of the group. */
+  /** Returns true if the lost log may have contained entries of this Raft group. */
   concerns(groupId: number): boolean {
     return this.#isRunning && (this.#newFrom === undefined || groupId < this.#newFrom)
   }
 
-  /** What was lost, and how many groups wait, as far as that was looked at; undefined when nothing is missing. */
+  /** The loss and the number of Raft groups still recovering at the last check, or `undefined` if the log is intact. */
   get status(): { readonly lost: string; readonly groups: number } | undefined {
     const { lost } = this.#parts
     return this.#isRunning && lost !== undefined
@@ -48,7 +52,7 @@ export class LogRecovery {
       : undefined
   }
 
-  /** @param newFrom every group that was made since this process was started has this id or a higher one */
+  /** @param newFrom the lowest id that a Raft group created since this process started can have */
   tellNew(newFrom: number): void {
     this.#newFrom ??= newFrom
   }
@@ -57,7 +61,7 @@ export class LogRecovery {
     return this.#newFrom !== undefined
   }
 
-  /** To be called now and then, once every group of this broker is open that is not new. */
+  /** Checks whether the recovery is complete. Call it periodically once all pre-existing Raft groups are open. */
   async look(groups: Iterable<Pick<RaftGroup, 'isRecovering'>>): Promise<void> {
     if (!this.#isRunning || !this.knowsNew) return
     let count = 0
@@ -67,13 +71,13 @@ export class LogRecovery {
       if (count !== this.#waitingCount)
         logger.warn(
           { groups: count },
-          'groups wait for other brokers to tell what the lost log may have held',
+          'Raft groups are waiting for other brokers to report the state that the lost write-ahead log may have held',
         )
       this.#waitingCount = count
       return
     }
     await recovered()
     this.#isRunning = false
-    logger.info('everything that the log had lost is here again')
+    logger.info('recovered from the loss of the write-ahead log')
   }
 }

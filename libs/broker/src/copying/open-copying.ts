@@ -18,21 +18,21 @@ interface Needs extends Pick<
 > {
   readonly peers: BrokerPeers
   readonly partitions: Pick<Partitions, 'replicas' | 'store'>
-  /** The feature level of the cluster, as the metadata has it now. */
+  /** Returns the cluster's current feature level from the metadata. */
   readonly clusterLevel: () => number
 }
 
-/** How partitions get from one broker's database to another's, whole or in pieces. */
+/** The components that copy partitions, whole or in ranges, between brokers' databases. */
 export interface Copying {
-  /** Whole partitions out of this broker's database and into it. */
+  /** Creates and restores partition snapshots in this broker's database. */
   readonly snapshots: DatabaseSnapshots
-  /** What other brokers read of this one's database. */
+  /** Serves copies of this broker's partitions to other brokers. */
   readonly copies: DatabaseCopies
   readonly ranges: RangeCalls
   readonly catchUp: PartitionCatchUp
-  /** Partitions that this broker's database has lost. */
+  /** Rebuilds partitions that this broker's database has lost. */
   readonly recovery: DatabaseRecovery
-  /** What this broker's log has lost. */
+  /** Tracks the recovery from a lost write-ahead log. */
   readonly logRecovery: LogRecovery
 }
 
@@ -54,7 +54,7 @@ export function openCopying(needs: Needs): Copying {
   const copies = new DatabaseCopies((groupId) => {
     const replica = partitions.replicas.get(groupId)
     if (replica === undefined)
-      throw new BrokerError('NOT_LEADER', `this broker holds no replica of group ${groupId}`, {
+      throw new BrokerError('NOT_LEADER', `this broker has no replica of Raft group ${groupId}`, {
         outcome: 'no',
       })
     return snapshots.openWhole(replica.info, (index) => replica.group.configurationAt(index))

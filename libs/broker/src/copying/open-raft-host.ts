@@ -15,17 +15,17 @@ interface Needs extends Pick<
   readonly catchUp: PartitionCatchUp
 }
 
-/** The Raft groups of this process, and the snapshots that they send each other. */
+/** The host of this broker's Raft groups, and the components that transfer their snapshots. */
 export interface OpenedRaftHost {
   readonly host: RaftHost
   readonly exchange: SnapshotExchange
-  /** Snapshots that have arrived and are not whole yet. */
+  /** Completes received snapshots by fetching their missing batches. */
   readonly arrivals: SnapshotArrivals
-  /** Removes what has arrived of a group's snapshots. */
+  /** Deletes the snapshots that were received for a Raft group. */
   readonly removeReceived: (groupId: number) => Promise<void>
 }
 
-/** The host sends snapshots by the exchange, which hands those that arrive back to the host: each refers to the other. */
+/** Creates the Raft host and the snapshot exchange together, because each calls the other. */
 export function openRaftHost(needs: Needs): OpenedRaftHost {
   const { brokerId, starts, wal, snapshots, random, logger, onFatal, peers, partitions, catchUp } = needs
   const exchange = snapshotExchange({
@@ -46,7 +46,7 @@ export function openRaftHost(needs: Needs): OpenedRaftHost {
     snapshots: exchange,
     onFatal,
     onSnapshotFailed: (groupId, peer, err) =>
-      logger.warn({ err, groupId, peer }, 'a snapshot cannot be made; it is tried again'),
+      logger.warn({ err, groupId, peer }, 'could not create a snapshot; retrying'),
   })
   peers.onDown((peer) => host.peerDown(peer))
   const arrivals = new SnapshotArrivals({

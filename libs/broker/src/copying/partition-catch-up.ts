@@ -9,18 +9,18 @@ import type { CopyRate } from './copy-rate.js'
 import { readPartitionHead } from './partition-snapshot.js'
 import type { RangeCalls } from './range-calls.js'
 
-/** Pieces, of 1 MiB each, that are on their way to this broker at a time, of all its partitions. */
+/** Maximum number of 1 MiB pieces in flight to this broker, across all partitions. */
 const PIECES_MAX = 2
-/** So often is every broker asked before a newer snapshot has to come. */
+/** How many times each broker is tried before the catch-up fails and waits for a newer snapshot. */
 const ROUNDS_MAX = 3
 const RETRY_MS = 500
 
-/** A partition's state, and everything that is to be put together with it, in this broker's database. */
+/** A partition snapshot whose batches are all in this broker's database, ready to be restored. */
 export class PreparedSnapshot implements SnapshotSource {
   readonly state: PartitionSnapshot
-  /** What the partition's table has before it is what the snapshot has; undefined when it is to go. */
+  /** The stored batches before this offset match the snapshot and are kept. If `undefined`, none are kept. */
   readonly keepTo: number | undefined
-  /** The batches that follow, which were copied. */
+  /** The range of batches after `keepTo` that was copied from other brokers. */
   readonly copied: BatchRange
   readonly #source: SnapshotSource
 
@@ -55,18 +55,18 @@ export class PreparedSnapshot implements SnapshotSource {
   }
 }
 
-/** What was copied since this broker was started. */
+/** Totals of the data copied since this broker started. */
 export interface CatchUpCounters {
   readonly batches: number
   readonly bytes: number
-  /** Messages that other brokers did not have to send, because they were here. */
+  /** Number of messages that did not need copying because this broker already had them. */
   readonly kept: number
 }
 
 /**
- * Gets what a partition's database lacks from other brokers, piece by piece. What the database has is compared
- * by digests first and not sent again, nor is what an earlier try brought: pieces are kept as they arrive,
- * beside the partition, until they are all there.
+ * Fetches a partition's missing batches from other brokers, piece by piece. Batches that are already stored, or that an
+ * earlier attempt copied, are compared by digest and not transferred again. Pieces are staged in a separate table until
+ * all have arrived.
  */
 export class PartitionCatchUp {
   readonly #database: Database
@@ -92,7 +92,7 @@ export class PartitionCatchUp {
     this.#logger = parts.logger
   }
 
-  /** Before anything is prepared: leaves out what earlier tries brought and nobody waits for any more. */
+  /** Deletes staged batches that are no longer needed. Call it before the first `prepare`. */
   open(): Promise<void> {
     return this.#copied.removeStored(this.#database)
   }
@@ -102,8 +102,9 @@ export class PartitionCatchUp {
   }
 
   /**
-   * @param brokers that hold the partition, the one that made the snapshot first
-   * @throws BrokerError, RpcError when none of them has what is missing any more
+   * Fetches the batches that this broker needs in order to restore a snapshot.
+   * @param brokers the partition's other replicas, starting with the one that created the snapshot
+   * @throws BrokerError, RpcError if none of them can supply the missing batches
    */
   async prepare(
     { groupId, name }: PartitionInfo,
@@ -123,7 +124,7 @@ export class PartitionCatchUp {
           failure = error
           this.#logger.warn(
             { partition: name, broker, err: error },
-            'what is missing did not come; another broker is asked',
+            'could not fetch the missing batches; retrying with the next broker',
           )
         }
       await delay(RETRY_MS, signal)
@@ -131,7 +132,7 @@ export class PartitionCatchUp {
     throw failure
   }
 
-  /** Brings everything that is missing into the database. */
+  /** Copies all missing batches from one broker into the staging table. */
   async #gather(
     broker: number,
     groupId: number,
@@ -143,7 +144,7 @@ export class PartitionCatchUp {
     const from = keepTo ?? (await this.#copied.batchAt(this.#database, groupId, logStart)) ?? logStart
     let at = await this.#copiedTo(broker, { groupId, from, to: nextOffset }, signal)
     const before = at
-    // What is before the start of the partition is deleted, and may be part of its first batch.
+    // The first batch may begin before the log start offset, with messages that are already deleted.
     let first = keepTo === undefined && at === logStart ? undefined : from
     while (at < nextOffset) {
       const piece = await this.#piece(async () => {
@@ -154,7 +155,7 @@ export class PartitionCatchUp {
       })
       const begin = piece[0]?.baseOffset ?? at
       if (first !== undefined && begin < at && begin >= from) {
-        // Compaction has put one batch in the place of some that were copied.
+        // Compaction has replaced several batches that were already copied with a single batch.
         await this.#copied.keepOnly(this.#database, { groupId, from, to: begin })
         at = begin
       }
@@ -168,12 +169,12 @@ export class PartitionCatchUp {
     this.#kept += before - (first ?? from) + (keepTo === undefined ? 0 : keepTo - Math.min(keepTo, logStart))
     this.#logger.info(
       { groupId, from: broker, keptTo: keepTo ?? 0, copiedBefore: before, nextOffset },
-      'what was missing of a partition is here',
+      'fetched the missing batches of a partition',
     )
     return { keepTo, from: first ?? from }
   }
 
-  /** Up to where the partition's table has what the other broker has; undefined when that is nothing. */
+  /** Returns the offset up to which the stored batches match the other broker's, or `undefined` if none match. */
   async #comparedTo(
     broker: number,
     groupId: number,
@@ -197,7 +198,10 @@ export class PartitionCatchUp {
     return at === start ? undefined : at
   }
 
-  /** Up to where an earlier try brought what the other broker has; the rest of what it brought is removed. */
+  /**
+   * Returns the offset up to which the staged batches match the other broker's, and deletes the staged batches after
+   * it.
+   */
   async #copiedTo(broker: number, range: BatchRange, signal: AbortSignal): Promise<number> {
     const { groupId, from, to } = range
     let at = from
@@ -233,23 +237,26 @@ function sizeOf(batches: readonly StoredBatch[]): number {
   return batches.reduce((sum, { bytes }) => sum + bytes.length, 0)
 }
 
-/** @throws BrokerError CORRUPT_BATCH unless the piece goes on where it should */
+/** @throws BrokerError CORRUPT_BATCH unless the piece is contiguous and starts at the expected offset */
 function checkPiece(
   piece: readonly StoredBatch[],
   expected: { readonly at: number; readonly mayBeginBefore: boolean; readonly state: PartitionSnapshot },
 ): void {
   const { mayBeginBefore, state } = expected
   let { at } = expected
-  if (piece.length === 0) throw corrupt(`has nothing at offset ${at}`)
+  if (piece.length === 0) throw corrupt(`has no batch at offset ${at}`)
   for (const [i, { baseOffset, lastOffset }] of piece.entries()) {
     const follows = baseOffset === at || (i === 0 && mayBeginBefore && baseOffset < at && lastOffset >= at)
-    if (!follows) throw corrupt(`goes on at offset ${baseOffset}, not at ${at}`)
-    // What was compacted since the snapshot was made comes from later entries, which the log brings again.
-    if (lastOffset >= state.nextOffset) throw corrupt(`has offset ${lastOffset}, behind its end`)
+    if (!follows) throw corrupt(`continues at offset ${baseOffset} instead of ${at}`)
+    // A batch that extends past the snapshot's end comes from a later compaction, which the log will replay.
+    if (lastOffset >= state.nextOffset)
+      throw corrupt(`has a batch that ends at offset ${lastOffset}, after the end of the snapshot`)
     at = lastOffset + 1
   }
 }
 
 function corrupt(what: string): BrokerError {
-  return new BrokerError('CORRUPT_BATCH', `another broker's partition ${what}`, { component: 'broker' })
+  return new BrokerError('CORRUPT_BATCH', `another broker's replica of the partition ${what}`, {
+    component: 'broker',
+  })
 }

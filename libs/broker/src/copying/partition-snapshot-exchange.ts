@@ -6,16 +6,16 @@ import type { BrokerPeers } from '../broker-peers.js'
 export interface ExchangeParts {
   readonly snapshots: SnapshotStore
   readonly peers: BrokerPeers
-  /** Asked for when something arrives: it is made with the exchange, and after it. */
+  /** A getter, because the Raft host is created after the exchange. */
   readonly host: () => RaftHost
-  /** A snapshot is here; it is to be closed. */
+  /** Called when a snapshot has been received. The callee must close `source`. */
   readonly arrived: (groupId: number, from: number, source: SnapshotSource) => void
   readonly random: Random
   readonly logger: Logger
   readonly onFatal: (error: Error) => void
 }
 
-/** Snapshots come and go on the brokers' connections, behind everything else. */
+/** Transfers snapshots over the peer connections, at a lower priority than all other traffic. */
 export function snapshotExchange({
   snapshots,
   peers,
@@ -31,7 +31,7 @@ export function snapshotExchange({
     send: (peer, frame) => peers.send(peer, frame),
     uuidOf: (group) => host().group(group)?.log.uuid,
     onReceived: (group, from, term, { index }, source) => {
-      logger.info({ groupId: group, from, term, index }, 'took a snapshot of a partition')
+      logger.info({ groupId: group, from, term, index }, 'received a snapshot of a partition')
       arrived(group, from, source)
     },
     onSent: (group, peer) => {
@@ -39,11 +39,11 @@ export function snapshotExchange({
       host().snapshotEnded(group, peer)
     },
     onFailed: (group, peer, err) => {
-      logger.warn({ err, groupId: group, peer }, 'a snapshot did not arrive; it is tried again')
+      logger.warn({ err, groupId: group, peer }, 'could not send a snapshot; retrying')
       host().snapshotEnded(group, peer)
     },
     onReceiveFailed: (group, from, err) =>
-      logger.warn({ err, groupId: group, from }, 'a snapshot could not be taken in'),
+      logger.warn({ err, groupId: group, from }, 'could not receive a snapshot'),
     onFatal,
   })
 }

@@ -17,17 +17,17 @@ import type { SnapshotMeta, SnapshotSource } from '@sluice/raft'
  *   for each batch from the start to the end of the partition, in order:
  *     bytes u32 | term f64 | index f64 | the record batch
  *
- * Of version 2 is one that ends with the state: who takes it gets the batches that it lacks by itself.
+ * Version 2 ends after the state. The receiver fetches its missing batches separately.
  */
 const WHOLE = 1
 const HEAD_ONLY = 2
 const HEAD_BYTES = 5
 const BATCH_HEAD_BYTES = 20
-/** No state is larger: cursors and sequences are bounded. */
+/** Upper bound on the encoded state. Cursors and producer sequences are limited, so a valid state is smaller. */
 const STATE_BYTES_MAX = 256 * 1024 * 1024
 const BATCH_BYTES_MAX = 64 * 1024 * 1024
 const READ_BYTES = 256 * 1024
-/** Batches that are handed on together. */
+/** Batches are yielded in groups of about this size. */
 const GATHER_BYTES = 1024 * 1024
 
 interface SnapshotRow {
@@ -37,16 +37,16 @@ interface SnapshotRow {
   readonly bytes: Uint8Array
 }
 
-/** Where the batches of a snapshot come from: from `fromOffset` on, some at a time, none at the end. */
+/** Reads the next batches of a snapshot, starting at `fromOffset`. Returns an empty array at the end. */
 export type ReadBatches = (fromOffset: number) => Promise<readonly SnapshotRow[]>
 
 function corrupt(what: string): BrokerError {
-  return new BrokerError('CORRUPT_BATCH', `the snapshot of a partition ${what}`, { component: 'broker' })
+  return new BrokerError('CORRUPT_BATCH', `the partition snapshot ${what}`, { component: 'broker' })
 }
 
 /**
- * A partition's snapshot as a stream of bytes that is never held whole: the batches are read as they are
- * asked for. Asked for an earlier position, it starts anew.
+ * Streams a partition snapshot without holding it in memory: batches are read on demand. A read at an earlier position
+ * restarts the stream from the beginning.
  */
 export class PartitionSnapshotSource implements SnapshotSource {
   readonly meta: SnapshotMeta
@@ -54,7 +54,7 @@ export class PartitionSnapshotSource implements SnapshotSource {
   readonly #head: Uint8Array
   readonly #readBatches: ReadBatches
   readonly #logStart: number
-  /** Bytes that follow `#position`. */
+  /** Buffered bytes, starting at `#position`. */
   #ready: Buffer
   #position = 0
   #nextOffset: number
@@ -87,7 +87,7 @@ export class PartitionSnapshotSource implements SnapshotSource {
     while (this.#ready.length < start + length && (await this.#fetch()));
     const bytes = Uint8Array.from(this.#ready.subarray(start, start + length))
     if (bytes.length === 0 && offset < this.sizeBytes)
-      throw corrupt(`ends at ${offset} of ${this.sizeBytes} bytes: batches of it are gone`)
+      throw corrupt(`ends at ${offset} of ${this.sizeBytes} bytes because some of its batches were deleted`)
     this.#ready = this.#ready.subarray(start)
     this.#position = offset
     return bytes
@@ -103,13 +103,15 @@ export class PartitionSnapshotSource implements SnapshotSource {
     this.#nextOffset = this.#logStart
   }
 
-  /** False at the end. */
+  /** Appends the next batches to the buffer. Returns false if there are no more. */
   async #fetch(): Promise<boolean> {
     const rows = await this.#readBatches(this.#nextOffset)
     const last = rows.at(-1)
     if (last === undefined) return false
     if (readBatchHeader(rows[0]!.bytes).baseOffset > this.#nextOffset)
-      throw corrupt(`has a gap at offset ${this.#nextOffset}: batches of it were deleted meanwhile`)
+      throw corrupt(
+        `has a gap at offset ${this.#nextOffset} because batches were deleted during the transfer`,
+      )
     this.#nextOffset = last.lastOffset + 1
     const parts: Uint8Array[] = [this.#ready]
     for (const row of rows) parts.push(encodeBatchHead(row), row.bytes)
@@ -118,7 +120,7 @@ export class PartitionSnapshotSource implements SnapshotSource {
   }
 }
 
-/** A snapshot that says where a partition is, without its batches. */
+/** A snapshot that contains a partition's state but not its batches. */
 export class PartitionHeadSource implements SnapshotSource {
   readonly meta: SnapshotMeta
   readonly #bytes: Uint8Array
@@ -144,12 +146,12 @@ export class PartitionHeadSource implements SnapshotSource {
 function unsupported(version: number): BrokerError {
   return new BrokerError(
     'UNSUPPORTED_VERSION',
-    `the snapshot of a partition has version ${version}, version ${BUILD_VERSION} reads ${WHOLE} and, for its head, ${HEAD_ONLY}`,
+    `the partition snapshot has format ${version}, but version ${BUILD_VERSION} reads only formats ${WHOLE} (complete) and ${HEAD_ONLY} (state only)`,
     { component: 'broker', outcome: 'no' },
   )
 }
 
-/** Reads what a snapshot says of its partition, and nothing behind it. */
+/** Reads the partition state from a snapshot, without reading its batches. */
 export async function readPartitionHead(
   source: SnapshotSource,
 ): Promise<{ readonly state: PartitionSnapshot; readonly isWhole: boolean }> {
@@ -157,12 +159,12 @@ export async function readPartitionHead(
   const version = head.readUInt8(0)
   if (version !== WHOLE && version !== HEAD_ONLY) throw unsupported(version)
   const stateBytes = head.readUInt32LE(1)
-  if (stateBytes > STATE_BYTES_MAX) throw corrupt('has a state over the bound')
+  if (stateBytes > STATE_BYTES_MAX) throw corrupt('has a state that exceeds the size limit')
   const state = parseState(Buffer.from(await readExactly(source, HEAD_BYTES, stateBytes)), source.meta)
   return { state, isWhole: version === WHOLE }
 }
 
-/** Reads a whole snapshot from its start; the batches come as they are asked for. */
+/** Reads a complete snapshot. Its batches are read lazily. */
 export async function readPartitionSnapshot(
   source: SnapshotSource,
 ): Promise<{ readonly state: PartitionSnapshot; readonly batches: AsyncIterable<readonly StoredBatch[]> }> {
@@ -170,7 +172,7 @@ export async function readPartitionSnapshot(
   const head = await reader.take(HEAD_BYTES)
   if (head.readUInt8(0) !== WHOLE) throw unsupported(head.readUInt8(0))
   const stateBytes = head.readUInt32LE(1)
-  if (stateBytes > STATE_BYTES_MAX) throw corrupt('has a state over the bound')
+  if (stateBytes > STATE_BYTES_MAX) throw corrupt('has a state that exceeds the size limit')
   const state = parseState(await reader.take(stateBytes), source.meta)
   return { state, batches: readBatches(reader, state) }
 }
@@ -184,7 +186,7 @@ async function* readBatches(
   let bytes = 0
   while (!reader.isAtEnd) {
     const batch = await readBatch(reader)
-    // The start may be within the first batch, when what is before it is gone.
+    // The log start offset may lie inside the first batch, if retention deleted the messages before it.
     const follows = offset === state.logStart ? batch.baseOffset <= offset : batch.baseOffset === offset
     if (!follows || batch.lastOffset < offset) throw corrupt(`has a gap at offset ${offset}`)
     offset = batch.lastOffset + 1
@@ -202,7 +204,7 @@ async function* readBatches(
 async function readBatch(reader: SourceReader): Promise<StoredBatch> {
   const head = await reader.take(BATCH_HEAD_BYTES)
   const sizeBytes = head.readUInt32LE(0)
-  if (sizeBytes > BATCH_BYTES_MAX) throw corrupt('has a batch over the bound')
+  if (sizeBytes > BATCH_BYTES_MAX) throw corrupt('has a batch that exceeds the size limit')
   const term = head.readDoubleLE(4)
   const index = head.readDoubleLE(12)
   const bytes = Uint8Array.from(await reader.take(sizeBytes))
@@ -250,22 +252,23 @@ function parseState(bytes: Buffer, meta: SnapshotMeta): PartitionSnapshot {
   try {
     parsed = JSON.parse(bytes.toString('utf8'))
   } catch {
-    throw corrupt('has a state that is no JSON')
+    throw corrupt('has a state that is not valid JSON')
   }
   const state = parsed as Omit<PartitionSnapshot, 'sequences'> & { readonly sequences: unknown }
   const numbers = [state.appliedIndex, state.appliedTerm, state.nextOffset, state.logStart]
   if (!numbers.every(isNatural) || !Array.isArray(state.cursors) || !Array.isArray(state.sequences))
-    throw corrupt('has a state that is none')
+    throw corrupt('has a malformed state')
   if (state.appliedIndex !== meta.index || state.appliedTerm !== meta.term)
-    throw corrupt(`is of index ${state.appliedIndex}, not of ${meta.index}`)
+    throw corrupt(
+      `has index ${state.appliedIndex} and term ${state.appliedTerm}, but index ${meta.index} and term ${meta.term} were announced`,
+    )
   if (!state.cursors.every((row: CursorRow) => isNatural(row.consumerId) && isNatural(row.cursor)))
-    throw corrupt('has a cursor that is none')
+    throw corrupt('has a malformed cursor')
   if (state.appendedAt !== undefined && !isNatural(state.appendedAt))
-    throw corrupt('has an append time that is none')
-  // Version 0.2.0 sends none.
+    throw corrupt('has a malformed append time')
+  // Version 0.2.0 does not send fenced keys.
   const { fenced = [] } = state
-  if (!Array.isArray(fenced) || !fenced.every(isFencedKey))
-    throw corrupt('has an idempotency key that is none')
+  if (!Array.isArray(fenced) || !fenced.every(isFencedKey)) throw corrupt('has a malformed idempotency key')
   const sequences = state.sequences as (Omit<SequenceRow, 'producerId'> & { readonly producerId: string })[]
   return {
     ...state,
@@ -293,14 +296,14 @@ async function readExactly(source: SnapshotSource, offset: number, count: number
   const parts: Uint8Array[] = []
   for (let have = 0; have < count;) {
     const bytes = await source.read(offset + have, count - have)
-    if (bytes.length === 0) throw corrupt('ends too early')
+    if (bytes.length === 0) throw corrupt('is truncated')
     have += bytes.length
     parts.push(bytes)
   }
   return Buffer.concat(parts)
 }
 
-/** Takes bytes from a source, one after the other. */
+/** Reads a snapshot source sequentially, through a buffer. */
 class SourceReader {
   readonly #source: SnapshotSource
   #buffer: Buffer = Buffer.alloc(0)
@@ -319,7 +322,7 @@ class SourceReader {
     let have = this.#buffer.length
     while (have < count) {
       const bytes = await this.#source.read(this.#offset, Math.max(READ_BYTES, count - have))
-      if (bytes.length === 0) throw corrupt('ends too early')
+      if (bytes.length === 0) throw corrupt('is truncated')
       this.#offset += bytes.length
       have += bytes.length
       parts.push(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))

@@ -14,14 +14,14 @@ import type { RpcLink } from '@sluice/rpc'
 const CALL_TIMEOUT_MS = 10_000
 const HEAD_BYTES = 4 + 8 + 8
 
-/** A range that is to be taken from another broker. */
+/** A request to replace a range of batches with the copy on another broker. */
 export interface RangeRepair extends BatchRange {
-  /** What it has there. */
+  /** The digest of the range on the source broker. */
   readonly digest: string
   readonly source: number
 }
 
-/** Ranges of this broker's database for others, and those of others for this one. */
+/** Reads, hashes and repairs ranges of stored batches, both locally and on other brokers over RPC. */
 export class RangeCalls {
   readonly #database: Database
   readonly #linkTo: (brokerId: number) => Pick<RpcLink, 'request'> | undefined
@@ -33,7 +33,7 @@ export class RangeCalls {
     this.#linkTo = linkTo
   }
 
-  /** The answers to other brokers. @throws BrokerError */
+  /** Handles a range request from another broker. @throws BrokerError */
   async answer(method: number, payload: Uint8Array): Promise<Uint8Array> {
     const call = parseCall(payload)
     switch (method) {
@@ -47,7 +47,7 @@ export class RangeCalls {
     }
   }
 
-  /** Where the batch of an offset begins in this broker's database; undefined when it has none. */
+  /** Returns the base offset of the stored batch that contains `offset`, or `undefined` if there is none. */
   batchAt(groupId: number, offset: number): Promise<number | undefined> {
     return this.#ranges.batchAt(this.#database, groupId, offset)
   }
@@ -56,12 +56,12 @@ export class RangeCalls {
     return this.#ranges.endOf(this.#database, range)
   }
 
-  /** What this broker's database has. */
+  /** Returns the digest of a range in this broker's database. */
   digest(range: BatchRange): Promise<RangeDigest | undefined> {
     return this.#ranges.digest(this.#database, range)
   }
 
-  /** What another broker's database has. @throws BrokerError, RpcError when it does not say */
+  /** Returns the digest of a range in another broker's database. @throws BrokerError, RpcError if the request fails */
   async digestOf(brokerId: number, range: BatchRange): Promise<RangeDigest | undefined> {
     const answer = await this.#call(brokerId, RpcMethod.RANGE_DIGEST, range)
     const { found } = decodeJson(answer) as { readonly found: RangeDigest | null }
@@ -69,14 +69,15 @@ export class RangeCalls {
   }
 
   /**
-   * Some of the batches that another broker's database has, the first of them the one that holds the range's
-   * start. @throws BrokerError, RpcError
+   * Reads the first batches of a range from another broker's database, starting with the batch that contains
+   * `range.from`.
+   * @throws BrokerError, RpcError
    */
   async readFrom(brokerId: number, range: BatchRange): Promise<readonly StoredBatch[]> {
     return decodeBatches(await this.#call(brokerId, RpcMethod.RANGE_READ, range))
   }
 
-  /** Takes a range from another broker in place of what the database has. */
+  /** Replaces a range in this broker's database with the source broker's batches. */
   async repair({ groupId, from, to, digest, source }: RangeRepair): Promise<void> {
     const batches: StoredBatch[] = []
     for (let at = from; at < to;) {
@@ -89,7 +90,7 @@ export class RangeCalls {
     await this.#ranges.replace(this.#database, { groupId, from, to }, { batches, digest })
   }
 
-  /** Has another broker take a range from `source`. */
+  /** Tells another broker to replace a range with the batches of `repair.source`. */
   async repairAt(brokerId: number, repair: RangeRepair): Promise<void> {
     await this.#call(brokerId, RpcMethod.RANGE_REPAIR, repair)
   }
@@ -118,14 +119,17 @@ export class RangeCalls {
 function parseCall(payload: Uint8Array): BatchRange {
   const { groupId, from, to } = decodeJson(payload) as Record<string, unknown>
   if (!isNatural(groupId) || !isNatural(from) || !isNatural(to))
-    throw new BrokerError('INVALID_REQUEST', 'a range has a group, a first offset and an end')
+    throw new BrokerError(
+      'INVALID_REQUEST',
+      'a range request needs a Raft group id, a start offset and an end offset',
+    )
   return { groupId, from, to }
 }
 
 function parseRepair(payload: Uint8Array, range: BatchRange): RangeRepair {
   const { digest, source } = decodeJson(payload) as Record<string, unknown>
   if (typeof digest !== 'string' || !isNatural(source))
-    throw new BrokerError('INVALID_REQUEST', 'a repair has a digest and the broker that has it')
+    throw new BrokerError('INVALID_REQUEST', 'a repair request needs a digest and a source broker')
   return { ...range, digest, source }
 }
 
@@ -153,9 +157,13 @@ function decodeBatches(answer: Uint8Array): readonly StoredBatch[] {
       at = end
     }
   } catch (cause) {
-    throw new BrokerError('CORRUPT_BATCH', `another broker's batches cannot be read: ${messageOf(cause)}`, {
-      cause,
-    })
+    throw new BrokerError(
+      'CORRUPT_BATCH',
+      `could not decode the batches from another broker: ${messageOf(cause)}`,
+      {
+        cause,
+      },
+    )
   }
   return batches
 }

@@ -8,12 +8,12 @@ export interface SnapshotArrivalsParts {
   readonly brokerId: number
   readonly replica: (groupId: number) => PartitionReplica | undefined
   readonly catchUp: PartitionCatchUp
-  /** Hands a snapshot to its group, which closes it. */
+  /** Passes a snapshot to its Raft group, which closes it. */
   readonly deliver: (groupId: number, source: SnapshotSource) => void
   readonly logger: Logger
 }
 
-/** Snapshots of partitions that have arrived, on their way to their groups: first comes what is missing of them. */
+/** Fetches the missing batches of each received partition snapshot, then passes the snapshot to its Raft group. */
 export class SnapshotArrivals {
   readonly #parts: SnapshotArrivalsParts
   readonly #preparing = new Map<number, { readonly controller: AbortController; ended: Promise<void> }>()
@@ -22,11 +22,11 @@ export class SnapshotArrivals {
     this.#parts = parts
   }
 
-  /** At most one for a group at a time. */
+  /** Handles a received snapshot. A Raft group has at most one in progress at a time. */
   arrived(groupId: number, from: number, source: SnapshotSource): void {
     const { replica, deliver } = this.#parts
     const found = replica(groupId)
-    // That of the metadata has everything.
+    // A metadata snapshot is always complete.
     if (found === undefined) {
       deliver(groupId, source)
       return
@@ -38,10 +38,10 @@ export class SnapshotArrivals {
     this.#preparing.set(groupId, { controller, ended })
   }
 
-  /** The replica goes; resolves when nothing of it goes into the database. */
+  /** Cancels the work for a replica that is being removed. Resolves once it has stopped writing to the database. */
   async cancel(groupId: number): Promise<void> {
     const preparing = this.#preparing.get(groupId)
-    preparing?.controller.abort(new Error('the replica is not needed here any more'))
+    preparing?.controller.abort(new Error('the replica is being removed from this broker'))
     await preparing?.ended
   }
 
@@ -62,13 +62,16 @@ export class SnapshotArrivals {
       const others = info.replicas.filter((id) => id !== brokerId && id !== from)
       const brokers = [from, ...others]
       const complete = isWhole ? source : await catchUp.prepare(info, source, { brokers, signal })
-      // Opened again meanwhile: the database was not what it was compared as.
+      // If the replica was reopened in the meantime, the database has changed since it was compared.
       if (this.#parts.replica(info.groupId) === replica) deliver(info.groupId, complete)
       else await source.close()
     } catch (err) {
-      // The leader sends another one, with what has changed; what came already stays.
+      // The leader will send a newer snapshot. The batches copied so far are kept.
       if (!signal.aborted)
-        logger.warn({ err, partition: info.name }, 'a snapshot could not be completed; another one comes')
+        logger.warn(
+          { err, partition: info.name },
+          'could not complete a snapshot; waiting for the leader to send another',
+        )
       await source.close()
     }
   }

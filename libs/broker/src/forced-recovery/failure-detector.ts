@@ -1,7 +1,7 @@
 import type { Clock } from '@sluice/foundation'
 import type { RaftGroup, RaftGroupId } from '@sluice/raft'
 
-/** For how long groups have had no leader and brokers have not been heard, as seen from here. */
+/** Measures, from this broker's view, how long each Raft group has been leaderless and each broker unreachable. */
 export class FailureDetector {
   readonly #clock: Clock
   #leaderless = new Map<RaftGroupId, number>()
@@ -11,12 +11,12 @@ export class FailureDetector {
     this.#clock = clock
   }
 
-  /** The groups that had no leader when they were last observed. */
+  /** The Raft groups that had no leader at the last observation. */
   get leaderlessIds(): readonly RaftGroupId[] {
     return [...this.#leaderless.keys()]
   }
 
-  /** To be called every now and then. A group that is left out counts as having a leader. */
+  /** Records the current state. Call it periodically. A Raft group that is omitted counts as having a leader. */
   observe(view: {
     readonly groups: Iterable<RaftGroup>
     readonly brokers: Iterable<number>
@@ -32,12 +32,12 @@ export class FailureDetector {
     this.#silent = silent
   }
 
-  /** Milliseconds; 0 for a group that has a leader, or was not seen yet. */
+  /** Returns how long a Raft group has been leaderless, or 0 if it has a leader or has not been observed. */
   leaderlessMs(groupId: number): number {
     return this.#since(this.#leaderless.get(groupId as RaftGroupId))
   }
 
-  /** Milliseconds; 0 for a broker that is connected, or was not looked for yet. */
+  /** Returns how long a broker has been unreachable, or 0 if it is connected or has not been observed. */
   silentMs(brokerId: number): number {
     return this.#since(this.#silent.get(brokerId))
   }

@@ -39,11 +39,11 @@ export interface ForcedRecoveryParts {
   readonly replicas: ReplicaSet
   readonly metadata: MetadataReplica
   readonly peers: BrokerPeers
-  /** By group: the newest timestamp of what the database has. */
+  /** Returns the newest stored message timestamp of each Raft group. */
   readonly newestTimestamps: () => Promise<ReadonlyMap<number, number>>
-  /** Partitions that this broker's database has lost, by name. */
+  /** Returns the names of the partitions that this broker's database has lost. */
   readonly recovering: () => readonly { readonly partition: string }[]
-  /** Without a leader, and without a word of those who are given up, for so long. Milliseconds. */
+  /** How long a Raft group must be leaderless, and the lost brokers unreachable, before a recovery is accepted. */
   readonly quietMs: number
   readonly clock: Clock
   readonly logger: Logger
@@ -55,9 +55,10 @@ export interface Verdict {
 }
 
 /**
- * This broker's part when an operator gives a lost majority up. It never begins anything itself: it says what
- * it has, and carries an order out that still fits, for a group that has been without a leader for long and
- * could not elect one without those who are given up.
+ * This broker's side of a forced recovery, which an operator runs after a quorum is permanently lost. The broker never
+ * starts a recovery.
+ * It reports its state, and executes an order only if the order is still current and the Raft group has been leaderless
+ * for `quietMs` and has no quorum without the lost brokers.
  */
 export class ForcedRecovery {
   readonly #parts: ForcedRecoveryParts
@@ -70,13 +71,13 @@ export class ForcedRecovery {
     this.#sweep = new GroupSweep(parts.host)
   }
 
-  /** To be called every now and then. */
+  /** Updates the failure detector. Call it periodically. */
   observe(): void {
     const { host, metadata, peers, brokerId } = this.#parts
     const isConnected = (id: number): boolean => peers.link(id)?.connected === true
     const brokers = metadata.state.brokers().flatMap(({ id }) => ((id as number) === brokerId ? [] : [id]))
     const groups = brokers.every(isConnected) ? this.#sweep.nextRound() : [...host.groups()]
-    // A leader that sleeps does not notice that it has lost its majority.
+    // A quiesced leader does not notice that it has lost its quorum, so it is woken up.
     for (const group of groups) {
       if (!group.isLeader || !group.isQuiesced) continue
       const away = group.configuration.voters.filter((id) => (id as number) !== brokerId && !isConnected(id))
@@ -114,28 +115,31 @@ export class ForcedRecovery {
     }
   }
 
-  /** `POST /recovery/groups`. @throws BrokerError INVALID_REQUEST, RECOVERY_REFUSED: nothing was changed */
+  /** Handles `POST /recovery/groups`. @throws BrokerError INVALID_REQUEST, RECOVERY_REFUSED, before any change */
   force(body: unknown): ForceAnswer {
     const request = parseForceRequest(body)
     const { plan_id: planId, cluster_id: clusterId, lost } = request
     if (request.confirm !== planId)
-      throw refusal(`the plan is ${planId}, and another one was confirmed`, 'confirm')
+      throw refusal(`the confirmed plan id does not match plan ${planId}`, 'confirm')
     this.#checkCluster(clusterId)
     this.#checkLost(lost)
     const groups = request.groups.map((order) => {
       const verdict = this.#forceGroup(order, planId, lost)
-      this.#parts.logger.warn({ planId, order, ...verdict }, 'a forced recovery of a group')
+      this.#parts.logger.warn(
+        { planId, order, ...verdict },
+        'handled a forced recovery order for a Raft group',
+      )
       return { group_id: order.group_id, ...verdict }
     })
     return { groups }
   }
 
-  /** `POST /recovery/record`. @throws BrokerError INVALID_REQUEST, NOT_LEADER, RECOVERY_REFUSED, LAST_BROKER */
+  /** Handles `POST /recovery/record`. @throws BrokerError INVALID_REQUEST, NOT_LEADER, RECOVERY_REFUSED, LAST_BROKER */
   async record(body: unknown): Promise<Record<string, unknown>> {
     const request = parseRecordRequest(body)
     const { metadata, clock } = this.#parts
     this.#checkCluster(request.cluster_id)
-    // A cluster that was restored from a backup has lost time, and no broker.
+    // A restore from a backup is recorded as a recovery with no lost brokers.
     if (request.step.kind === 'begin' && request.step.lost.length > 0) this.#checkLost(request.step.lost)
     const { result } = await metadata.propose(commandOf(request, clock.now()))
     if ('error' in result) throw toBrokerError(result.error)
@@ -154,7 +158,7 @@ export class ForcedRecovery {
       if (replicas.get(groupId) !== undefined || !(ids as readonly number[]).includes(brokerId)) continue
       const isOpening = replicas.isOpening(groupId)
       if (!isOpening && !lost.has(name)) continue
-      const why = isOpening ? 'it is not open yet' : 'its database has lost it'
+      const why = isOpening ? 'the replica is not open yet' : 'the database has lost the partition'
       views.push(closedView(groupId, name, { unfit: why, unsettled: isOpening ? why : null }))
     }
     for (const { id, name } of unnamedGroups(this.#parts.wal, replicas, metadata.state))
@@ -164,15 +168,17 @@ export class ForcedRecovery {
 
   #viewOf(group: RaftGroup, name: string, content: Pick<GroupView, 'end' | 'newest_at'>): GroupView {
     const { id, state, configuration, log, isRecovering, applied } = group
-    // The others may have committed what is still on its way to this broker's own log.
+    // The commit index can be ahead of the entries that have reached this broker's log.
     const commit = Math.min(group.commit, log.lastIndex)
     return {
       group_id: id,
       name,
       leader: state.leader,
       leaderless_ms: this.#detector.leaderlessMs(id),
-      unfit: isRecovering ? 'its log has lost something, and nobody could tell it what' : null,
-      unsettled: applied < commit ? `it has applied ${applied} of ${commit} entries` : null,
+      unfit: isRecovering
+        ? 'the write-ahead log has lost data, and no peer was available to recover from'
+        : null,
+      unsettled: applied < commit ? `the replica has applied ${applied} of ${commit} entries` : null,
       term: state.term,
       commit,
       last_index: log.lastIndex,
@@ -188,14 +194,17 @@ export class ForcedRecovery {
   #forceGroup(order: GroupOrder, planId: string, lost: readonly number[]): Verdict {
     const { host, metadata, quietMs } = this.#parts
     const group = host.group(order.group_id as RaftGroup['id'])
-    if (group === undefined) return refused('it is not open here')
+    if (group === undefined) return refused('the Raft group is not open on this broker')
     if (group.state.term >= order.term) return { outcome: 'done', reason: null }
     const leaderlessMs = this.#detector.leaderlessMs(order.group_id)
-    if (group.state.leader !== 0) return refused(`broker ${group.state.leader} leads it`)
+    if (group.state.leader !== 0) return refused(`broker ${group.state.leader} is the leader`)
     if (leaderlessMs < quietMs)
-      return refused(`it has been without a leader for ${leaderlessMs} ms only, of ${quietMs}`)
+      return refused(
+        `the Raft group has been leaderless for only ${leaderlessMs} ms of the required ${quietMs} ms`,
+      )
     const { configuration } = group
-    if (hasMajority(configuration, lost)) return refused('it has its majority without those who are lost')
+    if (hasMajority(configuration, lost))
+      return refused('the Raft group still has a quorum without the lost brokers')
     const isMetadata = order.group_id === (METADATA_GROUP as number)
     if (!isMetadata) {
       const obstacle = obstacleInMetadata(metadata.state, planId, order)
@@ -217,13 +226,13 @@ export class ForcedRecovery {
       case 'forced':
         return { outcome: 'done', reason: null }
       case 'has-leader':
-        return refused(`broker ${forced.leader} leads it`)
+        return refused(`broker ${forced.leader} is the leader`)
       case 'outdated':
         return refused(
-          `its log ends at ${forced.lastIndex} of term ${forced.lastTerm}, in term ${forced.term}: make a new plan`,
+          `the log now ends at index ${forced.lastIndex} of term ${forced.lastTerm}, and the current term is ${forced.term}: create a new plan`,
         )
       case 'recovering':
-        return refused('its log has lost something')
+        return refused('the write-ahead log has lost data')
       case 'invalid':
         return refused(forced.reason)
     }
@@ -231,30 +240,38 @@ export class ForcedRecovery {
 
   #checkCluster(clusterId: string): void {
     if (clusterId !== this.#parts.clusterId)
-      throw refusal(`this broker belongs to cluster ${this.#parts.clusterId}, the plan to ${clusterId}`)
+      throw refusal(
+        `this broker belongs to cluster ${this.#parts.clusterId}, but the plan is for cluster ${clusterId}`,
+      )
   }
 
-  /** Somebody who is heard is not lost. */
+  /** Rejects the list of lost brokers if it is empty, or if any of them was recently reachable. */
   #checkLost(lost: readonly number[]): void {
     const { brokerId, quietMs, metadata } = this.#parts
-    if (lost.length === 0) throw refusal('nobody is given up', 'lost')
-    if (lost.includes(brokerId)) throw refusal(`broker ${brokerId} is alive: it answers this call`, 'lost')
+    if (lost.length === 0) throw refusal('the plan lists no lost brokers', 'lost')
+    if (lost.includes(brokerId))
+      throw refusal(`broker ${brokerId} is not lost: it is handling this request`, 'lost')
     for (const id of lost) {
       if (metadata.state.broker(id) === undefined) continue
       const silentMs = this.#detector.silentMs(id)
       if (silentMs < quietMs)
-        throw refusal(`broker ${id} was heard ${silentMs} ms ago: it is not lost`, 'lost')
+        throw refusal(`broker ${id} is not lost: it was reachable ${silentMs} ms ago`, 'lost')
     }
   }
 }
 
-const UNNAMED = 'it has a replica, which it can open once it knows the metadata'
+const UNNAMED = 'the broker has a replica, but cannot open it until it has the metadata'
 
-const NOT_YET: Verdict = { outcome: 'wait', reason: 'the metadata does not say so here yet' }
+const NOT_YET: Verdict = {
+  outcome: 'wait',
+  reason: "the recovery has not reached this broker's metadata yet",
+}
 
 /**
- * Why a partition's group is not to be forced as the metadata stands: it has to name the same replicas first. A
- * move to more of them may have been ordered since; without a leader it has not begun, and the forced one goes on with it.
+ * Returns the reason why a partition's Raft group cannot be forced yet, or `undefined` if it can. The metadata must
+ * first list the same replicas as the order.
+ * A move that adds replicas may have been ordered since then. It cannot have started without a leader, and the
+ * recovered Raft group will carry it out.
  */
 export function obstacleInMetadata(
   state: Pick<MetadataState, 'recoveries' | 'partitionByGroup'>,
@@ -264,17 +281,17 @@ export function obstacleInMetadata(
   const recoveries = state.recoveries()
   if (!recoveries.some((recovery) => recovery.planId === planId)) return NOT_YET
   const last = recoveries.at(-1)?.planId
-  if (last !== planId) return refused(`recovery ${last} has begun since: make a new plan`)
+  if (last !== planId) return refused(`recovery ${last} has started since this plan: create a new plan`)
   const partition = state.partitionByGroup(groupId)
-  if (partition === undefined) return refused('it was deleted meanwhile: make a new plan')
+  if (partition === undefined) return refused('the partition has been deleted: create a new plan')
   if (partition.moveId < moveId) return NOT_YET
   const { replicas } = partition
   if (replicas.length !== voters.length || replicas.some((id) => !voters.includes(id)))
-    return refused(`its replicas are ${replicas.join(', ')} by now: make a new plan`)
+    return refused(`the partition's replicas are now on brokers ${replicas.join(', ')}: create a new plan`)
   return undefined
 }
 
-/** Those who are left could elect a leader by themselves. */
+/** Returns true if the remaining voters can elect a leader without the lost brokers. */
 function hasMajority(
   { voters, votersOutgoing }: Pick<Configuration, 'voters' | 'votersOutgoing'>,
   lost: readonly number[],

@@ -1,21 +1,22 @@
 import { METADATA_GROUP } from '@sluice/domain'
 import type { MetadataState } from '@sluice/metadata'
 
-/** What the write-ahead log has, by Raft group. */
+/** The Raft groups in the write-ahead log. */
 interface LoggedGroups {
   groups(): readonly number[]
   group(id: number): { readonly name: string } | undefined
 }
 
-/** The partitions that are open, or about to be. */
+/** The partitions that are open or opening. */
 interface OpenGroups {
   get(groupId: number): object | undefined
   isOpening(groupId: number): boolean
 }
 
 /**
- * Partitions in the log of a broker that its metadata do not name. A broker that was added a moment ago gets replicas
- * before it gets a replica of the metadata, and cannot open them when it starts again and finds nobody to ask.
+ * Returns the partitions that are in a broker's write-ahead log but not in its metadata. A newly added broker receives
+ * partition replicas before its metadata replica, so it cannot open them if it restarts while no other broker is
+ * reachable.
  */
 export function unnamedGroups(
   wal: LoggedGroups,

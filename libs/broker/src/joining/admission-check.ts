@@ -6,7 +6,7 @@ import type { Logger } from 'pino'
 import type { BrokerAddress } from '../broker-address.js'
 import { BrokerPeers } from '../broker-peers.js'
 
-/** For those that do not answer at once, as when all are started at the same time. */
+/** How long to wait for brokers that do not respond immediately, for example when all start together. */
 const WAIT_MS = 2000
 const RETRY_MS = 50
 
@@ -20,9 +20,9 @@ export interface AdmissionCheckParts {
 }
 
 /**
- * Asks the other brokers whether this one may take part, before it does: those that were given up by a forced
- * recovery could be a majority among themselves. Who does not answer is waited for, but not for long: a cluster
- * must be able to start without it.
+ * Asks the other brokers whether this broker is fenced, before it joins any Raft group. Otherwise the brokers that a
+ * forced recovery removed could form a quorum among themselves.
+ * The check waits only briefly for unreachable brokers, because a cluster must be able to start without them.
  *
  * @throws BrokerError BROKER_FENCED
  */
@@ -37,12 +37,12 @@ export async function checkAdmission(parts: AdmissionCheckParts): Promise<void> 
   })
 }
 
-/** What another broker says of itself; tried until there is an answer. @throws the reason of `end` */
+/** Requests NODE_INFO from another broker, retrying until it responds. @throws the reason of `end` */
 export type AskBroker = (id: number, end: AbortSignal) => Promise<unknown>
 
 /**
- * Runs `run` with connections to other brokers that ends with it; its signal is aborted when one of them refuses
- * this broker for good.
+ * Calls `run` with temporary connections to the other brokers. Its signal is aborted if one of them reports that this
+ * broker is fenced.
  * @throws BrokerError BROKER_FENCED
  */
 export async function withOthers<T>(
@@ -83,12 +83,12 @@ export async function withOthers<T>(
     signal.throwIfAborted()
     return result
   } finally {
-    ended.abort(new Error('the question is settled'))
+    ended.abort(new Error('the admission check has finished'))
     await peers.close()
   }
 }
 
-/** What a broker ends with that was given up. */
+/** Creates the fatal error of a broker that a forced recovery has fenced. */
 export function fencedError(message: string): BrokerError {
   return new BrokerError('BROKER_FENCED', message, { component: 'broker', outcome: 'no' })
 }

@@ -2,7 +2,7 @@ import { BrokerError } from '@sluice/domain'
 import { type AdmissionCheckParts, withOthers } from './admission-check.js'
 import { type Founder, isFounders } from './node-identity.js'
 
-/** Between two signs of life while others are waited for. */
+/** Interval between log warnings while waiting for other bootstrap members. */
 const SAY_MS = 5000
 
 export interface BootstrapParts extends AdmissionCheckParts {
@@ -10,13 +10,15 @@ export interface BootstrapParts extends AdmissionCheckParts {
 }
 
 /**
- * A founder whose directory is empty cannot know whether it has been here before: its disk may have been replaced,
- * and with it the votes that it gave and the messages that it acknowledged. So it asks all the others, however
- * long they take. Those that are as new as it is note each other's directories before any of them takes its place;
- * who has its place knows the directories of all founders, and that this is not one of them.
+ * Agrees with all other bootstrap members on the data directories that form the cluster.
  *
- * @returns all founders: to be noted durably before this broker takes part in anything
- * @throws BrokerError BROKER_REFUSED when the cluster was founded with another directory; BROKER_FENCED
+ * A bootstrap member with an empty directory cannot tell whether it is new or its disk was replaced, which would have
+ * erased its votes and acknowledged messages. It therefore asks every other member, without a timeout.
+ * New members record each other's directory UUIDs before any of them joins. A member that has already joined knows the
+ * original UUIDs, so a replaced directory is detected.
+ *
+ * @returns all bootstrap members, which must be stored durably before this broker joins any Raft group
+ * @throws BrokerError BROKER_REFUSED if the cluster was bootstrapped with a different directory; BROKER_FENCED
  */
 export async function agreeOnBootstrapMembers(parts: BootstrapParts): Promise<readonly Founder[]> {
   const { brokerId, nodeUuid, others, logger } = parts
@@ -25,7 +27,7 @@ export async function agreeOnBootstrapMembers(parts: BootstrapParts): Promise<re
     const timer = setInterval(() => {
       logger.warn(
         { waitingFor: [...missing] },
-        'a new cluster is founded by all its brokers together: waiting for those that do not answer',
+        'waiting for bootstrap members to respond; all of them are needed to create a new cluster',
       )
     }, SAY_MS)
     try {
@@ -43,18 +45,18 @@ export async function agreeOnBootstrapMembers(parts: BootstrapParts): Promise<re
   })
 }
 
-/** Of another founder, once it is clear that it takes this broker for one. */
+/** Returns another bootstrap member's UUID, after checking that it accepts this broker's data directory. */
 function uuidOf(info: unknown, self: Pick<BootstrapParts, 'brokerId' | 'nodeUuid'>): string {
   const { nodeUuid, isPlaced, founders } = (info ?? {}) as Record<string, unknown>
   const { brokerId } = self
-  // An earlier version says nothing of it, and takes its place at once.
+  // Older versions do not report `isPlaced`, and join immediately.
   const isNew = isPlaced === false
   const knowsThis =
     isFounders(founders) && founders.some(({ id, uuid }) => id === brokerId && uuid === self.nodeUuid)
   if (typeof nodeUuid === 'string' && (isNew || knowsThis)) return nodeUuid
   throw new BrokerError(
     'BROKER_REFUSED',
-    `broker ${brokerId} of this cluster has another data directory: give it that one back, or have broker ${brokerId} removed and add this one as a new broker, without BROKER_ID`,
+    `the cluster knows broker ${brokerId} with a different data directory: restore that directory, or remove broker ${brokerId} from the cluster and add this one as a new broker, without BROKER_ID`,
     { component: 'broker', outcome: 'no' },
   )
 }

@@ -6,46 +6,48 @@ import { BUILD_VERSION, decodeText, writeDurably } from '@sluice/foundation'
 import { type FeatureRange, FEATURES, supports } from '@sluice/metadata'
 import { type BrokerAddress, toBrokerAddress } from '../broker-address.js'
 
-/** Who this broker is; kept in its data directory and never changed once it belongs to a cluster. */
+/** The contents of node.json in the data directory. The ids never change once the broker belongs to a cluster. */
 export interface NodeIdentity {
-  /** 32 hex digits; tells this data directory from any other, also one under the same broker id. */
+  /** 32 hex digits that identify this data directory, even among directories with the same broker id. */
   readonly nodeUuid: string
   /** Empty until the broker belongs to a cluster. */
   readonly clusterId: string
   /** 0 until the broker belongs to a cluster. */
   readonly brokerId: number
-  /** False for a founder until all founders have agreed who they are: until then it has no part in anything. */
+  /**
+   * True once the broker may join Raft groups. A bootstrap member must first agree with all others on the member list.
+   */
   readonly isPlaced: boolean
-  /** Who founded the cluster, where this broker was there and its version noted it; never changed. */
+  /** The bootstrap members. Empty if this broker was added later, or bootstrapped by an older version. */
   readonly founders: readonly Founder[]
-  /** How often this broker was started: Raft tells the processes of one node apart by it. */
+  /** Number of times this broker has started. Raft uses it to tell a node's successive processes apart. */
   readonly starts: number
-  /** Where other brokers were when it was last known; where to ask after a restart. */
+  /** The last known broker addresses, used to find the cluster after a restart. */
   readonly brokers: readonly BrokerAddress[]
-  /** Of the cluster, before anything is written here that takes it; 0 until that is known. */
+  /** The cluster's feature level, or 0 if unknown. It is saved before any data that requires the level is written. */
   readonly featureLevel: number
-  /** The version that made the directory; empty for one before 0.3.0, which knew no credentials. */
+  /** The version that created the directory. Empty for versions before 0.3.0, which had no credentials. */
   readonly since: string
 }
 
-/** A broker with the data directory that it founded the cluster with. */
+/** A bootstrap member: its broker id, and the UUID of its original data directory. */
 export interface Founder {
   readonly id: number
   readonly uuid: string
 }
 
-/** The identity on disk, or what the configuration says, contradict each other or cannot be read. */
+/** Thrown when node.json is unreadable or contradicts the configuration. */
 export class NodeIdentityError extends Error {
   override readonly name = 'NodeIdentityError'
 }
 
 const FILE_NAME = 'node.json'
-/** Of the file. What may be left out needs no other one. */
+/** Format version of node.json. Adding an optional field does not require a new version. */
 const FORMAT = 1
 
 /**
- * Reads the identity; makes one, which belongs to no cluster yet, in a directory that has none.
- * @param features of this build: a directory whose cluster has gone past them is refused as it is
+ * Reads node.json. If the file does not exist, creates an identity that belongs to no cluster.
+ * @param features the feature levels that this build supports; a directory outside them is rejected unchanged
  * @throws BrokerError UNSUPPORTED_VERSION, NodeIdentityError
  */
 export async function openIdentity(
@@ -76,7 +78,7 @@ export async function openIdentity(
   return parseIdentity(text, file, features)
 }
 
-/** Replaces the identity durably: the old or the new one is there after a crash, never a mixture. */
+/** Replaces node.json atomically and durably: after a crash, it holds either the old or the new identity. */
 export async function saveIdentity(dataDirectory: string, identity: NodeIdentity): Promise<void> {
   const text = JSON.stringify({ format: FORMAT, version: BUILD_VERSION, ...identity }, undefined, 2)
   await writeDurably(path.join(dataDirectory, FILE_NAME), `${text}\n`, 0o644)
@@ -87,14 +89,17 @@ function parseIdentity(text: string, file: string, features: FeatureRange): Node
   try {
     value = JSON.parse(text)
   } catch (cause) {
-    throw new NodeIdentityError(`${file} is not JSON: restore it, or give this broker an empty directory`, {
-      cause,
-    })
+    throw new NodeIdentityError(
+      `${file} is not valid JSON: restore it, or start this broker with an empty data directory`,
+      {
+        cause,
+      },
+    )
   }
   const fields = (value ?? {}) as Record<string, unknown>
   checkVersion(fields, file, features)
   const { nodeUuid, clusterId, brokerId, starts = 0, brokers, featureLevel = 0 } = fields
-  // A version that noted nothing of founders took its place at once.
+  // Versions that did not record bootstrap members joined the cluster immediately.
   const { isPlaced = clusterId !== '', founders = [], since = '' } = fields
   if (
     !isUuid(nodeUuid) ||
@@ -107,7 +112,9 @@ function parseIdentity(text: string, file: string, features: FeatureRange): Node
     typeof since !== 'string' ||
     !Array.isArray(brokers)
   )
-    throw new NodeIdentityError(`${file} is no broker identity: restore it, or use an empty directory`)
+    throw new NodeIdentityError(
+      `${file} is not a valid broker identity: restore it, or use an empty data directory`,
+    )
   return {
     nodeUuid,
     clusterId,
@@ -121,7 +128,7 @@ function parseIdentity(text: string, file: string, features: FeatureRange): Node
   }
 }
 
-/** Before the log or the database is opened: what is written there may mean nothing to this build. */
+/** Rejects a data directory that this build cannot read. Runs before the log or the database is opened. */
 function checkVersion(
   { format = FORMAT, version, featureLevel = 0 }: Readonly<Record<string, unknown>>,
   file: string,
@@ -130,15 +137,15 @@ function checkVersion(
   const writer = typeof version === 'string' ? `version ${version.slice(0, 50)}` : 'an earlier version'
   if (format !== FORMAT)
     throw unsupported(
-      `${file} is of format ${String(format).slice(0, 20)}, written by ${writer}; version ${BUILD_VERSION} reads format ${FORMAT}`,
+      `${file} has format ${String(format).slice(0, 20)} and was written by ${writer}, but version ${BUILD_VERSION} reads only format ${FORMAT}`,
     )
   if (!isCount(featureLevel) || featureLevel === 0 || supports(features, featureLevel)) return
   const remedy =
     featureLevel > features.max
       ? `start ${typeof version === 'string' ? `${writer} or a later one` : 'a later version'}`
-      : 'raise the feature level with the version before first'
+      : 'raise the feature level with the previous version first'
   throw unsupported(
-    `the cluster of ${path.dirname(file)} is at feature level ${featureLevel}, as ${writer} noted; version ${BUILD_VERSION} runs in levels ${features.min} to ${features.max}: ${remedy}`,
+    `the cluster of ${path.dirname(file)} is at feature level ${featureLevel} (recorded by ${writer}), but version ${BUILD_VERSION} supports levels ${features.min} to ${features.max}: ${remedy}`,
   )
 }
 
@@ -153,7 +160,7 @@ function isUuid(value: unknown): value is string {
   return typeof value === 'string' && /^[0-9a-f]{32}$/.test(value)
 }
 
-/** Of a file, or as another broker says it. */
+/** Validates a list of bootstrap members from node.json or from another broker. */
 export function isFounders(value: unknown): value is readonly Founder[] {
   return (
     Array.isArray(value) &&

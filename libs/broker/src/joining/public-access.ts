@@ -4,8 +4,8 @@ import type { BrokerConfig } from '../config.js'
 import type { NodeIdentity } from './node-identity.js'
 
 /**
- * A broker that other machines reach answers everybody there when it has no cluster secret. One that ran with a version without
- * secrets goes on as it was, with a warning.
+ * Rejects the start of a broker that other machines can reach but that has no cluster secret. A broker whose data
+ * directory predates cluster secrets still starts, with a warning.
  * @throws PublicAccessError
  */
 export async function checkPublicAccess(
@@ -14,7 +14,9 @@ export async function checkPublicAccess(
   logger: Logger,
 ): Promise<void> {
   if (credentials.secrets.isSet || access.isOpen || !(await isPublicHost(host))) return
-  const problem = `other machines reach BROKER_HOST=${host}, and this broker answers everybody: set the same SLUICE_CLUSTER_SECRET for all processes of the cluster, or SLUICE_ACCESS=open where the network is trusted`
+  const problem = `BROKER_HOST=${host} is reachable from other machines, and this broker accepts unauthenticated requests: set the same SLUICE_CLUSTER_SECRET for all processes of the cluster, or SLUICE_ACCESS=open if the network is trusted`
   if (since !== '') throw new PublicAccessError(problem)
-  logger.warn(`${problem}. This broker was made by an earlier version and goes on as it was`)
+  logger.warn(
+    `${problem}. The broker is starting anyway, because an earlier version created its data directory`,
+  )
 }

@@ -7,7 +7,7 @@ import type { BrokerConfig } from '../config.js'
 import type { MetadataReplica } from '../metadata/metadata-replica.js'
 import type { MetadataSource } from '../metadata/metadata-source.js'
 
-/** How long a new cluster delays its first topics for a bootstrap member that has not registered. Milliseconds. */
+/** How long a new cluster delays its first topics for a bootstrap member that has not registered. */
 const REGISTRATION_WAIT_MS = 10_000
 
 export interface RegistrationParts {
@@ -21,7 +21,9 @@ export interface RegistrationParts {
   readonly config: Pick<BrokerConfig, 'rack' | 'replicationFactor' | 'deadAfterMs'>
 }
 
-/** False while the metadata sends others to where this broker was before; true for one that is no part of the cluster. */
+/**
+ * Returns false while the metadata has an outdated address for this broker, and true if it does not list the broker.
+ */
 export function isWhereKnown({
   source,
   brokerId,
@@ -55,8 +57,9 @@ export function checkRacksAreKnown(state: MetadataState, command: MetadataComman
 }
 
 /**
- * Founds the cluster when nobody has, and says where this broker is and what it can when that has changed.
- * @throws BrokerError the refusal of the metadata, among others
+ * Bootstraps the cluster metadata if it is empty, and updates this broker's address, rack and supported feature levels
+ * in it when they have changed.
+ * @throws BrokerError if the metadata rejects the command or is unavailable
  */
 export async function registerBroker(parts: RegistrationParts, at: number): Promise<void> {
   const { metadata, source, clusterId, brokerId, nodeUuid, address, founders, config } = parts

@@ -5,21 +5,21 @@ import type { MetadataCommand, Seen } from '@sluice/metadata'
 import type { MetadataReplica } from './metadata-replica.js'
 
 const ACTORS_MAX = 500_000
-/** Seen pairs in one command, so that it stays small beside other changes. */
+/** Maximum number of actors of each type in one command, so that it does not delay other metadata changes. */
 const SEEN_PER_COMMAND = 10_000
-/** A wall clock that gains or loses more between two looks was set. Milliseconds. */
+/** A wall clock that jumps by more than this between two checks is treated as having been reset. */
 const CLOCK_SET_MS = 1000
 const TYPES = ['producers', 'consumers', 'brokers'] as const
 
 /**
- * Who was active, gathered at the metadata leader from every process, and decided on in batches: the
- * health-check table costs per second, not per call.
+ * Collects activity reports for producers, consumers and brokers on the metadata leader, and proposes them in batches.
+ * The health table is therefore updated once per second, not once per request.
  */
 export class ActivityGatherer {
   readonly #clock: Clock
-  /** Both clocks at the last look, while this broker leads. */
+  /** The wall clock and monotonic clock at the last check, while this broker is the metadata leader. */
   #looked: { readonly now: number; readonly monotonic: number } | undefined
-  /** Since when this broker has listened, by a clock that was not set meanwhile. */
+  /** Start of the period in which this broker has collected reports without a jump in its wall clock. */
   #heardSince = 0
   readonly #seen = {
     producers: new Map<number, number>(),
@@ -31,7 +31,7 @@ export class ActivityGatherer {
     this.#clock = clock
   }
 
-  /** A report of another process. @throws BrokerError INVALID_REQUEST, OVERLOADED */
+  /** Adds an activity report from another process. @throws BrokerError INVALID_REQUEST, OVERLOADED */
   report(json: unknown): void {
     const report = parseActivityReport(json)
     const { now: sentAt = this.#clock.now() } = report
@@ -43,7 +43,7 @@ export class ActivityGatherer {
     this.#note('brokers', [id, now], now)
   }
 
-  /** Decides on what was gathered and on who is dead; only the metadata leader does. */
+  /** On the metadata leader, proposes the collected activity and marks inactive actors as dead. */
   async decide(replica: Pick<MetadataReplica, 'serving' | 'state' | 'propose'>): Promise<void> {
     if (!replica.serving) {
       for (const type of TYPES) this.#seen[type].clear()
@@ -65,7 +65,9 @@ export class ActivityGatherer {
     if (marks.length > 0) await replica.propose({ kind: 'mark', at, marks: marks.slice(0, SEEN_PER_COMMAND) })
   }
 
-  /** A clock that was set says nothing of how long anybody was silent. */
+  /**
+   * Restarts the inactivity period if the wall clock has jumped, because earlier timestamps are no longer comparable.
+   */
   #watchClock(now: number): void {
     const monotonic = this.#clock.monotonic()
     const before = this.#looked
@@ -74,12 +76,12 @@ export class ActivityGatherer {
     this.#looked = { now, monotonic }
   }
 
-  /** @param sentAt by the clock that says when they were seen, which may be another process's */
+  /** @param sentAt when the report was sent, on the same clock as the activity timestamp */
   #note(type: (typeof TYPES)[number], [id, at]: Seen, sentAt: number): void {
     const seen = this.#seen[type]
     if (seen.size >= ACTORS_MAX && !seen.has(id))
       throw new BrokerError('OVERLOADED', `more than ${ACTORS_MAX} ${type} are active at once`)
-    // A report is as new as it gets: only how long before it counts. Nobody was seen in the future.
+    // Only the activity's age within the report is used, which cancels out clock skew. A negative age counts as 0.
     const time = this.#clock.now() - Math.max(sentAt - at, 0)
     seen.set(id, Math.max(seen.get(id) ?? 0, time))
   }

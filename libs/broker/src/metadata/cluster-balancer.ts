@@ -7,26 +7,25 @@ import type { MetadataReplica } from './metadata-replica.js'
 
 type LedMetadata = Pick<MetadataReplica, 'serving' | 'state' | 'group' | 'propose'>
 
-/** Decisions in one round; more come with the next. */
+/** Maximum number of commands proposed in one round. */
 const DECISIONS_PER_ROUND = 8
 
 /**
- * What the leader of the metadata does for the cluster as a whole: carries plans on, gives brokers that
- * come their share, and takes everything off those that leave or stay dead. It remembers nothing: another
- * leader goes on with what the metadata says.
+ * Rebalances the cluster from the metadata leader: advances plans, assigns replicas to new brokers, and drains brokers
+ * that are leaving or dead. All progress is stored in the metadata, so a new leader can resume it.
  */
 export class ClusterBalancer {
   readonly #clock: Clock
   readonly #sizes: () => Promise<ReadonlyMap<number, number>>
   readonly #logger: Logger
-  /** Since when this broker has led the metadata without a break; `undefined` while it does not. */
+  /** When this broker became the metadata leader, or `undefined` if it is not the leader. */
   #leadingSince: number | undefined
-  /** A configuration of the metadata group that was committed, and up to where its log was by then. */
+  /** The metadata group's committed configuration and commit index in the previous round. */
   #seen: { readonly configuration: Configuration; readonly commit: number } | undefined
 
   constructor(parts: {
     readonly clock: Clock
-    /** About how many bytes partitions have, by group, as far as brokers answer. */
+    /** Returns the estimated size in bytes of each partition whose leader responds, by Raft group id. */
     readonly sizes: () => Promise<ReadonlyMap<number, number>>
     readonly logger: Logger
   }) {
@@ -35,7 +34,7 @@ export class ClusterBalancer {
     this.#logger = parts.logger
   }
 
-  /** Called every now and then. */
+  /** Runs one round of rebalancing. Call it periodically. */
   async round(metadata: LedMetadata): Promise<void> {
     if (!metadata.serving) {
       this.#leadingSince = undefined
@@ -43,7 +42,7 @@ export class ClusterBalancer {
       return
     }
     this.#leadingSince ??= this.#clock.monotonic()
-    // Whoever was silent because the whole cluster was down has had the time to be heard by then.
+    // After a full cluster outage, brokers get one inactivity timeout to report before they count as dead.
     const knowsTheDead =
       this.#clock.monotonic() - this.#leadingSince > metadata.state.settings.deadAfterMs.broker
     this.#changeMembers(metadata, knowsTheDead)
@@ -52,7 +51,7 @@ export class ClusterBalancer {
       if (action === undefined) return
       const { result } = await metadata.propose(action)
       if (action.kind !== 'step-plan')
-        this.#logger.info({ decision: action.kind, result }, 'about the cluster')
+        this.#logger.info({ decision: action.kind, result }, 'made a rebalancing decision')
       if ('error' in result) return
     }
   }
@@ -69,19 +68,19 @@ export class ClusterBalancer {
     }
     const action = nextAction(metadata.state, view())
     if (action?.kind !== 'start-plan') return action
-    // How long its moves may take depends on what is to be copied.
+    // The timeouts of the plan's moves depend on how much data they copy.
     const sizes = await this.#sizes()
     return nextAction(metadata.state, { ...view(), sizes })
   }
 
-  /** Every broker a member, up to five with a vote; who leaves, or stays dead, is replaced. */
+  /** Makes every broker a member of the metadata group, with up to five voters, and replaces leaving or dead voters. */
   #changeMembers({ group, state }: LedMetadata, knowsTheDead: boolean): void {
     const { configuration, commit, isConfigurationCommitted } = group
     const before = this.#seen
     this.#seen = isConfigurationCommitted ? { configuration, commit } : undefined
     if (before?.configuration !== configuration) return
     const members = [...configuration.voters, ...configuration.learners]
-    // The leader itself has no progress.
+    // The leader has no progress entry for itself.
     const caughtUp = members.filter((id) => (group.progress(id)?.match ?? commit) >= before.commit)
     const going = new Set(emptied(state).map(({ id }) => id as number))
     const step = nextMembersStep(
@@ -103,6 +102,6 @@ export class ClusterBalancer {
     if (step.kind !== 'change') return
     const { kind } = group.changeConfiguration(step.to)
     const { voters, learners } = step.to
-    this.#logger.info({ voters, learners, outcome: kind }, 'a step to other members of the metadata group')
+    this.#logger.info({ voters, learners, outcome: kind }, 'changing the members of the metadata group')
   }
 }

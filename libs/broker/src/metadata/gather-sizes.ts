@@ -4,17 +4,17 @@ import { delay } from '@sluice/foundation'
 import type { BrokerPeers } from '../broker-peers.js'
 import { peerStatus } from './peer-status.js'
 
-/** Who takes longer is left out: plans are not held up for an estimate. */
+/** Slower brokers are skipped, so that a size estimate never delays a plan. */
 const TIMEOUT_MS = 500
 
-/** About how many bytes each partition has, by group, as far as its leader answers. Never rejects. */
+/** Returns the estimated size in bytes of each partition whose leader responds, by Raft group id. Never rejects. */
 export async function gatherSizes(parts: {
   readonly own: () => Promise<BrokerStatus>
   readonly others: readonly number[]
   readonly peers: Pick<BrokerPeers, 'link'>
 }): Promise<ReadonlyMap<number, number>> {
   const tooLate = delay(TIMEOUT_MS).then((): never => {
-    throw new BrokerError('TIMEOUT', 'the database of this broker does not answer')
+    throw new BrokerError('TIMEOUT', "this broker's database did not respond in time")
   })
   const own = Promise.race([parts.own(), tooLate])
   const answers = await Promise.allSettled([

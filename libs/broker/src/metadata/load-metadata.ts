@@ -8,17 +8,17 @@ import { type MetadataStart, startOfMetadata } from './metadata-recovery.js'
 import { MetadataReplica } from './metadata-replica.js'
 import { allOf } from './metadata-snapshot.js'
 
-/** The metadata as this broker starts with it. */
+/** The metadata that a broker has loaded at startup. */
 export interface LoadedMetadata {
   readonly replica: MetadataReplica
   readonly store: MetadataStore
-  /** Set when the metadata came from another broker: the log follows this snapshot. */
+  /** Set if the metadata was copied from another broker. The Raft log continues from this snapshot. */
   readonly snapshot: SnapshotMeta | undefined
-  /** The first voters of the metadata group; empty on a broker that was not one of them. */
+  /** The initial voters of the metadata group. Empty if this broker was not one of them. */
   readonly firstVoters: readonly number[]
 }
 
-/** Loads the metadata from the database, or from another broker where the database has lost it. */
+/** Loads the metadata from the database, or from another broker if the database has lost it. */
 export async function loadMetadata(parts: MemberParts): Promise<LoadedMetadata> {
   const { database, brokerId, founders } = parts
   const firstVoters = founders
@@ -39,7 +39,7 @@ export async function loadMetadata(parts: MemberParts): Promise<LoadedMetadata> 
   return { replica, store, snapshot, firstVoters: firstVoters.includes(brokerId) ? firstVoters : [] }
 }
 
-/** Asks other brokers, where it has to, over connections that are closed again. */
+/** Finds the metadata to start from, using temporary connections to other brokers if it must be copied. */
 async function findStart(parts: MemberParts, store: MetadataStore): Promise<MetadataStart> {
   const { brokerId, founders, database, wal, random, logger } = parts
   const peers = new BrokerPeers({ self: brokerId, identity: brokerIdentity(parts), random, logger })

@@ -8,14 +8,14 @@ import type { MetadataReplica } from './metadata-replica.js'
 import { allOf } from './metadata-snapshot.js'
 
 export interface MetadataDeltaStore {
-  /** All of it in one transaction, or none. */
+  /** Writes the delta in a single transaction. */
   flush(delta: MetadataDelta): Promise<void>
 }
 
 const GATHER_MS = 100
 /**
- * A snapshot, from which a restart begins, is written when so many entries came since the last, and at least
- * so many for each thing that it holds: what it costs is spread over changes, however large it is.
+ * A snapshot is written after at least this many log entries, and at least `SNAPSHOT_ENTRIES_PER_ROW` entries per
+ * metadata row. This keeps the snapshot cost per change constant as the metadata grows.
  */
 const SNAPSHOT_ENTRIES_MIN = 1000
 const SNAPSHOT_ENTRIES_PER_ROW = 0.25
@@ -23,7 +23,7 @@ const RETRY_MS_MAX = 2000
 
 type Gathered = { -readonly [K in keyof MetadataChanges]: Map<string, MetadataChanges[K][number]> }
 
-/** Brings the metadata into PostgreSQL: rows for whoever asks in SQL, and snapshots for restarts. */
+/** Writes the metadata to PostgreSQL, as rows for SQL queries and as snapshots for restarts. */
 export class MetadataFlusher {
   readonly #replica: MetadataReplica
   readonly #store: MetadataDeltaStore
@@ -32,9 +32,9 @@ export class MetadataFlusher {
   readonly #stopped = new AbortController()
   #changes = empty()
   #snapshotIndex: number
-  /** The database has confirmed everything up to here. */
+  /** The last log index that the database has confirmed. */
   #writtenIndex = 0
-  /** The database has lost something: everything is written anew. */
+  /** True if the database has lost data, so that all metadata must be rewritten. */
   #lost = false
   #running: Promise<void> | undefined
   #progress: FlushProgress | undefined
@@ -56,7 +56,7 @@ export class MetadataFlusher {
     })
   }
 
-  /** The log is not needed up to here: a restart begins with the snapshot of this index. */
+  /** Index of the last stored snapshot. A restart begins there, so the log can be truncated up to it. */
   get snapshotIndex(): number {
     return this.#snapshotIndex
   }
@@ -65,20 +65,20 @@ export class MetadataFlusher {
     return this.#writtenIndex
   }
 
-  /** `undefined` while flushes succeed. */
+  /** The current stall, or `undefined` while flushes succeed. */
   get stall(): FlushStall | undefined {
     return this.#progress?.stall
   }
 
-  /** Writes everything anew: the database has lost something of what it confirmed. */
+  /** Rewrites all metadata. Call it when the database has lost data that it had confirmed. */
   rewrite(): void {
-    this.#logger.error('the database has lost metadata: all of it is written anew')
+    this.#logger.error('the database has lost metadata; rewriting all of it')
     this.#lost = true
     this.#wake()
   }
 
   async stop(): Promise<void> {
-    this.#stopped.abort(new Error('the flusher stops'))
+    this.#stopped.abort(new Error('the flusher is stopping'))
     await this.#running
   }
 
@@ -109,7 +109,7 @@ export class MetadataFlusher {
       })
   }
 
-  /** What is gone is not written first: the tables take removals before rows. */
+  /** Records a removal and drops pending writes of that row, because a flush applies removals before writes. */
   #remove(removal: Removal): void {
     const { topics, partitions, healthChecks, removed } = this.#changes
     const id =
@@ -152,7 +152,7 @@ export class MetadataFlusher {
     }
   }
 
-  /** False when it was not written: the broker stops, or everything is to be written anew. */
+  /** Writes a delta, with retries. Returns false if the broker is stopping or all metadata must be rewritten. */
   async #write(delta: MetadataDelta): Promise<boolean> {
     for (let attempt = 0; !this.#isStopped(); attempt++) {
       try {
@@ -165,7 +165,7 @@ export class MetadataFlusher {
         }
         this.#progress?.failed(err)
         if (attempt === 0)
-          this.#logger.error({ err }, 'the database does not take the metadata; trying again')
+          this.#logger.error({ err }, 'could not write the metadata to the database; retrying')
         const waitMs = backoffMs(attempt, { firstMs: 50, maxMs: RETRY_MS_MAX })
         await delay(waitMs, this.#stopped.signal).catch(() => undefined)
       }

@@ -1,39 +1,40 @@
 import { betterSpread, type FailureDomain, leastCrowded } from '@sluice/metadata'
 import type { Configuration, ConfigurationChange, NodeId } from '@sluice/raft'
 
-/** Brokers with a vote in the metadata, at most: more would make every decision slower and none safer. */
+/** Maximum number of metadata voters. More voters would slow down every commit without a useful gain in safety. */
 export const METADATA_VOTERS_MAX = 5
 
-/** A broker as a member of the metadata group. */
+/** A broker that is, or can become, a member of the metadata group. */
 export interface MemberCandidate extends FailureDomain {
   readonly id: number
-  /** It is there, and to stay. */
+  /** True if the broker is alive, or not yet known to be dead. */
   readonly isFit: boolean
-  /** It is about to be removed, and holds nothing else any more. */
+  /** True if the broker is about to be removed and has no partition replicas left. */
   readonly isGoing: boolean
 }
 
 export interface MetadataGroupView {
   readonly configuration: Configuration
-  /** No change of the configuration is on its way. */
+  /** True if no configuration change is in progress. */
   readonly isCommitted: boolean
   readonly leader: number
-  /** Members that have what was committed a round ago. */
+  /** Members whose logs have reached the commit index of the previous round. */
   readonly caughtUp: ReadonlySet<number>
 }
 
 export type MembersStep =
   | { readonly kind: 'none' }
   | { readonly kind: 'change'; readonly to: ConfigurationChange }
-  /** The leader is about to be removed: another one goes on. */
+  /** Transfers leadership, because the current leader is about to lose its vote. */
   | { readonly kind: 'hand-over'; readonly to: NodeId }
 
 const NONE: MembersStep = { kind: 'none' }
 
 /**
- * The next step to the members that the metadata group is to have: every broker is one, and an odd number of
- * them votes, at most five. A voter is replaced when it is not fit, or when another broker would spread the voters
- * over more racks or hosts: as soon as that broker has caught up, and never before.
+ * Returns the next configuration change for the metadata group. Every broker should be a member, with an odd number of
+ * voters, at most five.
+ * A voter is replaced if it is unfit, or if another broker would spread the voters over more racks or hosts. The
+ * replacement happens only after that broker has caught up.
  */
 export function nextMembersStep(group: MetadataGroupView, brokers: readonly MemberCandidate[]): MembersStep {
   const { configuration, isCommitted, leader, caughtUp } = group
@@ -47,11 +48,11 @@ export function nextMembersStep(group: MetadataGroupView, brokers: readonly Memb
     const change = { voters: wanted, learners: staying.filter((id) => !wanted.includes(id)) }
     if (sameSet(wanted, voters) && sameSet(change.learners, learners)) return NONE
     if (wanted.includes(leader as NodeId)) return { kind: 'change', to: change }
-    // The leader leaves last: whoever goes on with it has a vote already.
+    // The leader is removed last, after handing over to a broker that is already a voter.
     const successor = wanted.find((id) => voters.includes(id) && caughtUp.has(id))
     if (successor !== undefined) return { kind: 'hand-over', to: successor }
   }
-  // Those who are to vote, and everybody else, learn first.
+  // Every new member starts as a learner, including future voters.
   const learning = staying.filter((id) => !voters.includes(id))
   const keep = learners.filter((id) => !going.has(id) && staying.includes(id))
   if (learning.every((id) => keep.includes(id)) && keep.length === learners.length) return NONE
@@ -70,7 +71,7 @@ function wantedVoters(group: MetadataGroupView, brokers: readonly MemberCandidat
     if (next === undefined) break
     wanted.push(next)
   }
-  // Voters are only spread while nothing else changes, and the leader gives up its vote last.
+  // Voters are swapped for a better spread only when no other change is pending. The leader is swapped last.
   const isSettled =
     wanted.length === voters.length && wanted.every(({ id, isFit }) => isFit && voters.includes(id))
   const swap = isSettled
@@ -82,7 +83,7 @@ function wantedVoters(group: MetadataGroupView, brokers: readonly MemberCandidat
   return wanted.map((voter) => (voter === swap?.from ? swap.to : voter).id as NodeId)
 }
 
-/** An even number tolerates no more failures than one less; two at least have it on two disks. */
+/** Returns an odd count, since one more voter tolerates no more failures. Two brokers both vote, to keep two copies. */
 function voterCount(brokerCount: number): number {
   const odd = brokerCount % 2 === 0 ? brokerCount - 1 : brokerCount
   return brokerCount <= 2 ? brokerCount : Math.min(METADATA_VOTERS_MAX, odd)

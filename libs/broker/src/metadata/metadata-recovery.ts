@@ -7,18 +7,18 @@ import type { Logger } from 'pino'
 import type { MetadataCopy } from './metadata-replica.js'
 import { allOf } from './metadata-snapshot.js'
 
-/** What a voter of the metadata starts from. */
+/** The stored state from which a metadata replica starts. */
 export interface MetadataStart {
   readonly stored: StoredMetadata | undefined
-  /** Set when it came from another broker: the log follows it. */
+  /** Set if the state was copied from another broker. The Raft log continues from this snapshot. */
   readonly snapshot?: SnapshotMeta
 }
 
 export interface MetadataRecoveryParts {
   readonly stored: StoredMetadata | undefined
-  /** The log holds what is behind `compactedIndex`, up to `lastIndex`. */
+  /** The Raft log, which holds the entries after `compactedIndex` up to `lastIndex`. */
   readonly log: { readonly compactedIndex: number; readonly lastIndex: number } | undefined
-  /** The log may lack what was durable: that there is none does not mean that there never was one. */
+  /** True if the write-ahead log lost durable data, so a missing Raft log does not mean that the broker is new. */
   readonly isLogLost: boolean
   readonly links: readonly RpcLink[]
   readonly flush: (delta: MetadataDelta) => Promise<unknown>
@@ -30,9 +30,9 @@ const CALL_TIMEOUT_MS = 10_000
 const RETRY_MS = 500
 
 /**
- * What the metadata starts from: the database, unless the log does not follow what it has, because it was
- * emptied or restored from a backup. Then another broker's metadata takes its place, however long it takes
- * to find one: to run on would leave a hole.
+ * Returns the metadata to start from. This is normally the database's copy. If the Raft log does not continue from that
+ * copy, because the database was emptied or restored from a backup, starting would leave a gap.
+ * The metadata is then copied from another broker, with retries until one responds.
  */
 export async function startOfMetadata(parts: MetadataRecoveryParts): Promise<MetadataStart> {
   const { stored, log, isLogLost, links, logger, signal } = parts
@@ -44,7 +44,7 @@ export async function startOfMetadata(parts: MetadataRecoveryParts): Promise<Met
     return { stored }
   logger.error(
     { storedIndex, compactedIndex: log?.compactedIndex, lastIndex: log?.lastIndex },
-    'the metadata in the database and the log do not fit: it is copied from another broker',
+    'the metadata in the database does not match the Raft log; copying it from another broker',
   )
   for (let attempt = 0; ; attempt++) {
     try {
@@ -53,7 +53,7 @@ export async function startOfMetadata(parts: MetadataRecoveryParts): Promise<Met
       return await copyFrom(link, log?.compactedIndex ?? 0, parts)
     } catch (error) {
       signal.throwIfAborted()
-      logger.warn({ reason: messageOf(error) }, 'the metadata could not be copied; another broker is asked')
+      logger.warn({ reason: messageOf(error) }, 'could not copy the metadata; retrying with the next broker')
       await delay(RETRY_MS, signal)
     }
   }
@@ -69,7 +69,10 @@ async function copyFrom(
     signal,
   })
   const { index, term, configuration, state } = decodeJson(answer) as MetadataCopy
-  if (index < needed) throw new Error(`it has the metadata up to ${index}, the log begins behind ${needed}`)
+  if (index < needed)
+    throw new Error(
+      `the other broker has the metadata only up to index ${index}, but the local log starts after index ${needed}`,
+    )
   await flush({
     appliedIndex: index,
     appliedTerm: term,
@@ -77,7 +80,7 @@ async function copyFrom(
     changes: allOf(state),
     whole: true,
   })
-  logger.info({ index }, 'the metadata is whole again in the database')
+  logger.info({ index }, 'restored the metadata in the database')
   return {
     stored: { appliedIndex: index, appliedTerm: term, snapshot: state },
     snapshot: { index, term, configuration: Uint8Array.from(Buffer.from(configuration, 'base64')) },

@@ -23,27 +23,27 @@ import { EndWaiters } from '../partition/end-waiters.js'
 import { PendingProposals } from '../partition/pending-proposals.js'
 import { MetadataSnapshotSource, readMetadataSnapshot } from './metadata-snapshot.js'
 
-/** Commands kept for followers; a follower that is further behind gets a snapshot. */
+/** Number of recent commands kept for metadata followers. A follower that lags further receives a snapshot. */
 const RECENT_MAX = 10_000
-/** Commands in one answer to a follower. */
+/** Maximum number of commands in one response to a follower. */
 const ENTRIES_PER_ANSWER = 2000
 
 export interface MetadataEntries {
   readonly snapshot?: MetadataSnapshot
   readonly entries: readonly (readonly [index: number, command: MetadataCommand])[]
-  /** Everything up to here is in this answer or in earlier ones. */
+  /** The metadata version that the follower has after applying this response. */
   readonly version: number
 }
 
 export interface MetadataCopy {
   readonly index: number
   readonly term: number
-  /** The Raft configuration at that index, encoded, as base64. */
+  /** The Raft configuration at `index`, in base64. */
   readonly configuration: string
   readonly state: MetadataSnapshot
 }
 
-/** How long a follower lets itself be kept waiting, milliseconds. */
+/** How long a follower's long poll waits for the first change, and then for further changes to batch with it. */
 export interface FollowPace {
   readonly waitMs: number
   readonly gatherMs: number
@@ -54,7 +54,7 @@ export interface Decision {
   readonly result: MetadataResult
 }
 
-/** This broker's replica of the cluster metadata, where it has a vote. */
+/** This broker's replica of the cluster metadata: the state machine of the metadata Raft group. */
 export class MetadataReplica implements StateMachine {
   #state: MetadataState
   readonly #persist: (copy: MetadataCopy) => Promise<unknown>
@@ -63,15 +63,15 @@ export class MetadataReplica implements StateMachine {
   readonly #listeners = new Set<(changes: readonly MetadataChanges[] | undefined) => void>()
   #group: RaftGroup | undefined
   #recent: (readonly [index: number, command: MetadataCommand])[] = []
-  /** Followers that have everything up to here can be served from the recent commands. */
+  /** Followers at this index or later can be served from the recent commands. */
   #recentFrom: number
   #appliedIndex: number
   #appliedTerm = 0
   #leading: GroupState = { role: Role.FOLLOWER, term: 0, leader: 0 }
-  /** True while this replica leads and has applied its own first entry. */
+  /** True while this replica is the leader and has applied the first entry of its term. */
   #serving = false
 
-  /** @param persist makes a copy that came from another broker what the database has */
+  /** @param persist replaces the metadata in the database with a copy from another broker */
   constructor(
     stored:
       { readonly appliedIndex: number; readonly appliedTerm: number; readonly snapshot: unknown } | undefined,
@@ -94,7 +94,7 @@ export class MetadataReplica implements StateMachine {
     return this.#group
   }
 
-  /** Never kept across an `await`: a snapshot replaces it. */
+  /** The current state. Do not keep the reference across an `await`, because a snapshot replaces the object. */
   get state(): MetadataState {
     return this.#state
   }
@@ -115,7 +115,7 @@ export class MetadataReplica implements StateMachine {
     return this.#leading.leader
   }
 
-  /** Calls `listener` with what entries have changed, in their order, once for all that are applied at once. */
+  /** Calls `listener` with the ordered changes of each batch of applied entries, or `undefined` after a snapshot. */
   onChange(listener: (changes: readonly MetadataChanges[] | undefined) => void): void {
     this.#listeners.add(listener)
   }
@@ -140,27 +140,28 @@ export class MetadataReplica implements StateMachine {
   }
 
   /**
-   * Decides on a command; resolves once it is committed and applied here. A refusal is a result.
+   * Proposes a command, and resolves once it is committed and applied locally. A rejected command is returned as a
+   * result, not thrown.
    * @throws BrokerError NOT_LEADER, OVERLOADED
    */
   async propose(command: MetadataCommand): Promise<Decision> {
     if (!this.#serving) throw this.#notLeader()
-    // It must not reach the log either: a broker of the previous version cannot read it there, and would stop.
+    // A command above the feature level must not reach the log: an older broker could not parse it, and would exit.
     const refusal = this.state.levelRefusal(command)
     if (refusal !== undefined) return { version: this.#appliedIndex, result: refusal }
     const outcome = this.group.propose([encodeMetadataCommand(command)])
     if (outcome.kind === 'accepted') return this.#pending.wait(outcome.firstIndex, outcome.term)
     if (outcome.kind === 'overloaded')
-      throw new BrokerError('OVERLOADED', 'too many changes of the metadata are on their way', {
+      throw new BrokerError('OVERLOADED', 'too many metadata changes are in flight; retry later', {
         component: 'broker',
       })
     throw this.#notLeader()
   }
 
   /**
-   * What a follower that has everything up to `from` lacks; waits up to `waitMs` when that is nothing, and
-   * then for `gatherMs` more, so that there is more of it.
-   * @throws BrokerError NOT_LEADER when this broker knows no leader, so that it may be behind for long
+   * Returns the changes after index `from`. If there are none, waits up to `waitMs` for one, then another `gatherMs` to
+   * batch more.
+   * @throws BrokerError NOT_LEADER if this broker knows no leader, because its metadata may then be stale
    */
   async follow(from: number, { waitMs, gatherMs }: FollowPace): Promise<MetadataEntries> {
     if (this.#leading.leader === 0) throw this.#notLeader()
@@ -175,7 +176,7 @@ export class MetadataReplica implements StateMachine {
     return { entries, version: complete ? this.#appliedIndex : entries.at(-1)![0] }
   }
 
-  /** All of it as it is now, for a broker whose database has lost it. */
+  /** Returns the complete current metadata, for a broker whose database has lost it. */
   copy(): MetadataCopy {
     return {
       index: this.#appliedIndex,
@@ -191,7 +192,7 @@ export class MetadataReplica implements StateMachine {
     return Promise.resolve(new MetadataSnapshotSource(meta, this.state.toJSON()))
   }
 
-  /** Takes a peer's snapshot: the database first, so that a restart finds what the log follows. */
+  /** Installs a peer's snapshot. The database is written first, so that after a restart it matches the Raft log. */
   async restore(source: SnapshotSource): Promise<void> {
     const { index, term, configuration } = source.meta
     const state = await readMetadataSnapshot(source)
@@ -206,7 +207,7 @@ export class MetadataReplica implements StateMachine {
     for (const listener of this.#listeners) listener(undefined)
   }
 
-  /** The version that holds everything decided before the call. @throws BrokerError NOT_LEADER */
+  /** Returns a version that includes every change committed before this call. @throws BrokerError NOT_LEADER */
   currentVersion(): Promise<number> {
     if (this.#leading.leader === 0) return Promise.reject(this.#notLeader())
     return new Promise((resolve, reject) => {
@@ -251,7 +252,7 @@ export class MetadataReplica implements StateMachine {
 
   #notLeader(): BrokerError {
     const { leader } = this.#leading
-    return new BrokerError('NOT_LEADER', 'this broker does not lead the metadata', {
+    return new BrokerError('NOT_LEADER', 'this broker is not the metadata leader', {
       component: 'broker',
       outcome: 'no',
       ...(leader > 0 ? { leaderId: leader } : {}),

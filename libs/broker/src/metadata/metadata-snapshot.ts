@@ -3,11 +3,11 @@ import { invariant } from '@sluice/foundation'
 import { type MetadataChanges, type MetadataSnapshot, MetadataState } from '@sluice/metadata'
 import type { SnapshotMeta, SnapshotSource } from '@sluice/raft'
 
-/** No metadata is larger: topics, partitions and actors are bounded. */
+/** Upper bound on a metadata snapshot. Topics, partitions and actors are limited, so a valid one is smaller. */
 const SIZE_BYTES_MAX = 1024 * 1024 * 1024
 const READ_BYTES = 1024 * 1024
 
-/** The whole metadata at one index, as JSON in memory. */
+/** A snapshot of the complete metadata at one log index, held in memory as JSON. */
 export class MetadataSnapshotSource implements SnapshotSource {
   readonly meta: SnapshotMeta
   readonly #bytes: Uint8Array
@@ -37,7 +37,7 @@ export async function readMetadataSnapshot(source: SnapshotSource): Promise<Meta
     const parts: Uint8Array[] = []
     for (let offset = 0; offset < source.sizeBytes;) {
       const bytes = await source.read(offset, READ_BYTES)
-      invariant(bytes.length > 0, 'a snapshot has as many bytes as it says')
+      invariant(bytes.length > 0, 'a snapshot is as long as its declared size')
       parts.push(bytes)
       offset += bytes.length
     }
@@ -47,7 +47,7 @@ export async function readMetadataSnapshot(source: SnapshotSource): Promise<Meta
   }
 }
 
-/** Everything there is, as changes. */
+/** Converts a snapshot into a change set that writes every row. */
 export function allOf(snapshot: MetadataSnapshot): MetadataChanges {
   const { brokers, topics, producers, consumers, healthChecks, audit } = snapshot
   return {

@@ -7,17 +7,23 @@ import type { BrokerPeers } from '../broker-peers.js'
 import type { ActivityGatherer } from './activity-gatherer.js'
 import type { Decision, MetadataReplica } from './metadata-replica.js'
 
-/** How a broker knows the metadata and has it changed, whether it has a vote or not. */
+/** A broker's interface for reading and changing the metadata, whether or not it is a metadata voter. */
 export interface MetadataSource {
   readonly state: MetadataState
   readonly ready: boolean
-  /** Makes the state hold everything that was decided before the call. @throws BrokerError NOT_LEADER, NO_QUORUM, TIMEOUT */
+  /**
+   * Waits until `state` includes every change committed before this call.
+   * @throws BrokerError NOT_LEADER, NO_QUORUM, TIMEOUT
+   */
   refresh(): Promise<void>
-  /** What has changed, in order; undefined when anything may have. */
+  /** Registers a listener for changes, in order. It receives `undefined` when anything may have changed. */
   onChange(listener: MetadataListener): void
-  /** Has the leader of the metadata decide on a command. A refusal is a result, not an error. @throws BrokerError, RpcError */
+  /**
+   * Sends a command to the metadata leader. A rejected command is returned as a result, not thrown.
+   * @throws BrokerError, RpcError
+   */
   propose(command: MetadataCommand): Promise<MetadataResult>
-  /** Tells the metadata leader that this broker is alive. */
+  /** Sends a heartbeat to the metadata leader. */
   reportAlive(): Promise<void>
 }
 
@@ -28,7 +34,7 @@ type VotingReplica = Pick<
   'state' | 'leader' | 'serving' | 'currentVersion' | 'onChange' | 'propose'
 >
 
-/** A broker with a vote: its own replica, and the leader's when something is to be decided. */
+/** The metadata source of an initial voter. It reads the local replica and sends commands to the leader. */
 export class VotingSource implements MetadataSource {
   readonly #replica: VotingReplica
   readonly #peers: Pick<BrokerPeers, 'link'>
@@ -91,8 +97,8 @@ type Followed = Pick<
 type OwnReplica = Pick<MetadataReplica, 'state' | 'onChange'>
 
 /**
- * A broker that was added: follows those that have a vote. Its own replica of the metadata may learn later than
- * others, or not at all any more; yet when nobody else is left to tell, what it knows is what there is.
+ * The metadata source of a broker that was added later. It follows the voters over RPC, because its local replica can
+ * lag or stop receiving entries. The local replica is used when it is newer, for example when no other broker is left.
  */
 export class FollowingSource implements MetadataSource {
   readonly #follower: Followed
@@ -112,7 +118,7 @@ export class FollowingSource implements MetadataSource {
     this.#clock = parts.clock
   }
 
-  /** The newer of the two: both take the same commands in the same order. */
+  /** The newer of the local and the followed state. Both apply the same commands in the same order. */
   get state(): MetadataState {
     const [own, followed] = [this.#replica.state, this.#follower.state]
     return own.version > followed.version ? own : followed
@@ -126,7 +132,7 @@ export class FollowingSource implements MetadataSource {
     return this.#follower.refresh()
   }
 
-  /** What one of the two says second is no news; what it says first begins at the latest with what is. */
+  /** Notifies the listener of each new version once, from whichever of the two states reaches it first. */
   onChange(listener: MetadataListener): void {
     let told = this.state.version
     const tell: MetadataListener = (changes) => {
@@ -141,7 +147,7 @@ export class FollowingSource implements MetadataSource {
 
   async propose(command: MetadataCommand): Promise<MetadataResult> {
     const { version, result } = decisionOf(await this.#callLeader(RpcMethod.META_PROPOSE, command))
-    // The next look at the state is to show what this command did.
+    // Waits so that the next read of `state` includes this command.
     await this.#follower.awaitVersion(version, CALL_TIMEOUT_MS)
     return result
   }

@@ -13,11 +13,11 @@ interface Needs extends Pick<
   readonly source: MetadataSource
   readonly peers: BrokerPeers
   readonly placement: Pick<Placement, 'replicas' | 'removal'>
-  /** True for a broker whose own replica of the metadata was swept through when it started. */
+  /** True for an initial voter, which already looked for leftovers of deleted partitions at startup. */
   readonly isFirstVoter: boolean
 }
 
-/** Has this broker do what the metadata says: its feature level, its replicas, and where the other brokers are. */
+/** Applies metadata changes to this broker: the feature level, its replicas, and the addresses of its peers. */
 export class MetadataUpdates {
   readonly #needs: Needs
 
@@ -25,34 +25,33 @@ export class MetadataUpdates {
     this.#needs = needs
   }
 
-  /** @param changes undefined when anything may have changed */
+  /** @param changes `undefined` if anything may have changed */
   take(changes: readonly MetadataChanges[] | undefined): void {
     const { source, peers, placement, addressesGiven, onBrokersChanged } = this.#needs
     const { state } = source
-    // Settings mean nothing before the metadata of a cluster is here.
+    // The settings are only placeholders until the cluster's metadata has been loaded.
     if (state.clusterId !== '') this.#checkFeatureLevel(state.settings.featureLevel)
     for (const { lost } of state.recoveries()) for (const id of lost) peers.fence(id)
     this.#removeGone(changes)
     placement.replicas.place(changes?.flatMap(({ partitions }) => partitions) ?? state.partitions())
     if (changes?.some(changesBrokers) === false) return
     const brokers = state.brokers().map(({ id, host, port }) => ({ id, host, port }))
-    // An address that this process was started with is newer than what the metadata remembers, until that broker has
-    // said where it is.
+    // A configured address overrides the one in the metadata, which may be outdated.
     peers.update(brokers.filter((broker) => !addressesGiven.has(broker.id)))
     onBrokersChanged(brokers)
   }
 
-  /** Ends a broker that would not understand what the others write. */
+  /** Stops the broker if it does not support the cluster's feature level. */
   #checkFeatureLevel(said: number): void {
     const { highestLevel, onFeatureLevel, onFatal } = this.#needs
-    // Levels only rise: a state from before this broker was last here does not lower it.
+    // The feature level never decreases, so stale metadata must not lower it.
     const level = Math.max(said, highestLevel())
     if (supports(FEATURES, level)) onFeatureLevel(level)
     else
       onFatal(
         new BrokerError(
           'UNSUPPORTED_VERSION',
-          `the cluster is at feature level ${level}, version ${BUILD_VERSION} runs in ${FEATURES.min} to ${FEATURES.max}: start a version that runs in it`,
+          `the cluster is at feature level ${level}, but version ${BUILD_VERSION} supports levels ${FEATURES.min} to ${FEATURES.max}: start a version that supports level ${level}`,
           { component: 'broker' },
         ),
       )
@@ -68,7 +67,7 @@ export class MetadataUpdates {
     replicas.removeAll((groupId) => state.wasRemoved(groupId))
     if (!isFirstVoter)
       removal.sweep(state, false).catch((err: unknown) => {
-        logger.warn({ err }, 'what is left of deleted partitions could not be looked for')
+        logger.warn({ err }, 'could not check for leftover data of deleted partitions')
       })
   }
 }

@@ -16,7 +16,7 @@ import type { MetadataReplica } from './metadata-replica.js'
 import { FollowingSource, type MetadataSource, VotingSource } from './metadata-source.js'
 import { peerStatus } from './peer-status.js'
 
-/** For another broker's status, milliseconds. */
+/** Timeout for a status request to another broker. */
 const STATUS_TIMEOUT_MS = 500
 
 interface Needs extends Pick<
@@ -25,22 +25,22 @@ interface Needs extends Pick<
 > {
   readonly loaded: LoadedMetadata
   readonly peers: BrokerPeers
-  /** What this broker answers when another one asks for its status. */
+  /** Returns this broker's own status. */
   readonly status: () => Promise<BrokerStatus>
 }
 
-/** The cluster's metadata: how this broker knows it, has it changed, and leads it when it is elected. */
+/** The components that read and change the cluster metadata, and do the leader's work if this broker is elected. */
 export interface Metadata {
   readonly replica: MetadataReplica
   readonly source: MetadataSource
-  /** Closes the connections that the source has for itself. */
+  /** Closes the metadata source's own connections. */
   readonly closeSource: () => Promise<void>
   readonly activity: ActivityGatherer
   readonly balancer: ClusterBalancer
   readonly flusher: MetadataFlusher
-  /** Has everything written anew when the database has lost some of the metadata that it had confirmed. */
+  /** Rewrites all metadata if the database has lost any that it had confirmed. */
   readonly checkDatabase: () => Promise<void>
-  /** Free bytes on the disk of each other broker; `undefined` for one that does not answer. */
+  /** Returns the free disk space of each other broker in bytes, or `undefined` for a broker that does not respond. */
   readonly freeElsewhere: () => Promise<readonly (number | undefined)[]>
 }
 
@@ -91,7 +91,7 @@ export function openMetadata(needs: Needs): Metadata {
   }
 }
 
-/** Opens the Raft group of the metadata; a new cluster's first voter stands for election at once. */
+/** Opens the metadata Raft group. In a new cluster, the first voter starts an election immediately. */
 export function openMetadataGroup({
   host,
   loaded: { replica, snapshot, firstVoters },
@@ -109,7 +109,7 @@ export function openMetadataGroup({
     voters: firstVoters as readonly NodeId[],
     applied: replica.appliedIndex,
     ...(snapshot === undefined ? {} : { snapshot }),
-    // A partition's log is never here without the decision that it exists.
+    // Persists the commit index, so that a partition's log never exists without the committed command that created it.
     keepsCommit: true,
     isRecovering: logRecovery.isRunning,
     machine: replica,
@@ -118,7 +118,7 @@ export function openMetadataGroup({
   if (group.isSoleVoter || (group.log.lastIndex === 0 && firstVoters[0] === brokerId)) group.campaign()
 }
 
-/** The source of a broker that was added: it asks the others for the metadata, over connections of its own. */
+/** Creates the metadata source of a broker that was added later, with its own connections to the other brokers. */
 function followMetadata(needs: Needs): {
   readonly source: MetadataSource
   readonly close: () => Promise<void>
@@ -127,12 +127,12 @@ function followMetadata(needs: Needs): {
   const { replica } = needs.loaded
   const links = new BrokerLinks({ identity: brokerIdentity(needs), random, logger })
   const others = brokers.filter((broker) => broker.id !== brokerId)
-  // The broker itself comes last: it may come to lead the metadata, and be the only one that is left.
+  // This broker is the last seed: it may become the metadata leader, and be the only broker left.
   const seeds = [...others, { id: brokerId, ...address }]
   const follower = new MetadataFollower({ seeds, links, clock, random, logger })
   follower.start()
   const closers = new Closers()
-  closers.add('connections for the metadata', () => links.close())
+  closers.add('metadata connections', () => links.close())
   closers.add('metadata follower', () => follower.close())
   return {
     source: new FollowingSource({ follower, replica, brokerId, clock }),

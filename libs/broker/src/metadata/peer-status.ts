@@ -2,7 +2,7 @@ import { type BrokerStatus, decodeJson, parseBrokerStatus, RpcMethod } from '@sl
 import { BrokerError } from '@sluice/domain'
 import type { BrokerPeers } from '../broker-peers.js'
 
-/** Asks another broker for its status. @throws BrokerError, RpcError when it does not answer in time */
+/** Requests another broker's status. @throws BrokerError, RpcError if it does not respond in time */
 export async function peerStatus(
   peers: Pick<BrokerPeers, 'link'>,
   brokerId: number,

@@ -2,7 +2,7 @@ import { RpcMethod } from '@sluice/contracts'
 import { systemClock } from '@sluice/foundation'
 import { Histogram, type Labels, LATENCY_BOUNDS } from '@sluice/service'
 
-/** Calls that are answered as soon as they can be; the others wait for something on purpose, or are rare. */
+/** The RPC methods whose latency is measured. The others are long polls or are rarely called. */
 const MEASURED = [
   'PRODUCE',
   'PRODUCE_TO_LEADER',
@@ -27,7 +27,7 @@ interface Times {
   readonly failed: Histogram
 }
 
-/** How long this broker takes for the calls of managers. */
+/** Latency histograms for the RPC requests that this broker handles for managers. */
 export class CallTimes {
   readonly #byMethod: (Times | undefined)[] = []
 
@@ -40,7 +40,7 @@ export class CallTimes {
       }
   }
 
-  /** @param startedMs monotonic */
+  /** @param startedMs start of the request on the monotonic clock */
   succeeded(method: number, startedMs: number): void {
     this.#byMethod[method]?.success.observe((systemClock.monotonic() - startedMs) / 1000)
   }

@@ -18,24 +18,24 @@ interface Needs extends Pick<MemberParts, 'brokerId' | 'config' | 'clock' | 'dis
   }
 }
 
-/** Consumers with series of their own: those with the most unread messages. */
+/** Maximum number of consumers with their own time series. Those with the highest lag are chosen. */
 const CONSUMERS_MAX = 1000
-/** In place of the name of a topic or consumer, for all that have no series of their own. No topic has such a name. */
+/** Label value for the sum of all topics or consumers without their own series. It is not a valid topic name. */
 const OTHERS = '(others)'
 
-/** What a broker says of its partitions, of those who read them, and of the cluster as it knows it. */
+/** Registers a cluster member's metrics for partitions, topics, consumers, the database and the cluster. */
 export function describeMember(metrics: Metrics, needs: Needs): void {
   const { brokerId, partitions, metadata, clock } = needs
   const state = (): MetadataState => metadata.source.state
   const surveys = new PartitionSurveys({ replicas: () => partitions.replicas.values(), state, clock })
-  metrics.gauge('sluice_broker_info', 'Always 1; its label says which broker this is', () => [
+  metrics.gauge('sluice_broker_info', 'Always 1; the label is the broker id', () => [
     [{ broker: String(brokerId) }, 1],
   ])
   describePartitions(metrics, surveys, needs)
   describeTopics(metrics, needs)
   describeConsumers(metrics, surveys, state)
   describeDatabase(metrics, needs)
-  metrics.gauge('sluice_brokers', 'Brokers of the cluster, by whether they were heard of lately', () => {
+  metrics.gauge('sluice_brokers', 'Brokers in the cluster, by health status', () => {
     const brokers = state().brokers()
     const dead = brokers.filter(({ id }) => state().healthCheck('broker', id)?.status === 'dead').length
     return [
@@ -43,7 +43,7 @@ export function describeMember(metrics: Metrics, needs: Needs): void {
       [{ status: 'dead' }, dead],
     ]
   })
-  metrics.gauge('sluice_metadata_leader', '1 on the broker that leads the metadata, 0 on the others', () =>
+  metrics.gauge('sluice_metadata_leader', '1 on the metadata leader, 0 on other brokers', () =>
     metadata.replica.serving ? 1 : 0,
   )
 }
@@ -53,10 +53,10 @@ function describePartitions(
   surveys: PartitionSurveys,
   { partitions, metadata, upkeep }: Needs,
 ): void {
-  metrics.gauge('sluice_cluster_partitions', 'Partitions that exist in the cluster', () =>
+  metrics.gauge('sluice_cluster_partitions', 'Partitions in the cluster', () =>
     metadata.source.state.topics().reduce((sum, topic) => sum + topic.partitions.length, 0),
   )
-  metrics.gauge('sluice_partitions', 'Replicas on this broker, by what they are', async () => {
+  metrics.gauge('sluice_partitions', 'Partition replicas on this broker, by role', async () => {
     const { leading, following, leaderless } = await surveys.read()
     return [
       [{ role: 'leader' }, leading],
@@ -66,22 +66,22 @@ function describePartitions(
   })
   metrics.gauge(
     'sluice_under_replicated_partitions',
-    'Partitions led here of which a replica does not answer, or is far behind',
+    'Partitions led by this broker that have an unreachable replica, or one that needs a snapshot',
     async () => (await surveys.read()).underReplicated,
   )
   metrics.gauge(
     'sluice_replication_lag_entries',
-    'Committed log entries that another broker lacks, of the partitions led here',
+    'Committed log entries that a follower has not replicated, summed over the partitions led by this broker',
     async () => Array.from((await surveys.read()).behind, ([id, count]) => [{ follower: String(id) }, count]),
   )
   metrics.counter(
     'sluice_elections_total',
-    'How often this broker became the leader of a partition',
+    'Partition leader elections won by this broker',
     () => partitions.limits.counts.elections,
   )
   metrics.counter(
     'sluice_replica_differences_total',
-    'Ranges of messages in which replicas differed',
+    'Offset ranges in which the replica comparison found a difference',
     () => upkeep.check.counters.differences,
   )
 }
@@ -97,17 +97,17 @@ function describeTopics(metrics: Metrics, { partitions, metadata }: Needs): void
   }
   metrics.counter(
     'sluice_topic_published_messages_total',
-    'Messages that were stored in partitions led here',
+    'Messages published to partitions led by this broker',
     read('publishedMessages'),
   )
   metrics.counter(
     'sluice_topic_published_bytes_total',
-    'Record batches that were stored in partitions led here',
+    'Bytes of record batches published to partitions led by this broker',
     read('publishedBytes'),
   )
   metrics.counter(
     'sluice_topic_read_messages_total',
-    'Messages of partitions led here that were given to read managers',
+    'Messages sent to read managers from partitions led by this broker',
     read('readMessages'),
   )
 }
@@ -128,12 +128,12 @@ function describeConsumers(metrics: Metrics, surveys: PartitionSurveys, state: (
   }
   metrics.gauge(
     'sluice_consumer_lag_messages',
-    'Messages in partitions led here that are left for a consumer',
+    'Consumer lag in messages, summed over the partitions led by this broker',
     read('unread'),
   )
   metrics.gauge(
     'sluice_consumer_leased_messages',
-    'Messages in partitions led here that a reader has and has not acknowledged yet',
+    'Messages leased to a worker and not yet acknowledged, in partitions led by this broker',
     read('leased'),
   )
 }
@@ -143,17 +143,19 @@ function describeDatabase(
   { config, partitions, copying, upkeep, diskShortage, flushStall }: Needs,
 ): void {
   const { flusher, flushSeconds } = partitions
-  metrics.gauge('sluice_database_up', '0 while the database refuses messages or does not answer', () =>
-    flusher.failing || upkeep.databaseWatch.failure !== undefined ? 0 : 1,
+  metrics.gauge(
+    'sluice_database_up',
+    '0 while the database rejects writes or does not respond, otherwise 1',
+    () => (flusher.failing || upkeep.databaseWatch.failure !== undefined ? 0 : 1),
   )
   metrics.gauge(
     'sluice_database_pending_bytes',
-    'Record batches that are in the log and not in the database yet',
+    'Bytes of record batches in the write-ahead log that have not been flushed to the database',
     () => flusher.unflushedBytes,
   )
   metrics.gauge(
     'sluice_database_pending_limit_bytes',
-    'From here on the broker refuses messages',
+    'Limit on unflushed bytes above which the broker rejects produce requests',
     () => config.unflushedBytesMax,
   )
   metrics.gauge(
@@ -163,16 +165,20 @@ function describeDatabase(
   )
   metrics.histogram(
     'sluice_database_flush_duration_seconds',
-    'Transactions that bring messages into the database',
+    'Duration of the transactions that flush messages to the database',
     () => flushSeconds,
   )
   metrics.gauge(
     'sluice_database_recovering_partitions',
-    'Partitions that are copied from other brokers because the database has lost them',
+    'Partitions being copied from other brokers because the database has lost them',
     () => copying.recovery.recoveries.length,
   )
-  metrics.gauge('sluice_publishing_refused', '1 while this broker takes no messages, by the reason', () => [
-    [{ reason: 'database' }, flusher.backlogBytes() > config.unflushedBytesMax ? 1 : 0],
-    [{ reason: 'disk' }, diskShortage() === undefined ? 0 : 1],
-  ])
+  metrics.gauge(
+    'sluice_publishing_refused',
+    '1 while this broker rejects produce requests, by reason',
+    () => [
+      [{ reason: 'database' }, flusher.backlogBytes() > config.unflushedBytesMax ? 1 : 0],
+      [{ reason: 'disk' }, diskShortage() === undefined ? 0 : 1],
+    ],
+  )
 }

@@ -2,7 +2,7 @@ import { statfs } from 'node:fs/promises'
 import type { Wal } from '@sluice/raft'
 import type { Histogram, Metrics } from '@sluice/service'
 
-/** What a broker says of its log, and of the disk that the log is on. */
+/** Registers the metrics of the write-ahead log and its disk. */
 export function describeStorage(
   metrics: Metrics,
   {
@@ -13,19 +13,29 @@ export function describeStorage(
 ): void {
   metrics.histogram(
     'sluice_log_sync_duration_seconds',
-    'Writes to the log, each until it is on the disk',
+    'Latency of writes to the write-ahead log, including fsync',
     () => syncSeconds,
   )
-  metrics.counter('sluice_log_written_bytes_total', 'Written to the log', () => wal.stats().bytes)
-  metrics.gauge('sluice_log_stalled_seconds', 'How long the write under way has waited for the disk', () =>
-    Math.max(wal.stalledMs / 1000, 0),
+  metrics.counter(
+    'sluice_log_written_bytes_total',
+    'Bytes written to the write-ahead log',
+    () => wal.stats().bytes,
   )
-  metrics.gauge('sluice_log_segments', 'Files of the log', () => wal.stats().segments)
-  metrics.gauge('sluice_disk_free_bytes', 'Room on the disk of the log', async () => {
-    const { bavail, bsize } = await statfs(dataDirectory)
-    return bavail * bsize
-  })
-  metrics.gauge('sluice_disk_size_bytes', 'Size of the disk of the log', async () => {
+  metrics.gauge(
+    'sluice_log_stalled_seconds',
+    'How long the current write to the write-ahead log has been waiting for the disk',
+    () => Math.max(wal.stalledMs / 1000, 0),
+  )
+  metrics.gauge('sluice_log_segments', 'Segment files in the write-ahead log', () => wal.stats().segments)
+  metrics.gauge(
+    'sluice_disk_free_bytes',
+    'Free space on the disk that holds the write-ahead log',
+    async () => {
+      const { bavail, bsize } = await statfs(dataDirectory)
+      return bavail * bsize
+    },
+  )
+  metrics.gauge('sluice_disk_size_bytes', 'Size of the disk that holds the write-ahead log', async () => {
     const { blocks, bsize } = await statfs(dataDirectory)
     return blocks * bsize
   })

@@ -2,22 +2,22 @@ import type { Clock } from '@sluice/foundation'
 import type { MetadataState } from '@sluice/metadata'
 import type { PartitionReplica } from '../partition/partition-replica.js'
 
-/** What is left for a consumer in the partitions that this broker leads. */
+/** A consumer's lag, summed over the partitions that this broker leads. */
 export interface ConsumerLag {
   unread: number
-  /** Those among them that a reader has and has not acknowledged yet. */
+  /** The part of `unread` that is leased to a worker and not yet acknowledged. */
   leased: number
 }
 
-/** The partitions of this broker, added up. */
+/** Totals over all partition replicas on this broker. */
 export interface Survey {
   leading: number
   following: number
-  /** Replicas here that know of no leader. */
+  /** Number of local replicas that know no leader. */
   leaderless: number
-  /** Partitions led here of which a replica does not answer, or needs a snapshot. */
+  /** Number of partitions led by this broker that have an unreachable replica, or one that needs a snapshot. */
   underReplicated: number
-  /** Log entries that the replicas of each other broker lack, by broker. */
+  /** Replication lag in log entries, by follower broker id. */
   readonly behind: Map<number, number>
   readonly consumers: Map<number, ConsumerLag>
 }
@@ -28,19 +28,19 @@ interface SurveysParts {
   readonly clock: Clock
 }
 
-/** A survey lets everything else run after so long. Milliseconds. */
+/** A survey yields to the event loop after running for this long. */
 const SLICE_MS = 2
-/** Of the time of this process, surveys take one part in so many at most, however often somebody asks. */
+/** A result is cached for this multiple of the time taken to compute it, which caps the CPU share of surveys. */
 const SHARE = 50
 
 /**
- * Looks at all partitions when somebody reads the metrics. With thousands of partitions and consumers that takes a while: it
- * goes on in slices, and who asks again soon gets what was found before.
+ * Scans all partitions when the metrics are scraped. This is slow with thousands of partitions and consumers, so the
+ * scan yields to the event loop regularly and its result is cached.
  */
 export class PartitionSurveys {
   readonly #parts: SurveysParts
   #newest: Promise<Survey> | undefined
-  /** Until when the newest one is good. Monotonic milliseconds. */
+  /** Monotonic time at which the cached survey expires. */
   #goodUntilMs = 0
   #sliceEndsMs = 0
 
@@ -100,7 +100,7 @@ export class PartitionSurveys {
       if (id === leader) continue
       const progress = group.progress(id as never)
       if (progress?.state !== 'replicate' || progress.isLost) isWhole = false
-      // A replica that has not answered this leader yet has told nothing of how far it is.
+      // The lag of a replica is unknown until it has responded to this leader.
       const missing = progress === undefined || progress.match === 0 ? 0 : group.commit - progress.match
       survey.behind.set(id, (survey.behind.get(id) ?? 0) + Math.max(missing, 0))
     }
@@ -111,7 +111,7 @@ export class PartitionSurveys {
     return this.#parts.clock.monotonic() >= this.#sliceEndsMs
   }
 
-  /** @returns how long others had their turn */
+  /** Yields to the event loop, and returns how long the pause lasted. */
   async #rest(): Promise<number> {
     const { clock } = this.#parts
     const since = clock.monotonic()

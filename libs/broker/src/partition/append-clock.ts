@@ -1,16 +1,16 @@
 import type { Clock } from '@sluice/foundation'
 
-/** The pace of append times while the clock is behind them. */
+/** Speed of the append clock, relative to real time, while it is ahead of the broker's clock. */
 const CATCH_UP_PACE = 0.5
 
 /**
- * The clock by which a partition's leader appends. It never goes back: when the clock of the broker does, or is behind that of
- * an earlier leader, this one goes on at half its pace until both agree.
+ * Provides a partition leader's append times, which never decrease. If the broker's clock jumps back, or is behind a
+ * previous leader's, the append clock runs at half speed until the broker's clock has caught up.
  */
 export class AppendClock {
   readonly #clock: Clock
   #newestMs = 0
-  /** Monotonic milliseconds. */
+  /** Monotonic time at which `#newestMs` last advanced. */
   #readAt: number
 
   constructor(clock: Clock) {
@@ -19,14 +19,14 @@ export class AppendClock {
   }
 
   /**
-   * Milliseconds since 1970.
-   * @param appendedAt the newest append time that is in the log
+   * Returns the next append time, in milliseconds since the epoch.
+   * @param appendedAt the newest append time in the partition's log
    */
   read(appendedAt: number): number {
     const readAt = this.#clock.monotonic()
     const least = this.#newestMs + (readAt - this.#readAt) * CATCH_UP_PACE
     const ms = Math.max(this.#clock.now(), Math.floor(least), appendedAt)
-    // What is less than a millisecond adds up until the next one.
+    // Fractions of a millisecond accumulate, because `#readAt` moves only when the time advances.
     if (ms > this.#newestMs) {
       this.#newestMs = ms
       this.#readAt = readAt

@@ -20,7 +20,7 @@ import type { PartitionReplica } from './partition-replica.js'
 
 type RequestHolder = Pick<ReleaseRequest, 'consumerId' | 'requestId' | 'holder'>
 
-/** What the partitions that a broker leads have in common for their consumers. */
+/** The delivery state that all partitions led by this broker share. */
 export class ConsumerFetches {
   readonly reader: PartitionReader
   readonly fences: FetchFences
@@ -37,7 +37,7 @@ export class ConsumerFetches {
   }
 }
 
-/** The consume side of one partition's leader. */
+/** Serves the fetch, read, release and seek requests of consumers on one partition's leader. */
 export class PartitionFetches {
   readonly #replica: PartitionReplica
   readonly #groupId: number
@@ -69,7 +69,7 @@ export class PartitionFetches {
     return this.#deliver(request)
   }
 
-  /** Whether a fetch would give the consumer nothing, and tell it of no loss. */
+  /** Checks whether a fetch would return neither messages nor an error about deleted messages. */
   async isEmpty({ consumerId, skipDeleted }: Omit<IsEmptyRequest, 'isLeased'>): Promise<IsEmptyAnswer> {
     const { from, skipped } = this.#replica.projection().unread(consumerId)
     const mayBeEmpty = from >= this.#replica.nextOffset && (skipped === 0 || skipDeleted)
@@ -78,11 +78,12 @@ export class PartitionFetches {
   }
 
   /**
-   * Committed messages from an offset on, for whoever reads them. None says only that this broker knows of none.
-   * @throws BrokerError OFFSET_OUT_OF_RANGE behind the end
+   * Reads committed messages from an offset, without a consumer. Leadership is not confirmed, so an empty result means
+   * only that this broker knows of no more messages.
+   * @throws BrokerError OFFSET_OUT_OF_RANGE if the offset is after the end of the partition
    */
   async read({ offset, ...bounds }: ReadRequest): Promise<FetchAnswer> {
-    // Only a leader has one, and has applied by then whatever was committed before.
+    // projection() throws unless this replica is a leader that has applied all entries of earlier terms.
     this.#replica.projection()
     for (;;) {
       const { logStart, nextOffset: end } = this.#replica
@@ -94,14 +95,14 @@ export class PartitionFetches {
     }
   }
 
-  /** Offset of the first message of a time or later that is kept; the end when there is none. */
+  /** Returns the offset of the first retained message at or after a time, or the end offset if there is none. */
   timeOffset(ms: number): Promise<number> {
     return this.#resolve({ kind: 'time', ms })
   }
 
   /**
-   * Takes back what a request was given and nobody received: whoever asks next is given it. Nothing
-   * happens when a later try of the request has it.
+   * Requeues the messages of a delivery that never reached its client. Does nothing if a later attempt of the same
+   * request has taken the delivery over.
    */
   async release(request: ReleaseRequest): Promise<void> {
     this.#fences.released(this.#groupId, request)
@@ -111,7 +112,7 @@ export class PartitionFetches {
     if (earlier === undefined && !leases.hasReceived(request.requestId)) {
       const forgotten = this.#forgottenOf(request, request)
       if (forgotten !== undefined) return this.#giveBack(request, forgotten, request.from)
-      // Perhaps released by this very call before its answer was lost: true only once it is committed.
+      // An earlier try of this release may be in flight, so success is reported only after that one commits.
       const onItsWay = projection.cursorIndex(request.consumerId)
       await this.#replica.barrier()
       await this.#replica.appliedTo(onItsWay)
@@ -120,7 +121,7 @@ export class PartitionFetches {
     await this.#replica.moveCursor({ kind: 'release', ...request })
   }
 
-  /** Moves the cursor; repeated with the same request id it answers the same. */
+  /** Moves the consumer's cursor. A retry with the same request id returns the same offset. */
   async seek(request: {
     readonly consumerId: number
     readonly requestId: string
@@ -131,13 +132,13 @@ export class PartitionFetches {
     this.#forgotten.moved(this.#groupId, consumerId)
     const forwardOnly = target.kind === 'acknowledge'
     const moved = await this.#replica.moveCursor({ kind: 'set', consumerId, requestId, offset, forwardOnly })
-    // Deliveries that were on their way ahead of the move may have been forgotten meanwhile.
+    // Deliveries that were in flight before the seek may have been added in the meantime.
     this.#forgotten.moved(this.#groupId, consumerId)
     this.#delivered.moved(this.#groupId, consumerId)
     return moved.to
   }
 
-  /** The partition's ends and a consumer's position, as of now. */
+  /** Returns the partition's start and end offsets and the consumer's position, after confirming leadership. */
   async offsets(consumerId: number): Promise<PositionAnswer> {
     this.#replica.projection()
     await this.#replica.barrier()
@@ -150,23 +151,24 @@ export class PartitionFetches {
     }
   }
 
-  /** What this request was given before. Looked up at once: an await in between would let its twin pass. */
+  /** Looks up this request's earlier delivery. Synchronous, so that a concurrent duplicate cannot slip in between. */
   #earlierGrant(request: FetchRequest): EarlierGrant | undefined {
     return this.#replica.projection().earlierGrant(request.consumerId, request.requestId)
   }
 
   /**
-   * Without what was deleted since: what was given once and is gone is not given again. When nothing is left of it, or
-   * when the consumer wants no gap, it is taken back first: the loss then comes before the next messages.
+   * Repeats an earlier delivery for a retried request, omitting messages that have since been deleted. If none remain,
+   * or if the consumer does not allow skipping, the delivery is requeued instead, so that the next fetch reports the
+   * deleted messages.
    */
   async #giveAgain(request: FetchRequest, earlier: EarlierGrant): Promise<FetchAnswer> {
     const { holder } = earlier
     if (request.autoAck && holder !== undefined && holder < request.holder) {
       const held = await this.#replica.moveCursor(holdOf(request))
-      // Released in between: there is nothing to give again.
+      // The delivery was requeued in the meantime, so there is nothing to repeat.
       if (held.to !== earlier.to || held.from !== earlier.from) return this.fetch(request)
     } else await this.#replica.appliedTo(earlier.index)
-    // A leader that was replaced might not know of a deletion.
+    // Confirms leadership, because a deposed leader might not know about a deletion.
     await this.#replica.barrier()
     const { from: granted, to, skipped = 0 } = earlier
     for (;;) {
@@ -184,7 +186,7 @@ export class PartitionFetches {
     }
   }
 
-  /** What the request was given and the partition has forgotten: it is to be given back at once. */
+  /** Removes and returns this request's delivery if the partition no longer tracks it. The caller must requeue it. */
   #forgottenOf(
     { consumerId, requestId, holder }: RequestHolder,
     { orEarlier }: { readonly orEarlier: boolean },
@@ -193,19 +195,22 @@ export class PartitionFetches {
     return this.#forgotten.take(this.#groupId, { consumerId, requestId, holder, orEarlier })
   }
 
-  /** @param start messages before it were delivered */
+  /**
+   * Requeues a delivery that the partition no longer tracks.
+   * @param start messages before this offset reached the client and are not requeued
+   */
   async #giveBack(
     { consumerId, requestId }: RequestHolder,
     forgotten: CursorGrant,
     start = 0,
   ): Promise<void> {
     const { to, skipped = 0 } = forgotten
-    // With the messages goes the news of those that were deleted before them.
+    // The range includes the deleted messages that the delivery skipped, so that they are reported again.
     const from = start > forgotten.from ? start : forgotten.from - skipped
     if (from < to) await this.#replica.moveCursor({ kind: 'return', consumerId, requestId, from, to })
   }
 
-  /** @returns false when the consumer was moved since, so that it does not go back for this request */
+  /** Requeues this request's delivery. Returns false if that is impossible because the consumer has seeked since. */
   async #takeBack(request: FetchRequest): Promise<boolean> {
     const { consumerId, requestId, holder } = request
     await this.#replica.moveCursor({
@@ -227,7 +232,7 @@ export class PartitionFetches {
     return this.#nothing(request.consumerId)
   }
 
-  /** For a consumer that acknowledges by itself: shows the next messages and moves nothing. */
+  /** Returns the next messages without moving the cursor, for a consumer that acknowledges manually. */
   async #browse(request: FetchRequest): Promise<FetchAnswer> {
     await this.#replica.barrier()
     for (;;) {
@@ -237,7 +242,7 @@ export class PartitionFetches {
       if (from >= this.#replica.nextOffset) return this.#nothing(request.consumerId)
       const range = await this.#reader.read(this.#replica, from, request)
       if (range === undefined) continue
-      // The partition ends with erased messages, which the consumer cannot acknowledge.
+      // Skips erased messages at the end of the partition, which the consumer would be unable to acknowledge.
       const { consumerId } = request
       if (range.count === 0 && skipped === 0 && this.#replica.projection().unread(consumerId).from === from) {
         const requestId = randomBytes(16).toString('hex')
@@ -254,12 +259,12 @@ export class PartitionFetches {
     }
   }
 
-  /** Takes the next messages for the consumer: whoever asks next gets those behind them. */
+  /** Delivers the next messages and moves the cursor past them. */
   async #deliver(request: FetchRequest): Promise<FetchAnswer> {
     for (let loads = 0; ;) {
-      // The caller may have given up meanwhile, and was perhaps told that it was given nothing.
+      // The caller may have timed out in the meantime, and been told that nothing was delivered.
       this.#fences.pass(this.#groupId, request)
-      // The same request may be under way twice, and the other one was given something meanwhile.
+      // A concurrent duplicate of this request may have received a delivery in the meantime.
       const earlier = this.#earlierGrant(request)
       if (earlier !== undefined) return this.#giveAgain(request, earlier)
       const unread = this.#replica.projection().unread(request.consumerId)
@@ -273,7 +278,8 @@ export class PartitionFetches {
         if (empty === undefined) continue
         return empty
       }
-      // Nothing is awaited between the look at what is unread and the grant: others would be given the same.
+      // No await is allowed between reading the position and proposing the delivery, or two requests could get the same
+      // messages.
       const { messagesMax, bytesMax } = request
       const bounds = { messagesMax, bytesMax, end: unread.until }
       const { range, missing } = this.#reader.peek(this.#replica, from, bounds)
@@ -283,7 +289,7 @@ export class PartitionFetches {
         continue
       }
       invariant(range !== undefined, `offset ${from} is committed`)
-      // What came back was compacted away meanwhile: another call, which nobody makes, gets that.
+      // If compaction removed all of these messages, they are skipped by delivering them to an unused request id.
       const isCompacted = range.count === 0
       const given = await this.#replica.moveCursor({
         kind: 'grant',
@@ -295,7 +301,7 @@ export class PartitionFetches {
       })
       if (isCompacted) continue
       if (given.to !== range.to || given.from !== range.from)
-        throw new BrokerError('INTERNAL', 'a grant was not applied as it was planned', {
+        throw new BrokerError('INTERNAL', 'the committed delivery differs from the proposed one', {
           component: 'broker',
         })
       const { skipped, forgotten } = given
@@ -305,8 +311,8 @@ export class PartitionFetches {
   }
 
   /**
-   * "Nothing left" is said only by a leader that is known to lead still, with nothing on its way that
-   * could yet fail and leave messages unread. `undefined`: look again.
+   * Confirms that the consumer has no unread messages. This requires confirmed leadership, and that no cursor move is
+   * in flight that could still fail and leave messages unread. Returns `undefined` if the caller must check again.
    */
   async #confirmEmpty(consumerId: number): Promise<FetchAnswer | undefined> {
     const onItsWay = this.#replica.projection().cursorIndex(consumerId)
@@ -317,8 +323,9 @@ export class PartitionFetches {
   }
 
   /**
-   * "Deleted" is said only by a leader that is known to lead still, of what is committed. Returns when it
-   * is not so, or not yet. @throws BrokerError OFFSET_OUT_OF_RANGE
+   * Throws if messages were deleted before the consumer read them. The check uses committed state, after confirming
+   * leadership.
+   * @throws BrokerError OFFSET_OUT_OF_RANGE
    */
   async #confirmBehind(consumerId: number): Promise<void> {
     await this.#replica.appliedTo(this.#replica.projection().cursorIndex(consumerId))
@@ -342,20 +349,20 @@ export class PartitionFetches {
           throw outOfRange(this.#replica, target.offset)
         return target.offset
       case 'acknowledge':
-        // What was read before it was deleted is acknowledged like everything else.
+        // An offset before the log start is valid here: the messages were read before they were deleted.
         if (target.offset > this.#replica.nextOffset) throw outOfRange(this.#replica, target.offset)
         return target.offset
     }
   }
 
-  /** First message that the consumer has not been given and that is still there, or will be. */
+  /** Returns the offset of the next message to deliver, from committed state and skipping deleted messages. */
   #committedStart(consumerId: number): number {
     return this.#replica.committedUnread(consumerId).from
   }
 
   #nothing(consumerId: number): FetchAnswer {
     const cursor = this.#committedStart(consumerId)
-    // Who has lost messages is told with the next ones.
+    // Skipped messages are reported with the next non-empty response.
     return this.#answer(consumerId, nothingAt(cursor), { granted: false, skipped: 0 })
   }
 
@@ -385,7 +392,7 @@ function nothingAt(offset: number): MessageRange {
 function outOfRange(replica: PartitionReplica, offset: number): BrokerError {
   return new BrokerError(
     'OFFSET_OUT_OF_RANGE',
-    `offset ${offset} is not in ${replica.logStart}…${replica.nextOffset} of ${replica.info.name}`,
+    `offset ${offset} is outside the range ${replica.logStart}…${replica.nextOffset} of partition ${replica.info.name}`,
     { component: 'broker', field: 'offset' },
   )
 }
@@ -401,15 +408,15 @@ export function behindTheStart(
   return new BrokerError(
     'OFFSET_OUT_OF_RANGE',
     `messages ${position} to ${replica.logStart - 1} of ${replica.info.name} were deleted before the consumer ` +
-      `read them; it goes on where it seeks to, from ${replica.logStart}`,
+      `read them; seek to offset ${replica.logStart} or later to continue`,
     { component: 'broker', outcome: 'no' },
   )
 }
 
-/** A database that fails while it is read is a failure of this broker's storage, which may pass. */
+/** Converts an error from a database read into STORAGE_FAILED, which is retriable. A BrokerError passes unchanged. */
 export function storageFailure(error: unknown): BrokerError {
   if (error instanceof BrokerError) return error
-  return new BrokerError('STORAGE_FAILED', `the database could not be read: ${toError(error).message}`, {
+  return new BrokerError('STORAGE_FAILED', `could not read from the database: ${toError(error).message}`, {
     component: 'broker',
     cause: error,
   })

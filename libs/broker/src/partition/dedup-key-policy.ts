@@ -2,9 +2,9 @@ import { BrokerError } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
 import { DEDUP_KEYS_PER_PARTITION_MAX, type DedupKeys } from '@sluice/partition'
 
-/** In all replicas of a broker: 200 to 400 MB. */
+/** Limit across all replicas of a broker. At this limit, the keys take 200 to 400 MB of memory. */
 const DEDUP_KEYS_PER_BROKER_MAX = 4_000_000
-/** Expired keys stay in memory this much longer, in case the next leader's clock is behind. Milliseconds. */
+/** Expired keys stay in memory this much longer, in case the next leader's clock is behind. */
 const CLOCK_SKEW_MS = 60_000
 
 /** The dedup keys of one replica. */
@@ -14,12 +14,12 @@ interface KeyHolder {
 }
 
 export interface DedupKeyPolicyParts {
-  /** The topic's deduplication window in milliseconds; `undefined` while this broker does not know the topic. */
+  /** Returns the topic's deduplication window, or `undefined` while this broker does not know the topic. */
   readonly windowMsOf: (topic: string) => number | undefined
   readonly replicas: () => Iterable<KeyHolder>
 }
 
-/** Decides when the dedup keys of a broker's replicas expire, and how many there may be. */
+/** Decides when the dedup keys of a broker's replicas expire, and limits their number. */
 export class DedupKeyPolicy {
   readonly #parts: DedupKeyPolicyParts
   readonly #brokerKeysMax: number
@@ -39,7 +39,8 @@ export class DedupKeyPolicy {
   }
 
   /**
-   * @param count the new keys, and those that may be in uncommitted batches
+   * Checks that the partition and the broker have room for more dedup keys.
+   * @param count the number of new keys, plus the keys that uncommitted batches may contain
    * @throws BrokerError OVERLOADED, because evicting a key within its window would let a duplicate through
    */
   checkRoom({ info, dedupKeys }: KeyHolder, count: number, now: number): void {

@@ -1,12 +1,12 @@
 import type { RaftGroup } from '@sluice/raft'
 
 /**
- * How long batches may wait that were answered before other replicas have them, milliseconds. More saves the others work,
- * as they get several batches with one append and one sync. Less loses fewer messages when the leader dies.
+ * How long the replication of a batch with `acks: leader` may be delayed. A longer delay lets followers write several
+ * batches with one append and one fsync. A shorter delay loses fewer messages if the leader fails.
  */
 const DELAY_MS = 20
 
-/** Sends the other replicas of a partition, after a moment and together, what its leader holds back. */
+/** Batches the replication of entries with `acks: leader`, by sending them to the followers after a short delay. */
 export class DelayedReplication {
   #timer: NodeJS.Timeout | undefined
 

@@ -1,7 +1,7 @@
-/** Consumers and partitions remembered; what is forgotten is read again. */
+/** Maximum number of cached consumer and partition pairs. An evicted entry is recomputed from stored messages. */
 const KNOWN_MAX = 10_000
 
-/** The latest time of a message that each consumer was given, by partition. It tells which messages come late. */
+/** Caches the newest message timestamp delivered to each consumer in each partition, to detect late messages. */
 export class DeliveredTimes {
   readonly #newest = new Map<string, number>()
 
@@ -9,7 +9,7 @@ export class DeliveredTimes {
     return this.#newest.get(`${groupId}/${consumerId}`)
   }
 
-  /** Never an earlier time than before. */
+  /** Records a delivery. The cached timestamp never decreases. */
   delivered(groupId: number, consumerId: number, time: number): void {
     const key = `${groupId}/${consumerId}`
     const known = this.#newest.get(key) ?? 0
@@ -18,7 +18,7 @@ export class DeliveredTimes {
     if (this.#newest.size > KNOWN_MAX) this.#newest.delete(this.#newest.keys().next().value!)
   }
 
-  /** The consumer goes on elsewhere: what it was given before is not behind it any more. */
+  /** Resets the timestamp after a seek, so that earlier deliveries no longer make messages count as late. */
   moved(groupId: number, consumerId: number): void {
     this.#newest.set(`${groupId}/${consumerId}`, 0)
   }

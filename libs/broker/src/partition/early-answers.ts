@@ -1,11 +1,11 @@
 import type { Durability } from '@sluice/domain'
 
-/** Memory that a batch takes beside its bytes until it is committed: what is noted to find it again. Bytes, about. */
+/** Approximate bookkeeping memory for each uncommitted batch, in addition to its own bytes. */
 const BATCH_COST_BYTES = 1024
 
 /**
- * Batches whose producers need not wait for a majority, of all replicas of a broker. Only a bounded amount may be on its
- * way to other replicas after its answer. Beyond it the producers wait for the majority, as fast as that is.
+ * Limits the bytes that a broker has acknowledged with `acks: leader` but not yet committed, across all its replicas.
+ * Above the limit, producers wait for a quorum, which applies backpressure.
  */
 export class EarlyAnswers {
   readonly #bytesMax: number
@@ -15,7 +15,7 @@ export class EarlyAnswers {
     this.#bytesMax = bytesMax
   }
 
-  /** Of batches that are not committed yet. */
+  /** Memory used by batches that are not committed yet. */
   get usedBytes(): number {
     return this.#usedBytes
   }
@@ -25,9 +25,10 @@ export class EarlyAnswers {
   }
 
   /**
-   * Resolves as soon as the batch is on the leader's disk or committed, and says which of the two holds.
-   * @param committed rejects when the batch is lost, or its fate unknown, and so does the result if it was not answered before
-   * @param onPersisted calls back once the leader has the batch on disk
+   * Resolves as soon as the batch is on the leader's disk or is committed, with the durability that was reached.
+   * @param committed rejects if the batch is lost or its outcome is unknown; the result then rejects too, unless it has
+   * already resolved
+   * @param onPersisted registers a callback for when the leader has the batch on disk
    */
   async wait(
     sizeBytes: number,

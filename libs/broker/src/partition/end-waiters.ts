@@ -3,7 +3,7 @@ import { type Clock, systemClock } from '@sluice/foundation'
 
 interface Waiter {
   readonly offset: number
-  /** 0: news of consumers is not waited for. */
+  /** The consumer whose lease changes also end the wait, or 0 for none. */
   readonly consumerId: number
   readonly deadline: number
   readonly resolve: () => void
@@ -11,18 +11,18 @@ interface Waiter {
 }
 
 const WAITERS_MAX = 10_000
-/** Waits that end closer together are ended together. */
+/** Minimum interval between timer runs. Waits that expire within it are ended together. */
 const SWEEP_MS_MIN = 25
 
-/** What a reader waits for: whichever comes first. */
+/** The events that end a long poll, whichever happens first. */
 export interface AwaitedUpdate {
-  /** The partition's end is past it. */
+  /** The wait ends when the partition's end offset exceeds this offset. */
   readonly offset: number
-  /** Messages of this consumer were settled or given back. */
+  /** The wait ends when messages of this consumer are acknowledged, nacked or released. */
   readonly consumerId?: number
 }
 
-/** Readers that wait for updates of a partition; one timer for all of them. */
+/** The long polls that are waiting on one partition. They share a single timer. */
 export class EndWaiters {
   readonly #clock: Clock
   #waiters: Waiter[] = []
@@ -32,12 +32,16 @@ export class EndWaiters {
     this.#clock = clock
   }
 
-  /** Resolves when there is one, or after `waitMs`. */
+  /** Resolves when the update happens, or after `waitMs`. */
   wait({ offset, consumerId = 0 }: AwaitedUpdate, waitMs: number): Promise<void> {
     if (this.#waiters.length >= WAITERS_MAX)
-      throw new BrokerError('OVERLOADED', `${WAITERS_MAX} readers wait for this partition`, {
-        component: 'broker',
-      })
+      throw new BrokerError(
+        'OVERLOADED',
+        `this partition has reached its limit of ${WAITERS_MAX} waiting long polls; retry later`,
+        {
+          component: 'broker',
+        },
+      )
     return new Promise((resolve, reject) => {
       this.#waiters.push({ offset, consumerId, deadline: this.#clock.monotonic() + waitMs, resolve, reject })
       this.#sweepIn(waitMs)

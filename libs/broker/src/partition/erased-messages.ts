@@ -9,7 +9,7 @@ import {
 import type { PartitionInfo } from '@sluice/metadata'
 import type { HeldBatch } from './page-cache.js'
 
-/** The batches as readers see them: an erased message leaves a gap, like one that was compacted away. */
+/** Removes erased messages from batches before they are read. They leave offset gaps, as compaction does. */
 export function withoutErased(
   batches: readonly HeldBatch[],
   { erased }: PartitionInfo,

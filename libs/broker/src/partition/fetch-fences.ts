@@ -5,19 +5,23 @@ interface RequestName {
   readonly requestId: string
 }
 
-/** A fetch is late by a paused process or a full socket; a fence that is gone by then has done its work. */
+/**
+ * Maximum number of remembered fences. A fence only needs to outlast a fetch delayed by a paused process or full
+ * socket.
+ */
 const FENCES_MAX = 10_000
 
 /**
- * Which try of a request was the last to look up what the request was given, or to release it. An earlier try
- * that arrives late must be given nothing: its caller was told what there is. A deregistered consumer is given
- * nothing either: once its position is forgotten, it would get every message again.
+ * Fences off stale attempts of a consume request. It records which attempt last looked up or released the request's
+ * delivery. An earlier attempt that arrives late must receive nothing, because the client has already been told the
+ * result.
+ * A deregistered consumer also receives nothing: its cursor is deleted, so it would get every message again.
  *
- * Kept in memory only: what a leader gives because it does not know of the lookup is released by the
- * read manager, whose caller is gone.
+ * Fences are kept in memory only. If a new leader delivers to a stale attempt, the read manager releases that delivery,
+ * because its client is gone.
  */
 export class FetchFences {
-  /** Holders; negative: that one has released. */
+  /** Attempt numbers by request. A negative number means that the attempt has released its delivery. */
   #newer = new Map<string, number>()
   #older = new Map<string, number>()
   readonly #wasDeregistered: (consumerId: number) => boolean
@@ -26,7 +30,7 @@ export class FetchFences {
     this.#wasDeregistered = wasDeregistered
   }
 
-  /** @throws BrokerError CONSUMER_NOT_FOUND; MANAGER_UNAVAILABLE for a try that another one has overtaken */
+  /** @throws BrokerError CONSUMER_NOT_FOUND; MANAGER_UNAVAILABLE if a later attempt has superseded this one */
   pass(
     groupId: number,
     fetch: RequestName & { readonly holder: number; readonly lookupOnly: boolean },
@@ -45,13 +49,17 @@ export class FetchFences {
       return
     }
     if (known !== undefined && known !== fetch.holder)
-      throw new BrokerError('MANAGER_UNAVAILABLE', 'this consume call was taken over or given up', {
-        component: 'read-manager',
-        outcome: 'no',
-      })
+      throw new BrokerError(
+        'MANAGER_UNAVAILABLE',
+        'this consume request was superseded by a retry, or cancelled',
+        {
+          component: 'read-manager',
+          outcome: 'no',
+        },
+      )
   }
 
-  /** The try will not ask any more; what of it is late comes from before. */
+  /** Records that an attempt has released its delivery, so that any delayed fetch from it is rejected. */
   released(groupId: number, release: RequestName & { readonly holder: number }): void {
     const known = this.#get(keyOf(groupId, release))
     if (known === undefined || Math.abs(known) <= release.holder) this.#put(groupId, release, -release.holder)
@@ -59,7 +67,7 @@ export class FetchFences {
 
   #put(groupId: number, request: RequestName, holder: number): void {
     this.#newer.set(keyOf(groupId, request), holder)
-    // The older half goes at once: finding the oldest one of a map costs as many steps as it has lost.
+    // Evicts the older half in one step, because finding the oldest key of a Map is slow after many deletions.
     if (this.#newer.size < FENCES_MAX / 2) return
     this.#older = this.#newer
     this.#newer = new Map()

@@ -1,24 +1,25 @@
 import type { CursorGrant } from '@sluice/partition'
 
-/** Far more than the calls that are under way at any time, over all partitions. */
+/** Limit across all partitions. It is far more than the number of requests in flight at any time. */
 const DELIVERIES_MAX = 20_000
 
-/** By partition and consumer, then by request. */
+/** Deliveries by partition and consumer, then by request id. */
 type Deliveries = Map<string, Map<string, CursorGrant>>
 
 interface Holder {
   readonly consumerId: number
   readonly requestId: string
   readonly holder: number
-  /** Also what an earlier holder has. */
+  /** If true, a delivery made to an earlier attempt also matches. */
   readonly orEarlier: boolean
 }
 
 /**
- * What consumers were given and their partitions have forgotten since, because many deliveries followed. A leader
- * remembers it longer: with many readers of one consumer, a reader that left is noticed only after those.
+ * Remembers deliveries that newer ones have evicted from the replicated partition state, so that they can still be
+ * requeued. When many workers share a consumer, a disconnected client may be noticed only after its delivery was
+ * evicted.
  *
- * It is in memory only, and lost with the leader.
+ * This record is kept in memory only, and is lost when the leader changes.
  */
 export class ForgottenDeliveries {
   #newer: Deliveries = new Map()
@@ -26,7 +27,7 @@ export class ForgottenDeliveries {
   #newerCount = 0
 
   add(groupId: number, consumerId: number, grant: CursorGrant): void {
-    // Without a holder nobody may give it back.
+    // A delivery without an attempt number cannot be requeued.
     if (grant.holder === undefined) return
     const key = keyOf(groupId, consumerId)
     let known = this.#newer.get(key)
@@ -39,7 +40,7 @@ export class ForgottenDeliveries {
     this.#newerCount = 0
   }
 
-  /** What the request was given, once, unless a later holder has it. */
+  /** Removes and returns a request's delivery, unless it belongs to a later attempt. */
   take(groupId: number, { consumerId, requestId, holder, orEarlier }: Holder): CursorGrant | undefined {
     const key = keyOf(groupId, consumerId)
     for (const deliveries of [this.#newer, this.#older]) {
@@ -53,7 +54,7 @@ export class ForgottenDeliveries {
     return undefined
   }
 
-  /** The consumer was moved: what it had before does not come back. */
+  /** Drops a consumer's deliveries after a seek, so that they cannot be requeued. */
   moved(groupId: number, consumerId: number): void {
     const key = keyOf(groupId, consumerId)
     this.#newer.delete(key)

@@ -1,9 +1,9 @@
 import { GroupMembers } from '@sluice/partition'
 
-/** Groups remembered; those without members are forgotten first. */
+/** Maximum number of tracked consumer groups. Groups without members are evicted first. */
 const GROUPS_MAX = 10_000
 
-/** The members of groups whose topics begin with a partition that this broker leads. */
+/** Tracks the members of consumer groups. A group is coordinated by the leader of its topic's first partition. */
 export class GroupMemberships {
   readonly #groups = new Map<string, GroupMembers>()
 
@@ -22,7 +22,7 @@ export class GroupMemberships {
 
   #makeRoom(now: number): void {
     for (const [key, members] of this.#groups) if (members.isAbandoned(now)) this.#groups.delete(key)
-    // One that is forgotten is shared out anew, and its members keep what they had.
+    // An evicted group is rebuilt from its members' next heartbeats, and they keep their partitions.
     if (this.#groups.size >= GROUPS_MAX) this.#groups.delete(this.#groups.keys().next().value!)
   }
 }

@@ -3,16 +3,16 @@ interface SweptHost<Group> {
   awakeGroups(): Iterable<Group>
 }
 
-/** A round looks at so many groups beside those that are awake. */
+/** Number of Raft groups that each round visits in addition to the active ones. */
 const GROUPS_PER_ROUND = 256
 
 /**
- * Chooses the groups for the rounds of one background task, so that a round costs the same however many are idle: all
- * groups that are awake, and some of the others in turn.
+ * Selects the Raft groups for each round of a background task: all active groups, plus a rotating share of the quiesced
+ * ones. The cost of a round is therefore independent of the number of idle groups.
  */
 export class GroupSweep<Group> {
   readonly #host: SweptHost<Group>
-  /** The iterator of a map, which sees the groups that are opened and closed meanwhile. */
+  /** A live Map iterator, which reflects Raft groups that are opened or closed between rounds. */
   #turns: Iterator<Group> | undefined
 
   constructor(host: SweptHost<Group>) {

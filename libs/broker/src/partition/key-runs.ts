@@ -2,19 +2,19 @@ import { keyHashes, offsetsIn } from '@sluice/domain'
 import type { KeyBacklog } from '@sluice/partition'
 import type { MessageRange } from './partition-reader.js'
 
-/** Consecutive messages that have the same key, or none. Those that were compacted away count as messages without one. */
+/** Consecutive messages with the same key, or with no key. Offsets removed by compaction count as having no key. */
 export interface KeyRun {
   readonly key: number | undefined
   readonly to: number
 }
 
-/** The key hashes of a batch's messages, by their distance from its first message. */
+/** The key hashes of a batch's messages, indexed by offset relative to its first message. */
 interface BatchKeys {
   readonly first: number
   readonly keys: readonly (number | undefined)[]
 }
 
-/** Lives as long as the batch is in memory, so that the requests which lease its messages hash them once. */
+/** Caches key hashes while the batch is in memory, so that each key is hashed only once. */
 const keysOfBatches = new WeakMap<Uint8Array, BatchKeys>()
 
 function keysOf(batch: Uint8Array): BatchKeys {
@@ -28,12 +28,12 @@ function keysOf(batch: Uint8Array): BatchKeys {
   return { first, keys }
 }
 
-/** The keys of a range of messages. */
+/** Looks up the key hashes of a range of messages. */
 export class KeyRuns {
   readonly #from: number
   readonly #to: number
   readonly #batches: readonly BatchKeys[]
-  /** The batch of the last lookup. Callers go forwards. */
+  /** Index of the batch used by the last lookup. Callers mostly move forwards. */
   #place = 0
 
   constructor({ from, to, batches }: MessageRange) {
@@ -54,7 +54,7 @@ export class KeyRuns {
     return { key, to }
   }
 
-  /** Groups the messages from `from` on by key, up to `end` or the first message that is not blocked. */
+  /** Groups messages by key, starting at `from` and stopping at `end` or at the first message that is not blocked. */
   blockedAt(
     from: number,
     end: number,

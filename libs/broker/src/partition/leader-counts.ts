@@ -1,23 +1,23 @@
-/** What went through the partitions of a topic while this broker led them. */
+/** Traffic counters for the partitions of one topic, while this broker is their leader. */
 export interface TopicTraffic {
   publishedMessages: number
   publishedBytes: number
-  /** Given to read managers; what is delivered again counts again. */
+  /** Messages sent to read managers, including redeliveries. */
   readMessages: number
 }
 
-/** Topics with numbers of their own. */
+/** Maximum number of topics with their own counters. */
 const TOPICS_MAX = 1000
 
-/** What a broker counts as the leader of partitions, in plain numbers. */
+/** The metrics counters that a broker updates as a partition leader. */
 export class LeaderCounts {
-  /** How often this broker became the leader of a partition. */
+  /** Number of partition leader elections that this broker has won. */
   elections = 0
   readonly #topics = new Map<string, TopicTraffic>()
-  /** Of the topics for which there was no room. */
+  /** Shared counters for the topics beyond `TOPICS_MAX`. */
   readonly #others = blank()
 
-  /** The numbers to count in, to be kept by whoever counts. */
+  /** Returns a topic's counters. The caller keeps the object and increments it directly. */
   of(topic: string): TopicTraffic {
     const known = this.#topics.get(topic)
     if (known !== undefined) return known
@@ -27,7 +27,7 @@ export class LeaderCounts {
     return traffic
   }
 
-  /** Topics for which `exists` is false are gone, and make room for others. */
+  /** Deletes the counters of topics that no longer exist. */
   retain(exists: (topic: string) => boolean): void {
     for (const topic of this.#topics.keys()) if (!exists(topic)) this.#topics.delete(topic)
   }

@@ -4,8 +4,8 @@ import type { Gap } from './partition-reader.js'
 import type { PartitionReplica } from './partition-replica.js'
 
 /**
- * Ends the leases of offsets whose messages were compacted away: nobody can be given them. Should it fail, they are found
- * again when the lease is over.
+ * Acknowledges leased offsets whose messages were removed by compaction, since they cannot be delivered. If this fails,
+ * the offsets are found again when the lease expires.
  */
 export function settleGaps(
   replica: Pick<PartitionReplica, 'moveCursor'>,
@@ -17,7 +17,7 @@ export function settleGaps(
   replica.moveCursor({ kind: 'acknowledge', consumerId, messages }).catch(() => undefined)
 }
 
-/** Has the consumer be done with gaps that are free, or next. */
+/** Moves the consumer past offset gaps, by leasing and immediately acknowledging them. */
 export async function passGaps(
   replica: Pick<PartitionReplica, 'moveCursor'>,
   { consumerId, now }: { readonly consumerId: number; readonly now: number },
@@ -47,7 +47,10 @@ export function dropAbandoned(replica: PartitionReplica, consumerId: number): Pr
   return replica.moveCursor({ kind: 'nack', consumerId, messages, until: 0, error: '' })
 }
 
-/** Undoes what an earlier attempt of a request received, because its response was lost. Returns `undefined` when that is nothing. */
+/**
+ * Releases the messages leased to an earlier attempt of a request, whose response was lost. Returns `undefined` if
+ * there are none.
+ */
 export function takeBack(
   replica: PartitionReplica,
   { consumerId, requestId, holder }: Pick<LeaseRequest, 'consumerId' | 'requestId' | 'holder'>,

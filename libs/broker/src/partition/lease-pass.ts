@@ -10,21 +10,27 @@ import { LeasedMessages } from './leased-messages.js'
 import { gapsIn, PAGES_PER_READ, type PartitionReader } from './partition-reader.js'
 import type { PartitionReplica } from './partition-replica.js'
 
-/** Messages whose keys are read together, and their approximate size. */
+/** Maximum number of messages, and approximate bytes, that are read at once to look up keys. */
 const KEYS_AT_ONCE = 1000
 const KEYS_BYTES = 1024 * 1024
-/** Blocked messages that a request steps over while it has found nothing. It yields to other work after every `KEYS_AT_ONCE`. */
+/**
+ * Maximum number of blocked messages that a request skips without finding one to lease. It yields to other work after
+ * every `KEYS_AT_ONCE`.
+ */
 const BLOCKED_MAX = 50_000
-/** Messages of one response that belong in the dead-letter topic. */
+/** Maximum number of messages for the dead-letter topic in one response. */
 const DEAD_MAX = 100
-/** Leases that wait for their last attempt, which one request steps over. */
+/** Maximum number of messages waiting for their last attempt that one request skips. */
 const DEFERRED_MAX = 1000
 
 /** What a pass does next: continue, return its response, or continue once the promise resolves. */
 type Step = Next | Promise<Next>
 type Next = 'continue' | 'done'
 
-/** Fills the response to one lease request. A step plans and proposes without awaiting, so no two requests get the same message. */
+/**
+ * Builds the response to one lease request. Each step plans and proposes without awaiting, so no two requests get the
+ * same message.
+ */
 export class LeasePass {
   readonly #replica: PartitionReplica
   readonly #reader: PartitionReader
@@ -34,7 +40,7 @@ export class LeasePass {
   #keys: KeyRuns | undefined
   #loads = 0
   #deferred = 0
-  /** Everything available before this offset waits for its last attempt. */
+  /** All available messages before this offset were skipped because they are waiting for their last attempt. */
   #deferredTo = 0
   #blocked = 0
   #blockedAtLastYield = 0
@@ -50,7 +56,7 @@ export class LeasePass {
     this.#request = request
   }
 
-  /** Leases the next messages, including dead ones that are among them. */
+  /** Leases the next messages, including any among them that are due for the dead-letter topic. */
   leaseNext(): Promise<LeaseAnswer> {
     return this.#run((leases, now) => this.#step(leases, now))
   }
@@ -91,7 +97,7 @@ export class LeasePass {
     const next = leases.next(this.#deferredTo)
     const isEmpty = next.from >= this.#replica.nextOffset
     if (isEmpty && this.#deferred > 0) return 'done'
-    // Below feature level 5 a consumer learns of deleted messages only together with the next ones.
+    // Below feature level 5, deleted messages are reported only together with the next delivered messages.
     if (leases.skipped > 0 && (!isEmpty || this.#replica.hasLeaseTable)) {
       if (!skipDeleted) return isFirst ? this.#confirmSkipped() : 'done'
       if (isEmpty) return this.#reportSkipped(leases)
@@ -113,13 +119,13 @@ export class LeasePass {
     )
   }
 
-  /** @param run of messages at the cursor, for a consumer with key order */
+  /** @param run for a consumer with key order, the run of same-key messages at the cursor */
   #lease({ from, to, earlier }: Available, leases: ConsumerLeases, now: number, run?: KeyRun): Step {
     const { consumerId, requestId, holder, deliveriesMax, messagesMax, hasOthers, leaseMs } = this.#request
     const leased = this.#leased
     const dead = isDead(earlier, deliveriesMax)
     const isLast = !dead && isLastDelivery((earlier?.deliveries ?? 0) + 1, deliveriesMax)
-    // Dead messages are not for the client, and take none of its room.
+    // Messages for the dead-letter topic are not sent to the client, so they do not count towards its limit.
     const room = dead ? DEAD_MAX - leased.deadCount : messagesMax - leased.liveCount
     if (room <= 0) return 'done'
     if (isLast && (leased.liveCount > 0 || hasOthers)) {
@@ -131,7 +137,7 @@ export class LeasePass {
     const bounds = {
       messagesMax: Math.min(isLast ? 1 : room, to - from),
       bytesMax: this.#request.bytesMax - leased.bytes,
-      // The room at the cursor counts messages, however far apart compaction has left them.
+      // At the cursor, the limit counts messages rather than offsets, because compaction leaves gaps.
       end: earlier === undefined ? (run?.to ?? Infinity) : to,
     }
     const { range, missing } = this.#reader.peek(this.#replica, from, bounds)
@@ -162,7 +168,7 @@ export class LeasePass {
     return isLast || blocksPartition ? 'done' : 'continue'
   }
 
-  /** Moves the cursor over messages that wait for an earlier one of their key. */
+  /** Moves the cursor past messages that must wait for an earlier message with the same key. */
   #block({ from, to }: Available, keys: KeyRuns, leases: ConsumerLeases): Step {
     const { consumerId, messagesMax } = this.#request
     const leased = this.#leased
@@ -213,7 +219,10 @@ export class LeasePass {
     return 'continue'
   }
 
-  /** Continues when the deletion is not committed after all. @throws BrokerError OFFSET_OUT_OF_RANGE */
+  /**
+   * Reports deleted messages once the deletion is confirmed, and otherwise continues.
+   * @throws BrokerError OFFSET_OUT_OF_RANGE
+   */
   async #confirmSkipped(): Promise<Next> {
     const { skipped } = await confirmedLeases(this.#replica, this.#request.consumerId)
     if (skipped > 0)
@@ -221,7 +230,7 @@ export class LeasePass {
     return 'continue'
   }
 
-  /** @throws BrokerError MANAGER_UNAVAILABLE when a retry of the request has taken over, and taken back what this attempt leased */
+  /** @throws BrokerError MANAGER_UNAVAILABLE if a retry of the request has released this attempt's leases */
   #checkNotOvertaken(): void {
     const { consumerId, requestId } = this.#request
     this.#fences.pass(this.#replica.info.groupId, this.#request)
@@ -234,7 +243,7 @@ export class LeasePass {
   }
 }
 
-/** Returns the committed leases once this replica is known to lead still, and no operation of the consumer can fail any more. */
+/** Returns a consumer's committed leases, after confirming leadership and waiting for its in-flight operations. */
 export async function confirmedLeases(
   replica: PartitionReplica,
   consumerId: number,
@@ -245,7 +254,7 @@ export async function confirmedLeases(
   return replica.committedLeases(consumerId)
 }
 
-/** Whether it is certain that the consumer can lease nothing. */
+/** Returns true if it is confirmed that the consumer has no message to lease. */
 export async function confirmEmpty(replica: PartitionReplica, consumerId: number): Promise<boolean> {
   return (await confirmedLeases(replica, consumerId)).next().from >= replica.nextOffset
 }

@@ -3,7 +3,7 @@ import { invariant } from '@sluice/foundation'
 import type { DeliveryHistory, MoveOutcome } from '@sluice/partition'
 import type { MessageRange } from './partition-reader.js'
 
-/** Parts of one answer; more of them come with the next call. */
+/** Maximum number of offset ranges in one response. The next request gets the rest. */
 const PARTS_MAX = 256
 
 interface Delivery {
@@ -15,12 +15,12 @@ interface Delivery {
   readonly deliveriesMax?: number
 }
 
-/** What one call is given, in parts that were delivered equally often. */
+/** Collects the messages leased to one request, as offset ranges that each have one delivery count. */
 export class LeasedMessages {
   liveCount = 0
   deadCount = 0
   bytes = 0
-  /** The next message is delivered for the last time, and waits for a reader that has no others. */
+  /** True if the next message is on its last attempt, and must wait for a worker that holds no other messages. */
   lastWaits = false
   /** The request reached its work limit before it found a message. */
   hasMore = false
@@ -41,12 +41,12 @@ export class LeasedMessages {
     return this.#parts.length >= PARTS_MAX
   }
 
-  /** Notes an operation that must be committed before the response is sent. */
+  /** Registers an operation that must be committed before the response is sent. */
   proposed(
     { from, to }: { readonly from: number; readonly to: number },
     { skipped, decided }: { readonly skipped: number; readonly decided: Promise<MoveOutcome> },
   ): void {
-    // `committed` reports a failure. Until then the request may wait for other things.
+    // A failure is reported by `committed()`. This prevents an unhandled rejection until then.
     decided.catch(() => undefined)
     this.#skipped += skipped
     this.#planned.push({ from, to, decided })
@@ -68,7 +68,7 @@ export class LeasedMessages {
     }
   }
 
-  /** @throws BrokerError when a lease may not have been committed */
+  /** Waits for all proposed operations. @throws BrokerError if one of them may not have been committed */
   async committed(): Promise<void> {
     const planned = this.#planned.splice(0)
     const outcomes = await Promise.allSettled(planned.map(({ decided }) => decided))

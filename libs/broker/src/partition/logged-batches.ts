@@ -3,21 +3,21 @@ import { invariant } from '@sluice/foundation'
 import { type AppliedBatch, decodePartitionCommand, type StoredBatch } from '@sluice/partition'
 import type { GroupStorage } from '@sluice/raft'
 
-/** Of entries that one look into the log takes, and one entry at least. */
+/** Maximum bytes per read from the log. A read always returns at least one entry. */
 const READ_BYTES = 4 * 1024 * 1024
 
 /**
- * The batches with their bytes, those that memory has let go out of the log. They are applied, so what the log
- * has at their index is them, as long as it has not been freed up to there.
- * @param batches of one partition, in order
- * @throws WalRangeError the log begins behind the first of them by now
- * @throws WalCorruptError the disk does not give back what was written
+ * Returns the batches with their bytes, reading from the Raft log any that were evicted from memory. The batches are
+ * already applied, so the log entry at each one's index is that batch until the log is truncated.
+ * @param batches batches of one partition, in order
+ * @throws WalRangeError if the log has been truncated past the first batch
+ * @throws WalCorruptError if the data on disk is corrupt
  */
 export async function withBytes(
   log: Pick<GroupStorage, 'read'>,
   batches: readonly AppliedBatch[],
 ): Promise<readonly StoredBatch[]> {
-  // Whatever memory lets go while the log is read, these keep.
+  // Holds on to the bytes that are still in memory, which could be evicted during the log read.
   const found = batches.map((batch) => stored(batch, batch.bytes))
   for (let at = 0; at < found.length;) {
     if (found[at] !== undefined) {
@@ -28,7 +28,7 @@ export async function withBytes(
     while (end < found.length && found[end] === undefined) end++
     for (const entry of await log.read(batches[at]!.index, batches[end - 1]!.index, READ_BYTES)) {
       const batch = batches[at]!
-      // What else consumers and leaders wrote lies between them.
+      // Skips the other entries, such as cursor operations, that lie between the batches.
       if (entry.index !== batch.index) continue
       invariant(entry.term === batch.term, `the entry at ${entry.index} is the one that was applied`)
       const command = decodePartitionCommand(entry.data)

@@ -28,7 +28,7 @@ import { confirmedLeases, confirmEmpty, LeasePass } from './lease-pass.js'
 import type { PartitionReader } from './partition-reader.js'
 import type { PartitionReplica } from './partition-replica.js'
 
-/** What the partitions that a broker leads have in common for consumers that acknowledge each message. */
+/** The dependencies of lease handling that all partitions of a broker share. */
 export interface LeaseParts {
   readonly reader: PartitionReader
   readonly fences: FetchFences
@@ -39,8 +39,8 @@ const UNPARKED_AT_ONCE = 10_000
 const NOTHING: LeaseAnswer = { parts: [], skipped: 0, lastWaits: false, batches: [] }
 
 /**
- * Serves the consumers with per-message acknowledgement on a partition's leader. Leases use the time of appends, which does not
- * go back when the clock does.
+ * Serves consumers with per-message acknowledgement on a partition's leader. Leases are timed by the append clock,
+ * which never runs backwards.
  */
 export class MessageLeases {
   readonly #replica: PartitionReplica
@@ -52,8 +52,8 @@ export class MessageLeases {
   }
 
   /**
-   * Leases the next messages to a request. What an earlier attempt of the request received is taken back first.
-   * @throws BrokerError OFFSET_OUT_OF_RANGE; MANAGER_UNAVAILABLE when another attempt has taken over
+   * Leases the next messages to a request, after releasing any that an earlier attempt of the request received.
+   * @throws BrokerError OFFSET_OUT_OF_RANGE; MANAGER_UNAVAILABLE if a later attempt has superseded this one
    */
   async lease(request: LeaseRequest): Promise<LeaseAnswer> {
     this.#parts.fences.pass(this.#replica.info.groupId, request)
@@ -71,7 +71,7 @@ export class MessageLeases {
     return new LeasePass(this.#replica, this.#parts, request).leaseDead()
   }
 
-  /** Finishes the parked messages of a consumer whose dead letters no longer block. */
+  /** Acknowledges the parked messages of a consumer whose dead letters no longer block later messages. */
   async unpark(consumerId: number): Promise<void> {
     const messages = this.#replica
       .projection()
@@ -81,7 +81,7 @@ export class MessageLeases {
     if (messages.length > 0) await this.#replica.moveCursor({ kind: 'acknowledge', consumerId, messages })
   }
 
-  /** Whether `lease` would return nothing, and report no deleted messages. */
+  /** Checks whether `lease` would neither return messages nor report deleted ones. */
   async isEmpty({ consumerId }: Pick<IsEmptyRequest, 'consumerId'>): Promise<IsEmptyAnswer> {
     const replica = this.#replica
     const leases = replica.projection().leases(consumerId, replica.appendTime)
@@ -90,7 +90,10 @@ export class MessageLeases {
     return { isEmpty: !hasNews && (await confirmEmpty(replica, consumerId)), end: replica.nextOffset }
   }
 
-  /** @returns the messages that their requests no longer hold, and that are not finished */
+  /**
+   * Acknowledges, nacks, releases or extends leases.
+   * @returns the unfinished messages that are no longer leased to the given requests, and were left unchanged
+   */
   async settle({
     consumerId,
     settlement,
@@ -128,7 +131,8 @@ export class MessageLeases {
       const leases = projection.leases(consumerId, replica.appendTime)
       const key = keys.get(offset)
       const lease = leases.find(offset, key)
-      // The mover may not have settled a dead letter yet that it has stored. A message with attempts left is being retried.
+      // A message can be in the dead-letter topic before its lease is acknowledged. One with attempts left is being
+      // retried.
       const isDead =
         lease !== undefined &&
         lease.state !== 'blocked' &&
@@ -158,7 +162,7 @@ export class MessageLeases {
     return { undelivered: untried + this.#replica.nextOffset - cursor, leased, backingOff, blocked, parked }
   }
 
-  /** Resolves with true when the consumer can lease a message, and with false after `waitMs`. */
+  /** Resolves with true as soon as the consumer can lease a message, or with false after `waitMs`. */
   async awaitFree({ consumerId, waitMs, isOrdered }: Omit<AwaitLeaseCall, 'groupId'>): Promise<boolean> {
     const { clock } = this.#parts
     const deadline = clock.monotonic() + waitMs
@@ -174,7 +178,10 @@ export class MessageLeases {
     }
   }
 
-  /** Returns what some requests hold: at once, or when they hold fewer messages, or when one of their leases expires. */
+  /**
+   * Returns the messages leased to the given requests. Waits up to `waitMs` for their number to drop below
+   * `whileCount`, or for one of the leases to expire.
+   */
   async held({ consumerId, requestIds, whileCount, waitMs }: HeldRequest): Promise<readonly HeldRange[]> {
     const { clock } = this.#parts
     const deadline = clock.monotonic() + waitMs

@@ -1,18 +1,17 @@
 import { appendTimeOf, correctedTimeOf, decodeRecords, readDedupEntries } from '@sluice/domain'
 
-/** The times of the messages of one batch. Milliseconds since 1970. */
+/** The timestamps of one batch's messages, in milliseconds since the epoch. */
 interface BatchTimes {
-  /** When it was appended, or arrived; 0 when neither is known. */
+  /** The batch's append time, or else its arrival time at the write manager, or 0 if neither is known. */
   readonly appendedAt: number
-  /** Of each message, corrected by what its producer said of its clock. */
+  /** Each message's timestamp, corrected for the clock offset that its producer reported. */
   readonly times: readonly number[]
-  /** Of each message, bytes. */
+  /** Each message's size in bytes. */
   readonly sizes: readonly number[]
-  /** Of each message. */
   readonly offsets: readonly number[]
 }
 
-/** Kept as long as the batch itself: a reader looks at the newest batches with every call. */
+/** Caches the timestamps while the batch is in memory, because every request scans the newest batches. */
 const known = new WeakMap<Uint8Array, BatchTimes>()
 
 export function timesOfBatch(batch: Uint8Array): BatchTimes {
@@ -29,12 +28,14 @@ export function timesOfBatch(batch: Uint8Array): BatchTimes {
   return times
 }
 
-/** Of a message that was dated further ahead of its arrival than the window this is the end of that: else all others were late. */
+/**
+ * Caps a timestamp at the append time plus the window. Otherwise one future-dated message would make all others late.
+ */
 export function boundedTime(time: number, appendedAt: number, windowMs: number): number {
   return appendedAt === 0 ? time : Math.min(time, appendedAt + windowMs)
 }
 
-/** The latest time of a message in a batch that is one of those. */
+/** Returns the newest timestamp among the batch's messages whose offsets satisfy `isOne`. */
 export function newestTime(batch: Uint8Array, windowMs: number, isOne: (offset: number) => boolean): number {
   const { times, offsets, appendedAt } = timesOfBatch(batch)
   let newest = 0

@@ -11,9 +11,9 @@ import { PageCache } from './page-cache.js'
 import { PartitionReader } from './partition-reader.js'
 import type { PartitionReplica, ReplicaLimits } from './partition-replica.js'
 
-/** Of batches that were answered when their leader had them, until a majority has them. */
+/** Limit on the bytes that are acknowledged with `acks: leader` but not yet committed. */
 const EARLY_ANSWERS_BYTES_MAX = 32 * 1024 * 1024
-/** The objects of a batch in memory, with the room that the heap keeps free for them. Small batches are mostly this. */
+/** Heap overhead of one cached batch, including garbage collector headroom. It dominates the cost of small batches. */
 const BATCH_OVERHEAD_BYTES = 1536
 
 interface Needs extends Pick<
@@ -24,14 +24,14 @@ interface Needs extends Pick<
   readonly dedupWindowMsOf: DedupKeyPolicyParts['windowMsOf']
 }
 
-/** What all replicas of this broker share, and how consumers read them. */
+/** A broker's open replicas, and the caches, flusher and readers that they share. */
 export interface Partitions {
-  /** The replicas that are open, by group. Only the replica set adds and removes any. */
+  /** The open replicas by Raft group id. Only `ReplicaSet` adds and removes entries. */
   readonly replicas: Map<number, PartitionReplica>
   readonly limits: ReplicaLimits
   readonly store: PartitionStore
   readonly flusher: PartitionFlusher
-  /** How long its transactions take. */
+  /** Duration of the flusher's transactions. */
   readonly flushSeconds: Histogram
   readonly fetches: ConsumerFetches
 }

@@ -1,11 +1,11 @@
 import { invariant } from '@sluice/foundation'
 
-/** A record batch in memory, with its place in the partition. */
+/** A record batch in memory, with its offset range. */
 export interface HeldBatch {
   readonly baseOffset: number
   readonly lastOffset: number
   readonly bytes: Uint8Array
-  /** It was compacted: not every offset has a message, perhaps none has. */
+  /** Set if the batch was compacted, so that some or all of its offsets have no message. */
   readonly isSparse?: true
 }
 
@@ -14,34 +14,36 @@ export interface ReadBounds {
   readonly bytesMax: number
 }
 
-/** Batches that follow one another and were read in one go. */
+/** Consecutive batches that were loaded with one read. */
 interface Page {
   readonly owner: PartitionPages
   readonly batches: readonly HeldBatch[]
   /** Offset of the first message. */
   readonly from: number
-  /** One past the last message. */
+  /** Offset after the last message. */
   readonly end: number
   readonly sizeBytes: number
-  /** The page before it was in memory when this one was loaded: somebody reads one after the other. */
+  /** True if the previous page was cached when this one was loaded, which indicates a sequential read. */
   readonly isNext: boolean
 }
 
-/** A cache has room for about so many pages. */
+/** Pages are sized so that about this many fit in the cache. */
 const PAGES = 32
-/** A reader needs its page and the next one, and the one before has to outlast the load of that. */
+/**
+ * A sequential read needs the current and the next page, and the previous page must survive until the next is loaded.
+ */
 const PAGES_PER_PARTITION = 3
 const PAGE_BYTES_MIN = 64 * 1024
 const PAGE_BYTES_MAX = 2 * 1024 * 1024
-/** The next page for a reader that goes on is so many times as large as the one before. */
+/** During a sequential read, each page is this many times as large as the previous one. */
 const GROWTH = 4
 
-/** The memory that all partitions of a broker share for batches that were read back for consumers. */
+/** An LRU cache of older batches that were read from storage for consumers, shared by all partitions of a broker. */
 export class PageCache {
   readonly #bytesMax: number
-  /** The page used least recently comes first. */
+  /** The cached pages, least recently used first. */
   readonly #pages = new Set<Page>()
-  /** How many pages each partition has here. */
+  /** Number of cached pages per partition. */
   readonly #pageCounts = new Map<PartitionPages, number>()
   #usedBytes = 0
 
@@ -50,8 +52,8 @@ export class PageCache {
   }
 
   /**
-   * The size of the largest pages. A consumer reads the partitions of its topic in turn, so pages of all of them have to
-   * fit: otherwise each page would be pushed out before it is read to its end.
+   * The maximum page size. A consumer reads its topic's partitions round-robin, so pages of all partitions must fit at
+   * once. Otherwise each page would be evicted before it had been read completely.
    */
   get pageBytes(): number {
     const pages = Math.max(PAGES, this.#pageCounts.size * PAGES_PER_PARTITION)
@@ -62,9 +64,9 @@ export class PageCache {
     return this.#usedBytes
   }
 
-  // What follows is for the partitions' pages.
+  // The following methods are called only by PartitionPages.
 
-  /** Takes a page; others make room for it. The newest page always stays, however large it is. */
+  /** Adds a page and evicts older ones to make room. The new page is kept however large it is. */
   add(page: Page): void {
     this.#pages.add(page)
     this.#usedBytes += page.sizeBytes
@@ -89,17 +91,17 @@ export class PageCache {
   }
 }
 
-/** Reads batches in order, from the one that holds `offset` on: at least one. */
+/** Reads one or more consecutive batches, starting with the batch that contains `offset`. */
 export type LoadPage = (offset: number) => Promise<readonly HeldBatch[]>
 
-/** The pages of one partition. Readers that want the same page share one load of it. */
+/** The cached pages of one partition. Concurrent reads of the same page share a single load. */
 export class PartitionPages {
   readonly #cache: PageCache
-  /** In order of their offsets; no two have a message in common. */
+  /** The pages in offset order. They never overlap. */
   #pages: Page[] = []
-  /** Loads under way, by the offset that they begin at. */
+  /** Loads in flight, by start offset. */
   readonly #loads = new Map<number, Promise<void>>()
-  /** Messages of the newest page: about as many as the next one has. */
+  /** Offset count of the last loaded page, used as an estimate for the next. */
   #messagesPerPage = 1
   #isClosed = false
 
@@ -108,8 +110,8 @@ export class PartitionPages {
   }
 
   /**
-   * What `load` should bring from an offset on, as far as one batch is not larger. Pages are small at first and grow with a
-   * reader that goes on. When there are more readers than room, the page before is gone by then, and little is loaded in vain.
+   * Returns how many bytes to load at an offset. Pages start small and grow during a sequential read. When the cache is
+   * thrashing, the previous page has already been evicted, so pages stay small and little is loaded in vain.
    */
   pageBytesAt(offset: number): number {
     const before = this.#pageOf(offset - 1)
@@ -117,7 +119,7 @@ export class PartitionPages {
     return Math.min(Math.max(wanted, PAGE_BYTES_MIN), this.#cache.pageBytes)
   }
 
-  /** The batches from the one that holds `offset` on, as far as they are in one page; `undefined` when none is. */
+  /** Returns batches from the page that contains `offset`, starting at that offset, or `undefined` on a cache miss. */
   read(offset: number, bounds: ReadBounds): readonly HeldBatch[] | undefined {
     const page = this.#pageOf(offset)
     if (page === undefined) return undefined
@@ -125,14 +127,14 @@ export class PartitionPages {
     return takeBatches(page.batches, placeOf(page.batches, offset), { ...bounds, offset })
   }
 
-  /** Where the next page has to begin for a reader that goes on and has half of its page behind it; else `undefined`. */
+  /** Returns the offset to prefetch once a sequential read has passed the middle of its page, otherwise `undefined`. */
   nextPageAt(offset: number): number | undefined {
     const page = this.#pageOf(offset)
     if (page?.isNext !== true || (offset + 1 - page.from) * 2 < page.end - page.from) return undefined
     return this.#pageOf(page.end) === undefined ? page.end : undefined
   }
 
-  /** Resolves once the page with `offset` was loaded, perhaps for another reader. Throws what `load` throws. */
+  /** Loads the page that contains `offset`, or joins a load that is in flight. Rethrows any error from `load`. */
   load(offset: number, load: LoadPage): Promise<void> {
     for (const [from, loading] of this.#loads)
       if (from <= offset && offset < from + this.#messagesPerPage) return loading
@@ -143,14 +145,14 @@ export class PartitionPages {
     return loading
   }
 
-  /** Lets all pages go; what is still being loaded is not kept. */
+  /** Drops all pages, and discards the results of loads in flight. */
   close(): void {
     this.#isClosed = true
     for (const page of this.#pages) this.#cache.remove(page)
     this.#pages = []
   }
 
-  /** For the cache. */
+  /** Evicts a page. Called by `PageCache`. */
   drop(page: Page): void {
     this.#pages.splice(this.#pages.indexOf(page), 1)
     this.#cache.remove(page)
@@ -159,11 +161,11 @@ export class PartitionPages {
   #add(loaded: readonly HeldBatch[]): void {
     if (this.#isClosed) return
     const first = loaded[0]
-    // Another reader has loaded it meanwhile.
+    // A concurrent read has already loaded this page.
     if (first === undefined || first.lastOffset < (this.#pageOf(first.baseOffset)?.end ?? 0)) return
-    // Compaction makes one batch of several: pages with some of them make way.
+    // Compaction merges batches, so pages that hold the batches from before the merge are dropped.
     for (let page = this.#pageIn(first); page !== undefined; page = this.#pageIn(first)) this.drop(page)
-    // Pages that were loaded for other readers meanwhile keep their place.
+    // The new page ends where a concurrently loaded page begins.
     const known = loaded.findIndex((batch) => this.#pageIn(batch) !== undefined)
     const batches = known === -1 ? loaded : loaded.slice(0, known)
     const last = batches.at(-1)!
@@ -177,7 +179,7 @@ export class PartitionPages {
     this.#cache.add(page)
   }
 
-  /** The first page that has an offset of the batch. */
+  /** Returns the first page that overlaps the batch. */
   #pageIn({ baseOffset, lastOffset }: HeldBatch): Page | undefined {
     const page = this.#pages[this.#placeBehind(baseOffset)]
     return page !== undefined && page.from <= lastOffset ? page : undefined
@@ -188,7 +190,7 @@ export class PartitionPages {
     return page !== undefined && page.from <= offset ? page : undefined
   }
 
-  /** Place of the first page that ends behind the offset. */
+  /** Returns the index of the first page that ends after the offset. */
   #placeBehind(offset: number): number {
     let low = 0
     let high = this.#pages.length
@@ -201,7 +203,7 @@ export class PartitionPages {
   }
 }
 
-/** The place of the batch that holds `offset` among batches that follow one another, one of which does. */
+/** Returns the index of the batch that contains `offset`. The batches must be consecutive, and one must contain it. */
 function placeOf(batches: readonly HeldBatch[], offset: number): number {
   let low = 0
   let high = batches.length - 1

@@ -7,21 +7,21 @@ import { FlushProgress, longestStall } from '../flush-progress.js'
 import type { PartitionReplica } from './partition-replica.js'
 
 export interface DeltaStore {
-  /** All of it in one transaction, or none. */
+  /** Writes all deltas in a single transaction. */
   flush(deltas: readonly PartitionDelta[], load: LoadBatches): Promise<void>
 }
 
-/** Bytes of batches that one transaction takes, unless a single partition's share is larger. */
+/** Maximum batch bytes per transaction, unless a single partition has more. */
 const TRANSACTION_BYTES = 8 * 1024 * 1024
-/** A transaction waits this long for company. */
+/** How long the flusher waits for more entries before it starts a transaction. */
 const GATHER_MS = 100
 /**
- * The same while messages go on coming: a transaction costs about the same with few batches as with many. What waits by then
- * is not held back once it has as many bytes as one statement takes.
+ * The wait under continuous traffic. It is longer, because a transaction costs about the same for few batches as for
+ * many. It ends early once `GATHERED_BYTES`, enough for one statement, are pending.
  */
 const GATHER_WHILE_BUSY_MS = 500
 const GATHERED_BYTES = 512 * 1024
-/** The same when no batch is among what waits, such as positions of consumers: the log has them meanwhile. */
+/** The wait when only cursors and other state are pending, and no batches. They are durable in the log meanwhile. */
 const GATHER_WITHOUT_BATCHES_MS = 5000
 const RETRY_MS_MAX = 2000
 /** A stall names at most this many partitions. */
@@ -33,16 +33,16 @@ interface Share {
   readonly bytes: number
 }
 
-/** A share whose rows the database rejects. Later changes of its partition wait until it is stored. */
+/** A partition's delta that the database rejected. The partition's later changes wait until it is stored. */
 interface Rejected {
   readonly share: Share
   readonly progress: FlushProgress
 }
 
 /**
- * Writes applied entries to PostgreSQL after they were acknowledged. Many partitions share a transaction, which is
- * retried unchanged while the database is unavailable. When the database rejects the rows of a partition, that partition
- * is retried in transactions of its own, and the others continue.
+ * Writes applied entries to PostgreSQL after they have been acknowledged. Many partitions share one transaction, which
+ * is retried unchanged while the database is unavailable. If the database rejects a partition's rows, that partition is
+ * retried in separate transactions while the others continue.
  */
 export class PartitionFlusher {
   readonly #store: DeltaStore
@@ -50,10 +50,10 @@ export class PartitionFlusher {
   readonly #logger: Logger
   readonly #linger: typeof delay
   readonly #dirty = new Set<PartitionReplica>()
-  /** In the order of their next retry. */
+  /** Rejected deltas, in the order of their next retry. */
   readonly #rejected = new Map<PartitionReplica, Rejected>()
   readonly #stopped = new AbortController()
-  /** Those that are part of the transaction under way. */
+  /** The replicas in the current transaction. */
   #writing: ReadonlySet<PartitionReplica> = new Set()
   #written: Promise<void> = Promise.resolve()
   #progress: FlushProgress | undefined
@@ -68,7 +68,7 @@ export class PartitionFlusher {
     readonly store: DeltaStore
     readonly clock: Clock
     readonly logger: Logger
-    /** Waits for more entries to join a transaction. Default `delay`. */
+    /** Waits for more entries to join a transaction. Defaults to `delay`. */
     readonly linger?: typeof delay
   }) {
     this.#store = parts.store
@@ -78,21 +78,21 @@ export class PartitionFlusher {
   }
 
   /**
-   * Calls `listener` with a replica whose database is not where the replica left it: the database was emptied, or
-   * restored from a backup, or another process writes to it.
+   * Sets the listener for a replica whose stored state differs from its last flush. This happens when the database was
+   * emptied, restored from a backup, or written to by another process.
    */
   onStale(listener: (replica: PartitionReplica) => void): void {
     this.#onStale = listener
   }
 
-  /** Bytes of batches that the database does not have yet. */
+  /** Bytes of batches that have not been flushed to the database. */
   get unflushedBytes(): number {
     return this.#bytes
   }
 
   /**
-   * The bytes that count against a replica's limit. Rejected partitions share a limit of their own, so that their backlog
-   * never stops publishing to the others.
+   * Returns the unflushed bytes that count against a replica's limit. Rejected partitions share a separate limit, so
+   * that their backlog never stops publishing to the others.
    */
   backlogBytes(replica?: PartitionReplica): number {
     let rejectedBytes = 0
@@ -100,7 +100,7 @@ export class PartitionFlusher {
     return replica !== undefined && this.#rejected.has(replica) ? rejectedBytes : this.#bytes - rejectedBytes
   }
 
-  /** The flush that has been stalled longest; `undefined` while all succeed. */
+  /** The flush that has been stalled longest, or `undefined` while all flushes succeed. */
   get stall(): FlushStall | undefined {
     const rejected = [...this.#rejected.values()]
     const stall = longestStall([this.#progress?.stall, ...rejected.map(({ progress }) => progress.stall)])
@@ -108,12 +108,12 @@ export class PartitionFlusher {
     return stall && { ...stall, partitions: partitions.slice(0, NAMED_PARTITIONS_MAX) }
   }
 
-  /** True while the database refuses or cannot be reached. */
+  /** True while the database is unreachable or fails whole transactions. */
   get failing(): boolean {
     return this.#failing
   }
 
-  /** The replica applied something; `bytes` is the size of the batches among it. */
+  /** Schedules a flush of a replica that has applied entries. `bytes` is the size of their batches. */
   dirty(replica: PartitionReplica, bytes: number): void {
     this.#dirty.add(replica)
     this.#bytes += bytes
@@ -123,7 +123,7 @@ export class PartitionFlusher {
       })
   }
 
-  /** Runs while nothing of the replica is on its way to the database; what waits for it is dropped. */
+  /** Waits for the replica's flush in flight, discards its unflushed changes, then calls `run`. */
   async exclusively<T>(replica: PartitionReplica, run: () => Promise<T>): Promise<T> {
     this.#dirty.delete(replica)
     while (this.#writing.has(replica)) await this.#written
@@ -133,9 +133,9 @@ export class PartitionFlusher {
     return run()
   }
 
-  /** Writes what waits, unless the database refuses, and takes nothing more. */
+  /** Stops the flusher after a final flush, which is skipped if the database is failing. */
   async stop(): Promise<void> {
-    this.#stopped.abort(new Error('the flusher stops'))
+    this.#stopped.abort(new Error('the flusher is stopping'))
     await this.#running
     if (this.#failing) return
     while (this.#dirty.size > 0) {
@@ -211,7 +211,7 @@ export class PartitionFlusher {
     for (let attempt = 0; shares.length > 0; attempt++) {
       try {
         await this.#flush(shares)
-        if (this.#failing) this.#logger.info('the database takes messages again')
+        if (this.#failing) this.#logger.info('flushes to the database have resumed')
         this.#failing = false
         break
       } catch (err) {
@@ -222,7 +222,7 @@ export class PartitionFlusher {
         if (stale !== undefined) {
           this.#logger.error(
             { err, partition: stale.replica.info.name },
-            'the database is not where it was left',
+            'the state of a partition in the database differs from its last flush',
           )
           this.#bytes -= stale.bytes
           this.#rejected.delete(stale.replica)
@@ -231,7 +231,7 @@ export class PartitionFlusher {
           continue
         }
         if (isRowFailure(err)) return this.#isolate(shares, err)
-        if (!this.#failing) this.#logger.error({ err }, 'the database does not take messages; trying again')
+        if (!this.#failing) this.#logger.error({ err }, 'could not flush messages to the database; retrying')
         this.#failing = true
         progress.failed(err)
         await delay(backoffMs(attempt, { firstMs: 50, maxMs: RETRY_MS_MAX }), this.#stopped.signal).catch(
@@ -245,7 +245,7 @@ export class PartitionFlusher {
       replica.flushed(delta)
       this.#bytes -= bytes
       if (this.#rejected.delete(replica))
-        this.#logger.info({ partition: replica.info.name }, 'the database accepts the partition again')
+        this.#logger.info({ partition: replica.info.name }, 'flushes of the rejected partition have resumed')
     }
   }
 
@@ -265,7 +265,7 @@ export class PartitionFlusher {
     if (!progress.hasFailed)
       this.#logger.error(
         { err, partition: replica.info.name },
-        'the database rejects the rows of a partition; it is retried while the others continue',
+        'the database rejects the rows of a partition; retrying it separately while the others continue',
       )
     progress.failed(err)
     this.#rejected.delete(replica)

@@ -25,7 +25,7 @@ export interface Proposed {
 }
 
 export interface ProposedMove extends Proposed {
-  /** Where the operation stands among those of its entry. */
+  /** The operation's position within its log entry. */
   readonly place: number
 }
 
@@ -36,21 +36,21 @@ interface Proposer {
   notLeader(): BrokerError
 }
 
-/** An entry that still takes cursor operations. */
+/** A reserved log entry to which more cursor operations can still be added. */
 interface SharedEntry extends Proposed {
   readonly form: SharedForm
   readonly moves: Uint8Array[]
   bytesLeft: number
 }
 
-/** A kind of entry that several operations share. */
+/** An entry format that can hold several operations. */
 interface SharedForm {
   readonly bytesMax: number
-  /** Joins entries of one operation each. The result is not larger than they are together. */
+  /** Merges single-operation entries into one, which is no larger than their combined size. */
   readonly join: (moves: readonly Uint8Array[]) => Uint8Array
 }
 
-/** Further cursor operations of a turn begin another entry. */
+/** Maximum number of operations per entry. Further operations in the same turn start a new entry. */
 export const MOVES_PER_ENTRY_MAX = 256
 
 const CURSORS: SharedForm = {
@@ -59,7 +59,9 @@ const CURSORS: SharedForm = {
 }
 const LEASES: SharedForm = { bytesMax: 32 * 1024, join: joinLeases }
 
-/** Puts the commands of a partition's leader into its log. The cursor and lease operations of one turn share entries. */
+/**
+ * Proposes a partition leader's commands to Raft. Cursor and lease operations from one event loop turn share an entry.
+ */
 export class PartitionProposals {
   readonly #replica: Proposer
   readonly #featureLevel: () => number
@@ -101,7 +103,7 @@ export class PartitionProposals {
     this.#pending.applied(index, term, applied)
   }
 
-  /** Nobody knows what becomes of the entries that are on their way. @param leader 0 when none is known */
+  /** Fails all proposals in flight with an unknown outcome. @param leader the new leader, or 0 if none is known */
   leadershipLost(leader: number): void {
     this.#shared = undefined
     this.#pending.leadershipLost(leader)
@@ -112,7 +114,7 @@ export class PartitionProposals {
     return { index, decided, place: 0 }
   }
 
-  /** @param move an entry with this operation alone */
+  /** @param move the operation, encoded as a single-operation entry */
   #share(move: Uint8Array, form: SharedForm): ProposedMove {
     const open = this.#shared
     const hasRoom =
@@ -139,9 +141,13 @@ export class PartitionProposals {
         return { index: outcome.firstIndex, decided: this.#pending.wait(outcome.firstIndex, outcome.term) }
       case 'overloaded': {
         const { name } = this.#replica.info
-        throw new BrokerError('OVERLOADED', `${name} has too much on its way to its replicas`, {
-          component: 'broker',
-        })
+        throw new BrokerError(
+          'OVERLOADED',
+          `partition ${name} has too much data waiting for replication; retry later`,
+          {
+            component: 'broker',
+          },
+        )
       }
       case 'transferring':
       case 'not-leader':

@@ -15,58 +15,58 @@ import { withoutErased } from './erased-messages.js'
 import type { HeldBatch, ReadBounds } from './page-cache.js'
 import type { PartitionReplica } from './partition-replica.js'
 
-/** Where the messages are that memory no longer holds. */
+/** The storage for messages that are no longer in memory. */
 export interface MessageStore {
-  /** Batches in order; the first holds `offset`; at least one, then while they fit. */
+  /** Returns consecutive batches up to `bytesMax`, but at least one, starting with the batch that contains `offset`. */
   readBatches(groupId: number, offset: number, bytesMax: number): Promise<readonly Uint8Array[]>
-  /** Offset of the first message at or after `ms`; `undefined` when there is none. */
+  /** Returns the offset of the first message at or after `ms`, or `undefined` if there is none. */
   offsetAtTime(groupId: number, ms: number): Promise<number | undefined>
 }
 
-/** The messages [from, to), inside the batches that hold them. */
+/** The messages at offsets [from, to), with the batches that contain them. */
 export interface MessageRange {
   readonly from: number
   readonly to: number
   readonly batches: readonly Uint8Array[]
-  /** How many messages there are: fewer than offsets where some were compacted away. */
+  /** The number of messages, which is less than `to - from` if compaction has removed some. */
   readonly count: number
 }
 
-/** Bounds of a look that does not go beyond an offset. */
+/** Read limits with an optional end offset. */
 interface BoundsTo extends ReadBounds {
-  /** Messages from here on are not wanted. */
+  /** Exclusive end offset of the read. */
   readonly end?: number
-  /** Returns the stored batches, also when few of their messages are wanted. */
+  /** If true, whole batches are returned even when only a few of their messages are requested. */
   readonly isWhole?: boolean
 }
 
-/** [from, to), where all messages were compacted away. */
+/** An offset range [from, to) whose messages were all removed by compaction. */
 export interface Gap {
   readonly from: number
   readonly to: number
 }
 
-/** What memory has of the messages that a reader wants. */
+/** The result of reading messages from memory only. */
 export interface Found {
-  /** `undefined` when memory lacks the first message. */
+  /** The messages found, or `undefined` if the first one is not in memory. */
   readonly range: MessageRange | undefined
-  /** The next wanted message that memory lacks: `load` gets it. `undefined` when the range is all there is to give. */
+  /** The next requested offset that must be loaded with `load`, or `undefined` if the range is complete. */
   readonly missing: number | undefined
 }
 
 /**
- * Batches are cut down to the messages asked for when less than this part of them is. Encoding a message anew costs about as
- * much as sending ten that are not wanted.
+ * A batch is sliced down to the requested messages when they are less than this fraction of it. Re-encoding one message
+ * costs about as much as sending ten unwanted ones.
  */
 const SLICE_BELOW = 0.1
-/** One answer is read in parts of this size. */
+/** `readExactly` reads its range in parts of this size. */
 const PART_BYTES = 2 * 1024 * 1024
-/** How many pages a reader waits for at most to get as much as it asked for. */
+/** Maximum number of page loads that one read waits for before it returns fewer messages than requested. */
 export const PAGES_PER_READ = 16
 
 /**
- * Reads messages of a replica. The newest are in memory; older ones come in pages out of the database, or out of
- * the log as long as the database may lack them, and a reader that goes on finds its next page loaded.
+ * Reads a replica's messages. Recent messages come from memory. Older ones are loaded in pages from the database, or
+ * from the Raft log if they are not flushed yet. Sequential reads prefetch the next page.
  */
 export class PartitionReader {
   readonly #store: MessageStore
@@ -76,8 +76,8 @@ export class PartitionReader {
   }
 
   /**
-   * Committed messages from `from` on, within the bounds, as far as memory has them. There is at least one, unless all up to
-   * the end of the bounds were compacted away.
+   * Returns the committed messages from `from` that are in memory, within the bounds. A returned range has at least one
+   * message, unless compaction removed every message up to the end of the bounds.
    */
   peek(replica: PartitionReplica, from: number, bounds: BoundsTo): Found {
     const batches: HeldBatch[] = []
@@ -91,7 +91,7 @@ export class PartitionReader {
         replica.recent.read(at, bytesLeft, messagesMax) ??
         replica.pages.read(at, { bytesMax: bytesLeft, messagesMax })
       if (part === undefined) break
-      // A part begins with one batch, however large it is.
+      // A part always includes its first batch, even if that exceeds the byte limit.
       if (count > 0 && part[0]!.bytes.length > bytesLeft) {
         bytesLeft = 0
         break
@@ -110,12 +110,14 @@ export class PartitionReader {
     return { range: isFound ? rangeOf(batches, from, { ...bounds, end }) : undefined, missing }
   }
 
-  /** Brings the message at `offset` into memory, with those behind it; it may have left again, or been deleted. */
+  /** Loads the page that contains `offset`. By the time this resolves, the page may already be evicted or deleted. */
   async load(replica: PartitionReplica, offset: number): Promise<void> {
     await replica.pages.load(offset, (from) => this.#loadPage(replica, from))
   }
 
-  /** The same, also of what memory lacks; `undefined` when they were deleted meanwhile. */
+  /**
+   * Like `peek`, but loads messages that are not in memory. Returns `undefined` if they were deleted in the meantime.
+   */
   async read(replica: PartitionReplica, from: number, bounds: BoundsTo): Promise<MessageRange | undefined> {
     for (let loads = 0; from >= replica.logStart; loads++) {
       const { range, missing } = this.peek(replica, from, bounds)
@@ -126,7 +128,7 @@ export class PartitionReader {
     return undefined
   }
 
-  /** The whole batches that hold committed messages from `from` on; `undefined` when they were deleted meanwhile. */
+  /** Returns whole committed batches starting at `from`, or `undefined` if they were deleted in the meantime. */
   async batchesAt(
     replica: PartitionReplica,
     from: number,
@@ -141,7 +143,7 @@ export class PartitionReader {
     return undefined
   }
 
-  /** Exactly [from, to), which was promised; both ends are committed. `undefined` when some were deleted. */
+  /** Reads exactly the committed range [from, to). Returns `undefined` if part of it was deleted. */
   async readExactly(replica: PartitionReplica, from: number, to: number): Promise<MessageRange | undefined> {
     const batches: Uint8Array[] = []
     let count = 0
@@ -156,31 +158,33 @@ export class PartitionReader {
     return from < to && replica.logStart > from ? undefined : { from, to, batches, count }
   }
 
-  /** First message at or after `ms`: what is not in the database yet is newer than what is. */
+  /**
+   * Returns the offset of the first message at or after `ms`. Searches the database first, then the unflushed batches.
+   */
   async offsetAtTime(replica: PartitionReplica, ms: number): Promise<number> {
-    // Looked at before the database is asked, which may get it meanwhile.
+    // Memory is checked before the query, because a flush could move the batch to the database in between.
     let held = replica.recent.atTime(ms, replica.logStart)
     const end = replica.nextOffset
     const stored = await this.#store.offsetAtTime(replica.info.groupId, ms)
     if (stored !== undefined) return stored
     for (; held !== undefined; held = replica.recent.atTime(ms, held.lastOffset + 1)) {
       const [batch] = await replica.withBytes([held]).catch(onFreed)
-      // The database has got it since.
+      // The batch has been flushed to the database in the meantime.
       if (batch === undefined) return this.offsetAtTime(replica, ms)
       const first = decodeRecords(batch.bytes).find(({ timestamp }) => timestamp >= ms)
       if (first !== undefined) return first.offset
-      // Its clients cannot have dated it right, so the time at which it arrived counts.
+      // The producers' timestamps are implausible, so the batch's arrival time is used.
       if (ms >= PLAUSIBLE_TIME_MIN_MS) return batch.baseOffset
     }
     return end
   }
 
-  /** Loads the next page for a reader that will soon want it. */
+  /** Prefetches the next page of a sequential read. */
   #readAhead(replica: PartitionReplica, offset: number): void {
     const next = replica.pages.nextPageAt(offset)
     if (next === undefined || next >= replica.nextOffset) return
     if (replica.recent.read(next, 1, 1) !== undefined) return
-    // Should it fail, the reader that wants the page is told why.
+    // A failure is reported when the page is actually requested.
     void this.load(replica, next).catch(() => undefined)
   }
 
@@ -193,7 +197,7 @@ export class PartitionReader {
         if (!isIntact(bytes))
           throw new BrokerError(
             'CORRUPT_BATCH',
-            `a batch of ${name} in the database does not match its checksum`,
+            `a batch of partition ${name} in the database does not match its checksum`,
             {
               component: 'broker',
               outcome: 'no',
@@ -207,14 +211,20 @@ export class PartitionReader {
     )
     const first = batches[0]
     if (replica.logStart <= from && (first === undefined || first.baseOffset > from))
-      throw new BrokerError('STORAGE_FAILED', `the database lacks offset ${from} of ${name}`, {
-        component: 'broker',
-      })
+      throw new BrokerError(
+        'STORAGE_FAILED',
+        `offset ${from} of partition ${name} is missing from the database`,
+        {
+          component: 'broker',
+        },
+      )
     return batches
   }
 }
 
-/** Batches that neither memory nor the database has; `undefined` when `from` is in none of them. */
+/**
+ * Reads unflushed batches that were evicted from memory from the Raft log. Returns `undefined` if none contains `from`.
+ */
 async function readLogged(
   replica: PartitionReplica,
   from: number,
@@ -225,13 +235,13 @@ async function readLogged(
   return found.length === 0 ? undefined : found
 }
 
-/** The log is freed only of what the database has. */
+/** Treats a truncated log as an empty result: only entries that are in the database are truncated. */
 function onFreed(error: unknown): readonly StoredBatch[] {
   if (error instanceof WalRangeError) return []
   throw error
 }
 
-/** @param batches follow one another; the first holds `from` */
+/** @param batches consecutive batches, the first of which contains `from` */
 function rangeOf(
   batches: readonly HeldBatch[],
   from: number,
@@ -246,7 +256,7 @@ function rangeOf(
     invariant(baseOffset <= to && to <= lastOffset, `the batch at ${baseOffset} holds offset ${to}`)
     const endHere = Math.min(lastOffset + 1, end)
     const left = messagesMax - count
-    // Behind the last wanted message, or behind all that were compacted away.
+    // The offset after the last requested message, or after the batch's trailing gap.
     const next =
       batch.isSparse === true
         ? (offsetsIn(bytes, to, endHere)[left - 1] ?? endHere - 1) + 1
@@ -259,7 +269,7 @@ function rangeOf(
   return { from, to, batches: cut, count }
 }
 
-/** A part of a range. */
+/** Returns the sub-range [from, to) of a range. */
 export function partOf(range: MessageRange, from: number, to: number): MessageRange {
   const isDense = range.count === range.to - range.from
   const count = isDense
@@ -268,13 +278,13 @@ export function partOf(range: MessageRange, from: number, to: number): MessageRa
   return { from, to, batches: range.batches, count }
 }
 
-/** How many messages of [from, to) a batch has. */
+/** Counts a batch's messages at offsets [from, to). */
 function countIn({ lastOffset, bytes, isSparse }: HeldBatch, from: number, to: number): number {
   const end = Math.min(lastOffset + 1, to)
   return isSparse === true ? offsetsIn(bytes, from, end).length : end - from
 }
 
-/** Offsets of a range that have no message any more, in order. */
+/** Returns the parts of a range that no longer have messages, in offset order. */
 export function gapsIn({ from, to, batches, count }: MessageRange): readonly Gap[] {
   if (count === to - from) return []
   const gaps: Gap[] = []

@@ -59,41 +59,41 @@ import { type PageCache, PartitionPages } from './page-cache.js'
 import { PartitionProposals } from './partition-proposals.js'
 
 export interface ReplicaLimits {
-  /** Bytes of batches that wait for the database, over all replicas of the broker. */
+  /** Limit on the bytes waiting to be flushed to the database, across all replicas of the broker. */
   readonly unflushedBytesMax: number
-  /** For the recent batches of all replicas, which are kept for readers. */
+  /** Memory budget for the recent batches of all replicas. */
   readonly recent: RecentBudget
-  /** For the ids that the partitions of all replicas remember. */
+  /** Memory budget for the idempotency keys of all replicas. */
   readonly duplicates: DuplicateBudget
   readonly dedupKeyPolicy: DedupKeyPolicy
-  /** For older batches of all replicas, which were read back for readers. */
+  /** Cache of older batches that were read from storage, shared by all replicas. */
   readonly pages: PageCache
-  /** For batches of all replicas that are answered before a majority has them. */
+  /** Budget for batches that are acknowledged with `acks: leader` but not yet committed. */
   readonly earlyAnswers: EarlyAnswers
-  /** What all replicas count while they lead. */
+  /** Metrics counters that replicas update while they are leaders. */
   readonly counts: LeaderCounts
   readonly clock: Clock
-  /** Up to which entries may be written; it only ever rises. */
+  /** Returns the highest feature level whose entries may be written. It never decreases. */
   readonly featureLevel: () => number
-  /** Why there is no room on the disk for more messages; `undefined` while there is. */
+  /** Describes the lack of disk space that blocks publishing, or returns `undefined` if there is enough. */
   readonly diskShortage: () => string | undefined
 }
 
-/** What a replica tells its broker. */
+/** The flusher, as a replica uses it. */
 export interface ReplicaOwner {
-  /** Something waits for the database; `bytes` is the size of the batches among it. */
+  /** Schedules a flush of the replica. `bytes` is the size of the newly applied batches. */
   dirty(replica: PartitionReplica, bytes: number): void
-  /** The bytes waiting for the database that count against this replica's limit. */
+  /** Returns the unflushed bytes that count against this replica's limit. */
   backlogBytes(replica: PartitionReplica): number
-  /** Runs while nothing of the replica is on its way to the database; what waits for it is dropped. */
+  /** Waits for the replica's flush in flight, discards its unflushed changes, then calls `run`. */
   exclusively<T>(replica: PartitionReplica, run: () => Promise<T>): Promise<T>
 }
 
-/** Whole partitions out of the database and into it. */
+/** Creates and restores partition snapshots in the database. */
 export interface ReplicaSnapshots {
-  /** @param configurationAt of the Raft group, encoded */
+  /** @param configurationAt returns the Raft group's encoded configuration at a log index */
   open(info: PartitionInfo, configurationAt: (index: number) => Uint8Array): Promise<SnapshotSource>
-  /** Puts the partition in place of what the database has of it; returns its state. */
+  /** Replaces the stored partition with the snapshot, and returns the restored state. */
   restore(info: PartitionInfo, source: SnapshotSource): Promise<PartitionSnapshot>
 }
 
@@ -104,12 +104,12 @@ export interface ProduceResult {
   readonly durability: Durability
 }
 
-/** Nothing of a batch was stored: its idempotency keys at these places are known. */
+/** The result for a batch that was not stored because it has known idempotency or dedup keys, listed by position. */
 export interface RepeatedKeys {
   readonly repeated: ReadonlyMap<number, KeyOutcome>
 }
 
-/** Operations after which a consumer that acknowledges each message may be given some that it was not before. */
+/** Operations that can make messages available to a consumer with per-message acknowledgement. */
 const FREES_MESSAGES: ReadonlySet<CursorOperation['kind']> = new Set([
   'acknowledge',
   'extend',
@@ -122,7 +122,7 @@ const FREES_MESSAGES: ReadonlySet<CursorOperation['kind']> = new Set([
   'set',
 ])
 
-/** One replica of a partition: its state, its newest batches, and what its leader has promised. */
+/** The Raft state machine of one partition replica: its state, its recent batches, and the leader's proposals. */
 export class PartitionReplica implements StateMachine {
   #info: PartitionInfo
   #state: PartitionState
@@ -141,14 +141,14 @@ export class PartitionReplica implements StateMachine {
   #leader = 0
   #role: Role = Role.FOLLOWER
   #term = 0
-  /** Set while this replica leads and has applied its own first entry. */
+  /** Set while this replica is the leader and has applied the first entry of its term. */
   #projection: LeaderProjection | undefined
-  /** Where this replica counts messages; set once it has led. */
+  /** The topic's metrics counters. Set when this replica first becomes the leader. */
   #traffic: TopicTraffic | undefined
-  /** Everything below is in the database. */
+  /** All messages before this offset are in the database. */
   #flushedOffset: number
   #flushedIndex: number
-  /** Of the newest entry with a compacted batch. */
+  /** Log index of the newest entry that contains a compacted batch. */
   #compactedIndex = 0
 
   constructor(parts: {
@@ -185,7 +185,7 @@ export class PartitionReplica implements StateMachine {
     return this.#info
   }
 
-  /** The metadata has news about the partition. */
+  /** Updates the partition's metadata. */
   changed(info: PartitionInfo): void {
     this.#info = info
   }
@@ -215,16 +215,16 @@ export class PartitionReplica implements StateMachine {
     return this.#state.pendingBytes
   }
 
-  /** What a batch or a lease gets that is made now, and none before had a later one. Milliseconds since 1970. */
+  /** The current append time for batches and leases, in milliseconds since the epoch. It never decreases. */
   get appendTime(): number {
     return this.#appendClock.read(this.#state.appendedAt)
   }
 
-  /** Why the broker has no room for more messages; `undefined` while it has. */
+  /** The reason why this replica cannot accept more messages, or `undefined` if it can. */
   get shortage(): string | undefined {
     const unflushedBytes = this.#owner.backlogBytes(this)
     if (unflushedBytes > this.#limits.unflushedBytesMax)
-      return `${unflushedBytes} bytes wait for the database, which is slow, down, or rejects them`
+      return `${unflushedBytes} bytes are waiting to be flushed to the database, which is slow, down, or rejecting them`
     return this.#limits.diskShortage()
   }
 
@@ -232,7 +232,7 @@ export class PartitionReplica implements StateMachine {
     return this.#recent
   }
 
-  /** Batches that memory had let go and that were read back for consumers. */
+  /** Cached older batches that were read from storage for consumers. */
   get pages(): PartitionPages {
     return this.#pages
   }
@@ -255,7 +255,7 @@ export class PartitionReplica implements StateMachine {
     this.#role = role
     this.#term = term
     if (role === Role.LEADER) {
-      // The clock of an earlier term may be ahead of the one by which another leader has granted leases since.
+      // The append clock from an earlier term may be ahead of the clock that another leader has since used for leases.
       this.#appendClock = new AppendClock(this.#limits.clock)
       this.#limits.counts.elections++
       this.#traffic = this.#limits.counts.of(this.info.topic)
@@ -265,23 +265,26 @@ export class PartitionReplica implements StateMachine {
     if (role !== Role.LEADER) this.#waiters.refuse(this.notLeader())
   }
 
-  /** @throws BrokerError NOT_LEADER unless this replica leads and knows everything its log holds */
+  /**
+   * Returns the leader's view of the partition, which includes uncommitted proposals.
+   * @throws BrokerError NOT_LEADER unless this replica is a leader that has applied all entries of earlier terms
+   */
   projection(): LeaderProjection {
     if (this.#projection === undefined) throw this.notLeader()
     return this.#projection
   }
 
   /**
-   * Stores a batch; resolves once it is committed and applied. The batch is copied before this returns.
-   * When messages of it were sent before under the same ids, nothing is stored and they are named.
-   * @param acks `leader`: a new batch may be answered when it is on this broker's disk. What was sent before is always
-   * waited for until it is committed.
+   * Appends a batch, and resolves once it is committed and applied. The batch is copied before this returns. If any of
+   * its idempotency or dedup keys are already known, nothing is stored and the result lists them.
+   * @param acks with `leader`, a new batch may be acknowledged as soon as it is on this broker's disk; a duplicate is
+   * always acknowledged only after the original is committed
    * @throws BrokerError CORRUPT_BATCH, OVERLOADED, NOT_LEADER, STALE_SEQUENCE
    */
   async produce(batch: Uint8Array, acks: Durability = 'quorum'): Promise<ProduceResult | RepeatedKeys> {
     const header = verifyRecordBatch(batch)
     if (isSparse(header))
-      throw new BrokerError('CORRUPT_BATCH', 'a batch of new messages has one for every offset', {
+      throw new BrokerError('CORRUPT_BATCH', 'a produced batch must have a message at every offset', {
         component: 'broker',
         outcome: 'no',
       })
@@ -290,14 +293,18 @@ export class PartitionReplica implements StateMachine {
     if (shortage !== undefined) throw new BrokerError('OVERLOADED', shortage, { component: 'broker' })
     const plan = projection.planAppend(header)
     if (plan.kind === 'stale')
-      throw new BrokerError('STALE_SEQUENCE', 'a newer batch of this producer is stored already', {
+      throw new BrokerError('STALE_SEQUENCE', 'a newer batch from this producer is already stored', {
         component: 'broker',
       })
     if (plan.kind === 'closed')
-      throw new BrokerError('PARTITION_CLOSED', `${this.info.name} takes no messages any more`, {
-        component: 'broker',
-        outcome: 'no',
-      })
+      throw new BrokerError(
+        'PARTITION_CLOSED',
+        `partition ${this.info.name} is closed and no longer accepts messages`,
+        {
+          component: 'broker',
+          outcome: 'no',
+        },
+      )
     if (plan.kind === 'duplicate') {
       await this.appliedTo(plan.index)
       return this.#produced(plan.baseOffset, header.recordCount, { duplicate: true })
@@ -330,8 +337,8 @@ export class PartitionReplica implements StateMachine {
   }
 
   /**
-   * What became of messages that an earlier try may have sent under these ids; what is not stored by now is
-   * never stored. Resolves once that is committed.
+   * Returns the outcome of the messages that an earlier attempt may have sent with these idempotency keys. Unknown keys
+   * are fenced, so that a delayed attempt can never store them. Resolves once the outcome is committed.
    * @throws BrokerError NOT_LEADER, OVERLOADED
    */
   async resolveKeys(ids: readonly string[]): Promise<readonly KeyOutcome[]> {
@@ -366,18 +373,21 @@ export class PartitionReplica implements StateMachine {
     return this.#state.dedupKeys
   }
 
-  /** To be called once a minute. */
+  /** Expires old idempotency keys and dedup keys. Call it once a minute. */
   growOlder(): void {
     this.#state.growOlder()
     this.#limits.dedupKeyPolicy.removeExpired(this, this.#limits.clock.now())
   }
 
-  /** True while this replica leads and knows everything its log holds. */
+  /** True while this replica is a leader that has applied all entries of earlier terms. */
   get isLeading(): boolean {
     return this.#projection !== undefined
   }
 
-  /** Has it take no messages any more, for good; resolves once that is committed. @throws BrokerError NOT_LEADER */
+  /**
+   * Permanently closes the partition to new messages, and resolves once that is committed.
+   * @throws BrokerError NOT_LEADER
+   */
   async closeForGood(): Promise<void> {
     const projection = this.projection()
     if (projection.isClosed) return this.barrier()
@@ -386,7 +396,7 @@ export class PartitionReplica implements StateMachine {
     await decided
   }
 
-  /** True when messages can be given back whose delivery the partition has forgotten. */
+  /** True if the feature level allows requeueing a delivery that the partition no longer tracks. */
   get takesReturns(): boolean {
     return this.#limits.featureLevel() >= RETURN_LEVEL
   }
@@ -396,7 +406,7 @@ export class PartitionReplica implements StateMachine {
     return this.#limits.featureLevel() >= LEASE_TABLE_LEVEL
   }
 
-  /** Moves a cursor; resolves with what the request was given, once that is committed. */
+  /** Proposes a cursor or lease operation, and resolves with its outcome once it is committed. */
   async moveCursor(operation: CursorOperation): Promise<MoveOutcome> {
     const projection = this.projection()
     const { index, place, decided } = this.#proposals.move(operation)
@@ -419,8 +429,9 @@ export class PartitionReplica implements StateMachine {
   }
 
   /**
-   * Puts what compaction leaves of batches in their place, on every replica; resolves once that is committed.
-   * @param projection with which the leader began to read them: another leader may have compacted them since
+   * Replaces batches with their compacted form on every replica, and resolves once that is committed.
+   * @param projection the projection from when the batches were read; if leadership has changed since, another leader
+   * may have compacted them
    * @throws BrokerError NOT_LEADER, OVERLOADED
    */
   async compact(batch: Uint8Array, projection: LeaderProjection): Promise<void> {
@@ -430,48 +441,49 @@ export class PartitionReplica implements StateMachine {
     await decided
   }
 
-  /** True when the database has everything that compaction has made so far. */
+  /** True if all compacted batches have been flushed to the database. */
   get hasFlushedCompaction(): boolean {
     return this.#flushedIndex >= this.#compactedIndex
   }
 
-  /** What a consumer has not read, as far as it is committed. */
+  /** Returns a consumer's unread range, from committed state. */
   committedUnread(consumerId: number): Unread {
     return this.#state.unread(consumerId)
   }
 
-  /** The committed leases of a consumer that acknowledges each message. */
+  /** Returns the committed leases of a consumer with per-message acknowledgement. */
   committedLeases(consumerId: number): ConsumerLeases {
     return this.#state.leases(consumerId, this.appendTime)
   }
 
-  /** The consumers that have committed leases. */
+  /** Returns the ids of the consumers that have committed leases. */
   leasingConsumerIds(): Iterable<number> {
     return this.#state.leasingConsumers.keys()
   }
 
-  /** Every consumer that has a position, as far as it is committed. */
+  /** Returns the ids of the consumers that have a committed cursor. */
   consumerIds(): Iterable<number> {
     return this.#state.consumerIds()
   }
 
-  /** How many messages a consumer has not been given, as far as it is committed. */
+  /** Returns a consumer's lag in messages, from committed state. */
   countUnread(consumerId: number): number {
     return this.#state.countUnread(consumerId)
   }
 
-  /** How many messages readers of a consumer have and have not acknowledged, as far as it is committed. */
+  /** Counts the messages that are leased to a consumer's workers and not yet acknowledged, from committed state. */
   countLeased(consumerId: number): number {
     return this.committedLeases(consumerId).countInFlight()
   }
 
-  /** Messages were given to a read manager. */
+  /** Counts messages that were sent to a read manager, for the metrics. */
   wasRead(count: number): void {
     if (this.#traffic !== undefined) this.#traffic.readMessages += count
   }
 
   /**
-   * Resolves once this replica is known to lead still and has applied what was committed before the call.
+   * Confirms that this replica is still the leader, and waits until it has applied every entry committed before this
+   * call.
    * @throws BrokerError NOT_LEADER
    */
   barrier(): Promise<void> {
@@ -483,12 +495,12 @@ export class PartitionReplica implements StateMachine {
     })
   }
 
-  /** Resolves once the entry at `index` is applied; it was proposed by this leader in this term. */
+  /** Resolves once the entry at `index` is applied. This leader must have proposed it in the current term. */
   async appliedTo(index: number): Promise<void> {
     while (index > this.#state.appliedIndex) await this.barrier()
   }
 
-  /** Resolves with the end once it is past `offset`, or after `waitMs`. */
+  /** Resolves with the partition's end offset once it exceeds `offset`, or after `waitMs`. */
   async awaitEnd(offset: number, waitMs: number): Promise<number> {
     this.projection()
     if (this.#state.nextOffset <= offset && waitMs > 0) await this.#waiters.wait({ offset }, waitMs)
@@ -496,7 +508,7 @@ export class PartitionReplica implements StateMachine {
     return this.#state.nextOffset
   }
 
-  /** Resolves when there are new messages, or leases of the consumer were settled, or after `waitMs`. */
+  /** Resolves when new messages arrive, when the consumer's leases change, or after `waitMs`. */
   async awaitNews(consumerId: number, waitMs: number): Promise<void> {
     this.projection()
     await this.#waiters.wait({ offset: this.#state.nextOffset, consumerId }, waitMs)
@@ -514,10 +526,10 @@ export class PartitionReplica implements StateMachine {
   }
 
   /**
-   * The batches, which were applied here, with their bytes: out of the log where memory has let them go.
-   * @throws WalRangeError the log was freed up to there, since the database has them by now
-   * @throws WalCorruptError the disk does not give back what was written: the broker ends, and repairs its log
-   * from the others when it starts
+   * Returns applied batches with their bytes, reading from the Raft log any that were evicted from memory.
+   * @throws WalRangeError if the batches have since been flushed to the database and truncated from the log
+   * @throws WalCorruptError if the data on disk is corrupt; the broker then exits, and repairs its log from its peers
+   * at the next start
    */
   async withBytes(batches: readonly AppliedBatch[]): Promise<readonly StoredBatch[]> {
     try {
@@ -532,19 +544,19 @@ export class PartitionReplica implements StateMachine {
     return this.#snapshots.open(this.info, (index) => this.group.configurationAt(index))
   }
 
-  /** Takes a peer's snapshot: the database first, so that memory never is ahead of what a restart finds. */
+  /** Installs a peer's snapshot. The database is written first, so that memory is never ahead of the durable state. */
   restore(source: SnapshotSource): Promise<void> {
     const restoring = this.#restore(source)
     this.#restoring = restoring.catch(() => undefined)
     return restoring
   }
 
-  /** How often a snapshot has taken the place of this replica's state. */
+  /** Number of times that a snapshot has replaced this replica's state. */
   get restoreCount(): number {
     return this.#restoreCount
   }
 
-  /** Resolves when no snapshot is being put into the database. */
+  /** Resolves once no snapshot is being written to the database. */
   restored(): Promise<void> {
     return this.#restoring
   }
@@ -552,7 +564,7 @@ export class PartitionReplica implements StateMachine {
   async #restore(source: SnapshotSource): Promise<void> {
     const { meta }: { readonly meta: SnapshotMeta } = source
     const state = await this.#owner.exclusively(this, () => this.#snapshots.restore(this.info, source))
-    invariant(state.appliedIndex === meta.index, 'a snapshot is of the index that it says')
+    invariant(state.appliedIndex === meta.index, 'a snapshot restores the index that it declares')
     this.#restoreCount++
     this.#state.close()
     this.#state = new PartitionState(state, this.#limits.duplicates)
@@ -589,8 +601,7 @@ export class PartitionReplica implements StateMachine {
     }
     const configuration = entry.kind === EntryKind.CONFIGURATION ? entry.data : undefined
     this.#state.skip(entry.index, entry.term, configuration)
-    // The leader's own first entry, which is no command: from here on it knows everything that earlier
-    // leaders committed.
+    // Once a leader has applied the first entry of its term, it has applied everything that earlier leaders committed.
     if (this.#role === Role.LEADER && entry.term === this.#term)
       this.#projection ??= new LeaderProjection(this.#state)
   }
@@ -638,10 +649,10 @@ export class PartitionReplica implements StateMachine {
     return { baseOffset, endOffset, duplicate, durability }
   }
 
-  /** What a call is refused with that only the leader can serve. */
+  /** Creates the error for a request that only the partition's leader can serve. */
   notLeader(): BrokerError {
     const known = this.#leader > 0 ? { leaderId: this.#leader } : {}
-    return new BrokerError('NOT_LEADER', `this broker does not lead ${this.info.name}`, {
+    return new BrokerError('NOT_LEADER', `this broker is not the leader of ${this.info.name}`, {
       component: 'broker',
       outcome: 'no',
       ...known,

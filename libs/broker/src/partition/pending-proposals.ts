@@ -7,8 +7,8 @@ interface Pending<T> {
 }
 
 /**
- * Proposals that wait to be applied. Each is settled exactly once: by its own entry, by another entry
- * at its index, or as unknown when leadership is lost before either.
+ * Tracks proposals until they are applied. Each settles exactly once: it succeeds when its entry is applied, fails when
+ * a different entry is applied at its index, or fails with an unknown outcome when leadership is lost first.
  */
 export class PendingProposals<T> {
   readonly #byIndex = new TurnoverMap<number, Pending<T>>()
@@ -25,7 +25,7 @@ export class PendingProposals<T> {
     if (pending.term === term) pending.answer.resolve(result)
     else
       pending.answer.reject(
-        new BrokerError('NOT_LEADER', 'another leader wrote in its place', {
+        new BrokerError('NOT_LEADER', 'a new leader overwrote the log entry before it was committed', {
           component: 'broker',
           outcome: 'no',
         }),

@@ -16,18 +16,21 @@ import { boundedTime, newestTime, timesOfBatch } from './message-times.js'
 import { type Gap, gapsIn, type MessageRange, partOf } from './partition-reader.js'
 import type { PartitionReplica } from './partition-replica.js'
 
-/** What one look at a partition goes through: the window is shorter where more came in its time. */
+/**
+ * Maximum number of messages in one scan of a partition. If more arrived within the window, the window is shortened.
+ */
 const ARRIVALS_MAX = 10_000
 const LOOK_BYTES_MAX = 32 * 1024 * 1024
 const READ_BYTES = 1024 * 1024
-/** Messages before the cursor that tell how late it is, after the leader changed. */
+/** Number of messages before the cursor that a new leader scans to find the newest delivered timestamp. */
 const BEFORE_MAX = 1000
-/** Later than any message: the others need not wait for this partition. */
+/** A time after every message, which tells the read manager not to wait for this partition. */
 const FOR_EVER = Number.MAX_SAFE_INTEGER
 
 /**
- * One partition's part in giving a consumer the messages of its topic in the order of time. The read manager asks every
- * partition what there is, chooses, and takes what it chose; nothing is kept between its calls but leases, which are in the log.
+ * A partition's side of consuming a topic in timestamp order. The read manager asks every partition for its available
+ * messages, chooses the oldest, and leases them. The only state between these requests is the leases, which are
+ * replicated.
  */
 export class TimeOrderedLeases {
   readonly #replica: PartitionReplica
@@ -40,7 +43,10 @@ export class TimeOrderedLeases {
     this.#delivered = delivered
   }
 
-  /** @throws BrokerError OFFSET_OUT_OF_RANGE, MANAGER_UNAVAILABLE when another try of the call has taken over */
+  /**
+   * Lists the timestamps of the messages that the consumer can lease.
+   * @throws BrokerError OFFSET_OUT_OF_RANGE; MANAGER_UNAVAILABLE if a later attempt has superseded this one
+   */
   async arrivals(request: ArrivalsRequest): Promise<ArrivalsAnswer> {
     const { consumerId } = request
     this.#parts.fences.pass(this.#replica.info.groupId, { ...request, lookupOnly: request.isRetry })
@@ -48,7 +54,7 @@ export class TimeOrderedLeases {
     await dropAbandoned(this.#replica, consumerId)
     for (;;) {
       const projection = this.#replica.projection()
-      // What is on its way was appended before this time, so it has to be here first.
+      // Entries in flight were appended before `completeTo`, so they must be applied before the scan.
       const completeTo = this.#replica.appendTime
       const onItsWay = projection.newestIndex
       await this.#replica.barrier()
@@ -63,14 +69,17 @@ export class TimeOrderedLeases {
         continue
       }
       const newest = await this.#newest(request, cursor)
-      // Else some were deleted meanwhile.
+      // Starts over if messages were deleted in the meantime.
       if (arrivals === undefined || newest === undefined) continue
       const hasSkipped = skipped > 0 && this.#replica.hasLeaseTable
       return { ...arrivals, newest, now: completeTo, ...(hasSkipped ? { hasSkipped } : {}) }
     }
   }
 
-  /** @throws BrokerError MANAGER_UNAVAILABLE when another try of the call has taken over */
+  /**
+   * Leases the messages that the read manager has chosen.
+   * @throws BrokerError MANAGER_UNAVAILABLE if a later attempt has superseded this one
+   */
   async lease(request: LeaseChosenRequest): Promise<LeaseAnswer> {
     const { consumerId, requestId, holder } = request
     const { groupId } = this.#replica.info
@@ -81,7 +90,7 @@ export class TimeOrderedLeases {
       const range = await this.#parts.reader.readExactly(this.#replica, from, to)
       if (range !== undefined) found.push(range)
     }
-    // Nothing is awaited from here on until everything is proposed: others would be given the same.
+    // No await is allowed until everything is proposed, or two requests could get the same messages.
     this.#parts.fences.pass(groupId, { ...request, lookupOnly: false })
     const leased = new LeasedMessages()
     const now = this.#replica.appendTime
@@ -90,7 +99,7 @@ export class TimeOrderedLeases {
       for (const { from, to: end, earlier } of this.#available(consumerId, range.from)) {
         if (from >= range.to) break
         const to = Math.min(end, range.to)
-        // It came back from another reader since it was chosen. The next call sees how often it was delivered.
+        // Another worker's attempt ended after this message was chosen. The next request sees its new delivery count.
         if (!request.isAlone && isLastDelivery((earlier?.deliveries ?? 0) + 1, request.deliveriesMax))
           continue
         const { cursor, skipped } = this.#leases(consumerId)
@@ -131,22 +140,26 @@ export class TimeOrderedLeases {
     return this.#replica.projection().leases(consumerId, this.#replica.appendTime)
   }
 
-  /** Yields what can be leased from an offset on, in offset order, each as of the moment when it is yielded. */
+  /**
+   * Yields the ranges that can be leased, in offset order starting at `offset`. Each reflects the state when it is
+   * yielded.
+   */
   *#available(consumerId: number, offset: number): Generator<Available> {
     for (
       let next = this.#leases(consumerId).next(offset);
       next.from < Infinity;
       next = this.#leases(consumerId).next(next.to)
     ) {
-      // Rejected messages are leased by the mover of dead letters.
+      // Rejected messages are leased only by the dead-letter mover.
       if (next.earlier?.isDead !== true) yield next
       if (next.earlier === undefined) return
     }
   }
 
   /**
-   * @param gaps gets where messages were compacted away, as far as the consumer can be done with that now
-   * @returns `undefined` when messages were deleted meanwhile
+   * Scans the available messages and collects their timestamps.
+   * @param gaps receives the offset gaps left by compaction that the consumer can skip now
+   * @returns `undefined` if messages were deleted in the meantime
    */
   async #look(
     request: ArrivalsRequest & { readonly completeTo: number },
@@ -169,13 +182,13 @@ export class TimeOrderedLeases {
         for (const batch of batches) {
           if (batch.baseOffset >= to || arrivals.length >= ARRIVALS_MAX) break
           const { times, sizes, offsets, ...one } = timesOfBatch(batch.bytes)
-          // A write manager whose clock was ahead may have dated it later than now.
+          // A write manager whose clock was ahead may have given the batch a future time.
           if (one.appendedAt <= completeTo) appendedAt = Math.max(appendedAt, one.appendedAt)
           bytes += batch.bytes.length
           const end = Math.min(batch.lastOffset + 1, to)
           for (let place = placeOf(offsets, at); at < end; place++) {
             const offset = offsets[place] ?? batch.lastOffset + 1
-            // What nobody was given yet has to be passed in its order.
+            // Undelivered offsets must be skipped in order, so a gap among them counts only if it is at the cursor.
             if (offset > at && (earlier !== undefined || at === from))
               gaps.push({ from: at, to: earlier === undefined ? offset : Math.min(offset, to) })
             at = offset + 1
@@ -190,7 +203,9 @@ export class TimeOrderedLeases {
     return { arrivals, completeTo }
   }
 
-  /** The latest time of a message that the consumer was given; `undefined` when some were deleted meanwhile. */
+  /**
+   * Returns the newest timestamp delivered to the consumer, or `undefined` if messages were deleted in the meantime.
+   */
   async #newest({ consumerId, windowMs }: ArrivalsRequest, cursor: number): Promise<number | undefined> {
     const { groupId } = this.#replica.info
     const known = this.#delivered.get(groupId, consumerId)
@@ -210,7 +225,7 @@ export class TimeOrderedLeases {
   }
 }
 
-/** The place of the first message at or behind an offset. */
+/** Returns the index of the first message at or after an offset. */
 function placeOf(offsets: readonly number[], offset: number): number {
   const place = offset - (offsets[0] ?? offset)
   if (offsets[place] === offset) return place

@@ -3,7 +3,7 @@ import type { RaftHost } from '@sluice/raft'
 
 const HAND_OVER_MS = 1000
 
-/** Gives every leadership to a voter that is there, and waits a second at most for it to be taken. */
+/** Transfers each leadership to a reachable voter, and waits up to one second for the transfers to complete. */
 export async function handOver(host: RaftHost, self: number, clock: Clock): Promise<void> {
   for (const group of host.groups()) {
     if (!group.isLeader) continue

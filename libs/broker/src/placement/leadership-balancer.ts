@@ -1,13 +1,13 @@
 import type { NodeId, RaftGroup } from '@sluice/raft'
 import type { PartitionReplica } from '../partition/partition-replica.js'
 
-/** Leaderships handed over in one round, so that a broker that returns is not flooded. */
+/** Maximum number of leadership transfers per round, so that a restarted broker is not overloaded. */
 const TRANSFERS_PER_ROUND = 4
 
 /**
- * Gives leaderships back: a partition is led by its preferred leader whenever that one is there and has
- * the whole log. Where it may not lead, as in maintenance, the next that may takes its place.
- * Called once a second.
+ * Transfers each partition's leadership to its preferred leader, if that broker is reachable and caught up. If the
+ * preferred leader may not lead, for example during maintenance, the next eligible replica is used. Called once a
+ * second.
  */
 export function returnLeaderships(
   replicas: Iterable<PartitionReplica>,

@@ -23,21 +23,21 @@ interface Needs extends Pick<
     readonly state: MetadataState
     propose(command: MetadataCommand): Promise<MetadataResult>
   }
-  /** Removes what has arrived of a group's snapshots. */
+  /** Deletes the snapshots that were received for a Raft group. */
   readonly removeReceived: (groupId: number) => Promise<void>
-  /** By group: the change of replicas at which this broker dropped its own, as the database remembers it. */
+  /** For each Raft group, the id of the move in which this broker dropped its replica, as stored in the database. */
   readonly dropped: Map<number, number>
 }
 
-/** Which partitions have a replica here, and what brings them there and away. */
+/** The components that open, move, close and delete this broker's partition replicas. */
 export interface Placement {
   readonly replicas: ReplicaSet
   readonly removal: ReplicaRemoval
   readonly mover: ReplicaMover
   readonly closer: PartitionCloser
-  /** Closes a replica that is not what the database has, and opens it again; returns at once. */
+  /** Reopens, in the background, a replica whose state no longer matches the database. */
   readonly reopen: (replica: PartitionReplica) => void
-  /** Tells the metadata of which groups nothing is left on this broker. */
+  /** Reports to the metadata the replicas that this broker has finished dropping. */
   readonly reportDropped: () => Promise<void>
 }
 
@@ -51,8 +51,8 @@ export function openPlacement(needs: Needs): Placement {
   partitions.flusher.onStale(reopen)
   const propose = async (command: MetadataCommand): Promise<void> => {
     const result = await metadata.propose(command)
-    // The metadata has changed meanwhile: the next round looks at it again.
-    if ('error' in result) logger.debug({ command, refusal: result.error }, 'the metadata refused a change')
+    // A rejection means that the metadata has changed. The next round uses the new state.
+    if ('error' in result) logger.debug({ command, refusal: result.error }, 'the metadata rejected a command')
   }
   const now = (): number => clock.now()
   const mover = new ReplicaMover({ propose, now, logger })
@@ -93,7 +93,7 @@ function openReplicaSet(needs: Needs, removal: ReplicaRemoval): ReplicaSet {
   const { store, limits, flusher } = partitions
   const leftovers = new LeftoverBatches()
   const loads = new SharedLoads(async (groupIds) => {
-    // A partition that comes back begins anew, without the batches that it had here before.
+    // A replica that returns to this broker starts empty, so its leftover batches are deleted first.
     await leftovers.deleteOf(database, groupIds)
     return store.loadAll(database, groupIds)
   })

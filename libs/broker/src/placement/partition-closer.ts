@@ -8,26 +8,26 @@ interface CloserParts {
   readonly replica: (groupId: number) => PartitionReplica | undefined
   readonly propose: (command: MetadataCommand) => Promise<void>
   readonly now: () => number
-  /** From the last message read to the end: an answer that was lost may be asked for again. Milliseconds. */
+  /** Delay before a fully consumed partition is removed, so that clients can retry after a lost response. */
   readonly graceMs: number
   readonly logger: Logger
 }
 
 /**
- * Brings partitions that are closing to their end. Their leader first has their own log say that they take no
- * messages, so that no manager with older metadata can add one; then it waits until there is nothing in them
- * that somebody has yet to read; then it has the metadata remove them.
+ * Removes closing partitions in three steps. The leader commits a close entry, so that a manager with stale metadata
+ * cannot add messages. It then waits until no consumer has unread messages, and finally removes the partition from the
+ * metadata.
  */
 export class PartitionCloser {
   readonly #parts: CloserParts
-  /** Since when there is nothing to read in them, by group. */
+  /** When each closing partition was first found to be fully consumed, by Raft group id. */
   readonly #readSince = new Map<number, number>()
 
   constructor(parts: CloserParts) {
     this.#parts = parts
   }
 
-  /** One step for every partition that is led here and closing. Called again and again. */
+  /** Advances every closing partition that this broker leads by one step. Call it periodically. */
   async round(): Promise<void> {
     const { state, replica, logger } = this.#parts
     for (const topic of state().closingTopics())
@@ -40,7 +40,7 @@ export class PartitionCloser {
         try {
           await this.#step(led)
         } catch (error) {
-          logger.debug({ partition: name, reason: messageOf(error) }, 'a partition could not be closed yet')
+          logger.debug({ partition: name, reason: messageOf(error) }, 'could not close a partition yet')
         }
       }
   }
@@ -51,7 +51,7 @@ export class PartitionCloser {
     const { propose, now, graceMs } = this.#parts
     const isExpired = led.logStart === led.nextOffset
     const consumers = [...this.#parts.state().consumersOf(led.info.topic)]
-    // Silent consumers count too: they may come back. For one that comes later there must be none left out.
+    // Inactive consumers count too, because they may return. `newestConsumer` guards against one that registers later.
     const isRead =
       consumers.length > 0 && consumers.every((id) => led.committedUnread(id).from >= led.nextOffset)
     if (!isExpired && !isRead) {

@@ -3,25 +3,25 @@ import type { Configuration, ConfigurationChange, NodeId, RaftGroup } from '@slu
 import type { Logger } from 'pino'
 import type { PartitionReplica } from '../partition/partition-replica.js'
 
-/** Words to the metadata in one round; the others come with the next. */
+/** Maximum number of reports proposed to the metadata in one round. */
 const REPORTS_PER_ROUND = 32
 
-/** What a leader sees of its group. */
+/** A leader's view of its Raft group. */
 export interface GroupView {
   readonly configuration: Configuration
-  /** No change of the configuration is on its way. */
+  /** True if no configuration change is in progress. */
   readonly isCommitted: boolean
-  /** Members that have what was committed one round ago, this configuration included. */
+  /** Members whose logs have reached the previous round's commit index, which includes this configuration. */
   readonly caughtUp: ReadonlySet<number>
 }
 
 export type MoveStep =
   | { readonly kind: 'wait' }
   | { readonly kind: 'change'; readonly to: ConfigurationChange }
-  /** The group is what the metadata wants; `isSettled` when every member knows so. */
+  /** The Raft group matches the metadata. `isSettled` is true once every member has the new configuration. */
   | { readonly kind: 'done'; readonly isSettled: boolean }
 
-/** A configuration that was committed, and up to where the log was by then. */
+/** A Raft group's committed configuration and commit index in the previous round. */
 interface SeenGroup {
   readonly configuration: Configuration
   readonly commit: number
@@ -30,12 +30,12 @@ interface SeenGroup {
 const WAIT: MoveStep = { kind: 'wait' }
 
 /**
- * The next step from the members that a group has to those that it is to have. New ones learn first and
- * vote when they have caught up, all of them at once with those who leave (a joint configuration), so that
- * the group is at no time smaller or more fragile than before.
+ * Returns the next step from a Raft group's current members to those in the metadata. New members join as learners.
+ * Once they have caught up, one joint configuration promotes them and removes the old members, so fault tolerance never
+ * drops.
  *
- * Every configuration carries the number of the move it belongs to: a leader whose metadata is older than
- * the group's own log does nothing, so that a move that was called off is not begun again.
+ * Every configuration carries the id of its move. A leader whose metadata is older than the Raft group's log does
+ * nothing, so a cancelled move is never restarted.
  */
 export function nextMoveStep(group: GroupView, partition: PartitionInfo): MoveStep {
   const { configuration, isCommitted, caughtUp } = group
@@ -56,12 +56,12 @@ export function nextMoveStep(group: GroupView, partition: PartitionInfo): MoveSt
   return { kind: 'change', to: { voters: wanted, context } }
 }
 
-/** Brings the groups that this broker leads to the members that the metadata wants, a step at a time. */
+/** Changes the members of the Raft groups that this broker leads to match the metadata, one step at a time. */
 export class ReplicaMover {
   readonly #propose: (command: MetadataCommand) => Promise<void>
   readonly #now: () => number
   readonly #logger: Logger
-  /** What the last round saw of groups that are on their way. */
+  /** The previous round's view of each Raft group that has a move in progress. */
   #seen = new Map<number, SeenGroup>()
 
   constructor(parts: {
@@ -74,7 +74,7 @@ export class ReplicaMover {
     this.#logger = parts.logger
   }
 
-  /** Called every now and then. */
+  /** Advances every move by one step. Call it periodically. */
   async round(replicas: Iterable<PartitionReplica>): Promise<void> {
     const seen = new Map<number, SeenGroup>()
     const reports: MetadataCommand[] = []
@@ -95,7 +95,7 @@ export class ReplicaMover {
     const { kind } = group.changeConfiguration(to)
     this.#logger.info(
       { partition: name, moveId, voters: to.voters, learners: to.learners, outcome: kind },
-      'a step of a move of replicas',
+      'changing the Raft configuration for a replica move',
     )
   }
 
@@ -120,13 +120,13 @@ function viewOf(group: RaftGroup, before: SeenGroup | undefined): GroupView {
   if (before?.configuration === configuration)
     for (const id of [...configuration.voters, ...configuration.learners]) {
       const progress = group.progress(id)
-      // The leader itself has no progress.
+      // The leader has no progress entry for itself.
       if (progress === undefined || progress.match >= before.commit) caughtUp.add(id)
     }
   return { configuration, isCommitted: group.isConfigurationCommitted, caughtUp }
 }
 
-/** What a configuration of a partition's group carries. */
+/** Encodes a move id as the context of a partition's Raft configuration. */
 export function contextOf(moveId: number): Uint8Array {
   const bytes = new Uint8Array(4)
   new DataView(bytes.buffer).setUint32(0, moveId, true)

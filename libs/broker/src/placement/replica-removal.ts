@@ -5,7 +5,7 @@ import type { Logger } from 'pino'
 import type { PartitionReplica, ReplicaOwner } from '../partition/partition-replica.js'
 
 interface RemovalStore {
-  /** Deletes everything of the partitions, and notes that they are never to come back. */
+  /** Deletes all data of the partitions, and stores a tombstone for each so that it is never reopened. */
   remove(groupIds: readonly number[]): Promise<void>
   removed(): Promise<ReadonlySet<number>>
   forget(groupIds: readonly number[]): Promise<void>
@@ -16,9 +16,9 @@ interface RemovalParts {
   readonly host: Pick<RaftHost, 'closeGroup' | 'removeGroup'>
   readonly owner: ReplicaOwner
   readonly store: RemovalStore
-  /** Groups that the write-ahead log knows. */
+  /** Returns the ids of the Raft groups in the write-ahead log. */
   readonly logged: () => readonly number[]
-  /** Removes what arrived of snapshots. */
+  /** Deletes the snapshots that were received for a Raft group. */
   readonly removeReceived: (groupId: number) => Promise<void>
   readonly logger: Logger
 }
@@ -27,8 +27,8 @@ const RETRY_MS = 500
 const AT_ONCE = 200
 
 /**
- * Deletes replicas of partitions that do not exist any more. The database first, with a note that outlives a
- * crash: from then on older metadata cannot bring the replica back. Then the log. Half-way, it is begun again.
+ * Deletes the replicas of deleted partitions. The database rows go first, together with a durable tombstone that stops
+ * stale metadata from reopening the replica. The Raft log goes second. An interrupted removal is repeated.
  */
 export class ReplicaRemoval {
   readonly #parts: RemovalParts
@@ -41,17 +41,17 @@ export class ReplicaRemoval {
     this.#parts = parts
   }
 
-  /** Reads the notes of earlier removals. */
+  /** Loads the tombstones of earlier removals. */
   async open(): Promise<void> {
     this.#removed = new Set(await this.#parts.store.removed())
   }
 
-  /** True for a group that must not be opened: it is deleted, or about to be. */
+  /** Returns true if the Raft group is deleted or being deleted, and must not be opened. */
   has(groupId: number): boolean {
     return this.#removed.has(groupId) || this.#waiting.has(groupId)
   }
 
-  /** Stops the replica at once, if there is one, and deletes what there is of it; returns before that is done. */
+  /** Stops the replica immediately, if it is open, and deletes its data in the background. */
   add(groupId: number, replica: PartitionReplica | undefined): void {
     if (this.#waiting.has(groupId)) return
     this.#parts.host.closeGroup(groupId as RaftGroupId)
@@ -61,8 +61,9 @@ export class ReplicaRemoval {
   }
 
   /**
-   * Finishes what a crash interrupted. `isOwn`: the state is what this broker would start from once more, so
-   * that a note about a group that it does not have is not needed any more.
+   * Finishes removals that a crash interrupted.
+   * @param isOwn true if `state` is the metadata that this broker would load on restart; tombstones for the partitions
+   * that it lists as deleted are then no longer needed
    */
   async sweep(state: MetadataState, isOwn: boolean): Promise<void> {
     const found = new Set([...(await this.#parts.store.stored()), ...this.#parts.logged()])
@@ -74,7 +75,7 @@ export class ReplicaRemoval {
   }
 
   async close(): Promise<void> {
-    this.#closed.abort(new Error('the broker stops'))
+    this.#closed.abort(new Error('the broker is stopping'))
     await this.#working
   }
 
@@ -91,7 +92,7 @@ export class ReplicaRemoval {
       try {
         await this.#removeSome()
       } catch (err) {
-        this.#parts.logger.error({ err }, 'the database does not delete a partition; trying again')
+        this.#parts.logger.error({ err }, 'could not delete a partition from the database; retrying')
         await delay(RETRY_MS, signal).catch(() => undefined)
       }
     }
@@ -102,7 +103,7 @@ export class ReplicaRemoval {
     const some = [...this.#waiting].slice(0, AT_ONCE)
     const ids = some.map(([groupId]) => groupId)
     for (const groupId of ids) await removeReceived(groupId)
-    // Nothing of them is on its way to the database when they are deleted there.
+    // Waits for snapshot restores and flushes in flight, so that no write follows the deletion.
     for (const [, replica] of some) {
       await replica?.restored()
       if (replica !== undefined) await owner.exclusively(replica, () => Promise.resolve())
@@ -114,6 +115,6 @@ export class ReplicaRemoval {
       this.#removed.add(groupId)
       this.#waiting.delete(groupId)
     }
-    logger.info({ groupIds: ids }, 'deleted partitions whose topic is gone')
+    logger.info({ groupIds: ids }, 'deleted the replicas of deleted partitions')
   }
 }

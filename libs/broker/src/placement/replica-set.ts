@@ -16,14 +16,14 @@ import type { ReplicaRemoval } from './replica-removal.js'
 
 interface ReplicaStore {
   load(groupId: number): Promise<StoredPartition | undefined>
-  /** Removes everything of the partition, and remembers at which change of its replicas. */
+  /** Deletes all data of the replica, and records the id of the move that removed it. */
   drop(groupId: number, moveId: number): Promise<void>
 }
 
 export interface ReplicaSetParts {
   readonly brokerId: number
   readonly host: RaftHost
-  /** Holds the replicas that are open, by group. */
+  /** The open replicas by Raft group id. */
   readonly replicas: Map<number, PartitionReplica>
   readonly store: ReplicaStore
   readonly limits: ReplicaLimits
@@ -32,11 +32,11 @@ export interface ReplicaSetParts {
   readonly recovery: Pick<DatabaseRecovery, 'fitsLog' | 'start' | 'cancel'>
   readonly logRecovery: Pick<LogRecovery, 'concerns'>
   readonly removal: Pick<ReplicaRemoval, 'has' | 'add'>
-  /** Removes what arrived of snapshots. */
+  /** Deletes the snapshots that were received for a Raft group. */
   readonly removeReceived: (groupId: number) => Promise<void>
-  /** Resolves when everything that the log was told is on disk. */
+  /** Resolves once all earlier writes to the write-ahead log are on disk. */
   readonly logDurable: () => Promise<void>
-  /** By group: the change of replicas at which this broker dropped its own, as the database remembers it. */
+  /** For each Raft group, the id of the move in which this broker dropped its replica, as stored in the database. */
   readonly dropped: Map<number, number>
   readonly clusterId: string
   readonly logger: Logger
@@ -46,17 +46,17 @@ const RETRY_MS = 500
 const LOADS_AT_ONCE = 200
 const AGEING_MS = 60_000
 
-/** The replicas that this broker is to hold: opens what the metadata has placed here, drops what it has moved away. */
+/** Keeps this broker's replicas in line with the metadata: opens those assigned to it, and drops those moved away. */
 export class ReplicaSet {
   readonly #parts: ReplicaSetParts
   readonly #replicas: Map<number, PartitionReplica>
-  /** What is placed here, or still here, as the metadata says last. */
+  /** The latest metadata of each partition that is assigned to this broker or is still departing from it. */
   readonly #placed = new Map<number, PartitionInfo>()
-  /** Those of the placed partitions whose replicas were ever changed. */
+  /** The assigned partitions whose replicas have ever been moved. */
   readonly #moved = new Set<number>()
   readonly #toOpen = new Map<number, PartitionInfo>()
   readonly #toDrop = new Map<number, PartitionInfo>()
-  /** Nothing is left of them here, and the metadata does not know that yet. */
+  /** Replicas that have been dropped, but that the metadata still lists as departing. */
   readonly #unconfirmed = new Set<number>()
   readonly #closed = new AbortController()
   #working: Promise<void> | undefined
@@ -84,22 +84,22 @@ export class ReplicaSet {
     }
   }
 
-  /** Replicas that are placed here and not open yet. */
+  /** Number of replicas that are assigned to this broker and not open yet. */
   get openingCount(): number {
     return this.#toOpen.size
   }
 
-  /** Placed here, and on its way out of the database and the log. */
+  /** Returns true if the replica is assigned to this broker and is still being loaded. */
   isOpening(groupId: number): boolean {
     return this.#toOpen.has(groupId)
   }
 
-  /** Groups of which nothing is left here, to be told to the metadata. */
+  /** The Raft groups whose replicas have been dropped and must be reported to the metadata. */
   get unconfirmed(): ReadonlySet<number> {
     return this.#unconfirmed
   }
 
-  /** Opens what is placed here and not open, and drops what was moved away; returns at once. */
+  /** Opens newly assigned replicas and drops those that were moved away, in the background. */
   place(partitions: Iterable<PartitionInfo>): void {
     this.#ageing ??= setInterval(() => {
       for (const replica of this.#replicas.values()) replica.growOlder()
@@ -108,7 +108,7 @@ export class ReplicaSet {
     this.#startWork()
   }
 
-  /** As `place` would for the first time: it was closed, or copied, meanwhile. */
+  /** Re-evaluates a partition after its replica was closed or copied from a peer. */
   #placeAgain(groupId: number): void {
     const info = this.#placed.get(groupId)
     if (info !== undefined) this.#placeOne(info)
@@ -123,7 +123,7 @@ export class ReplicaSet {
       })
   }
 
-  /** Closes a replica that is not what the database has, and opens it again from what there is. */
+  /** Closes a replica whose state no longer matches the database, and reopens it from storage. */
   async reopen(replica: PartitionReplica): Promise<void> {
     const { groupId } = replica.info
     if (this.#replicas.get(groupId) !== replica || this.#closed.signal.aborted) return
@@ -134,7 +134,7 @@ export class ReplicaSet {
     this.#placeAgain(groupId)
   }
 
-  /** The partition is gone for good: so is its replica here, if there is one. */
+  /** Deletes this broker's replica of a deleted partition, if it has one. */
   remove({ groupId, replicas }: PartitionInfo): void {
     const replica = this.#replicas.get(groupId)
     const isHolder =
@@ -147,14 +147,14 @@ export class ReplicaSet {
     if (isHolder || replica !== undefined) this.#parts.removal.add(groupId, replica)
   }
 
-  /** Those of which `isGone` holds are gone for good. */
+  /** Deletes every open replica for which `isGone` returns true. */
   removeAll(isGone: (groupId: number) => boolean): void {
     for (const replica of this.#replicas.values()) if (isGone(replica.info.groupId)) this.remove(replica.info)
   }
 
   async close(): Promise<void> {
     clearInterval(this.#ageing)
-    this.#closed.abort(new Error('the broker stops'))
+    this.#closed.abort(new Error('the broker is stopping'))
     await this.#working
     for (const replica of this.#replicas.values()) replica.close()
   }
@@ -172,7 +172,7 @@ export class ReplicaSet {
     this.#placed.delete(groupId)
     if (isHolder(info, brokerId)) {
       this.#placed.set(groupId, info)
-      // Metadata from before the replica was dropped says nothing about now.
+      // Metadata from before the replica was dropped must not reopen it.
       const isNews = info.moveId > (dropped.get(groupId) ?? -1)
       if (replica === undefined && isNews) this.#toOpen.set(groupId, info)
     } else if (info.departing.includes(brokerId as PartitionInfo['departing'][number])) {
@@ -188,7 +188,7 @@ export class ReplicaSet {
         await Promise.all([...this.#toOpen.values()].slice(0, LOADS_AT_ONCE).map((info) => this.#open(info)))
         for (const info of [...this.#toDrop.values()].slice(0, LOADS_AT_ONCE)) await this.#drop(info)
       } catch (err) {
-        this.#parts.logger.error({ err }, 'the database does not give or drop a partition; trying again')
+        this.#parts.logger.error({ err }, 'could not load or drop a partition in the database; retrying')
         await delay(RETRY_MS, signal).catch(() => undefined)
       }
     }
@@ -198,11 +198,11 @@ export class ReplicaSet {
     const { host, store, limits, owner, snapshots, recovery, logRecovery, brokerId, clusterId } = this.#parts
     const snapshot = await store.load(info.groupId)
     const isRecovering = logRecovery.concerns(info.groupId)
-    // A log that begins anew follows what the database has.
+    // A new, empty Raft log continues from the state in the database.
     const configuration =
       snapshot?.configuration ??
       (isRecovering ? (snapshot?.logConfiguration ?? firstConfiguration(info)) : undefined)
-    // Moved away, or changed, while the database was asked.
+    // The assignment may have changed during the database query.
     if (this.#closed.signal.aborted || this.#toOpen.get(info.groupId) !== info) return
     if (!recovery.fitsLog(info.groupId, snapshot)) {
       this.#toOpen.delete(info.groupId)
@@ -220,21 +220,22 @@ export class ReplicaSet {
         ? {}
         : { snapshot: { index: snapshot.appliedIndex, term: snapshot.appliedTerm, configuration } }),
       isRecovering,
-      // Followers' replicas only fill their databases: what they apply a moment later keeps nobody waiting.
+      // Followers apply entries only to fill their databases, so a short delay adds no client latency.
       defersCommits: true,
       machine: replica,
     })
     replica.attach(group)
     this.#replicas.set(info.groupId, replica)
     this.#toOpen.delete(info.groupId)
-    // A new partition need not wait for an election timeout: its preferred leader stands at once.
+    // The preferred leader of a new partition starts an election without waiting for a timeout.
     const isNewLeader = group.log.lastIndex === 0 && info.moveId === 0 && info.replicas[0] === brokerId
     if (isNewLeader || group.isSoleVoter) group.campaign()
   }
 
   /**
-   * The database first, with a note that outlives a crash: from then on older metadata cannot open the
-   * replica. Then the log, then the word to the metadata. Half-way, it is begun again.
+   * Drops a replica that was moved away. The database rows go first, together with a durable record that stops stale
+   * metadata from reopening the replica. The Raft log goes second, and then the metadata is told. An interrupted drop
+   * is repeated.
    */
   async #drop(info: PartitionInfo): Promise<void> {
     const { host, owner, store, recovery, removeReceived, logDurable, dropped, logger } = this.#parts
@@ -259,13 +260,13 @@ export class ReplicaSet {
   }
 }
 
-/** Who comes later gets to know the members from the log. */
+/** Returns the Raft group's initial voters, or none for a replica that joins later and learns them from the log. */
 function firstVoters({ founders, replicas }: PartitionInfo, brokerId: number): readonly number[] {
   const isFounder = [founders, replicas].every((ids) => (ids as readonly number[]).includes(brokerId))
   return isFounder ? founders : []
 }
 
-/** Of a partition whose members never changed since it was made. */
+/** Returns the Raft configuration of a partition whose members have not changed since its creation. */
 function firstConfiguration({ founders }: PartitionInfo): Uint8Array {
   return encodeConfiguration({
     voters: founders as readonly number[] as readonly NodeId[],
@@ -276,7 +277,7 @@ function firstConfiguration({ founders }: PartitionInfo): Uint8Array {
   })
 }
 
-/** Group ids are never used again in a cluster, so cluster and id tell a group from every other. */
+/** Derives a Raft group's UUID from the cluster id and the Raft group id, which a cluster never reuses. */
 export function groupUuid(clusterId: string, groupId: number): Uint8Array {
   return new Uint8Array(createHash('sha256').update(`${clusterId}/${groupId}`).digest().subarray(0, 16))
 }

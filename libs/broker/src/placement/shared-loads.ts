@@ -1,9 +1,9 @@
 import { type Deferred, deferred, toError } from '@sluice/foundation'
 
-/** Looks many things up at once; those that are not found are left out. */
+/** Loads many values with one query. Ids that are not found are omitted from the result. */
 export type LoadAll<T> = (ids: readonly number[]) => Promise<ReadonlyMap<number, T>>
 
-/** Look-ups that are asked for in the same turn share a question, so that a thousand cost about as much as one. */
+/** Batches the lookups of one event loop turn into a single query, so that a thousand cost about as much as one. */
 export class SharedLoads<T> {
   readonly #loadAll: LoadAll<T>
   #asked = new Map<number, Deferred<T | undefined>>()

@@ -6,13 +6,13 @@ import {
   parseMetadataCommand,
 } from '@sluice/metadata'
 
-/** The replicated metadata in memory: one log, every command committed at once. */
+/** An in-memory stand-in for the replicated metadata, which commits every command immediately. */
 export class MemoryMetadata {
   readonly state = new MetadataState()
   readonly log: (readonly [number, MetadataCommand])[] = []
   readonly #waiters = new Set<() => void>()
   #index = 0
-  /** Followers that ask from before it get a snapshot. */
+  /** Followers that request changes from before this index receive a snapshot. */
   compactedIndex = 0
 
   get version(): number {
@@ -26,7 +26,7 @@ export class MemoryMetadata {
     return { version: this.#index, result }
   }
 
-  /** An entry that is no command, such as a new leader's first. */
+  /** Appends an entry that is not a command, such as a new leader's first entry. */
   skip(): void {
     this.#index++
     this.#wake()
@@ -51,7 +51,7 @@ export class MemoryMetadata {
     })
   }
 
-  /** Lets those go that wait for updates. */
+  /** Ends all long polls. */
   close(): void {
     this.#wake()
   }

@@ -14,7 +14,7 @@ import { PartitionReader } from '../partition/partition-reader.js'
 import { PartitionReplica } from '../partition/partition-replica.js'
 
 const NODE = 1 as NodeId
-/** Large enough that no batch leaves memory. */
+/** Large enough that no batch is evicted from memory. */
 const BYTES_MAX = 1024 ** 3
 
 const noDatabase = (): Promise<never> => Promise.reject(new Error('A test cluster has no database.'))
@@ -56,7 +56,7 @@ export class MemoryPartitions {
     this.#host.start()
   }
 
-  /** Opens the partition at its first use. @returns `undefined` when the metadata has no such partition */
+  /** Returns a partition, opening it on first use, or `undefined` if the metadata has no such partition. */
   get(groupId: number): MemoryPartition | undefined {
     const info = this.#state.partitionByGroup(groupId)
     if (info === undefined) return undefined
@@ -76,10 +76,10 @@ export class MemoryPartitions {
   }
 }
 
-/** One partition of a test cluster, with what tests need to inspect and to change it. */
+/** One partition of a test cluster, with methods for tests to inspect and change it. */
 export class MemoryPartition {
   readonly replica: PartitionReplica
-  /** How far its clock is ahead, in milliseconds: leases expire sooner. */
+  /** Offset added to this partition's clock. Increase it to make leases expire sooner. */
   aheadMs = 0
   #isClosed = false
 

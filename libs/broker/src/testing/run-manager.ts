@@ -14,7 +14,7 @@ interface InjectedAnswer {
   json(): unknown
 }
 
-/** What tests need of a read or write manager. */
+/** The part of a read or write manager that tests use. */
 interface Manager {
   readonly app: {
     inject(call: {
@@ -32,7 +32,7 @@ type ManagerMethod = 'GET' | 'POST' | 'PATCH' | 'DELETE'
 export interface RunningManager<M extends Manager> {
   readonly cluster: TestCluster
   readonly manager: M
-  /** Fails when a successful answer is not as the OpenAPI document says. */
+  /** Sends a request to the manager. Throws if a successful response does not match the OpenAPI document. */
   readonly call: (
     method: ManagerMethod,
     url: string,
@@ -43,9 +43,9 @@ export interface RunningManager<M extends Manager> {
 }
 
 /**
- * Runs a manager in front of a test cluster, until it is ready to serve.
- * @param start is given the settings that let the manager find the cluster
- * @param shared a cluster that the caller stops
+ * Starts a manager in front of a test cluster, and waits until it is ready.
+ * @param start starts the manager with the environment variables that point it to the cluster
+ * @param shared an existing cluster to use, which the caller must stop
  */
 export async function runManager<M extends Manager>(
   start: (

@@ -7,7 +7,7 @@ import { type RpcPeer, RpcServer } from '@sluice/rpc'
 
 type ScriptedAnswer = (method: number, payload: Uint8Array, peer: RpcPeer) => Uint8Array | Promise<Uint8Array>
 
-/** A process that speaks to managers over the real wire and answers as it is told. */
+/** A fake broker that accepts real RPC connections from managers and responds as a test directs. */
 export class ScriptedBroker {
   readonly #answer: ScriptedAnswer
   readonly #clusterId: () => string
@@ -34,7 +34,7 @@ export class ScriptedBroker {
     return this.#rpc !== undefined
   }
 
-  /** Listens, after `stop` at the same port again. */
+  /** Starts listening. After `stop`, it reuses the same port. */
   async start(): Promise<void> {
     const rpc = new RpcServer({
       identity: () => ({ clusterId: this.#clusterId(), nodeId: this.#nodeId, role: 'broker' }),
@@ -62,7 +62,7 @@ export class ScriptedBroker {
     this.#rpc = rpc
   }
 
-  /** Breaks every connection and listens no more, as a process that was killed. */
+  /** Closes every connection and stops listening, as if the process had been killed. */
   async stop(): Promise<void> {
     const http = this.#http
     await this.#rpc?.close()

@@ -13,22 +13,22 @@ interface BrokerCall {
   readonly payload: Uint8Array
 }
 
-/** Stands between a call and its answer: may fail before or after `next` has carried the call out. */
+/** Intercepts an RPC request. It can inject a failure before or after `next` has executed the request. */
 export type Script = (
   call: BrokerCall,
   next: () => Uint8Array | Promise<Uint8Array>,
 ) => Uint8Array | Promise<Uint8Array>
 
 /**
- * A cluster in this process, for tests of managers. Its brokers listen on the real wire and share one set of real partitions.
- * Tests choose which broker leads, and inject faults with a script.
+ * An in-process cluster for tests of managers. Its brokers accept real RPC connections and share one set of real
+ * partitions. Tests choose the leaders, and inject faults with a script.
  */
 export class TestCluster {
   readonly clusterId = 'test-cluster'
   readonly metadata = new MemoryMetadata()
-  /** Every call in the order of arrival. */
+  /** All RPC requests, in order of arrival. */
   readonly calls: BrokerCall[] = []
-  /** What managers reported of who was active. */
+  /** The activity reports received from managers. */
   readonly activity: unknown[] = []
   metadataLeader = 1
   script: Script = (_call, next) => next()
@@ -70,7 +70,7 @@ export class TestCluster {
     return this.#brokers.get(id)!
   }
 
-  /** The partition `orders.1` and so on. */
+  /** Returns a partition by its topic and number. */
   partition(topic: string, number = 1): MemoryPartition {
     return this.#partitions.get(this.groupOf(topic, number))!
   }
@@ -87,7 +87,7 @@ export class TestCluster {
     this.#leaders.set(groupId, brokerId)
   }
 
-  /** Calls of one kind so far. */
+  /** Returns the requests received so far for one RPC method. */
   callsOf(method: number): readonly BrokerCall[] {
     return this.calls.filter((call) => call.method === method)
   }

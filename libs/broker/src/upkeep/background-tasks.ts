@@ -3,30 +3,32 @@ import { BrokerError } from '@sluice/domain'
 import { RpcError } from '@sluice/rpc'
 import type { Logger } from 'pino'
 
-/** Work that comes again and again for as long as it is not stopped. */
+/** A task that runs periodically until it is stopped. */
 export interface BackgroundTask {
   readonly name: string
-  /** From the end of a round to the start of the next one. */
+  /** Pause between the end of one run and the start of the next. */
   readonly everyMs: number
-  /** The first round begins at once, not after `everyMs`. */
+  /** If true, the first run starts immediately instead of after `everyMs`. */
   readonly beginsAtOnce?: boolean
-  /** One round. It may fail: the next one tries again. It ends early when the signal is aborted. */
+  /**
+   * Runs the task once. A failure is logged, and the next run retries. It should return early when `signal` is aborted.
+   */
   readonly run: (signal: AbortSignal) => Promise<void> | void
 }
 
-/** Runs tasks beside each other, each at its own pace: one that fails, or hangs, keeps no other from its work. */
+/** Runs periodic tasks independently, so that one that fails or hangs does not delay the others. */
 export class BackgroundTasks {
   readonly #tasks: readonly BackgroundTask[]
   readonly #logger: Logger
   readonly #stopped = new AbortController()
-  /** Tasks whose last round failed. */
+  /** Tasks whose last run failed. */
   readonly #failing = new Set<BackgroundTask>()
   #running: Promise<unknown> | undefined
 
   constructor(tasks: readonly BackgroundTask[], logger: Logger) {
     this.#tasks = tasks
     this.#logger = logger
-    // Each task listens to it.
+    // Every task adds a listener to this signal.
     setMaxListeners(0, this.#stopped.signal)
   }
 
@@ -34,16 +36,16 @@ export class BackgroundTasks {
     this.#running ??= Promise.all(this.#tasks.map((task) => this.#repeat(task)))
   }
 
-  /** Resolves when the rounds under way have ended. May be called twice. */
+  /** Stops all tasks and waits for the runs in progress. It is safe to call twice. */
   async stop(): Promise<void> {
-    this.#stopped.abort(new Error('the broker stops'))
+    this.#stopped.abort(new Error('the broker is stopping'))
     await this.#running
   }
 
   async #repeat(task: BackgroundTask): Promise<void> {
     const { signal } = this.#stopped
     if (task.beginsAtOnce === true && !signal.aborted) await this.#round(task)
-    // One timer and one listener serve all rounds: making them takes longer than most rounds do.
+    // Reuses one timer and one listener, because creating them costs more than most runs do.
     let wake = (): void => undefined
     const timer = setTimeout(() => wake(), task.everyMs)
     signal.addEventListener('abort', () => wake())
@@ -66,11 +68,11 @@ export class BackgroundTasks {
       this.#failing.delete(task)
     } catch (err) {
       if (signal.aborted) return
-      // Leaders change and brokers are away for a while: that is no news. Nor is what fails again.
+      // Leader changes and unreachable brokers are routine, so they and repeated failures are logged at debug level.
       const isExpected = err instanceof BrokerError || err instanceof RpcError
       const level = isExpected || this.#failing.has(task) ? 'debug' : 'warn'
       this.#failing.add(task)
-      this.#logger[level]({ err, task: task.name }, 'a background task failed; it is tried again')
+      this.#logger[level]({ err, task: task.name }, 'a background task failed; retrying')
     }
   }
 }

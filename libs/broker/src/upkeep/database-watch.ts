@@ -5,19 +5,19 @@ import type { PartitionReplica } from '../partition/partition-replica.js'
 
 export interface DatabaseWatchParts {
   readonly replicas: () => Iterable<PartitionReplica>
-  /** Up to where the database has each partition, by group. */
+  /** Returns each partition's applied index in the database, by Raft group id. */
   readonly appliedIndexes: () => Promise<ReadonlyMap<number, number>>
-  /** A checksum of those indexes, which costs much less to ask for. */
+  /** Returns a checksum of the applied indexes, which is much cheaper to query. */
   readonly appliedChecksum: () => Promise<number>
-  /** Settings that the server has off, and must not: a crash could lose what it confirms. */
+  /** Returns the PostgreSQL durability settings that are off although they are required. */
   readonly unsafeSettings: () => Promise<readonly string[]>
-  /** Makes database and tables anew where they are gone. */
+  /** Recreates the database and its tables if they are missing. */
   readonly repairSchema: () => Promise<void>
-  /** The replica is to be opened again from what there is. */
+  /** Called for a replica whose data the database has lost, so that it is reopened. */
   readonly lost: (replica: PartitionReplica) => void
-  /** The metadata is to be looked at, too. */
+  /** Checks that the database still has the metadata. */
   readonly checkMetadata: () => Promise<void>
-  /** A database that takes longer to say what it has counts as failing. */
+  /** Timeout after which an unresponsive database counts as failing. */
   readonly answerMs: number
   readonly logger: Logger
 }
@@ -26,8 +26,8 @@ const UNDEFINED_TABLE = '42P01'
 const INVALID_CATALOG_NAME = '3D000'
 
 /**
- * Looks now and then whether the database still has what it confirmed. Who writes to it finds out by itself;
- * this is for partitions to which nobody writes.
+ * Periodically checks that the database still has the data that it confirmed. Every flush makes the same check, so this
+ * matters for idle partitions.
  */
 export class DatabaseWatch {
   readonly #parts: DatabaseWatchParts
@@ -38,22 +38,24 @@ export class DatabaseWatch {
     this.#parts = parts
   }
 
-  /** Why the database does not serve, or not as it must; undefined when it does. */
+  /** The reason why the database is unavailable or unsafe, or `undefined` while it is healthy. */
   get failure(): string | undefined {
-    return this.#failure ?? (this.isSafe ? undefined : `it runs with ${this.#unsafe.join(' and ')} off`)
+    return (
+      this.#failure ?? (this.isSafe ? undefined : `PostgreSQL runs with ${this.#unsafe.join(' and ')} off`)
+    )
   }
 
-  /** False when a crash of the server can lose what it has confirmed: the log must keep all of it. */
+  /** False if a PostgreSQL crash could lose confirmed transactions. The Raft logs must then not be truncated. */
   get isSafe(): boolean {
     return this.#unsafe.length === 0
   }
 
-  /** Looks once; what is wrong is told by `failure`. */
+  /** Runs one check and updates `failure`. */
   async look(): Promise<void> {
     const { answerMs, logger } = this.#parts
     const silence = setTimeout(() => {
-      this.#failure = `it has not answered for ${answerMs} ms`
-      logger.error('the database does not answer')
+      this.#failure = `PostgreSQL has not responded for ${answerMs} ms`
+      logger.error('the database is not responding')
     }, answerMs)
     try {
       await this.#checkSafety()
@@ -73,12 +75,12 @@ export class DatabaseWatch {
     if (unsafe.length > 0 && this.isSafe)
       this.#parts.logger.error(
         { settings: unsafe },
-        'a crash of PostgreSQL can lose what it confirms: the log is not truncated until these settings are on',
+        'a PostgreSQL crash could lose committed data; the write-ahead log will not be truncated until these settings are on',
       )
     this.#unsafe = unsafe
   }
 
-  /** It also differs while a transaction is being confirmed, or a partition is opened or removed. */
+  /** A mismatch is only a hint: it also occurs while a flush commits, or while a partition is opened or removed. */
   async #hasSameChecksum(): Promise<boolean> {
     const stored = await this.#parts.appliedChecksum()
     let confirmed = 0
@@ -89,7 +91,7 @@ export class DatabaseWatch {
 
   async #findLost(): Promise<void> {
     const { replicas, appliedIndexes, lost } = this.#parts
-    // Before the database is asked: what is confirmed meanwhile is not what it must have.
+    // Read before the query, because the query need not see flushes that are confirmed after it starts.
     const confirmed = Array.from(replicas(), (replica) => ({ replica, index: replica.flushedIndex }))
     const stored = await appliedIndexes()
     for (const { replica, index } of confirmed)
@@ -100,12 +102,12 @@ export class DatabaseWatch {
     const { repairSchema, logger } = this.#parts
     const { code } = err as { code?: unknown }
     if (code !== UNDEFINED_TABLE && code !== INVALID_CATALOG_NAME) {
-      logger.debug({ err }, 'the database could not be looked at')
+      logger.debug({ err }, 'could not check the database')
       return
     }
-    logger.error({ err }, 'the database has lost its tables: they are made anew')
+    logger.error({ err }, 'the database has lost its tables; recreating them')
     await repairSchema().catch((error: unknown) => {
-      logger.warn({ err: error }, 'the tables could not be made; it is tried again')
+      logger.warn({ err: error }, 'could not recreate the tables; retrying')
     })
   }
 }

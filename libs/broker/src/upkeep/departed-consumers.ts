@@ -6,12 +6,12 @@ interface DepartedConsumersParts {
   readonly metadata: () => Pick<MetadataState, 'wasDeregistered'>
 }
 
-/** Consumers that one partition forgets in one round. */
+/** Maximum number of cursors that one partition deletes in one round. */
 const FORGOTTEN_AT_ONCE = 1000
 
 /**
- * Has partitions forget the positions of consumers that were deregistered. A call that was under way then may leave a
- * position again, such as an acknowledgement: the next round finds it.
+ * Deletes the cursors of deregistered consumers. A request that was in flight, such as an acknowledgement, can recreate
+ * a cursor; the next round deletes it again.
  */
 export class DepartedConsumers {
   readonly #parts: DepartedConsumersParts
@@ -20,7 +20,7 @@ export class DepartedConsumers {
     this.#parts = parts
   }
 
-  /** Looks at those of the partitions that this broker leads; ends early when the signal is aborted. */
+  /** Cleans up those of the given replicas that are leaders. Returns early when the signal is aborted. */
   async forget(replicas: readonly PartitionReplica[], signal: AbortSignal): Promise<void> {
     for (const replica of replicas) {
       if (signal.aborted) return
@@ -29,7 +29,7 @@ export class DepartedConsumers {
       try {
         await Promise.all(departed.map((consumerId) => replica.moveCursor({ kind: 'forget', consumerId })))
       } catch (error) {
-        // Another broker leads by now, or the partition is overloaded: that must not keep the others waiting.
+        // A leader change or an overloaded partition must not delay the other partitions.
         if (!(error instanceof BrokerError)) throw error
       }
     }

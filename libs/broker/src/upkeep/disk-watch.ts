@@ -3,12 +3,12 @@ import { nearlyFullBytes } from '@sluice/raft'
 import type { Logger } from 'pino'
 
 export interface DiskWatchParts {
-  /** Bytes that may still be written to the disk of the log. */
+  /** Returns the free space on the disk that holds the write-ahead log. */
   readonly freeBytes: () => Promise<number>
   readonly segmentBytes: number
-  /** Free bytes on the disks of the other brokers; `undefined` for one that does not answer. */
+  /** Returns the free disk space of each other broker in bytes, or `undefined` for a broker that does not respond. */
   readonly freeElsewhere: () => Promise<readonly (number | undefined)[]>
-  /** `shortage` is another one now. */
+  /** Called when `shortage` changes. */
   readonly changed: () => void
   readonly logger: Logger
 }
@@ -16,12 +16,13 @@ export interface DiskWatchParts {
 const MIB = 1024 * 1024
 
 /**
- * Watches the room on the disk of the log. On a disk that is nearly full the rest is for what is acknowledged already, and
- * for the databases that are to store it: the broker takes no more messages, and the log gives up its reserve. It goes on
- * when there is twice as much room, since the reserves of other brokers on the same disk are room for a moment too.
+ * Monitors the free space on the write-ahead log's disk. When the disk is nearly full, the broker rejects new messages
+ * and the log releases its reserve, so that the remaining space can be used to flush acknowledged messages.
+ * Publishing resumes at twice that threshold, because reserves released by other brokers on the same disk briefly look
+ * like free space.
  *
- * While most of the brokers have room, only this one's disk is full. The broker then goes on until the log meets the end of
- * the disk, and the others take over.
+ * If a majority of brokers still have space, this broker keeps accepting messages until its log fills the disk. It then
+ * exits, and the other brokers take over.
  */
 export class DiskWatch {
   readonly #parts: DiskWatchParts
@@ -32,12 +33,12 @@ export class DiskWatch {
     this.#parts = parts
   }
 
-  /** Why there is no room for more messages; `undefined` while there is. */
+  /** The reason why there is no space for more messages, or `undefined` while there is. */
   get shortage(): string | undefined {
     return this.#shortage
   }
 
-  /** Looks once. What it finds is told by `shortage`. */
+  /** Runs one check and updates `shortage`. */
   async look(): Promise<void> {
     const { freeBytes, segmentBytes, changed, logger } = this.#parts
     const fullBytes = nearlyFullBytes(segmentBytes)
@@ -47,17 +48,17 @@ export class DiskWatch {
       this.#isNearlyFull = free < (this.#isNearlyFull ? 2 * fullBytes : fullBytes)
       if (!this.#isNearlyFull || (await this.#mostHaveRoom(2 * fullBytes))) this.#shortage = undefined
       else
-        this.#shortage ??= `the disk of the broker is nearly full (${Math.floor(free / MIB)} MiB free): it takes messages again when ${Math.ceil((2 * fullBytes) / MIB)} MiB are free`
+        this.#shortage ??= `the disk of the broker is nearly full (${Math.floor(free / MIB)} MiB free): publishing resumes when ${Math.ceil((2 * fullBytes) / MIB)} MiB are free`
     } catch (err) {
-      logger.debug({ err }, 'the room on the disk is not known')
+      logger.debug({ err }, 'could not read the free disk space')
     }
     if (this.#shortage === before) return
-    if (this.#shortage === undefined) logger.info('there is room on the disk again')
-    else logger.error({ reason: this.#shortage }, 'this broker takes no more messages')
+    if (this.#shortage === undefined) logger.info('disk space is available again; publishing has resumed')
+    else logger.error({ reason: this.#shortage }, 'this broker is rejecting produce requests')
     changed()
   }
 
-  /** This broker has none. */
+  /** Returns true if a majority of all brokers have this much free space. This broker counts as having none. */
   async #mostHaveRoom(bytes: number): Promise<boolean> {
     const others = await this.#parts.freeElsewhere()
     const withRoom = others.filter((free) => free !== undefined && free >= bytes).length
@@ -65,7 +66,7 @@ export class DiskWatch {
   }
 }
 
-/** What may still be written to a directory's disk, bytes. A file system that does not tell its size has no end. */
+/** Returns the free space on a directory's disk, or infinity if the file system does not report its size. */
 export async function freeBytesOf(directory: string): Promise<number> {
   const { bavail, blocks, bsize } = await statfs(directory)
   return blocks === 0 ? Number.POSITIVE_INFINITY : bavail * bsize

@@ -11,8 +11,8 @@ export interface CompactionParts {
 }
 
 /**
- * The log keeps what the database does not have, and what a member still needs, unless that has become
- * too much: a member that is away for long gets a snapshot when it comes back.
+ * Truncates the Raft logs. Entries that are not in the database are always kept. Entries that a lagging replica needs
+ * are kept until the write-ahead log exceeds its size limit; that replica then catches up from a snapshot.
  */
 export function compactLogs({ host, wal, limits, replicas, metadata }: CompactionParts): void {
   const isTooLarge = wal.stats().diskBytes > limits.logBytesMax

@@ -21,7 +21,7 @@ import { ReplicasBySetting } from './replicas-by-setting.js'
 import { Retention } from './retention.js'
 import { TopicCompaction } from './topic-compaction.js'
 
-/** A database that takes longer to answer counts as failing. */
+/** Timeout after which an unresponsive database counts as failing. */
 const DATABASE_ANSWER_MS = 5000
 
 interface Needs extends Pick<
@@ -34,20 +34,20 @@ interface Needs extends Pick<
     readonly source: { readonly state: MetadataState }
     readonly checkDatabase: () => Promise<void>
   }
-  /** Opens a replica again whose database has lost something. */
+  /** Reopens a replica whose data the database has lost. */
   readonly reopen: (replica: PartitionReplica) => void
 }
 
-/** What looks after stored messages; the list of background work says how often. */
+/** The components that maintain stored data. `backgroundWork` schedules them. */
 export interface Upkeep {
   readonly databaseWatch: DatabaseWatch
   readonly retention: Retention
   readonly compaction: TopicCompaction
-  /** Deletes batches of partitions that are gone. */
+  /** Deletes the leftover batches of removed replicas. */
   readonly deleteLeftovers: (signal: AbortSignal) => Promise<void>
   readonly departedConsumers: DepartedConsumers
   readonly replicaChecks: ReplicaCheckRounds
-  /** Compares the replicas of one partition, also when an operator asks. */
+  /** Compares a partition's replicas, both in the background and on an operator's request. */
   readonly check: ReplicaCheck
 }
 
@@ -68,7 +68,8 @@ export function openUpkeep(needs: Needs): Upkeep {
     partitions.replicas,
     ({ retentionByKey }) => retentionByKey === true,
   )
-  // Every round has the replicas with a retention. The others have their ends noted in turn, since they may get one later.
+  // Every round includes the replicas that have retention. The others take turns to record arrival marks, in case
+  // retention is enabled later.
   const retentionSweep = new GroupSweep({
     groups: () => partitions.replicas.values(),
     awakeGroups: () => retained.of(needs.metadata.source.state),

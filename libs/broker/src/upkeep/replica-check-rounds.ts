@@ -8,19 +8,19 @@ export interface ReplicaCheckRoundsParts {
   readonly logger: Logger
 }
 
-/** Compares the replicas of the partitions that this broker leads, a range at a time, all of them in turn. */
+/** Compares the replicas of the partitions that this broker leads, one range at a time, round-robin. */
 export class ReplicaCheckRounds {
   readonly #parts: ReplicaCheckRoundsParts
-  /** Replicas whose turn comes yet. */
+  /** The replicas that have not been checked in this round yet. */
   #turns: PartitionReplica[] = []
-  /** Where the next range begins, by group. */
+  /** The start offset of each partition's next range, by Raft group id. */
   readonly #next = new Map<number, number>()
 
   constructor(parts: ReplicaCheckRoundsParts) {
     this.#parts = parts
   }
 
-  /** Compares one range; the next call goes on behind it. */
+  /** Compares the next range of the next partition. */
   async checkNext(): Promise<void> {
     if (this.#turns.length === 0) this.#beginRound()
     for (let replica = this.#turns.pop(); replica !== undefined; replica = this.#turns.pop()) {
@@ -36,14 +36,17 @@ export class ReplicaCheckRounds {
     for (const groupId of this.#next.keys()) if (!present.has(groupId)) this.#next.delete(groupId)
   }
 
-  /** Where to go on: at the start again, after the end. */
+  /** Compares one range, and returns the offset to continue from. It wraps to 0 at the end of the partition. */
   async #checkRange(replica: PartitionReplica): Promise<number> {
     const from = this.#next.get(replica.info.groupId) ?? 0
     try {
       const { to, end } = await this.#parts.check.check(replica, from, { awaitReplicas: false })
       return to >= end ? 0 : to
     } catch (err) {
-      this.#parts.logger.debug({ err, partition: replica.info.name }, 'a range could not be compared')
+      this.#parts.logger.debug(
+        { err, partition: replica.info.name },
+        'could not compare a range across replicas',
+      )
       return from
     }
   }

@@ -4,32 +4,32 @@ import type { Logger } from 'pino'
 import type { RangeCalls } from '../copying/range-calls.js'
 import type { PartitionReplica } from '../partition/partition-replica.js'
 
-/** One range of a partition, compared over its replicas. */
+/** The result of comparing one offset range across a partition's replicas. */
 export interface RangeCheck {
   readonly partition: string
   readonly from: number
-  /** One past the last offset compared; `from` when there is nothing to compare. */
+  /** Exclusive end of the compared range. Equals `from` if there was nothing to compare. */
   readonly to: number
-  /** Where the partition ended in the leader's database. */
+  /** The partition's end offset in the leader's database. */
   readonly end: number
-  /** Brokers whose databases agree, most of all replicas; none when no majority agrees. */
+  /** The brokers whose data matches. If replicas differ, this is the majority, or empty if there is no majority. */
   readonly same: readonly number[]
-  /** Brokers whose databases have something else. */
+  /** The brokers whose data differs from the majority's. */
   readonly different: readonly number[]
-  /** Of those, the brokers that have what the majority has by now. */
+  /** The brokers in `different` that have been repaired. */
   readonly repaired: readonly number[]
   /** Brokers that could not be compared, and why. */
   readonly unchecked: readonly { readonly broker: number; readonly reason: string }[]
 }
 
-/** A difference that was found. */
+/** A difference between replicas, as reported in `/status`. */
 export interface CheckAlarm {
   readonly partition: string
   readonly from: number
   readonly to: number
   readonly brokers: readonly number[]
   readonly repaired: boolean
-  /** Milliseconds since 1970. */
+  /** When the difference was found, in milliseconds since the epoch. */
   readonly at: number
 }
 
@@ -41,7 +41,7 @@ export interface CheckCounters {
 }
 
 const ALARMS_MAX = 100
-/** How often a replica that is behind is asked again when the caller wants to know now. */
+/** Maximum number of attempts for a lagging replica when `awaitReplicas` is set. */
 const BEHIND_TRIES = 20
 const PATIENCE_MS = 250
 
@@ -49,13 +49,13 @@ interface Answer {
   readonly broker: number
   readonly digest?: RangeDigest
   readonly reason?: string
-  /** It may have the range in a moment. */
+  /** Set if the replica is lagging, and may have the range soon. */
   readonly isBehind?: true
 }
 
 type CheckedRanges = Pick<RangeCalls, 'endOf' | 'digest' | 'digestOf' | 'repair' | 'repairAt'>
 
-/** Compares what the replicas of a partition have in their databases, and repairs what differs from the majority. */
+/** Compares the data in the databases of a partition's replicas, and repairs replicas that differ from the majority. */
 export class ReplicaCheck {
   readonly #brokerId: number
   readonly #ranges: CheckedRanges
@@ -88,8 +88,8 @@ export class ReplicaCheck {
   }
 
   /**
-   * Compares the range that begins at `start`, or at the start of the log.
-   * @param awaitReplicas waits a little for replicas that are behind
+   * Compares the range that begins at `start`, or at the log start offset if that is later.
+   * @param awaitReplicas if true, waits briefly for lagging replicas
    */
   async check(
     replica: Pick<PartitionReplica, 'info' | 'logStart' | 'flushedOffset'>,
@@ -127,7 +127,7 @@ export class ReplicaCheck {
     return { ...found, same, different, repaired }
   }
 
-  /** What the replicas have, as far as it can be compared with what this broker has. */
+  /** Gets each replica's digest. A digest that is not comparable with this broker's is replaced by a reason. */
   async #askAll(
     replicas: readonly number[],
     range: BatchRange,
@@ -142,7 +142,7 @@ export class ReplicaCheck {
       if (!awaitReplicas || attempt === BEHIND_TRIES)
         return answers.map((answer) =>
           isBehind(answer)
-            ? { broker: answer.broker, reason: 'the range was compacted a moment ago', isBehind: true }
+            ? { broker: answer.broker, reason: 'the range was just compacted', isBehind: true }
             : answer,
         )
       await delay(PATIENCE_MS)
@@ -166,10 +166,11 @@ export class ReplicaCheck {
       if (digest === undefined || digest.nextOffset < range.to)
         return {
           broker,
-          reason: `behind: its database ends at ${digest?.nextOffset ?? 0}`,
+          reason: `lagging: its database ends at offset ${digest?.nextOffset ?? 0}`,
           isBehind: true,
         }
-      if (digest.logStart > range.from) return { broker, reason: 'part of the range was deleted meanwhile' }
+      if (digest.logStart > range.from)
+        return { broker, reason: 'part of the range was deleted during the comparison' }
       return { broker, digest }
     } catch (error) {
       return { broker, reason: messageOf(error) }
@@ -188,7 +189,10 @@ export class ReplicaCheck {
         const { digest } = await this.#askOnce(broker, repair)
         if (digest?.digest === repair.digest) repaired.push(broker)
       } catch (err) {
-        this.#logger.warn({ err, broker, ...repair }, 'a range could not be repaired; it is tried again')
+        this.#logger.warn(
+          { err, broker, ...repair },
+          'could not repair a range; the next comparison will retry',
+        )
       }
     return repaired
   }
@@ -202,7 +206,7 @@ export class ReplicaCheck {
     this.#logger.error(
       { partition, from, to, same, different, repaired },
       isRepaired
-        ? 'replicas had different messages; those that differed have what the majority has'
+        ? 'replicas had different messages, and were repaired from the majority'
         : 'replicas have different messages',
     )
   }

@@ -2,14 +2,14 @@ import type { MetadataState, TopicSettings } from '@sluice/metadata'
 
 type Topics = Pick<MetadataState, 'topics' | 'topicsVersion'>
 
-/** Finds the replicas of the topics that have some setting. It looks through all topics only after one of them has changed. */
+/** Finds the replicas of topics whose settings match a predicate. It rescans the topics only after one has changed. */
 export class ReplicasBySetting<Replica> {
   readonly #replicas: ReadonlyMap<number, Replica>
   readonly #isWanted: (settings: TopicSettings) => boolean
   #known:
     { readonly state: Topics; readonly version: number; readonly groupIds: readonly number[] } | undefined
 
-  /** @param replicas those that are open, by group; the caller goes on changing the map */
+  /** @param replicas the open replicas by Raft group id, as a live map that the caller keeps updating */
   constructor(replicas: ReadonlyMap<number, Replica>, isWanted: (settings: TopicSettings) => boolean) {
     this.#replicas = replicas
     this.#isWanted = isWanted

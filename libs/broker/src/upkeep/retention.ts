@@ -7,20 +7,20 @@ import type { Logger } from 'pino'
 import type { PartitionReplica } from '../partition/partition-replica.js'
 
 export interface RetentionParts {
-  /** The replicas for one round: all whose topics have a retention, and any others. */
+  /** Returns the replicas for one round. It must include all replicas of topics with retention. */
   readonly replicas: () => Iterable<PartitionReplica>
   readonly settingsOf: (topic: string) => TopicSettings
-  /** Where the partition's log may start, by what the database has of it. */
+  /** Computes the log start offset that the limits require, from the batches in the database. */
   readonly startOf: (groupId: number, limits: RetentionLimits) => Promise<number>
-  /** Gives the room of deleted messages back. */
+  /** Reclaims the disk space of deleted messages. */
   readonly tidy: () => Promise<{ readonly dropped: number }>
   readonly clock: Clock
   readonly logger: Logger
 }
 
 /**
- * Deletes what topics do not keep. Only a partition's leader decides where its log starts, and says it in the
- * log, so that every replica deletes the same.
+ * Deletes the messages that exceed a topic's retention limits. The partition's leader chooses the new log start offset
+ * and commits it through Raft, so that every replica deletes the same messages.
  */
 export class Retention {
   readonly #parts: RetentionParts
@@ -33,7 +33,7 @@ export class Retention {
     this.#parts = parts
   }
 
-  /** Looks at the partitions of one round; ends early when the signal is aborted. */
+  /** Runs one round of retention. Returns early when the signal is aborted. */
   async enforce(signal: AbortSignal): Promise<void> {
     for (const replica of [...this.#parts.replicas()]) {
       if (signal.aborted) return
@@ -48,9 +48,9 @@ export class Retention {
     const { tidy, logger } = this.#parts
     try {
       const { dropped } = await tidy()
-      if (dropped > 0) logger.info({ dropped }, 'gave back the room of deleted messages')
+      if (dropped > 0) logger.info({ dropped }, 'reclaimed the disk space of deleted messages')
     } catch (err) {
-      logger.warn({ err }, 'the room of deleted messages could not be given back; it is tried again')
+      logger.warn({ err }, 'could not reclaim the disk space of deleted messages; retrying')
     }
   }
 
@@ -65,20 +65,20 @@ export class Retention {
       await replica.trim(start)
       logger.info(
         { partition: replica.info.name, from: before, to: start },
-        'deleted messages that the topic does not keep',
+        'deleted messages that exceeded the retention limits',
       )
     } catch (err) {
-      // Comes again: another broker leads by now, or the database cannot be asked.
+      // A BrokerError, for example after a leader change, is routine. The next round retries in any case.
       if (!(err instanceof BrokerError))
-        logger.warn({ err, partition: replica.info.name }, 'retention could not be looked at')
+        logger.warn({ err, partition: replica.info.name }, 'could not enforce retention')
     }
   }
 
-  /** Followers note it as well: one of them may lead tomorrow. */
+  /** Records the partition's current end offset. Followers do so too, because they may become the leader. */
   #markEnd(replica: PartitionReplica, settings: TopicSettings): ArrivalMarks {
     const { restoreCount } = replica
     let known = this.#marks.get(replica)
-    // A snapshot may have put younger messages at the offsets that were marked.
+    // A snapshot may have put newer messages at the marked offsets.
     if (known?.restoreCount !== restoreCount)
       this.#marks.set(replica, (known = { marks: new ArrivalMarks(), restoreCount }))
     const { marks } = known

@@ -8,43 +8,43 @@ import type { PartitionReplica } from '../partition/partition-replica.js'
 export interface TopicCompactionParts {
   readonly replicas: () => Iterable<PartitionReplica>
   readonly settingsOf: (topic: string) => TopicSettings
-  /** Whole batches of this broker's database in order, the first of them the one that holds `offset`. */
+  /** Reads consecutive batches from this broker's database, starting with the batch that contains `offset`. */
   readonly readBatches: (groupId: number, offset: number, bytesMax: number) => Promise<readonly Uint8Array[]>
   readonly clock: Clock
   readonly logger: Logger
 }
 
 /**
- * Younger messages are left alone: the ids by which repeated calls are known are in their batches, and a partition remembers
- * them for so long.
+ * Newer messages are not compacted, because their batches hold the idempotency keys that a partition remembers for this
+ * long.
  */
 const AGE_MIN_MS = 10 * 60_000
-/** One round knows the newest messages of so many keys, about 25 MB of them. What is behind comes with the next round. */
+/** Maximum number of keys tracked in one round, which takes about 25 MB. Later messages wait for the next round. */
 const KEYS_MAX = 250_000
 const PAGE_BYTES = 1024 * 1024
-/** For each millisecond of work so many are left to the traffic. */
+/** Compaction pauses for this many milliseconds per millisecond of work, to leave CPU time for client traffic. */
 const REST_FACTOR = 9
 
-/** Messages whose keys a leader has looked at, and when there can be more of them. */
+/** How far a leader has scanned a partition's keys, and when more messages become eligible. */
 interface Looked {
-  /** Messages before it are compacted, as far as their keys are before it as well. */
+  /** The keys of all messages before this offset have been scanned. */
   readonly to: number
-  /** When the next ones are old enough; 0 when there were none. Milliseconds since 1970. */
+  /** When the next messages are old enough, in milliseconds since the epoch, or 0 if there were no more. */
   readonly dueAt: number
-  /** Where the partition ended in the database. */
+  /** The partition's end offset in the database at the time of the scan. */
   readonly end: number
 }
 
 /** How far a leader has compacted its partition. */
 interface Progress extends Looked {
   readonly projection: LeaderProjection
-  /** By the monotonic clock. */
+  /** Monotonic time before which the next round must not start. */
   readonly restUntil: number
 }
 
 /**
- * Removes messages that have a newer one of their key, where topics want that. A partition's leader reads what its database
- * has, makes smaller batches of it, and puts them into the log, so that every replica has the same.
+ * Compacts topics by removing messages that are superseded by a newer message with the same key. The partition's leader
+ * reads batches from its database, and commits their compacted form through Raft, so that all replicas stay identical.
  */
 export class TopicCompaction {
   readonly #parts: TopicCompactionParts
@@ -54,7 +54,7 @@ export class TopicCompaction {
     this.#parts = parts
   }
 
-  /** Compacts one partition after the other; ends early when the signal is aborted. */
+  /** Compacts the partitions one at a time. Returns early when the signal is aborted. */
   async compact(signal: AbortSignal): Promise<void> {
     const { replicas, settingsOf, logger } = this.#parts
     for (const replica of [...replicas()]) {
@@ -64,9 +64,9 @@ export class TopicCompaction {
         await this.#look(replica, signal)
       } catch (err) {
         signal.throwIfAborted()
-        // Comes again: another broker leads by now, or too much is on its way.
+        // A leader change or an overload is routine. The next round retries.
         if (!(err instanceof BrokerError) || !err.retriable)
-          logger.warn({ err, partition: replica.info.name }, 'a partition could not be compacted')
+          logger.warn({ err, partition: replica.info.name }, 'could not compact a partition')
       }
     }
   }
@@ -78,7 +78,7 @@ export class TopicCompaction {
     const before = known?.projection === projection ? known : undefined
     const startedMs = clock.monotonic()
     if (before !== undefined && !this.#isDue(before, replica)) return
-    // What is read must be what every replica has once it has applied the log up to here.
+    // Earlier compactions must be flushed first, so that the database reflects the applied log.
     if (!replica.hasFlushedCompaction) return
     const newest = new NewestOfKeys(KEYS_MAX)
     const from = Math.max(before?.to ?? 0, replica.logStart)
@@ -90,12 +90,8 @@ export class TopicCompaction {
     const replaced = await this.#replace(replica, { projection, newest, to: looked.to }, signal)
     if (replaced === undefined) return
     const { to, count } = replaced
-    if (count > 0)
-      logger.info(
-        { partition: replica.info.name, to, batches: count },
-        'removed messages with newer ones of their keys',
-      )
-    // A round reads all that the partition keeps, so it is worth more the more is new.
+    if (count > 0) logger.info({ partition: replica.info.name, to, batches: count }, 'compacted a partition')
+    // A round reads the whole partition, so the pause lets enough new messages accumulate to justify the next one.
     const endedMs = clock.monotonic()
     const restMs = newest.isFull ? 0 : (endedMs - startedMs) * REST_FACTOR
     this.#progress.set(replica, { ...looked, to, projection, restUntil: endedMs + restMs })
@@ -108,7 +104,7 @@ export class TopicCompaction {
     )
   }
 
-  /** Notes the keys of messages from `from` on, as long as they are old enough and there is room. */
+  /** Scans message keys from `from`, until a message is too new or the key limit is reached. */
   async #readKeys(
     replica: PartitionReplica,
     from: number,
@@ -127,7 +123,10 @@ export class TopicCompaction {
     return { to, dueAt: 0, end }
   }
 
-  /** @returns how many batches were made, and up to where; `undefined` when the round was not finished */
+  /**
+   * Rewrites the partition's batches without their superseded messages.
+   * @returns the number of new batches and the offset reached, or `undefined` if the round was interrupted
+   */
   async #replace(
     replica: PartitionReplica,
     round: { readonly projection: LeaderProjection; readonly newest: NewestOfKeys; readonly to: number },
@@ -142,7 +141,7 @@ export class TopicCompaction {
       count++
     }
     for await (const { bytes, end } of this.#batches(replica, replica.logStart, signal)) {
-      // The last batch stays as it is: behind messages that are gone there is always one.
+      // The last batch is never compacted, so that a gap is always followed by a message.
       if (end > round.to || end >= replica.flushedOffset) {
         await put(compactor.finish())
         return { count, to }
@@ -154,7 +153,7 @@ export class TopicCompaction {
     return undefined
   }
 
-  /** The batches that the database has. It ends early where retention deletes some meanwhile. */
+  /** Yields the batches in the database. Ends early if retention deletes the next batch in the meantime. */
   async *#batches(
     replica: PartitionReplica,
     from: number,

@@ -1,3 +1,3 @@
 #!/usr/bin/env node
-// The command `sluice` of the package. In the repository, npm links the one of `apps/cli`.
+// Entry point of `sluice` in the published package. In the repository, npm links `apps/cli/bin/sluice.js` instead.
 import '../dist/apps/cli/dist/main.js'

@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// The command `sluice`. npm links a command only when its file is there at install time, before anything is built.
+// Entry point of `sluice`. It is not compiled, because npm links a command only if its file exists at install time.
 import { existsSync } from 'node:fs'
 
 const program = new URL('../dist/main.js', import.meta.url)

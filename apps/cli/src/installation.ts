@@ -1,10 +1,10 @@
 import { sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-/** Whether this program is a package of the folder where it runs, and not in its own repository. */
+/** Whether the CLI runs as an installed npm package, as opposed to from its own repository. */
 export const isInstalledPackage = fileURLToPath(import.meta.url).includes(`${sep}node_modules${sep}`)
 
-/** What a person types to start a cluster. */
+/** The command that users type to start a cluster, for use in messages. */
 export const START_COMMAND = isInstalledPackage ? 'npx sluice start' : 'npm start'
 export const SINGLE_COMMAND = `${START_COMMAND}${isInstalledPackage ? '' : ' --'} --single`
 

@@ -11,33 +11,33 @@ import { logHolder } from './log-holder.js'
 import { BackupError, type BackupFile, digestOfFile, type Manifest, writeManifest } from './manifest.js'
 import { PausedProcesses } from './paused-processes.js'
 
-/** A broker whose data is copied. */
+/** A broker whose data is backed up. */
 export interface BackupSource {
-  /** Of its directory: `broker-1`. */
+  /** Name of the broker's directory, such as `broker-1`. */
   readonly name: string
   readonly directory: string
   readonly database: string
 }
 
 export interface BackupOptions {
-  /** Made for this backup, or empty. */
+  /** Directory for the backup. It must be empty or not exist yet. */
   readonly target: string
   readonly clusterId: string
   readonly brokers: readonly BackupSource[]
-  /** Contents of further files, by their path in the backup. */
+  /** Contents of additional files, by their path in the backup. */
   readonly files: ReadonlyMap<string, Uint8Array>
-  /** Processes that start brokers. */
+  /** Process ids of the supervisors, which could restart brokers. */
   readonly supervisors: readonly number[]
   readonly now: () => number
 }
 
 export interface BackupResult {
   readonly bytes: number
-  /** How long the brokers stood still, milliseconds; undefined when none ran. */
+  /** How long the brokers were paused, in milliseconds. Undefined if no broker was running. */
   readonly pausedMs: number | undefined
 }
 
-/** A broker that stands still may hold a lock in its database: it goes on, and is stopped again. */
+/** Limit on attempts to pause the brokers. If a paused broker holds a database lock, it is resumed and paused again. */
 const ATTEMPTS_MAX = 20
 const LOCK_NOT_AVAILABLE = '55P03'
 
@@ -48,13 +48,13 @@ interface OpenSource extends BackupSource {
 interface HeldSource extends OpenSource {
   readonly shape: DatabaseShape
   readonly files: readonly OpenFile[]
-  /** Sizes of the files that are copied already, by path. */
+  /** Sizes of the files that have already been copied, by path. */
   readonly copied: ReadonlyMap<string, number>
 }
 
 /**
- * Copies what all brokers have at one moment, as if each had lost its power then: that is what they start from after a
- * power failure too. They stand still while the newest parts of their logs are copied, and go on while the rest is.
+ * Takes a point-in-time copy of all brokers. The copy is crash-consistent, like the state after a power failure. The
+ * brokers are paused while their newest log segments are copied, and run while everything else is copied.
  */
 export async function backUp(options: BackupOptions): Promise<BackupResult> {
   const { target, clusterId } = options
@@ -93,7 +93,7 @@ export async function backUp(options: BackupOptions): Promise<BackupResult> {
 async function prepare(target: string): Promise<void> {
   await makeDirectoryDurably(target)
   if ((await readdir(target)).length > 0)
-    throw new BackupError(`${target} is not empty: give every backup a directory of its own`)
+    throw new BackupError(`${target} is not empty: use a new directory for each backup`)
 }
 
 async function holdAll(
@@ -108,18 +108,19 @@ async function holdAll(
     const paused = new PausedProcesses()
     const begin = performance.now()
     try {
-      // Those that start brokers come first: what runs then stays what it is.
+      // Pause the supervisors first, so that the set of running brokers cannot change.
       await paused.pause(options.supervisors)
       const holders = sources.map(({ directory }) => logHolder(directory))
       await paused.pause(holders.flatMap((pid) => pid ?? []))
-      // Before any file is copied: a lock that is held costs nothing but another try.
+      // Take the database snapshots before copying files, so that a lock conflict costs only a cheap retry.
       const shapes = await Promise.all(sources.map(({ view }) => view.hold()))
       const at = options.now()
       const held = await Promise.all(
         sources.map((source, i) => holdFiles(options.target, source, shapes[i]!)),
       )
       const started = sources.find(({ directory }, i) => logHolder(directory) !== holders[i])
-      if (started !== undefined) throw new BackupError(`${started.name} was started meanwhile: begin again`)
+      if (started !== undefined)
+        throw new BackupError(`${started.name} was started during the backup: run the backup again`)
       const isAnyPaused = holders.some((pid) => pid !== undefined)
       return { held, pausedMs: isAnyPaused ? Math.round(performance.now() - begin) : undefined, at }
     } catch (error) {
@@ -153,7 +154,7 @@ async function copyBroker(target: string, source: HeldSource): Promise<readonly 
   return files
 }
 
-/** Makes a copy durable, and notes what is in it. */
+/** Fsyncs a copied file and returns its manifest entry. */
 async function settled(target: string, path: string, fullBytes: number): Promise<BackupFile> {
   const file = await open(join(target, path), 'r+')
   try {
@@ -187,7 +188,7 @@ async function copyTable(
   return { path, bytes, sha256: hash.digest('hex') }
 }
 
-/** Where a backup has the content of a table. */
+/** Returns the path of a table's dump within the backup. */
 export function tablePath(broker: string, table: string): string {
   return `${broker}/database/${table}.copy`
 }

@@ -5,24 +5,27 @@ import type { BackupFile } from './manifest.js'
 
 const CHUNK_BYTES = 1024 * 1024
 const ZEROS = Buffer.alloc(CHUNK_BYTES)
-/** Locks, drafts, room that the log keeps for itself, and segments that are not in use yet. */
+/**
+ * Files that are not backed up: locks, temporary files, the log's disk space reserve, and segments that are not in use
+ * yet.
+ */
 const LEFT_OUT = /^\.|\.lock|\.tmp$|^wal-reserve$/
 /** Files that hold a database password. A restored broker writes them again. */
 const WITH_PASSWORD = /\.password$|^cluster\.json$/
 const SEGMENT = /\.seg$/
-/** The log writes to its newest segment, and says at the end of the one before that there is a newer one. */
+/** The write-ahead log appends to its newest segment, and also writes a marker at the end of the previous segment. */
 const SEGMENTS_IN_USE = 2
 
-/** A file of a broker that is open, so that it can be read when the broker has removed it. */
+/** A broker's file, held open so that it stays readable if the broker deletes it. */
 export interface OpenFile {
-  /** Below the broker's directory. */
+  /** Path relative to the broker's directory. */
   readonly path: string
   readonly handle: FileHandle
-  /** The broker may go on writing to it. */
+  /** Whether the broker may still write to the file. */
   readonly isInUse: boolean
 }
 
-/** Opens what a broker that stands still has to start with: its identity and its log. */
+/** Opens the files that a paused broker needs for a restart: its identity and its write-ahead log. */
 export async function openBrokerFiles(directory: string): Promise<readonly OpenFile[]> {
   const own = await namesIn(directory)
   const log = await namesIn(join(directory, 'log'))
@@ -47,8 +50,8 @@ async function namesIn(directory: string): Promise<readonly string[]> {
 }
 
 /**
- * Copies the file, durably, without the zeros at its end: those of a log's segment are room for what comes.
- * @returns the size with the zeros
+ * Copies a file without its trailing zeros, which in a log segment are preallocated space.
+ * @returns the size of the original file, including the zeros
  */
 export async function copyWithoutZeros(from: FileHandle, to: string): Promise<number> {
   mkdirSync(dirname(to), { recursive: true, mode: 0o700 })
@@ -68,7 +71,7 @@ export async function copyWithoutZeros(from: FileHandle, to: string): Promise<nu
       }
       at += bytesRead
     }
-    // Chunks of zeros in between are there already: the file system reads what was left out as zeros.
+    // Skipped all-zero chunks become holes, which the file system reads as zeros.
     await target.truncate(end)
     return at
   } finally {
@@ -76,7 +79,7 @@ export async function copyWithoutZeros(from: FileHandle, to: string): Promise<nu
   }
 }
 
-/** Puts a file back as it was, with its zeros, durably. */
+/** Restores a file, including its trailing zeros, and fsyncs it. */
 export async function putBack(
   from: string,
   to: string,

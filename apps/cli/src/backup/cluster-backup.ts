@@ -19,7 +19,7 @@ import { BackupError } from './manifest.js'
 export interface ClusterBackupOptions {
   readonly dataDirectory: string
   readonly target: string
-  /** Opens the database server of a cluster that does not run. */
+  /** Opens the database server if the cluster is stopped. */
   readonly openDatabases: (paths: DataPaths) => Promise<DatabaseServer>
   readonly clock: Clock
 }
@@ -27,20 +27,20 @@ export interface ClusterBackupOptions {
 /** Files of the data directory that are copied unchanged. */
 const CLUSTER_FILES = ['given-up.json', 'admin.key']
 
-/** Backs up all brokers of a data directory, whether the cluster runs or not. */
+/** Backs up all brokers of a data directory. The cluster may be running or stopped. */
 export async function backUpCluster(options: ClusterBackupOptions): Promise<BackupResult> {
   const { dataDirectory } = options
   const paths = dataPaths(dataDirectory)
   const state = readClusterFile(paths.clusterFile)
   if (state === undefined) throw new BackupError(`no cluster has been started in ${dataDirectory}`)
   if (DataLock.holder(paths.lock) !== undefined) return run(options, state, undefined)
-  // Nobody starts it meanwhile.
+  // The lock prevents the cluster from being started during the backup.
   const lock = DataLock.take(paths.lock)
   try {
     const left = leftovers(state)
     if (left.length > 0)
       throw new BackupError(
-        `${left.map(({ name }) => name).join(', ')} of an earlier start still run: start the cluster, and back it up then`,
+        `processes from an earlier run are still alive (${left.map(({ name }) => name).join(', ')}): start the cluster, then run the backup again`,
       )
     const server = await options.openDatabases(paths)
     try {
@@ -61,7 +61,7 @@ function run(
   const brokers = brokersOf(dataDirectory, state).map(({ name, database }): BackupSource => {
     if (database === undefined)
       throw new BackupError(
-        `the cluster was last started by a version that did not note where the database of ${name} is: start it again`,
+        `the database URL of ${name} is unknown, because an older version last started the cluster: start the cluster with this version, then run the backup again`,
       )
     return { name, directory: join(dataDirectory, name), database: addressOn(server, database) }
   })
@@ -73,7 +73,7 @@ function run(
     files: clusterFiles(dataDirectory, brokers),
     supervisors: supervised
       .flatMap((directory) => DataLock.holder(dataPaths(directory).lock) ?? [])
-      // The lock of a cluster that does not run is ours.
+      // If the cluster is stopped, this process holds the lock and must not pause itself.
       .filter((pid) => pid !== process.pid),
     now: () => clock.now(),
   })
@@ -98,7 +98,9 @@ function brokersOf(dataDirectory: string, state: ClusterState): readonly Process
   return [...state.processes.filter(({ kind }) => kind === 'broker'), ...extraBrokers(dataDirectory)]
 }
 
-/** The embedded server has another port than the last time, and may have another password. */
+/**
+ * Returns the current URL of a database. The embedded server's port and password may have changed since the last run.
+ */
 function addressOn(server: DatabaseServer | undefined, database: string): string {
   if (typeof server?.port !== 'number') return database
   return databaseUrl(server.url, databaseName(database))

@@ -23,13 +23,13 @@ import { putBack } from './broker-files.js'
 import { BackupError, type Manifest } from './manifest.js'
 
 export interface ClusterRestoreOptions {
-  /** The backup, which is whole. */
+  /** Directory of the backup, whose checksums have been verified. */
   readonly source: string
   readonly manifest: Manifest
   readonly fetchBroker: BrokerFetch
-  /** What the restored cluster is started with; the settings name its data directory. */
+  /** Dependencies for starting the restored cluster. The settings name its data directory. */
   readonly start: StartParts
-  /** A port that is free. */
+  /** A free port to use as the public port during the restore. */
   readonly port: number
 }
 
@@ -38,8 +38,8 @@ const POLL_MS = 200
 const CLUSTER_FILE = 'cluster.json'
 
 /**
- * Makes a cluster of a backup in a new data directory. It is started once, on this machine alone, to see that it is whole
- * and to have it give out no id that the old one may have given out after the backup.
+ * Restores a backup into a new data directory. The cluster is then started once, on loopback only, to verify it and to
+ * make it skip the ids that the original cluster may have assigned after the backup.
  * @throws BackupError
  */
 export async function restoreCluster(options: ClusterRestoreOptions): Promise<void> {
@@ -47,9 +47,10 @@ export async function restoreCluster(options: ClusterRestoreOptions): Promise<vo
   const { dataDirectory } = start.settings
   const { terminal } = start
   const state = readClusterFile(join(source, CLUSTER_FILE))
-  if (state === undefined) throw new BackupError(`${source} is no backup of a whole cluster`)
+  if (state === undefined)
+    throw new BackupError(`${source} is not a backup of a whole cluster: it has no ${CLUSTER_FILE}`)
   if (existsSync(dataDirectory) && readdirSync(dataDirectory).length > 0)
-    throw new BackupError(`${dataDirectory} is not empty: restore into a new directory, with --data-dir`)
+    throw new BackupError(`${dataDirectory} is not empty: use --data-dir to restore into a new directory`)
   await refuseRunning(options.fetchBroker, state)
   prepareGitIgnore(dataDirectory)
   const paths = dataPaths(dataDirectory)
@@ -57,12 +58,14 @@ export async function restoreCluster(options: ClusterRestoreOptions): Promise<vo
   await putFiles(source, dataDirectory, manifest)
   await fillDatabases(options)
   writeClusterFile(paths.clusterFile, stopped(state))
-  terminal.progress('starting the cluster once, on this machine alone')
+  terminal.progress('starting the cluster once, on loopback only, to verify it')
   await startOnce(options)
   await rm(paths.unfinishedRestore)
 }
 
-/** The old cluster and the new one would take each other's brokers for their own. */
+/**
+ * Throws if the original cluster is running, because the two clusters would mistake each other's brokers for their own.
+ */
 async function refuseRunning(
   fetchBroker: BrokerFetch,
   { clusterId, processes }: ClusterState,
@@ -73,7 +76,7 @@ async function refuseRunning(
     const address = `${INTERNAL_HOST}:${port}`
     if (await client.answers(address, { clusterId, brokerId: id }))
       throw new BackupError(
-        `the cluster of this backup still runs: a broker of it answers on ${address}. Stop it first`,
+        `the cluster of this backup is still running: one of its brokers responds on ${address}. Stop it first`,
       )
   }
 }
@@ -93,14 +96,14 @@ async function fillDatabases({ source, manifest, start }: ClusterRestoreOptions)
     for (const { name, ...shape } of manifest.brokers) {
       const url = await databaseOf(server, name, settings.databasePrefix)
       await fillDatabase(url, shape, (table) => createReadStream(join(source, tablePath(name, table))))
-      terminal.progress(`${name} has its messages`)
+      terminal.progress(`restored the database of ${name}`)
     }
   } finally {
     await server.stop()
   }
 }
 
-/** As a start of the cluster names it, and `sluice broker`, which uses the first server always. */
+/** Creates a broker's database with the name and on the server that `sluice start` or `sluice broker` will use. */
 function databaseOf(server: DatabaseServer, broker: string, prefix: string): Promise<string> {
   const extra = /^broker-extra-([0-9]+)$/.exec(broker)?.[1]
   if (extra !== undefined) return ensureDatabase(server.url, `${prefix}${extra}`)
@@ -135,7 +138,7 @@ async function startOnce(options: ClusterRestoreOptions): Promise<void> {
     await Promise.race([
       noteRestore(options, addresses),
       running.then(() => {
-        throw new BackupError('the restored cluster ended by itself')
+        throw new BackupError('the restored cluster exited unexpectedly')
       }),
     ])
   } finally {
@@ -145,8 +148,8 @@ async function startOnce(options: ClusterRestoreOptions): Promise<void> {
 }
 
 /**
- * Tells the metadata that the cluster comes from a backup, which puts it into the audit trail, and has ids skipped: the old
- * cluster may have given the next ones to clients that still use them.
+ * Records the restore in the metadata. This adds it to the audit trail and skips a range of ids, because the original
+ * cluster may have assigned the next ids to clients that still use them.
  */
 async function noteRestore(
   { fetchBroker, manifest, start: { settings } }: ClusterRestoreOptions,
@@ -160,20 +163,21 @@ async function noteRestore(
       operator: userInfo().username,
       lost: [],
       skips_ids: true,
-      summary: `restored from the backup of ${manifest.made_at}: what came later is lost`,
+      summary: `restored from the backup of ${manifest.made_at}: later changes are lost`,
     },
-    { kind: 'end', summary: 'the restored cluster serves' },
+    { kind: 'end', summary: 'the restored cluster is ready' },
   ]
   const end = performance.now() + settings.startTimeoutMs + READY_LIMIT_MS
   let step = 0
-  let obstacle = 'no broker answers'
+  let obstacle = 'no broker responds'
   while (step < steps.length) {
-    if (performance.now() > end) throw new BackupError(`the restored cluster does not serve: ${obstacle}`)
+    if (performance.now() > end)
+      throw new BackupError(`the restored cluster did not become ready: ${obstacle}`)
     try {
       const views = await viewsOf(client, addresses())
       const leader = views.find(({ view }) => leads(view, METADATA))
       const headless = leader === undefined ? [METADATA] : withoutLeader(views, leader.view)
-      obstacle = headless.length === 0 ? obstacle : `nobody leads ${headless.slice(0, 5).join(', ')}`
+      obstacle = headless.length === 0 ? obstacle : `no leader for ${headless.slice(0, 5).join(', ')}`
       if (leader !== undefined && headless.length === 0) {
         await client.call(leader.address, '/recovery/record', {
           format: RECOVERY_FORMAT,

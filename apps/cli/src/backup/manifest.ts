@@ -7,21 +7,21 @@ import type { DatabaseShape } from '@sluice/persistence'
 const FILE_NAME = 'backup.json'
 const FORMAT = 1
 
-/** A backup cannot be made, or is not to be restored; the message says why. */
+/** A backup or restore failed. The message is meant for the user. */
 export class BackupError extends Error {
   override readonly name = 'BackupError'
 }
 
 export interface BackupFile {
-  /** Below the backup's directory, with `/`. */
+  /** Path relative to the backup directory, with `/` as the separator. */
   readonly path: string
   readonly bytes: number
   readonly sha256: string
-  /** Size of the file that it is a copy of, when that ended in zeros which were left out. */
+  /** Size of the original file, if its trailing zeros were omitted from the copy. */
   readonly full_bytes?: number
 }
 
-/** What a backup holds. It is written last: a directory without it is no backup. */
+/** Lists the contents of a backup. It is written last, so a directory without a manifest is an incomplete backup. */
 export interface Manifest {
   readonly version: string
   readonly made_at: string
@@ -35,7 +35,7 @@ export async function writeManifest(directory: string, manifest: Manifest): Prom
   await writeDurably(join(directory, FILE_NAME), `${text}\n`)
 }
 
-/** @throws BackupError when the directory holds no whole backup, or one of a later format */
+/** @throws BackupError if the manifest is missing or damaged, or has a newer format */
 export function readManifest(directory: string): Manifest {
   const path = join(directory, FILE_NAME)
   let text: string
@@ -44,7 +44,7 @@ export function readManifest(directory: string): Manifest {
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code !== 'ENOENT') throw cause
     throw new BackupError(
-      `${directory} holds no whole backup: there is no ${FILE_NAME}, which is written when everything else is there`,
+      `${directory} does not contain a complete backup: ${FILE_NAME}, which is written last, is missing`,
       { cause },
     )
   }
@@ -56,14 +56,16 @@ export function readManifest(directory: string): Manifest {
   }
   const { format, sha256, ...manifest } = fields
   if (typeof format === 'number' && format > FORMAT)
-    throw new BackupError(`${path} was written by a later version, in format ${format}: restore it with that`)
+    throw new BackupError(
+      `${path} has format ${format}, which needs a newer version of Sluice: upgrade to restore it`,
+    )
   if (format !== FORMAT || sha256 !== digestOf(manifest)) throw new BackupError(`${path} is damaged`)
   return manifest as unknown as Manifest
 }
 
 /**
- * Reads every file of the backup.
- * @throws BackupError that names those which are damaged or missing
+ * Verifies the size and checksum of every file in the backup.
+ * @throws BackupError that lists the damaged or missing files
  */
 export async function checkFiles(directory: string, { files }: Manifest): Promise<void> {
   const problems: string[] = []
@@ -84,7 +86,7 @@ async function problemOf(
   try {
     const found = await digestOfFile(join(directory, path))
     if (found.bytes !== bytes) return `has ${found.bytes} bytes instead of ${bytes}`
-    return found.sha256 === sha256 ? undefined : 'has other content'
+    return found.sha256 === sha256 ? undefined : 'has the wrong checksum'
   } catch (error) {
     return (error as NodeJS.ErrnoException).code === 'ENOENT' ? 'is missing' : messageOf(error)
   }

@@ -4,24 +4,27 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { delay } from '@sluice/foundation'
 import { isAlive, signalProcess } from '../supervisor/signal-process.js'
 
-/** Waits until its input ends, which it does when our process is gone, and then lets the processes go on. */
+/**
+ * Shell script that resumes the paused processes when its standard input closes, which also happens if this process
+ * dies.
+ */
 const GUARD = 'cat >/dev/null; kill -CONT "$@"'
 const STOP_LIMIT_MS = 10_000
 
-/** Processes that stand still until `resume`. They go on as well when this process ends, however it does. */
+/** Keeps processes paused with SIGSTOP until `resume` is called or this process exits for any reason. */
 export class PausedProcesses {
   readonly #pids: number[] = []
   readonly #guards: ChildProcess[] = []
 
   /**
-   * Returns when none of the processes does anything any more.
-   * @throws Error when one of them has ended, or does not stop
+   * Pauses the processes, and resolves when all their threads have stopped.
+   * @throws Error if a process has exited or does not stop in time
    */
   async pause(pids: readonly number[]): Promise<void> {
     if (pids.length === 0) return
     const guard = spawn('/bin/sh', ['-c', GUARD, 'sh', ...pids.map(String)], {
       stdio: ['pipe', 'ignore', 'ignore'],
-      // Ctrl-C at the terminal does not reach it.
+      // Detached, so that Ctrl-C in the terminal does not kill the guard.
       detached: true,
     })
     await once(guard, 'spawn')
@@ -31,8 +34,9 @@ export class PausedProcesses {
     const end = performance.now() + STOP_LIMIT_MS
     for (const pid of pids)
       while (!standsStill(pid)) {
-        if (!isAlive(pid)) throw new Error(`process ${pid} ended meanwhile`)
-        if (performance.now() > end) throw new Error(`process ${pid} does not stand still`)
+        if (!isAlive(pid)) throw new Error(`process ${pid} exited while it was being paused`)
+        if (performance.now() > end)
+          throw new Error(`process ${pid} could not be paused within ${STOP_LIMIT_MS} ms`)
         await delay(1)
       }
   }
@@ -45,7 +49,10 @@ export class PausedProcesses {
   }
 }
 
-/** A thread that waits for the disk stops once it has its answer. */
+/**
+ * Whether every thread of a process has stopped. A thread that is blocked on disk I/O stops only when the I/O
+ * completes.
+ */
 function standsStill(pid: number): boolean {
   if (process.platform !== 'linux') {
     const { stdout } = spawnSync('/bin/ps', ['-o', 'state=', '-p', String(pid)], { encoding: 'utf8' })

@@ -1,12 +1,13 @@
 import type { Command } from 'commander'
 import type { BrokerFetch } from './broker-fetch.js'
+import { dataDirOption } from './data-dir-option.js'
 import { freePort } from '../supervisor/ports.js'
 import type { ClusterSettings, SettingsFlags } from '../settings/settings.js'
 import type { StartParts } from './start-command.js'
 
 interface BackupContext {
   readonly settingsOf: (flags: SettingsFlags) => ClusterSettings
-  /** What a cluster with these settings is started with. */
+  /** Returns the dependencies for starting a cluster with these settings. */
   readonly startParts: (settings: ClusterSettings) => StartParts
   readonly fetchBroker: BrokerFetch
   readonly guarded: (action: () => Promise<void>) => Promise<void>
@@ -18,11 +19,9 @@ export function addBackupCommands(
 ): void {
   program
     .command('backup')
-    .description(
-      'copies everything that the cluster of a data directory has, while it runs or when it does not',
-    )
-    .argument('<directory>', 'where the backup goes: a new directory, or an empty one')
-    .option('--data-dir <path>', 'data directory of the cluster (SLUICE_DATA_DIR, ./.sluice)')
+    .description('back up the cluster in a data directory, whether it is running or stopped')
+    .argument('<directory>', 'new or empty directory for the backup')
+    .addOption(dataDirOption())
     .action(async (target: string, flags: SettingsFlags) => {
       await guarded(async () => {
         const { backUpCluster } = await import('../backup/cluster-backup.js')
@@ -34,28 +33,28 @@ export function addBackupCommands(
           openDatabases: (paths) => openDatabases(paths, undefined, () => undefined),
           clock,
         })
-        const paused = pausedMs === undefined ? '' : `; the brokers stood still for ${pausedMs} ms`
+        const paused = pausedMs === undefined ? '' : `; the brokers were paused for ${pausedMs} ms`
         terminal.plain(`Backed up ${(bytes / 1e6).toFixed(1)} MB to ${target}${paused}.`)
       })
     })
 
   program
     .command('restore')
-    .description('makes a cluster of a backup, in a new data directory; starts it once to see that it serves')
-    .argument('<directory>', 'the backup')
-    .option('--check', 'only reads the backup, and says whether it is whole')
-    .option('--data-dir <path>', 'data directory of the new cluster (SLUICE_DATA_DIR, ./.sluice)')
+    .description('restore a backup into a new data directory, and start the cluster once to verify it')
+    .argument('<directory>', 'directory of the backup')
+    .option('--check', 'verify the checksums of the backup without restoring it')
+    .option('--data-dir <path>', 'data directory of the new cluster (SLUICE_DATA_DIR; default: ./.sluice)')
     .action(async (source: string, flags: SettingsFlags & { readonly check?: true }) => {
       await guarded(async () => {
         const settings = settingsOf(flags)
-        // The databases come from the backup, so a cached PostgreSQL directory must hold none.
+        // The databases come from the backup, so use a cached PostgreSQL directory without broker databases.
         const { openDatabases } = startParts({ ...settings, brokerCount: 0 })
         const start = { ...startParts(settings), openDatabases }
         const { terminal } = start
         const { checkFiles, readManifest } = await import('../backup/manifest.js')
         const manifest = readManifest(source)
         await checkFiles(source, manifest)
-        terminal.plain(`The backup of ${manifest.made_at} is whole.`)
+        terminal.plain(`The backup of ${manifest.made_at} is intact.`)
         if (flags.check === true) return
         const { restoreCluster } = await import('../backup/cluster-restore.js')
         await restoreCluster({ source, manifest, start, port: await freePort(), fetchBroker })

@@ -29,11 +29,11 @@ export interface ExtraBrokerParts {
 }
 
 /**
- * Runs one more broker beside the cluster of a data directory until `signal` aborts. It waits to be added
- * by POST /broker, and is found again under its port after a restart.
+ * Runs an additional broker next to the cluster of a data directory until `signal` aborts. The broker waits to be added
+ * with `POST /broker`. Its port identifies its data directory across restarts.
  *
- * @param onStart given what ends the process at once
- * @throws StartRefusedError, ProcessStartError, or what the database server says, with nothing left running
+ * @param onStart receives a handle that kills the broker immediately
+ * @throws StartRefusedError, ProcessStartError or a database error; no process is left running
  */
 export async function runExtraBroker(
   parts: ExtraBrokerParts,
@@ -45,7 +45,9 @@ export async function runExtraBroker(
   const cluster = readClusterFile(paths.clusterFile)
   const serverUrl = cluster?.postgresUrl ?? null
   if (cluster === undefined || serverUrl === null || DataLock.holder(paths.lock) === undefined) {
-    throw new StartRefusedError(`No cluster runs in ${dataDirectory}; start one first, with ${START_COMMAND}`)
+    throw new StartRefusedError(
+      `No cluster is running in ${dataDirectory}; start one first with ${START_COMMAND}`,
+    )
   }
   const own = dataPaths(join(dataDirectory, `broker-extra-${port}`))
   const lock = takeLock(own.lock, port)
@@ -63,7 +65,7 @@ export async function runExtraBroker(
     )
     const logs = new ProcessLogs(paths.logs, terminal)
     const stateFile = new StateFile(own.clusterFile, terminal)
-    // A state file of its own: the cluster's belongs to the process that runs the cluster.
+    // The broker has its own state file, because only the cluster's supervisor may write the cluster's state file.
     const save = (): void => stateFile.write({ ...cluster, processes: [entryOf(managed.plan, managed.pid)] })
     const managed: ManagedProcess = new ManagedProcess(
       { ...plan, env: { ...parts.baseEnv, ...plan.env } },
@@ -75,8 +77,8 @@ export async function runExtraBroker(
         },
         changed: () => save(),
         ended: (name, reason, delayMs) =>
-          terminal.notice(`${name} ${reason}; starting it again in ${(delayMs / 1000).toFixed(1)} s`),
-        recovered: (name) => terminal.notice(`${name} serves again`),
+          terminal.notice(`${name} ${reason}; restarting it in ${(delayMs / 1000).toFixed(1)} s`),
+        recovered: (name) => terminal.notice(`${name} is ready again`),
       },
       parts.clock,
     )
@@ -102,7 +104,7 @@ function takeLock(path: string, port: number): DataLock {
     return DataLock.take(path)
   } catch (error) {
     if (!(error instanceof LockHeldError)) throw error
-    throw new StartRefusedError(`A broker on port ${port} runs already, under process ${error.pid}`)
+    throw new StartRefusedError(`A broker is already running on port ${port} (process ${error.pid})`)
   }
 }
 
@@ -113,13 +115,13 @@ function describe(
 ): void {
   const address = httpAddress(cluster.host, cluster.port)
   terminal.box([
-    `A broker waits on port ${port}. Add it to the cluster with:`,
+    `A broker is waiting on port ${port}. Add it to the cluster with:`,
     '',
     `curl ${address}/broker -H 'content-type: application/json' -d '{"port":${port}}'`,
     '',
     `data  ${join(dataDirectory, `broker-extra-${port}`)}`,
     `log   ${logPath}`,
-    'stop  Ctrl-C; the same command brings it back',
+    'stop  Ctrl-C; run the same command to restart it',
   ])
 }
 

@@ -1,9 +1,11 @@
 import { EnvReader, fetchWithProof, type HttpCall, readCredentials, type Credentials } from '@sluice/service'
 
-/** Makes an HTTP call to a broker itself, at `127.0.0.1:7001` for example, and proves to it what the cluster asks for. */
+/**
+ * Sends an HTTP request directly to a broker, such as `127.0.0.1:7001`, authenticated with the cluster's credentials.
+ */
 export type BrokerFetch = (address: string, path: string, call: HttpCall) => Promise<Response>
 
-/** @param env read with the first call: a wrong setting fails only the commands that need it */
+/** @param env read at the first request, so that an invalid setting fails only the commands that need it */
 export function brokerFetch(env: NodeJS.ProcessEnv): BrokerFetch {
   let credentials: Credentials | undefined
   return async (address, path, call) => {

@@ -2,20 +2,20 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { decodeText } from '@sluice/foundation'
 
-/** A broker of a cluster that `sluice start` runs: its files are in the directory `broker-<number>`. */
+/** A broker that `sluice start` runs. Its files are in the directory `broker-<number>`. */
 export interface KnownBroker {
   readonly number: number
-  /** What the cluster calls it; another number only after brokers came by another way. */
+  /** The broker's id in the cluster. It differs from `number` only if brokers were also added in another way. */
   readonly id: number
 }
 
-/** The brokers of a data directory that have taken their place in its cluster. */
+/** The brokers in a data directory that have joined its cluster. */
 export interface KnownBrokers {
-  /** Brokers 1 to this number founded the cluster; 0 while it has not been founded. */
+  /** Brokers 1 to this number are the bootstrap members. 0 if the cluster has not been bootstrapped yet. */
   readonly founderCount: number
-  /** Those that were added to it later. */
+  /** The brokers that were added after the bootstrap. */
   readonly added: readonly KnownBroker[]
-  /** No broker has this number or id, or had it. */
+  /** A number that no broker has ever had as its number or id. */
   readonly nextNumber: number
 }
 
@@ -27,7 +27,7 @@ interface Identity {
   readonly since?: unknown
 }
 
-/** Reads what the brokers have noted of themselves in their data directories. */
+/** Reads the identity files (`node.json`) of the brokers in a data directory. */
 export function knownBrokers(dataDirectory: string, clusterId: string): KnownBrokers {
   const placed: KnownBroker[] = []
   const founders = new Set<number>()
@@ -43,14 +43,14 @@ export function knownBrokers(dataDirectory: string, clusterId: string): KnownBro
     placed.push({ number: Number(match[2]), id })
     for (const founder of foundersOf(identity)) founders.add(founder)
   }
-  // Brokers of an early version did not note who founded the cluster: they all did.
+  // Early versions did not record the bootstrap members. In their clusters, every broker is one.
   const founderCount = Math.max(0, ...(founders.size > 0 ? founders : placed.map(({ number }) => number)))
   const added = placed.filter(({ number }) => number > founderCount).sort((a, b) => a.number - b.number)
   const numbers = added.map(({ number }) => number)
   return { founderCount, added, nextNumber: Math.max(highest, founderCount, ...numbers) + 1 }
 }
 
-/** True when a version before 0.3.0 made the cluster: that had no credentials. */
+/** Whether the cluster was created by a version before 0.3.0, which had no credentials. */
 export function predatesCredentials(dataDirectory: string, clusterId: string): boolean {
   return readdirSync(dataDirectory).some((name) => {
     const identity = name.startsWith('broker-') ? readIdentity(join(dataDirectory, name)) : undefined
@@ -58,7 +58,9 @@ export function predatesCredentials(dataDirectory: string, clusterId: string): b
   })
 }
 
-/** @returns undefined for a directory without a broker, and for one that only the broker itself can judge */
+/**
+ * @returns undefined if the identity file is missing or unreadable; the broker reports a damaged file when it starts
+ */
 function readIdentity(directory: string): Identity | undefined {
   try {
     return (JSON.parse(decodeText(readFileSync(join(directory, 'node.json')))) ?? undefined) as

@@ -12,45 +12,48 @@ import { describeStatus } from './status-command.js'
 import { stopCluster } from './stop-command.js'
 import { stopSignals } from '../supervisor/stop-signals.js'
 
-/** Load balancers, managers, brokers and PostgreSQL stop one after the other. */
+/**
+ * Number of stop timeouts that `sluice stop` waits, since load balancers, managers, brokers and PostgreSQL stop in
+ * sequence.
+ */
 const STOP_STEPS = 6
 
 export function addStartCommand(program: Command, context: CommandContext): void {
   const { clock, terminal, guarded } = context
   program
     .command('start', { isDefault: true })
-    .description('starts a whole cluster and runs it until Ctrl-C')
+    .description('start a cluster on this machine and run it until Ctrl-C')
     .option(
       '--single',
-      'runs everything in one process beside PostgreSQL, by default with one broker (SLUICE_SINGLE)',
+      'run all services in one process next to PostgreSQL, by default with one broker (SLUICE_SINGLE)',
     )
     .option(
       '--brokers <number>',
       'number of brokers (SLUICE_BROKER_COUNT; default: unchanged, or 3 in a new cluster); a higher number adds brokers',
     )
-    .option('--read-managers <number>', 'read managers (SLUICE_READ_MANAGER_COUNT, 2)')
-    .option('--write-managers <number>', 'write managers (SLUICE_WRITE_MANAGER_COUNT, 1)')
+    .option('--read-managers <number>', 'number of read managers (SLUICE_READ_MANAGER_COUNT; default: 2)')
+    .option('--write-managers <number>', 'number of write managers (SLUICE_WRITE_MANAGER_COUNT; default: 1)')
     .option(
       '--load-balancers <number>',
-      'load balancers (SLUICE_LOAD_BALANCER_COUNT, 1), on the public port and those behind it',
+      'number of load balancers, which listen on the public port and the following ports (SLUICE_LOAD_BALANCER_COUNT; default: 1)',
     )
-    .option('--port <number>', 'public port (SLUICE_PORT, 8080)')
+    .option('--port <number>', 'public port, to which clients connect (SLUICE_PORT; default: 8080)')
     .option(
       '--inner-ports <first-last>',
-      'range of ports for brokers, managers and PostgreSQL, such as 20000-20099 (SLUICE_INNER_PORTS)',
+      'port range for brokers, managers and PostgreSQL, such as 20000-20099 (SLUICE_INNER_PORTS)',
     )
     .addOption(dataDirOption())
     .option(
       '--access-control',
-      'asks clients for keys, from now on; the first key is in the file admin.key of the data directory',
+      'require access keys from now on; the admin key is written to admin.key in the data directory',
     )
     .allowExcessArguments()
     .action(async (flags: SettingsFlags & { readonly accessControl?: true }, command: Command) => {
-      // `start` is what runs without a command: words that are none end here.
+      // `start` is the default command, so an unknown command arrives here as an argument.
       const [word] = command.args
       if (word !== undefined) {
         const commands = program.commands.map((one) => one.name()).join(', ')
-        program.error(`error: there is no command '${word}'; there are ${commands}`)
+        program.error(`error: unknown command '${word}'; the commands are ${commands}`)
       }
       await guarded(async () => {
         const settings = readSettings(process.env, flags)
@@ -73,7 +76,9 @@ export function addStartCommand(program: Command, context: CommandContext): void
 export function addStopCommand(program: Command, { terminal, guarded }: CommandContext): void {
   program
     .command('stop')
-    .description('stops the cluster of a data directory, as Ctrl-C does; exit code 1 when none runs')
+    .description(
+      'stop the cluster of a data directory gracefully, as Ctrl-C does; exits with 1 if it is not running',
+    )
     .addOption(dataDirOption())
     .action(async (flags: SettingsFlags) => {
       await guarded(async () => {
@@ -90,12 +95,12 @@ export function addBrokerCommand(program: Command, { clock, terminal, guarded }:
   return program
     .command('broker')
     .description(
-      'runs one more broker beside a running cluster, until Ctrl-C; it waits to be added by POST /broker',
+      'manage brokers; without a subcommand, run an additional broker next to the local cluster until Ctrl-C, ready to be added with `sluice broker add`',
     )
-    .option('--port <number>', 'port of the broker')
+    .option('--port <number>', 'port of the additional broker')
     .addOption(dataDirOption())
     .action(async (flags: { readonly port?: string; readonly dataDir?: string }) => {
-      // Not a required option for Commander, which would ask for it in the commands below `broker` too.
+      // Not declared as a required option, because Commander would then also require it for the subcommands.
       if (flags.port === undefined) program.error("error: required option '--port <number>' not specified")
       await guarded(async () => {
         const settings = readSettings(process.env, flags)
@@ -124,7 +129,9 @@ export function addBrokerCommand(program: Command, { clock, terminal, guarded }:
 export function addStatusCommand(program: Command, { terminal, guarded }: CommandContext): void {
   program
     .command('status')
-    .description('lists the processes of a cluster, and whether they run; exit code 1 when one does not')
+    .description(
+      'list the processes of the local cluster and their state; exits with 1 if any is not running',
+    )
     .addOption(dataDirOption())
     .action(async (flags: SettingsFlags) => {
       await guarded(() => {

@@ -10,16 +10,19 @@ import { describePlan } from '../recovery/plan-text.js'
 import { runningBrokers } from './status-command.js'
 
 export interface RecoverPlanOptions {
-  /** The brokers that run from this directory are the survivors, unless they are named. */
+  /** If `brokers` is empty, the brokers that are running from this directory are the survivors. */
   readonly dataDirectory: string
-  /** Where brokers answer: `127.0.0.1:7001`. */
+  /** Addresses of the surviving brokers, such as `127.0.0.1:7001`. */
   readonly brokers: readonly string[]
-  /** Where the plan is written; by default named after its id. */
+  /** Path of the plan file. By default the file is named after the plan's id. */
   readonly file: string | undefined
   readonly fetchBroker: BrokerFetch
 }
 
-/** Reads what the survivors have and writes a plan. Changes nothing. @returns lines to print */
+/**
+ * Reads the state of the surviving brokers and writes a recovery plan, without changing the cluster. Returns the lines
+ * to print.
+ */
 export async function recoverPlan({
   dataDirectory,
   brokers,
@@ -33,7 +36,7 @@ export async function recoverPlan({
     try {
       survivors.push({ address, view: await client.view(address) })
     } catch (error) {
-      throw new RecoveryError(`the broker at ${address} does not answer: ${networkReason(error)}`, {
+      throw new RecoveryError(`the broker at ${address} does not respond: ${networkReason(error)}`, {
         cause: error,
       })
     }
@@ -43,12 +46,12 @@ export async function recoverPlan({
   return [
     ...describePlan(plan),
     '',
-    `Nothing was changed. The plan is in ${path}; to carry it out:`,
+    `Nothing was changed. The plan is in ${path}. To apply it, run:`,
     `  sluice recover apply --plan ${path} --confirm ${plan.id}`,
   ]
 }
 
-/** Never over another plan: that one may be half carried out. */
+/** Never overwrites a file, because it may hold a partly applied plan. */
 function writePlan(path: string, plan: RecoveryPlan): void {
   try {
     writeFileSync(path, `${JSON.stringify(plan, null, 2)}\n`, { flag: 'wx', flush: true })
@@ -56,18 +59,21 @@ function writePlan(path: string, plan: RecoveryPlan): void {
     const isThere = error instanceof Error && 'code' in error && error.code === 'EEXIST'
     throw new RecoveryError(
       isThere
-        ? `${path} is there already, and may be a plan that was begun: name another file with --out`
-        : `the plan cannot be written: ${messageOf(error)}`,
+        ? `${path} already exists and may be a partly applied plan: choose another file with --out`
+        : `cannot write the plan to ${path}: ${messageOf(error)}`,
       { cause: error },
     )
   }
 }
 
 export interface RecoverApplyOptions {
-  /** Of the cluster, where `sluice start` runs it: those that are given up are not started there again. */
+  /**
+   * Data directory of a cluster that `sluice start` runs. Evicted brokers are recorded there, so that they are not
+   * restarted.
+   */
   readonly dataDirectory: string
   readonly file: string
-  /** Asked for where it is absent, at a terminal. */
+  /** The plan's id, as confirmation. If it is undefined, the user is prompted in the terminal. */
   readonly confirm: string | undefined
   readonly operator: string
   readonly say: (line: string) => void
@@ -85,16 +91,16 @@ export async function recoverApply(options: RecoverApplyOptions): Promise<void> 
     plan.cluster_id,
     plan.lost.map(({ broker_id }) => broker_id),
   )
-  say(`Recovered. GET /audit-events tells what was done, under recovery/${plan.id}.`)
-  say('Never start a broker that was given up with its old data again; it is refused.')
+  say(`Recovered. GET /audit-events lists the steps under recovery/${plan.id}.`)
+  say('Do not restart an evicted broker with its old data: the cluster rejects it.')
 }
 
 async function ask(id: string): Promise<string> {
   if (!process.stdin.isTTY)
-    throw new RecoveryError(`confirm what may be lost with --confirm ${id}; nothing was changed`)
+    throw new RecoveryError(`accept the possible data loss with --confirm ${id}; nothing was changed`)
   const terminal = createInterface({ input: process.stdin, output: process.stdout })
   try {
-    return (await terminal.question(`Type the id of the plan to carry it out: `)).trim()
+    return (await terminal.question(`Type the id of the plan to apply it: `)).trim()
   } finally {
     terminal.close()
   }

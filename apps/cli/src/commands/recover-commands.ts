@@ -17,19 +17,19 @@ export function addRecoverCommands(
 ): void {
   const recover = program
     .command('recover')
-    .description('gives brokers up that are lost for good, where too few are left for a majority')
+    .description('recover from a loss of quorum by evicting permanently lost brokers')
 
   recover
     .command('plan')
     .description(
-      'asks the survivors what is left and writes a plan, which says what may be lost; changes nothing',
+      'inspect the surviving brokers and write a recovery plan that lists the possible data loss; does not change the cluster',
     )
     .option(
       '--broker <host:port...>',
-      'the survivors, instead of the brokers that run from the data directory',
+      'addresses of the surviving brokers (default: the brokers running from the data directory)',
     )
     .addOption(dataDirOption())
-    .option('--out <file>', 'where the plan is written (./sluice-recovery-<id>.json)')
+    .option('--out <file>', 'file for the plan (default: ./sluice-recovery-<id>.json)')
     .action(async (flags: SettingsFlags & { readonly broker?: string[]; readonly out?: string }) => {
       await guarded(async () => {
         const { dataDirectory } = readSettings(process.env, flags)
@@ -45,12 +45,10 @@ export function addRecoverCommands(
 
   recover
     .command('apply')
-    .description(
-      'carries a plan out, unless it does not fit any more; may be run again when it was interrupted',
-    )
-    .requiredOption('--plan <file>', 'the plan')
-    .option('--confirm <id>', 'the id of the plan: what it says may be lost is accepted')
-    .option('--operator <name>', 'who answers for it, for the audit trail (the user that runs this)')
+    .description('apply a recovery plan, unless it is out of date; safe to run again after an interruption')
+    .requiredOption('--plan <file>', 'file written by `sluice recover plan`')
+    .option('--confirm <id>', 'id of the plan, to accept the possible data loss that it lists')
+    .option('--operator <name>', 'name to record in the audit trail (default: the current user)')
     .addOption(dataDirOption())
     .action(async (flags: SettingsFlags & ApplyFlags) => {
       await guarded(async () => {

@@ -20,20 +20,29 @@ const PROGRAMS = {
   'load-balancer': 'loadBalancer',
 } as const
 
-/** One process of a cluster that is spread over several machines. */
+/** Adds `sluice run`, which runs one process of a cluster that spans several machines. */
 export function addRunCommand(program: Command, { env, notice, guarded }: RunContext): void {
   program
     .command('run')
-    .description(`runs one process of a cluster, until SIGTERM: ${Object.keys(PROGRAMS).join(', ')}`)
+    .description(
+      `run a single process of a multi-machine cluster until SIGTERM: ${Object.keys(PROGRAMS).join(', ')}`,
+    )
     .argument('<process>')
-    .addOption(new Option('--settings <path...>', 'files such as .env; the environment comes first'))
+    .addOption(
+      new Option(
+        '--settings <path...>',
+        'settings files in .env format; environment variables take precedence',
+      ),
+    )
     .action(async (name: string, { settings = [] }: { readonly settings?: readonly string[] }) => {
       const key = Object.entries(PROGRAMS).find(([known]) => known === name)?.[1]
       if (key === undefined)
-        program.error(`error: there is no process '${name}'; there are ${Object.keys(PROGRAMS).join(', ')}`)
+        program.error(
+          `error: unknown process '${name}'; the processes are ${Object.keys(PROGRAMS).join(', ')}`,
+        )
       await guarded(async () => {
         for (const path of settings) {
-          if (!existsSync(path)) throw new Error(`There is no file ${path}`)
+          if (!existsSync(path)) throw new Error(`The settings file ${path} does not exist`)
           const { notices, failure } = loadEnvFile(path, env)
           for (const text of notices) notice(text)
           if (failure !== undefined) throw new Error(failure)
@@ -44,8 +53,8 @@ export function addRunCommand(program: Command, { env, notice, guarded }: RunCon
 }
 
 /**
- * The program has its own log. It needs a process of its own, because Node takes its arguments at its start.
- * @returns its exit code
+ * Runs a service with inherited stdio. It needs a child process, because V8 flags can be set only at startup.
+ * @returns the child's exit code
  */
 async function runProgram(
   script: string,
@@ -53,7 +62,8 @@ async function runProgram(
   env: NodeJS.ProcessEnv,
 ): Promise<number> {
   const child = fork(script, { env: { ...ALLOCATOR, ...env }, execArgv: [...execArgv], stdio: 'inherit' })
-  // The end of the channel stops it. A signal would reach it twice where a terminal or systemd sends it to both.
+  // Stop the child by closing the IPC channel. A forwarded signal would arrive twice if a terminal or systemd signals
+  // both processes.
   const stop = (): void => {
     if (child.connected) child.disconnect()
   }

@@ -9,23 +9,23 @@ import { table } from '../terminal/text-table.js'
 
 export interface SqlOptions {
   readonly dataDirectory: string
-  /** SELECT, VALUES, TABLE or WITH. */
+  /** A SELECT, VALUES, TABLE or WITH statement. */
   readonly query: string
-  /** Whose database is asked; the first one when undefined. */
+  /** The broker whose database is queried. Defaults to the first broker. */
   readonly brokerId: number | undefined
-  /** Rows shown at most. */
+  /** Maximum number of rows to show. */
   readonly rowsMax: number
 }
 
 const CONNECT_TIMEOUT_MS = 5000
 const STATEMENT_TIMEOUT_MS = 120_000
 
-/** What was asked cannot be answered; the message says why. */
+/** A query could not be run. The message is meant for the user. */
 class SqlError extends Error {
   override readonly name = 'SqlError'
 }
 
-/** Runs a query in the database of a broker, where it can change nothing. @returns lines to print */
+/** Runs a read-only query in a broker's database, and returns the lines to print. */
 export async function runSql(options: SqlOptions): Promise<readonly string[]> {
   const { query, rowsMax } = options
   const broker = findDatabase(options)
@@ -35,19 +35,19 @@ export async function runSql(options: SqlOptions): Promise<readonly string[]> {
     application_name: 'sluice sql',
     connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
     statement_timeout: STATEMENT_TIMEOUT_MS,
-    // When the server's machine is gone, nobody else ends the wait.
+    // A client-side timeout is needed in case the server's machine goes down.
     query_timeout: STATEMENT_TIMEOUT_MS + CONNECT_TIMEOUT_MS,
-    // Every value as PostgreSQL writes it.
+    // Keep every value in PostgreSQL's text format.
     types: { getTypeParser: () => (text: string) => text },
   })
-  // A connection that breaks while idle says so here; the query that needs it fails as well.
+  // An idle connection that breaks emits an error here. The next query fails too, and reports it.
   client.on('error', () => undefined)
   try {
     await client.connect()
   } catch (cause) {
     const address = redactedUrl(broker.database)
     throw new SqlError(
-      `the database of ${broker.name}, ${address}, does not answer (${networkReason(cause)}): does the cluster run?`,
+      `cannot connect to the database of ${broker.name} at ${address} (${networkReason(cause)}): check that the cluster is running`,
       { cause },
     )
   }
@@ -63,13 +63,13 @@ export async function runSql(options: SqlOptions): Promise<readonly string[]> {
       `(${count}, from the database of ${broker.name})`,
     ]
   } catch (cause) {
-    throw new SqlError(`PostgreSQL refuses the query: ${networkReason(cause)}`, { cause })
+    throw new SqlError(`PostgreSQL rejected the query: ${networkReason(cause)}`, { cause })
   } finally {
     await client.end().catch(() => undefined)
   }
 }
 
-/** @throws SqlError when the data directory has no such broker */
+/** @throws SqlError if the data directory has no such broker */
 export function findDatabase({
   dataDirectory,
   brokerId,
@@ -82,12 +82,12 @@ export function findDatabase({
   const known = brokers.map(({ id }) => id).join(', ')
   throw new SqlError(
     known === ''
-      ? `the cluster in ${dataDirectory} was last started by a version that did not note where its databases are: start it again`
-      : `no broker has the number ${brokerId}; there are ${known}`,
+      ? `the database URLs of the cluster in ${dataDirectory} are unknown, because an older version last started it: restart the cluster with this version`
+      : `there is no broker ${brokerId}; the brokers are ${known}`,
   )
 }
 
-/** On one line, as far as it is one. */
+/** Escapes line breaks and tabs, so that a value fits on one line. */
 function shownValue(value: string | null): string {
   return (value ?? '').replaceAll('\r', '\\r').replaceAll('\n', '\\n').replaceAll('\t', '\\t')
 }

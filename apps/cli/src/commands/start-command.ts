@@ -40,15 +40,15 @@ import type { Terminal } from '../terminal/terminal.js'
 
 export interface StartParts {
   readonly settings: ClusterSettings
-  /** Nobody said how many brokers there are to be: a cluster that ran before keeps those that it has. */
+  /** True if no broker count was specified. An existing cluster then keeps its brokers. */
   readonly keepsBrokers?: boolean
-  /** Turns access control on, unless it is on already: from then on it stays so. */
+  /** Turns access control on permanently. */
   readonly accessControl?: boolean
-  /** A backup is being restored, which begins with this start. */
+  /** True for the verification start that is part of a restore. */
   readonly isRestore?: boolean
-  /** Leaves the documented inner ports to other clusters. */
+  /** Leaves the default internal ports free for other clusters. */
   readonly avoidsUsualPorts?: boolean
-  /** Called when the cluster serves, instead of printing how to use it. */
+  /** Called when the cluster is ready, instead of printing the usage box. */
   readonly onReady?: () => void
   readonly scripts: ProcessScripts
   readonly baseEnv: Readonly<Record<string, string>>
@@ -57,15 +57,14 @@ export interface StartParts {
   readonly clock: Clock
 }
 
-/** How often ports are chosen anew when somebody takes one between its choice and its use. */
+/** Maximum number of start attempts when another process takes a port between choosing and binding it. */
 const portAttemptsMax = 3
 
 /**
- * Starts the cluster of a data directory and stops it when `signal` aborts.
+ * Starts the cluster of a data directory, and stops it when `signal` aborts. Resolves when everything has stopped.
  *
- * @param onStart given the cluster before it starts, for a caller that must end it at once
- * @returns when everything is stopped
- * @throws StartRefusedError, ProcessStartError, or what the database server says, with nothing left running
+ * @param onStart receives the cluster before it starts, so that the caller can kill it
+ * @throws StartRefusedError, ProcessStartError or a database error; no process is left running
  */
 export async function runCluster(
   parts: StartParts,
@@ -76,7 +75,7 @@ export async function runCluster(
   const paths = dataPaths(settings.dataDirectory)
   if (parts.isRestore !== true && existsSync(paths.unfinishedRestore))
     throw new StartRefusedError(
-      `The restore of a backup into ${paths.directory} did not end: remove that directory, and restore again`,
+      `The restore into ${paths.directory} did not finish: remove that directory and restore again`,
     )
   await freeReserves(paths.directory)
   const lock = lockDirectory(paths)
@@ -85,14 +84,14 @@ export async function runCluster(
     const before = readClusterFile(paths.clusterFile)
     if (before !== undefined) await clearLeftovers(before, settings.stopTimeoutMs, terminal)
     const shape = shapeOf(parts, paths, before?.clusterId ?? newClusterId())
-    // The load balancer warns where the cluster is older.
+    // A cluster from before 0.3.0 may start without access control. Its load balancer logs a warning instead.
     const isOlder = predatesCredentials(paths.directory, shape.clusterId)
     const openAddress = await openAddressProblem('SLUICE_HOST', settings.host, settings.access)
     if (openAddress !== undefined && !isOlder) throw new StartRefusedError(openAddress)
     const problem = await publicPortProblem(settings.host, settings.port)
     if (problem !== undefined) throw new StartRefusedError(problem)
     terminal.progress(
-      before === undefined ? `new cluster in ${paths.directory}` : `cluster of ${paths.directory}`,
+      before === undefined ? `new cluster in ${paths.directory}` : `existing cluster in ${paths.directory}`,
     )
     const stateFile = new StateFile(paths.clusterFile, terminal)
     try {
@@ -124,7 +123,7 @@ export async function runCluster(
   }
 }
 
-/** @throws StartRefusedError when another start has it, or nothing can be written there */
+/** @throws StartRefusedError if another process has locked the directory, or it is not writable */
 function lockDirectory(paths: DataPaths): DataLock {
   try {
     prepareGitIgnore(paths.directory)
@@ -132,25 +131,27 @@ function lockDirectory(paths: DataPaths): DataLock {
   } catch (error) {
     if (error instanceof StartRefusedError) throw error
     throw new StartRefusedError(
-      `The data directory ${paths.directory} cannot be used: ${failureSentence(error)}; another one is chosen with --data-dir or SLUICE_DATA_DIR`,
+      `The data directory ${paths.directory} cannot be used: ${failureSentence(error)}; choose another one with --data-dir or SLUICE_DATA_DIR`,
       { cause: error },
     )
   }
 }
 
-/** The environment of the processes, which says where the first key is. One that is in the settings comes first. */
+/**
+ * Returns the processes' environment, with the admin key file if there is one. A key in the settings takes precedence.
+ */
 function withAdminKey(
   { baseEnv, accessControl = false }: StartParts,
   paths: DataPaths,
 ): StartParts['baseEnv'] {
   const { SLUICE_ADMIN_KEY: key = '', SLUICE_ADMIN_KEY_FILE: file = '' } = baseEnv
-  // Tokens turn access control on too, and this program has none.
+  // JWT authentication also turns access control on, and the CLI has no token, so it needs an admin key.
   const isWanted = accessControl || (baseEnv['SLUICE_JWT_KEY_FILE'] ?? '').trim() !== ''
   if (`${key}${file}`.trim() !== '' || !prepareAdminKey(paths, isWanted)) return baseEnv
   return { ...baseEnv, SLUICE_ADMIN_KEY_FILE: paths.adminKey }
 }
 
-/** Brokers that were taken out of the cluster while it ran are not started again. */
+/** Records the brokers that were removed while the cluster ran, so that they are not started again. */
 async function noteRemoved(
   paths: DataPaths,
   clusterId: string,
@@ -162,11 +163,11 @@ async function noteRemoved(
   try {
     noteGivenUp(paths.directory, clusterId, removed)
   } catch {
-    // The next stop notes it; until then a broker that is not part of the cluster any more is started for nothing.
+    // The next shutdown retries. Until then, the only harm is that a removed broker is started needlessly.
   }
 }
 
-/** @throws StartRefusedError when the cluster has more brokers than it is to be started with */
+/** @throws StartRefusedError if the cluster already has more brokers than requested */
 function shapeOf({ settings, keepsBrokers }: StartParts, paths: DataPaths, clusterId: string): ClusterShape {
   const known = knownBrokers(paths.directory, clusterId)
   const givenUp = givenUpBrokers(paths.directory, clusterId)
@@ -198,7 +199,7 @@ function takeLock(paths: DataPaths): DataLock {
     const state = readClusterFile(paths.clusterFile)
     const where = state === undefined ? '' : ` on ${httpAddress(state.host, state.port)}`
     throw new StartRefusedError(
-      `This cluster runs already${where}, as process ${error.pid}; stop it with Ctrl-C there, or with: kill ${error.pid}`,
+      `This cluster is already running${where} as process ${error.pid}; stop it with Ctrl-C in its terminal, or with: kill ${error.pid}`,
     )
   }
 }
@@ -207,19 +208,19 @@ async function clearLeftovers(state: ClusterState, timeoutMs: number, terminal: 
   const left = leftovers(state)
   if (left.length === 0) return
   terminal.progress(
-    `stopping what an earlier run left behind: ${left.map(({ name, pid }) => `${name} (${pid ?? 0})`).join(', ')}`,
+    `stopping processes left over from an earlier run: ${left.map(({ name, pid }) => `${name} (${pid ?? 0})`).join(', ')}`,
   )
   await stopLeftovers(left, timeoutMs)
 }
 
-/** What one start has in common with the next try on other ports. */
+/** The state that all start attempts share. */
 interface RunParts extends StartParts {
   readonly claims: PortClaims
   readonly stateFile: StateFile
   readonly shape: ClusterShape
 }
 
-/** @returns undefined when `signal` aborted before everything served, and all is stopped again */
+/** @returns undefined if `signal` aborted before the cluster was ready; all processes have then been stopped */
 async function startWithPorts(
   parts: RunParts,
   paths: DataPaths,
@@ -238,7 +239,7 @@ async function startWithPorts(
       ...clusterParts(parts, paths, ports, ports.get('postgres') ?? had.get('postgres')),
       isExisting: before !== undefined,
     })
-    // Its id must be kept before anything else: without it, no later start could use what this one stores.
+    // Save the cluster id first: without it, no later start could use the data that this one stores.
     if (before === undefined) writeClusterFile(paths.clusterFile, stateOf(shape, cluster.entries(), null))
     onStart(cluster)
     try {
@@ -252,7 +253,7 @@ async function startWithPorts(
       if (signal.aborted) return undefined
       const again = error instanceof ProcessStartError && error.portTaken && attempt < portAttemptsMax
       if (!again) throw error
-      terminal.notice(`${error.processName} found its port taken; choosing ports again`)
+      terminal.notice(`the port of ${error.processName} is in use; choosing new ports`)
     }
   }
 }
@@ -316,12 +317,12 @@ function describe({ settings, terminal, baseEnv }: StartParts, paths: DataPaths,
     '',
     ...(adminKeyOf(paths, baseEnv) === undefined
       ? calls
-      : ['Calls take a key: see docs/operating/security.md', '']),
-    `data  ${paths.directory}`,
-    `pages ${address}/console`,
-    ...(existsSync(paths.adminKey) ? [`key   ${paths.adminKey}, which may do everything`] : []),
-    `logs  ${paths.logs}`,
-    `stop  Ctrl-C; the data stays, and ${settings.isSingle === true ? SINGLE_COMMAND : START_COMMAND} goes on with it`,
+      : ['Requests need an access key: see docs/operating/security.md', '']),
+    `data     ${paths.directory}`,
+    `console  ${address}/console`,
+    ...(existsSync(paths.adminKey) ? [`key      ${paths.adminKey} (admin key)`] : []),
+    `logs     ${paths.logs}`,
+    `stop     Ctrl-C; the data is kept, and ${settings.isSingle === true ? SINGLE_COMMAND : START_COMMAND} restarts the cluster`,
   ])
 }
 

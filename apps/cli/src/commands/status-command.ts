@@ -9,9 +9,9 @@ import { stillRuns } from '../supervisor/leftovers.js'
 import { table } from '../terminal/text-table.js'
 
 /**
- * The processes of the cluster in a data directory, and whether they are alive, as lines to print.
+ * Formats the processes of the cluster in a data directory, with their state.
  *
- * @returns `running` when every process of the cluster is alive
+ * @returns the lines to print, and whether every process of the cluster is running
  */
 export function describeStatus(dataDirectory: string): {
   readonly lines: string[]
@@ -41,7 +41,7 @@ export function describeStatus(dataDirectory: string): {
   }
 }
 
-/** Brokers that `sluice broker` runs keep a state file of their own. */
+/** Lists the brokers started with `sluice broker`, each of which has its own state file. */
 export function extraBrokers(dataDirectory: string): ProcessEntry[] {
   const serverUrl = readClusterFile(dataPaths(dataDirectory).clusterFile)?.postgresUrl ?? null
   return readdirSync(dataDirectory)
@@ -56,7 +56,7 @@ export function extraBrokers(dataDirectory: string): ProcessEntry[] {
     )
 }
 
-/** Where the brokers of a data directory answer, those that run. */
+/** Returns the addresses of the running brokers of a data directory. */
 export function runningBrokers(dataDirectory: string): string[] {
   const state = readClusterFile(dataPaths(dataDirectory).clusterFile)
   if (state === undefined) return []

@@ -7,10 +7,10 @@ import { SINGLE_COMMAND, START_COMMAND } from '../installation.js'
 import { signalProcess, waitUntilGone } from '../supervisor/signal-process.js'
 
 /**
- * Stops what runs in a data directory, as Ctrl-C does where it was started: brokers beside the cluster first.
+ * Gracefully stops everything that runs from a data directory: first the additional brokers, then the cluster.
  *
- * @param timeoutMs how long each of the two steps may take
- * @returns a line to print, and whether everything has stopped that ran
+ * @param timeoutMs timeout for each of the two steps
+ * @returns a line to print, and whether the processes were running and have now stopped
  */
 export async function stopCluster(
   dataDirectory: string,
@@ -21,16 +21,16 @@ export async function stopCluster(
     (directory) => DataLock.holder(dataPaths(directory).lock) ?? [],
   )
   if (cluster === undefined && extras.length === 0)
-    return { line: `No cluster runs in ${dataDirectory}.`, stopped: false }
+    return { line: `No cluster is running in ${dataDirectory}.`, stopped: false }
   const command = runsSingle(dataDirectory) ? SINGLE_COMMAND : START_COMMAND
   for (const pids of [extras, cluster === undefined ? [] : [cluster]]) {
     for (const pid of pids) signalProcess(pid, 'SIGTERM')
     const left = await waitUntilGone(pids, timeoutMs)
     if (left.length > 0)
-      return { line: `Process ${left.join(', ')} still stops after ${timeoutMs} ms.`, stopped: false }
+      return { line: `Process ${left.join(', ')} has not stopped after ${timeoutMs} ms.`, stopped: false }
   }
   return {
-    line: `The cluster in ${dataDirectory} has stopped; ${command} goes on with its data.`,
+    line: `The cluster in ${dataDirectory} has stopped; ${command} restarts it with its data.`,
     stopped: true,
   }
 }
@@ -40,7 +40,7 @@ function runsSingle(dataDirectory: string): boolean {
     const state = readClusterFile(dataPaths(dataDirectory).clusterFile)
     return state?.processes.some(({ hostStartedAt }) => hostStartedAt !== undefined) === true
   } catch {
-    // A damaged state file is no reason to keep the cluster running.
+    // A damaged state file must not prevent the cluster from being stopped.
     return false
   }
 }

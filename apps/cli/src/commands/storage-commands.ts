@@ -13,11 +13,15 @@ export function addStorageCommands(
   program
     .command('sql')
     .description(
-      'runs a query in the database of a broker, where the messages are rows of the view "messages"',
+      'run a read-only SQL query in a broker\'s database, where the view "messages" has one row per message',
     )
-    .argument('<query>', 'one SELECT, VALUES, TABLE or WITH; it can change nothing')
-    .option('--broker <number>', 'the broker whose database is asked (the first)', parseCount)
-    .option('--rows <number>', 'rows shown at most', parseCount, 1000)
+    .argument('<query>', 'one SELECT, VALUES, TABLE or WITH statement')
+    .option(
+      '--broker <number>',
+      'id of the broker whose database is queried (default: the first broker)',
+      parseCount,
+    )
+    .option('--rows <number>', 'maximum number of rows to show', parseCount, 1000)
     .addOption(dataDirOption())
     .action(
       async (query: string, flags: SettingsFlags & { readonly broker?: number; readonly rows: number }) => {
@@ -31,8 +35,8 @@ export function addStorageCommands(
 
   program
     .command('database-url')
-    .description("prints the connection string of a broker's database, including its password")
-    .option('--broker <number>', 'the broker whose database it is (the first)', parseCount)
+    .description("print the connection string of a broker's database, including its password")
+    .option('--broker <number>', 'id of the broker (default: the first broker)', parseCount)
     .addOption(dataDirOption())
     .action(async (flags: SettingsFlags & { readonly broker?: number }) => {
       await guarded(() => {
@@ -44,11 +48,14 @@ export function addStorageCommands(
   program
     .command('verify')
     .description(
-      'compares what the replicas of every partition have stored, and repairs what differs from the majority; ' +
-        'exit code 1 when something was different, 2 when not everything could be compared',
+      'compare the replicas of every partition, and repair those that differ from the majority; ' +
+        'exits with 1 if replicas differed, or with 2 if some could not be compared',
     )
-    .option('--topic <name>', 'only the partitions of this topic')
-    .option('--broker <host:port...>', 'brokers to ask, instead of those of the data directory')
+    .option('--topic <name>', 'verify only the partitions of this topic')
+    .option(
+      '--broker <host:port...>',
+      'addresses of the brokers (default: the brokers running from the data directory)',
+    )
     .addOption(dataDirOption())
     .action(async (flags: SettingsFlags & { readonly topic?: string; readonly broker?: string[] }) => {
       await guarded(async () => {
@@ -68,6 +75,6 @@ export function addStorageCommands(
 function parseCount(text: string): number {
   const count = Number(text)
   if (!Number.isSafeInteger(count) || count < 1 || count > 1_000_000)
-    throw new InvalidArgumentError('a number from 1 to 1000000')
+    throw new InvalidArgumentError('It must be a number from 1 to 1000000.')
   return count
 }

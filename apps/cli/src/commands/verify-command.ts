@@ -3,19 +3,19 @@ import type { BrokerFetch } from './broker-fetch.js'
 import { runningBrokers } from './status-command.js'
 import { table } from '../terminal/text-table.js'
 
-/** Where a broker answers: `127.0.0.1:7001`. */
+/** A broker's address, such as `127.0.0.1:7001`. */
 type Address = string
 
 export interface VerifyOptions {
-  /** The cluster of this directory, unless brokers are named. */
+  /** If `brokers` is empty, the brokers running from this directory are verified. */
   readonly dataDirectory: string
   readonly brokers: readonly Address[]
-  /** Only the partitions of this topic. */
+  /** Restricts the verification to this topic. */
   readonly topic: string | undefined
   readonly fetchBroker: BrokerFetch
 }
 
-/** One range, as a broker's POST /verify answers. */
+/** The response of a broker's `POST /verify` for one offset range. */
 interface RangeAnswer {
   readonly from: number
   readonly to: number
@@ -27,7 +27,7 @@ interface RangeAnswer {
 }
 
 const STATUS_TIMEOUT_MS = 5_000
-/** A broker waits for replicas that are behind, and for those that do not answer. */
+/** Generous, because the leader waits for lagging and unresponsive replicas. */
 const VERIFY_TIMEOUT_MS = 60_000
 
 interface PartitionStatus {
@@ -47,9 +47,10 @@ interface Found {
 const VERIFY_EXIT = { same: 0, different: 1, unchecked: 2 } as const
 
 /**
- * Has every partition's leader compare its replicas, range by range, and repair what differs from the majority.
- * @returns the exit code: 1 when anything was different, also when it is repaired now; 2 when all that could be
- * compared is the same, but not everything could
+ * Asks each partition's leader to compare its replicas range by range, and to repair those that differ from the
+ * majority.
+ * @returns the lines to print and the exit code: 1 if any replica differed, even if it is now repaired; otherwise 2 if
+ * some replicas could not be compared
  */
 export async function verify(
   options: VerifyOptions,
@@ -74,13 +75,13 @@ export async function verify(
   }
 }
 
-/** The leader of every partition that some broker has. */
+/** Finds the leader of every partition that at least one of the brokers holds. */
 async function findLeaders({ dataDirectory, brokers, topic, fetchBroker }: VerifyOptions): Promise<{
   readonly leaders: ReadonlyMap<string, Address | undefined>
   readonly problems: readonly string[]
 }> {
   const addresses = brokers.length > 0 ? brokers : runningBrokers(dataDirectory)
-  const problems: string[] = addresses.length === 0 ? [`No broker runs in ${dataDirectory}.`] : []
+  const problems: string[] = addresses.length === 0 ? [`No broker is running in ${dataDirectory}.`] : []
   const leaders = new Map<string, Address | undefined>()
   for (const address of addresses)
     try {
@@ -93,7 +94,7 @@ async function findLeaders({ dataDirectory, brokers, topic, fetchBroker }: Verif
           leaders.set(name, role === 'leader' ? address : undefined)
       }
     } catch (error) {
-      problems.push(`The broker at ${address} does not answer: ${networkReason(error)}`)
+      problems.push(`The broker at ${address} does not respond: ${networkReason(error)}`)
     }
   return { leaders, problems }
 }
@@ -109,7 +110,7 @@ async function verifyPartition(
     last: 0,
     brokers: new Set(),
     differences: [],
-    unchecked: new Set(leader === undefined ? ['no broker leads it'] : []),
+    unchecked: new Set(leader === undefined ? ['the partition has no leader'] : []),
   }
   if (leader === undefined) return found
   try {

@@ -5,8 +5,8 @@ import { EnvReader } from '@sluice/service'
 import type { DataPaths } from './data-paths.js'
 
 /**
- * Makes the first key of a cluster, unless it has one. Only the user who starts the cluster can read its file.
- * @returns true when there is a key file now
+ * Creates the admin key file if it is wanted and missing. Only the current user can read the file.
+ * @returns whether the key file exists now
  */
 export function prepareAdminKey({ adminKey }: DataPaths, isWanted: boolean): boolean {
   if (existsSync(adminKey)) return true
@@ -19,9 +19,9 @@ export function prepareAdminKey({ adminKey }: DataPaths, isWanted: boolean): boo
 }
 
 /**
- * The first key of the cluster in a data directory: as the settings say, which come first for its managers too, else that of its
- * key file. `undefined` without access control.
- * @throws Error when a file that a setting names cannot be read
+ * Returns the admin key of the cluster in a data directory, or `undefined` without access control. As for the managers,
+ * the settings take precedence over `admin.key`.
+ * @throws Error if the file that a setting names cannot be read
  */
 export function adminKeyOf(
   { adminKey }: Pick<DataPaths, 'adminKey'>,
@@ -35,7 +35,7 @@ export function adminKeyOf(
   return existsSync(adminKey) ? readKeyFile(adminKey) : undefined
 }
 
-/** @throws Error when there is no such file */
+/** @throws Error if the file cannot be read */
 export function readKeyFile(path: string): string {
   return decodeText(readFileSync(path)).trim()
 }

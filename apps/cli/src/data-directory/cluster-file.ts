@@ -14,30 +14,30 @@ const PROCESS_KINDS = [
 ] as const
 export type ProcessKind = (typeof PROCESS_KINDS)[number]
 
-/** One process of the cluster, as the state file names it. */
+/** One process of the cluster, as recorded in the state file. */
 export interface ProcessEntry {
   readonly name: string
   readonly kind: ProcessKind
   readonly id: number
-  /** null while it does not run. */
+  /** Null while the process is not running. */
   readonly pid: number | null
-  /** null for a process without a port. */
+  /** Null for a process without a port. */
   readonly port: number | null
-  /** Of a broker: the address of its database, which has its messages. May carry a password. */
+  /** For a broker, the URL of its database. It may contain a password. */
   readonly database?: string
-  /** For a service inside the supervisor's process: when that began, which tells it from a later one with the same id. */
+  /** For a service hosted in the supervisor's process, that process's start time, which guards against pid reuse. */
   readonly hostStartedAt?: string
 }
 
-/** What outlives a stop: who the cluster is, where its processes listen, and which run now. */
+/** The contents of `cluster.json`: the cluster's identity, and the ports and pids of its processes. */
 export interface ClusterState {
   readonly version: 1
   /** 32 hex digits. */
   readonly clusterId: string
-  /** The public address. */
+  /** Host of the public address. */
   readonly host: string
   readonly port: number
-  /** Where databases are created, `postgres://…`; null before the first start got that far. */
+  /** URL of the PostgreSQL server on which databases are created. Null until a start has opened the server. */
   readonly postgresUrl: string | null
   readonly processes: readonly ProcessEntry[]
 }
@@ -46,7 +46,7 @@ export function newClusterId(): string {
   return randomBytes(16).toString('hex')
 }
 
-/** @throws Error that names the file when it is not one of ours */
+/** Returns undefined if the file does not exist. Throws an error that names the file if it is invalid. */
 export function readClusterFile(path: string): ClusterState | undefined {
   let text: string
   try {
@@ -58,17 +58,20 @@ export function readClusterFile(path: string): ClusterState | undefined {
   try {
     return parseClusterState(JSON.parse(text))
   } catch (cause) {
-    throw new Error(`${path} cannot be read (${messageOf(cause)}); move it away to start as a new cluster`, {
-      cause,
-    })
+    throw new Error(
+      `${path} cannot be read (${messageOf(cause)}); move the file away to start a new cluster`,
+      {
+        cause,
+      },
+    )
   }
 }
 
-/** Replaces the file at once: a reader sees the old or the new state, also after a crash. */
+/** Replaces the file atomically: a reader sees either the old state or the new one, even after a crash. */
 export function writeClusterFile(path: string, state: ClusterState): void {
   mkdirSync(dirname(path), { recursive: true })
   const draft = `${path}.${process.pid}.tmp`
-  // The PostgreSQL address may carry a password.
+  // The file is private, because the PostgreSQL URL may contain a password.
   writeFileSync(draft, textOf(state), { mode: 0o600, flush: true })
   renameSync(draft, path)
 }
@@ -88,12 +91,12 @@ function textOf(state: ClusterState): string {
 function parseClusterState(value: unknown): ClusterState {
   const record = toRecord(value, 'the state')
   const { version, clusterId, host, port, postgresUrl, processes } = record
-  if (version !== 1) throw new Error(`version ${String(version)} is not known`)
+  if (version !== 1) throw new Error(`unknown version ${String(version)}`)
   if (typeof clusterId !== 'string' || !/^[0-9a-f]{32}$/.test(clusterId))
     throw new Error('clusterId is not 32 hex digits')
-  if (typeof host !== 'string') throw new Error('host is not text')
-  if (postgresUrl !== null && typeof postgresUrl !== 'string') throw new Error('postgresUrl is not text')
-  if (!Array.isArray(processes)) throw new Error('processes is not a list')
+  if (typeof host !== 'string') throw new Error('host is not a string')
+  if (postgresUrl !== null && typeof postgresUrl !== 'string') throw new Error('postgresUrl is not a string')
+  if (!Array.isArray(processes)) throw new Error('processes is not an array')
   return {
     version,
     clusterId,
@@ -106,9 +109,9 @@ function parseClusterState(value: unknown): ClusterState {
 
 function parseEntry(value: unknown): ProcessEntry {
   const { name, kind, id, pid, port, database, hostStartedAt } = toRecord(value, 'a process')
-  if (typeof name !== 'string') throw new Error('the name of a process is not text')
+  if (typeof name !== 'string') throw new Error('the name of a process is not a string')
   const known = PROCESS_KINDS.find((one) => one === kind)
-  if (known === undefined) throw new Error(`kind of ${name} is not known`)
+  if (known === undefined) throw new Error(`${name} has an unknown kind`)
   return {
     name,
     kind: known,
@@ -126,7 +129,7 @@ function toRecord(value: unknown, what: string): Readonly<Record<string, unknown
   return value as Readonly<Record<string, unknown>> & ClusterFields
 }
 
-/** The fields by name, each still unknown. */
+/** The fields of the state file before validation. */
 interface ClusterFields {
   readonly version?: unknown
   readonly clusterId?: unknown

@@ -2,7 +2,7 @@ import { linkSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } 
 import { dirname } from 'node:path'
 import { processState } from '@sluice/foundation'
 
-/** Another process that is alive holds the lock. */
+/** Another running process holds the lock. */
 export class LockHeldError extends Error {
   override readonly name = 'LockHeldError'
   readonly pid: number
@@ -18,7 +18,7 @@ interface Holder {
   readonly startedAt: string
 }
 
-/** A file that says which process uses a directory. The lock of a process that is gone is taken over. */
+/** A lock file that names the process that is using a directory. The lock of a dead process is taken over. */
 export class DataLock {
   readonly #path: string
   readonly #text: string
@@ -29,7 +29,7 @@ export class DataLock {
     this.#text = text
   }
 
-  /** @throws LockHeldError when a process that is alive holds it */
+  /** @throws LockHeldError if a running process holds the lock */
   static take(path: string): DataLock {
     mkdirSync(dirname(path), { recursive: true })
     const own: Holder = { pid: process.pid, startedAt: processStartedAt(process.pid) ?? '' }
@@ -37,7 +37,7 @@ export class DataLock {
     const draft = `${path}.${process.pid}`
     writeFileSync(draft, text)
     try {
-      // Each round either takes the lock, finds its holder alive, or moves one stale file away.
+      // Each iteration takes the lock, finds its owner running, or removes one stale lock file.
       for (;;) {
         if (tryLink(draft, path)) return new DataLock(path, text)
         const holder = holderOf(path)
@@ -49,7 +49,7 @@ export class DataLock {
     }
   }
 
-  /** The id of the process that is alive and holds the lock. */
+  /** Returns the pid of the running process that holds the lock, if any. */
   static holder(path: string): number | undefined {
     return holderOf(path)?.pid
   }
@@ -61,7 +61,7 @@ export class DataLock {
   }
 }
 
-/** A hard link appears with its content and fails when the name exists: the file system decides who is first. */
+/** Creates the lock file with a hard link, which appears atomically with its content and fails if the name exists. */
 function tryLink(draft: string, path: string): boolean {
   try {
     linkSync(draft, path)
@@ -84,7 +84,7 @@ function holderOf(path: string): Holder | undefined {
   }
 }
 
-/** Renames the stale file first, so that of two processes that found it stale one alone removes it. */
+/** Removes a stale lock. It renames the file first, so that only one of two racing processes removes it. */
 function moveAway(path: string): void {
   const aside = `${path}.stale.${process.pid}`
   try {
@@ -93,7 +93,7 @@ function moveAway(path: string): void {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return
     throw error
   }
-  // The other process may have taken the lock between the look and the rename: give it back.
+  // Another process may have taken the lock between the check and the rename. If so, restore its lock.
   if (holderOf(aside) !== undefined) tryLink(aside, path)
   rmSync(aside, { force: true })
 }
@@ -107,7 +107,7 @@ function read(path: string): string | undefined {
   }
 }
 
-/** When a process began; `undefined` when it does not run. */
+/** Returns the start time of a process, or `undefined` if it is not running. */
 export function processStartedAt(pid: number): string | undefined {
   const state = processState(pid)
   return state.kind === 'running' ? state.startedAt : undefined

@@ -1,15 +1,15 @@
 import { join } from 'node:path'
 
-/** Where things lie in a data directory. */
+/** The paths within a data directory. */
 export interface DataPaths {
   readonly directory: string
   readonly lock: string
   readonly clusterFile: string
   readonly logs: string
   readonly postgres: string
-  /** Holds the first key, where `sluice start` has turned access control on. */
+  /** The admin key file, which exists if `sluice start` has turned access control on. */
   readonly adminKey: string
-  /** There while a backup is restored into the directory: what is in it is not whole yet. */
+  /** Marker file that exists while a restore into the directory is incomplete. */
   readonly unfinishedRestore: string
 }
 

@@ -3,8 +3,8 @@ import { join } from 'node:path'
 import { freeReserveOfFullDisk } from '@sluice/raft'
 
 /**
- * Removes the room that the brokers' logs keep in reserve, where the disk is nearly full: PostgreSQL starts before the
- * brokers, and may need it. What cannot be removed stays.
+ * Frees the disk space that the brokers' write-ahead logs hold in reserve, if the disk is nearly full. PostgreSQL
+ * starts before the brokers and may need that space. Failures are ignored.
  */
 export async function freeReserves(dataDirectory: string): Promise<void> {
   const names = await readdir(dataDirectory).catch(() => [])

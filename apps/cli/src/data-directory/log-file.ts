@@ -1,13 +1,13 @@
 import { closeSync, fstatSync, mkdirSync, openSync, renameSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 
-/** A log on disk. Over its bound it is set aside as `<path>.1`, which replaces the one before. */
+/** A log file. At its size limit it is rotated to `<path>.1`, replacing the previous rotated file. */
 export class LogFile {
   readonly path: string
   readonly #sizeBytesMax: number
   #file: number | undefined
   #sizeBytes = 0
-  /** The last line may have been written in part, as on a disk that became full. */
+  /** Whether the last line may have been written only in part, for example on a full disk. */
   #isTorn = false
 
   constructor(path: string, sizeBytesMax = 64 * 1024 * 1024) {
@@ -20,7 +20,7 @@ export class LogFile {
     if (this.#file !== undefined && this.#sizeBytes + bytes.length > this.#sizeBytesMax) this.#setAside()
     this.#file ??= this.#open()
     this.#isTorn = true
-    // Unlike `writeSync`, which may write a part of the line only.
+    // `writeFileSync` writes the whole buffer, whereas `writeSync` may write only part of it.
     writeFileSync(this.#file, bytes)
     this.#isTorn = false
     this.#sizeBytes += bytes.length

@@ -5,8 +5,8 @@ import type { Terminal } from '../terminal/terminal.js'
 const RETRY_MS = 1000
 
 /**
- * Keeps the state file true while a cluster runs. The cluster does not need it before its next start: a state that cannot be
- * written, as on a full disk, is written as soon as that works again.
+ * Keeps `cluster.json` up to date while a cluster runs. The cluster needs the file only at its next start, so a failed
+ * write, for example on a full disk, is retried in the background.
  */
 export class StateFile {
   readonly #path: string
@@ -25,18 +25,18 @@ export class StateFile {
     try {
       writeClusterFile(this.#path, state)
       this.#unwritten = undefined
-      if (wasFailing) this.#terminal.notice(`${this.#path} is written again`)
+      if (wasFailing) this.#terminal.notice(`${this.#path} is writable again`)
     } catch (error) {
       if (!wasFailing)
         this.#terminal.notice(
-          `${this.#path} cannot be written (${messageOf(error)}); the cluster goes on, and it is tried again`,
+          `${this.#path} cannot be written (${messageOf(error)}); the cluster keeps running, and the write will be retried`,
         )
     }
     clearTimeout(this.#retry)
     this.#retry = this.#unwritten === undefined ? undefined : this.#scheduleRetry(this.#unwritten)
   }
 
-  /** Tries no more. */
+  /** Stops retrying. */
   close(): void {
     clearTimeout(this.#retry)
   }

@@ -21,29 +21,31 @@ import {
 } from './plan.js'
 
 const RETRY_MS = 250
-/** For groups to elect their leaders, and brokers to hear what the metadata says. */
+/** Timeout of each step, which must allow for leader elections and for metadata changes to reach the brokers. */
 const STEP_MS_MAX = 60_000
 
 export interface ApplyOptions {
   readonly plan: RecoveryPlan
-  /** The id of the plan, as the operator typed it. */
+  /** The plan id that the operator entered as confirmation. */
   readonly confirm: string
-  /** Who answers for it: goes into the audit trail. */
+  /** The operator's name, for the audit trail. */
   readonly operator: string
   readonly say: (line: string) => void
   readonly fetchBroker: BrokerFetch
 }
 
 /**
- * Carries a plan out, as far as an earlier run has not: the metadata's group first, which can then say what
- * becomes of the partitions, then those.
+ * Applies a recovery plan, skipping the steps that an earlier run completed. The metadata Raft group is recovered
+ * first, because it records the partitions' new replicas. The partitions follow.
  *
- * @throws RecoveryError: where it says so, nothing was changed; else run it again
+ * @throws RecoveryError; unless its message says that nothing was changed, apply the plan again
  */
 export async function applyPlan(options: ApplyOptions): Promise<void> {
   const { plan, confirm, say, fetchBroker } = options
   if (confirm !== plan.id)
-    throw new RecoveryError(`the plan is ${plan.id}, and ${confirm} was confirmed: nothing was changed`)
+    throw new RecoveryError(
+      `the confirmation ${confirm} does not match the plan id ${plan.id}: nothing was changed`,
+    )
   const brokers = new BrokerClient(fetchBroker)
   await check(plan, brokers)
   const recovery = new Recovery(options, brokers)
@@ -52,12 +54,12 @@ export async function applyPlan(options: ApplyOptions): Promise<void> {
     say('the metadata has a leader again')
   }
   await recovery.record()
-  say(`brokers ${plan.lost.map(({ broker_id }) => broker_id).join(', ')} are given up`)
+  say(`brokers ${plan.lost.map(({ broker_id }) => broker_id).join(', ')} are evicted`)
   await recovery.force(plan.partitions)
   await recovery.end()
 }
 
-/** Nothing is begun that does not fit in all. */
+/** Verifies that the whole plan still matches the cluster before anything is changed. */
 async function check(plan: RecoveryPlan, brokers: BrokerClient): Promise<void> {
   const views: RecoveryView[] = []
   const problems: string[] = []
@@ -65,18 +67,20 @@ async function check(plan: RecoveryPlan, brokers: BrokerClient): Promise<void> {
     try {
       views.push(await brokers.view(address))
     } catch (error) {
-      problems.push(`broker ${broker_id} at ${address} does not answer: ${networkReason(error)}`)
+      problems.push(`broker ${broker_id} at ${address} does not respond: ${networkReason(error)}`)
     }
   if (problems.length === 0) problems.push(...misfits(plan, views))
   const back = await Promise.all(
     plan.lost.map(async ({ broker_id, address }) => ({
-      text: `broker ${broker_id} answers at ${address}: it is not lost`,
+      text: `broker ${broker_id} responds at ${address}, so it is not lost`,
       isBack: await brokers.answers(address, { clusterId: plan.cluster_id, brokerId: broker_id }),
     })),
   )
   problems.push(...back.flatMap(({ text, isBack }) => (isBack ? [text] : [])))
   if (problems.length > 0)
-    throw new RecoveryError(`the plan does not fit, and nothing was changed: ${problems.join('; ')}`)
+    throw new RecoveryError(
+      `the plan does not match the cluster, and nothing was changed: ${problems.join('; ')}`,
+    )
 }
 
 class Recovery {
@@ -88,7 +92,7 @@ class Recovery {
     this.#brokers = brokers
   }
 
-  /** Until every one of them has a leader among the survivors. */
+  /** Forces the planned voters on the Raft groups, and waits until each group has a leader among the survivors. */
   async force(groups: readonly GroupPlan[]): Promise<void> {
     const { plan } = this.#options
     const end = performance.now() + STEP_MS_MAX
@@ -107,24 +111,25 @@ class Recovery {
       if (without.length === 0) return
       if (performance.now() > end)
         throw new RecoveryError(
-          `no leader yet for ${without.map((group) => describe(group, waits)).join(', ')}: run apply again with the same plan`,
+          `no leader yet for ${without.map((group) => describe(group, waits)).join(', ')}: apply the same plan again`,
         )
       await delay(RETRY_MS)
     }
   }
 
-  /** The audit trail, the brokers that are given up, and the partitions' replicas. */
+  /** Records the audit event, the evicted brokers and the partitions' new replicas in the metadata. */
   async record(): Promise<void> {
     const { plan, operator } = this.#options
     const { lost, partitions, gone, metadata } = plan
     const ids = lost.map(({ broker_id }) => broker_id)
-    const losses = gone.length === 0 ? '' : `; nothing is left of ${shortened(gone.map(({ name }) => name))}`
+    const losses =
+      gone.length === 0 ? '' : `; no replica survives of ${shortened(gone.map(({ name }) => name))}`
     await this.#atLeader({
       kind: 'begin',
       operator,
       lost: ids,
       skips_ids: metadata !== null,
-      summary: `brokers ${ids.join(', ')} are given up; ${groupsOf(plan).length} groups go on with what survivors have${losses}`,
+      summary: `brokers ${ids.join(', ')} are evicted; ${groupsOf(plan).length} Raft groups continue with the survivors' data${losses}`,
     })
     for (let i = 0; i < partitions.length; i += RECOVERY_GROUPS_MAX)
       await this.#atLeader({
@@ -137,7 +142,7 @@ class Recovery {
 
   async end(): Promise<void> {
     const { partitions, gone } = this.#options.plan
-    const lost = gone.length === 0 ? '' : `, ${gone.length} are lost wholly`
+    const lost = gone.length === 0 ? '' : `, ${gone.length} are completely lost`
     await this.#atLeader({
       kind: 'end',
       summary: `${partitions.length} partitions have a leader again${lost}`,
@@ -145,11 +150,11 @@ class Recovery {
     const more = withoutMajority(this.#options.plan, await this.#views())
     if (more.length > 0)
       this.#options.say(
-        `${shortened(more)}: without a majority as well, and not in this plan, because the survivors did not know enough of it. Make another plan now`,
+        `${shortened(more)}: also without a quorum, but not in this plan, because the survivors' metadata was incomplete. Create another plan now`,
       )
   }
 
-  /** @param waits gets the groups of which the broker does not know enough yet, each with what it lacks */
+  /** @param waits receives the Raft groups that the broker cannot recover yet, each with the reason */
   async #order(address: string, groups: readonly GroupPlan[], waits: Map<number, string>): Promise<void> {
     const { plan, confirm } = this.#options
     for (let i = 0; i < groups.length; i += RECOVERY_GROUPS_MAX) {
@@ -165,13 +170,13 @@ class Recovery {
         if (outcome === 'wait') waits.set(group_id, reason ?? '')
         if (outcome === 'refused')
           throw new RecoveryError(
-            `${groups.find((group) => group.group_id === group_id)?.name ?? ''} was refused by the broker at ${address}: ${reason ?? ''}`,
+            `the broker at ${address} rejected the recovery of ${groups.find((group) => group.group_id === group_id)?.name ?? ''}: ${reason ?? ''}`,
           )
       }
     }
   }
 
-  /** The leader may have changed, or not serve yet. */
+  /** Sends a step to the metadata leader, retrying while the leader changes or is not ready. */
   async #atLeader(step: RecordRequest['step']): Promise<void> {
     const { plan } = this.#options
     const body = { format: RECOVERY_FORMAT, plan_id: plan.id, cluster_id: plan.cluster_id, step }
@@ -186,13 +191,16 @@ class Recovery {
         }
       } catch (error) {
         const isOver = error instanceof BrokerRefusal && error.code !== 'NOT_LEADER'
-        if (isOver) throw new RecoveryError(`the metadata refuses: ${error.message}`, { cause: error })
+        if (isOver)
+          throw new RecoveryError(`the metadata leader rejected the recovery: ${error.message}`, {
+            cause: error,
+          })
       }
       if (performance.now() > end)
         throw new RecoveryError(
           plan.metadata === null
-            ? 'the metadata has no leader, though the plan counts on one: make a new plan'
-            : 'the metadata has no leader: run apply again with the same plan',
+            ? 'the metadata has no leader, but the plan assumes that it has one: create a new plan'
+            : 'the metadata has no leader: apply the same plan again',
         )
       await delay(RETRY_MS)
     }
@@ -208,7 +216,7 @@ function describe({ group_id, name }: GroupPlan, waits: ReadonlyMap<number, stri
   return reason === undefined ? name : `${name} (${reason})`
 }
 
-/** Partitions that the metadata has, and the plan did not know: their creation was in the log, not known to be committed. */
+/** Finds partitions without a quorum that the plan missed, because their creation was not yet known to be committed. */
 export function withoutMajority(
   { lost, partitions, gone }: RecoveryPlan,
   views: readonly RecoveryView[],
@@ -222,7 +230,7 @@ export function withoutMajority(
   return [...more]
 }
 
-/** The survivor that says so itself. */
+/** Returns the id of the survivor that reports itself as the leader of a Raft group. */
 function leaderOf(name: string, views: readonly RecoveryView[]): number | undefined {
   return views.find(({ broker_id, groups }) =>
     groups.some((group) => group.name === name && group.leader === broker_id),

@@ -2,10 +2,10 @@ import type { RecoveryView } from '@sluice/contracts'
 import type { BrokerFetch } from '../commands/broker-fetch.js'
 
 const TIMEOUT_MS = 10_000
-/** For a broker that should not be there. */
+/** Timeout for probing a broker that is expected to be down. */
 const PROBE_TIMEOUT_MS = 1500
 
-/** What a broker said no with. */
+/** An error response from a broker. */
 export class BrokerRefusal extends Error {
   override readonly name = 'BrokerRefusal'
   readonly code: string
@@ -16,7 +16,7 @@ export class BrokerRefusal extends Error {
   }
 }
 
-/** What a recovery asks of brokers, each by itself: the cluster as a whole may have no majority. */
+/** Sends recovery requests directly to individual brokers, because the cluster may have no quorum. */
 export class BrokerClient {
   readonly #fetch: BrokerFetch
 
@@ -24,12 +24,12 @@ export class BrokerClient {
     this.#fetch = fetchBroker
   }
 
-  /** @throws BrokerRefusal, or Error when nothing answers */
+  /** @throws BrokerRefusal, or Error if the broker does not respond */
   async view(address: string): Promise<RecoveryView> {
     return (await this.call(address, '/recovery')) as unknown as RecoveryView
   }
 
-  /** @throws BrokerRefusal, or Error when nothing answers */
+  /** @throws BrokerRefusal, or Error if the broker does not respond */
   async call(address: string, path: string, body?: unknown): Promise<Record<string, unknown>> {
     const response = await this.#fetch(address, path, {
       ...(body === undefined
@@ -50,7 +50,10 @@ export class BrokerClient {
     )
   }
 
-  /** The broker of this id and cluster answers there, or one that does not say who it is. */
+  /**
+   * Whether this broker responds at the address. A broker that demands the cluster secret cannot be identified, and
+   * counts too.
+   */
   async answers(
     address: string,
     broker: { readonly clusterId: string; readonly brokerId: number },

@@ -1,29 +1,29 @@
 import { table } from '../terminal/text-table.js'
 import type { GroupPlan, RecoveryPlan } from './plan.js'
 
-/** What an operator must know before confirming. */
+/** Formats a recovery plan for the operator to review before confirming. */
 export function describePlan(plan: RecoveryPlan): readonly string[] {
   const { id, cluster_id, survivors, lost, metadata, partitions, gone, later, untouched } = plan
   const rows = [...(metadata === null ? [] : [metadata]), ...partitions].map(rowOf)
   return [
     `Plan ${id} for cluster ${cluster_id}`,
     `Survivors: ${survivors.map(({ broker_id, address }) => `broker ${broker_id} (${address})`).join(', ')}`,
-    `GIVEN UP FOR GOOD: ${lost.map(({ broker_id, address }) => `broker ${broker_id} (${address})`).join(', ')}`,
+    `PERMANENTLY EVICTED: ${lost.map(({ broker_id, address }) => `broker ${broker_id} (${address})`).join(', ')}`,
     '',
-    ...table([['group', 'voters so far', 'voters then', 'log of', 'ends at', 'term'], ...rows]),
+    ...table([['Raft group', 'old voters', 'new voters', 'log from', 'last index', 'term'], ...rows]),
     '',
-    'What may be lost:',
+    'Possible data loss:',
     ...[...(metadata === null ? [] : [metadata]), ...partitions].map(
       ({ name, loss }) => `  ${name}: ${loss}`,
     ),
     ...gone.map(
       ({ name, replicas, why }) =>
-        `  ${name}: LOST WHOLLY, with replicas on brokers ${replicas.join(', ')}: ${why}. It is left as it is.`,
+        `  ${name}: COMPLETELY LOST, with replicas on brokers ${replicas.join(', ')}: ${why}. The plan does not change it.`,
     ),
-    ...later.map(({ name, why }) => `  ${name}: for another plan, once this one is carried out: ${why}`),
+    ...later.map(({ name, why }) => `  ${name}: needs another plan after this one is applied: ${why}`),
     untouched === 1
-      ? '1 partition has its majority and is left alone.'
-      : `${untouched} partitions have their majority and are left alone.`,
+      ? '1 partition has a quorum and is not changed.'
+      : `${untouched} partitions have a quorum and are not changed.`,
   ]
 }
 

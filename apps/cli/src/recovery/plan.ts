@@ -2,48 +2,48 @@ import { createHash } from 'node:crypto'
 import type { GroupOrder, GroupView, RecoveryView } from '@sluice/contracts'
 import { bestSurvivor, lastTermOf, type NodeId, type SurvivorLog } from '@sluice/raft'
 
-/** Above every term that somebody who is lost can have entered. */
+/** Added to the term, so that the new term exceeds any term that a lost broker may have reached. */
 const TERMS_SKIPPED = 1_000_000
-/** Above every change of replicas that a lost decision can have begun. */
+/** Added to the move id, so that the new id exceeds that of any replica move that the lost brokers may have started. */
 const MOVES_SKIPPED = 1000
 
 export const METADATA = 'metadata'
 const PLAN_FORMAT = 1
 
-/** A recovery that makes no sense, or not any more; nothing was changed. */
+/** A recovery cannot be planned or applied. The message is meant for the operator. */
 export class RecoveryError extends Error {
   override readonly name = 'RecoveryError'
 }
 
-/** A broker that answers, where it does so, and what it says. */
+/** A surviving broker's address and recovery state. */
 export interface Survivor {
   readonly address: string
   readonly view: RecoveryView
 }
 
-/** A replica that is left of a group. */
+/** A surviving replica of a Raft group. */
 interface SurvivingReplica {
   readonly broker_id: number
   readonly last_index: number
   readonly last_term: number
   readonly commit: number
-  /** Offset behind the last message that it knows to be committed. */
+  /** The offset after the last message that the replica knows to be committed. */
   readonly end: number | null
   readonly newest_at: number | null
 }
 
-/** A group that cannot elect a leader any more: what is to become of it. */
+/** The recovery plan for one Raft group that can no longer elect a leader. */
 export interface GroupPlan extends GroupOrder {
-  /** The broker whose log the others take. */
+  /** The broker whose log the other survivors adopt. */
   readonly chosen: number
-  /** The voters so far. */
+  /** The members before the recovery. */
   readonly members: readonly number[]
   readonly survivors: readonly SurvivingReplica[]
-  /** What may be lost, in words. */
+  /** Description of the possible data loss. */
   readonly loss: string
 }
 
-/** A partition without a majority that goes on with nobody. */
+/** A partition without a quorum that this plan does not recover. */
 interface LeftOut {
   readonly group_id: number
   readonly name: string
@@ -53,9 +53,9 @@ interface LeftOut {
 
 export interface RecoveryPlan {
   readonly format: number
-  /** The beginning of the checksum: what the operator confirms. */
+  /** A prefix of the checksum, which the operator enters as confirmation. */
   readonly id: string
-  /** SHA-256 of the rest. */
+  /** SHA-256 of the fields below. */
   readonly checksum: string
   readonly made_at: string
   readonly cluster_id: string
@@ -65,14 +65,14 @@ export interface RecoveryPlan {
     readonly node_uuid: string
   }[]
   readonly lost: readonly { readonly broker_id: number; readonly address: string }[]
-  /** Absent while the metadata has its majority. */
+  /** Null if the metadata still has a quorum. */
   readonly metadata: GroupPlan | null
   readonly partitions: readonly GroupPlan[]
-  /** Partitions of which nothing is left. */
+  /** Partitions without a usable surviving replica. */
   readonly gone: readonly LeftOut[]
-  /** Partitions that a survivor can open once this plan is carried out: for another plan. */
+  /** Partitions that a survivor can open only after this plan is applied. They need another plan. */
   readonly later: readonly LeftOut[]
-  /** Partitions that have their majority, and are left alone. */
+  /** Number of partitions that still have a quorum. */
   readonly untouched: number
 }
 
@@ -82,11 +82,11 @@ interface Holder {
   readonly log: SurvivorLog
 }
 
-/** @throws RecoveryError when there is nothing to recover, or it cannot be told yet */
+/** @throws RecoveryError if there is nothing to recover, or if it is too early to tell */
 export function makePlan(survivors: readonly Survivor[], now: Date): RecoveryPlan {
   const views = survivors.map(({ view }) => view)
   const first = views[0]
-  if (first === undefined) throw new RecoveryError('no broker answers: start those that are left first')
+  if (first === undefined) throw new RecoveryError('no broker responds: start the surviving brokers first')
   checkSame(views)
   checkSettled(views, METADATA)
   const known = informed(views)
@@ -103,7 +103,7 @@ export function makePlan(survivors: readonly Survivor[], now: Date): RecoveryPla
   for (const { group_id, name, replicas, move_id } of known.partitions) {
     const decision = decide(views, { name, move_id }, lostIds)
     if (decision.kind === 'majority') untouched++
-    // What that survivor has may be more than the others have.
+    // A survivor that cannot open its replica yet may have more data than the others.
     else if (isUnnamed(views, group_id)) later.push({ group_id, name, replicas, why: whyGone(views, name) })
     else if (decision.kind === 'force') partitions.push(decision.plan)
     else gone.push({ group_id, name, replicas, why: decision.why })
@@ -111,8 +111,8 @@ export function makePlan(survivors: readonly Survivor[], now: Date): RecoveryPla
   if (metadata.kind === 'majority' && partitions.length === 0)
     throw new RecoveryError(
       gone.length === 0
-        ? 'every group has its majority: nothing is to be forced'
-        : `nothing is left of ${gone.map(({ name }) => name).join(', ')}, every other group has its majority: nothing is to be forced`,
+        ? 'every Raft group has a quorum: there is nothing to recover'
+        : `no replica survives of ${gone.map(({ name }) => name).join(', ')}, and every other Raft group has a quorum: there is nothing to recover`,
     )
   const rest = {
     made_at: now.toISOString(),
@@ -133,13 +133,12 @@ export function makePlan(survivors: readonly Survivor[], now: Date): RecoveryPla
   return { format: PLAN_FORMAT, id: checksum.slice(0, 12), checksum, ...rest }
 }
 
-/** Of everything that a plan says. */
 function checksumOf(rest: object): string {
   return createHash('sha256').update(JSON.stringify(rest)).digest('hex')
 }
 
 /**
- * A plan as it was written, whole.
+ * Parses a plan file and verifies its checksum.
  * @throws RecoveryError
  */
 export function parsePlan(text: string): RecoveryPlan {
@@ -148,47 +147,49 @@ export function parsePlan(text: string): RecoveryPlan {
   try {
     plan = JSON.parse(text) as RecoveryPlan
   } catch (cause) {
-    throw new RecoveryError('the plan is not JSON', { cause })
+    throw new RecoveryError('the plan file is not valid JSON', { cause })
   }
   const { format, id, checksum, ...rest } = plan
   if (format !== PLAN_FORMAT)
-    throw new RecoveryError(`the plan is of another format than ${PLAN_FORMAT}: make a new one`)
+    throw new RecoveryError(
+      `the plan has format ${format}, but this version needs format ${PLAN_FORMAT}: create a new plan`,
+    )
   if (checksumOf(rest) !== checksum || id !== checksum.slice(0, 12))
-    throw new RecoveryError('the plan was changed since it was made: make a new one')
+    throw new RecoveryError('the plan file has been modified: create a new plan')
   return { later: [], ...plan }
 }
 
-/** Why the plan is not to be carried out now: what it was made from is different. Empty: it fits. */
+/** Lists how the cluster has changed since the plan was created. The plan may be applied only if the list is empty. */
 export function misfits(plan: RecoveryPlan, views: readonly RecoveryView[]): readonly string[] {
   const problems: string[] = []
   const byId = new Map(views.map((view) => [view.broker_id, view]))
   for (const { broker_id, node_uuid } of plan.survivors) {
     const view = byId.get(broker_id)
-    if (view === undefined) problems.push(`broker ${broker_id} does not answer`)
+    if (view === undefined) problems.push(`broker ${broker_id} does not respond`)
     else if (view.cluster_id !== plan.cluster_id)
       problems.push(
-        `broker ${broker_id} belongs to cluster ${view.cluster_id}, the plan to ${plan.cluster_id}`,
+        `broker ${broker_id} belongs to cluster ${view.cluster_id}, but the plan is for cluster ${plan.cluster_id}`,
       )
     else if (view.node_uuid !== node_uuid)
-      problems.push(`broker ${broker_id} has another data directory than when the plan was made`)
+      problems.push(`the data directory of broker ${broker_id} has been replaced since the plan was created`)
   }
   if (problems.length > 0) return problems
   for (const { broker_id } of plan.lost)
     for (const view of views) {
       const its = view.brokers.find((broker) => broker.broker_id === broker_id)
       if (its !== undefined && its.silent_ms < view.quiet_ms)
-        problems.push(`broker ${broker_id} was heard by broker ${view.broker_id} ${its.silent_ms} ms ago`)
+        problems.push(`broker ${view.broker_id} heard from broker ${broker_id} ${its.silent_ms} ms ago`)
     }
   for (const group of groupsOf(plan)) problems.push(...misfitsOf(group, byId))
   return problems
 }
 
-/** The metadata's group first, if it is among them. */
+/** Returns the Raft groups that a plan recovers, with the metadata first. */
 export function groupsOf({ metadata, partitions }: RecoveryPlan): readonly GroupPlan[] {
   return metadata === null ? partitions : [metadata, ...partitions]
 }
 
-/** True once the plan was carried out for the group, by its chosen broker. */
+/** Whether the chosen broker has already applied the plan to this Raft group. */
 export function isForced({ chosen, group_id, term }: GroupPlan, views: Iterable<RecoveryView>): boolean {
   for (const { broker_id, groups } of views)
     if (broker_id === chosen) return groups.some((group) => group.group_id === group_id && group.term >= term)
@@ -202,7 +203,8 @@ function misfitsOf(plan: GroupPlan, views: ReadonlyMap<number, RecoveryView>): r
     const group = views
       .get(replica.broker_id)
       ?.groups.find(({ group_id, unfit }) => group_id === plan.group_id && unfit === null)
-    if (group === undefined) problems.push(`broker ${replica.broker_id} does not have ${plan.name} any more`)
+    if (group === undefined)
+      problems.push(`broker ${replica.broker_id} no longer has a replica of ${plan.name}`)
     else if (group.leader !== 0 && views.has(group.leader))
       problems.push(`broker ${group.leader} leads ${plan.name}`)
     else if (
@@ -263,7 +265,7 @@ function decide(
   }
 }
 
-/** Replicas that can be relied on, of brokers that take part in the group. */
+/** Returns the usable replicas of a Raft group, on the survivors that are its members. */
 function holdersOf(views: readonly RecoveryView[], name: string): readonly Holder[] {
   return views.flatMap(({ broker_id: brokerId, groups }) =>
     groups.flatMap((group) => {
@@ -287,15 +289,15 @@ function lossOf(chosen: Holder, kept: readonly Holder[], lost: readonly number[]
   const kept_more =
     unsure === 0
       ? ''
-      : ` ${unsure} ${unsure === 1 ? 'entry' : 'entries'} behind that ${unsure === 1 ? 'is' : 'are'} kept too, committed or not.`
+      : ` ${unsure} later ${unsure === 1 ? 'log entry is' : 'log entries are'} kept too, whether committed or not.`
   if (end === null)
-    return `decisions up to entry ${commit} are kept.${kept_more} Later ones that only ${brokers} had are lost.`
+    return `metadata changes up to log entry ${commit} are kept.${kept_more} Later changes that only ${brokers} had are lost.`
   const ends = kept.map(({ group }) => group.end ?? 0)
   const known = Math.max(end, ...ends)
-  const newest = newest_at === null ? '' : `, the newest of ${new Date(newest_at).toISOString()}`
+  const newest = newest_at === null ? '' : `, the newest from ${new Date(newest_at).toISOString()}`
   const whole =
     known === 0 ? 'no message is known to be committed' : `offsets 0 to ${known - 1} are kept${newest}`
-  return `${whole}.${kept_more} Messages from offset ${known} on that only ${brokers} had are lost, also when they were acknowledged.`
+  return `${whole}.${kept_more} Messages from offset ${known} on that only ${brokers} had are lost, even if they were acknowledged.`
 }
 
 function whyGone(views: readonly RecoveryView[], name: string): string {
@@ -313,7 +315,7 @@ function isUnnamed(views: readonly RecoveryView[], groupId: number): boolean {
   )
 }
 
-/** The survivor whose metadata knows most: what any of them knows to be decided. */
+/** Returns the survivor with the most up-to-date metadata log. */
 function informed(views: readonly RecoveryView[]): RecoveryView {
   const best = bestSurvivor(holdersOf(views, METADATA).map(({ log }) => log))
   const found = views.find(({ broker_id }) => broker_id === best?.node)
@@ -328,45 +330,48 @@ function checkSame(views: readonly RecoveryView[]): void {
     throw new RecoveryError(`the brokers belong to different clusters: ${[...clusters].join(', ')}`)
   const ids = views.map(({ broker_id }) => broker_id)
   const twice = ids.find((id, i) => ids.indexOf(id) !== i)
-  if (twice !== undefined) throw new RecoveryError(`broker ${twice} is named twice`)
+  if (twice !== undefined) throw new RecoveryError(`broker ${twice} is listed twice`)
 }
 
 function checkLost(views: readonly RecoveryView[], lost: RecoveryView['brokers']): void {
-  if (lost.length === 0) throw new RecoveryError('every broker of the cluster answers: nobody is lost')
+  if (lost.length === 0) throw new RecoveryError('every broker of the cluster responds: no broker is lost')
   for (const view of views)
     for (const { broker_id, silent_ms } of view.brokers)
       if (lost.some((broker) => broker.broker_id === broker_id) && silent_ms < view.quiet_ms)
         throw new RecoveryError(
-          `broker ${broker_id} is not named, and broker ${view.broker_id} heard it ${silent_ms} ms ago: name it, or stop it and wait ${view.quiet_ms} ms`,
+          `broker ${broker_id} is not listed as a survivor, but broker ${view.broker_id} heard from it ${silent_ms} ms ago: list it, or stop it and wait ${view.quiet_ms} ms`,
         )
 }
 
-/** A broker that begins has most of what it has on its disk only: that is not gone. */
+/** Throws while a broker is still loading a replica, so that data on its disk is not mistaken for lost. */
 function checkSettled(views: readonly RecoveryView[], name: string): void {
   for (const { broker_id, groups } of views)
     for (const group of groups)
       if (group.name === name && typeof group.unsettled === 'string')
         throw new RecoveryError(
-          `broker ${broker_id} cannot say yet what it has of ${name}: ${group.unsettled}. Make the plan once it can; if it stays so, its log says why`,
+          `broker ${broker_id} cannot report the state of ${name} yet: ${group.unsettled}. Retry later; if this persists, check the broker's log`,
         )
 }
 
-/** A leader that has lost its majority does not know so at once: it is no sign that there is one. */
+/**
+ * Throws unless the Raft group has been leaderless for long enough. A leader does not notice immediately that it has
+ * lost its quorum, so a leader is no proof of a quorum.
+ */
 function checkQuiet(views: readonly RecoveryView[], holders: readonly Holder[]): void {
   for (const { brokerId, group } of holders) {
     const quietMs = views.find(({ broker_id }) => broker_id === brokerId)?.quiet_ms ?? 0
     if (group.leader !== 0)
       throw new RecoveryError(
-        `${group.name} is led by broker ${group.leader}, says broker ${brokerId}, but too many of its voters are silent: wait until it has been without a leader for ${quietMs} ms`,
+        `broker ${brokerId} still reports broker ${group.leader} as the leader of ${group.name}, although too many voters are unreachable: wait until it has had no leader for ${quietMs} ms`,
       )
     if (group.leaderless_ms < quietMs)
       throw new RecoveryError(
-        `${group.name} has been without a leader for ${group.leaderless_ms} ms on broker ${brokerId}: it may still elect one; wait until it is ${quietMs} ms`,
+        `${group.name} has had no leader for only ${group.leaderless_ms} ms on broker ${brokerId}, and may still elect one: wait until ${quietMs} ms have passed`,
       )
   }
 }
 
-/** Each half of a configuration, without those who are lost. */
+/** Whether each voter set of a (possibly joint) configuration has a majority without the lost brokers. */
 export function hasMajority(halves: readonly (readonly number[])[], lost: readonly number[]): boolean {
   return halves.every(
     (voters) => voters.length === 0 || voters.filter((id) => !lost.includes(id)).length * 2 > voters.length,

@@ -4,30 +4,31 @@ import { decodeText, messageOf } from '@sluice/foundation'
 import leven from 'leven'
 import { installedPath } from '../installation.js'
 
-/** A statement `NAME=value`; a quoted value may go on over several lines. */
+/** Matches a `NAME=value` statement. A quoted value may span several lines. */
 const STATEMENT =
   /^[^\S\n]*(?:export[^\S\n]+)?([\w.-]+)[^\S\n]*=([^\S\n]*(?:"[^"]*"|'[^']*'|`[^`]*`)?[^\n]*)/gm
 
-/** The file `.env.example` lists every setting; a test compares it with the programs. */
+/** `.env.example` lists every setting. A test checks it against the source code. */
 const EXAMPLE = installedPath('.env.example')
 
 const PREFIX = /^(SLUICE|BROKER|WRITE_MANAGER|READ_MANAGER|LOAD_BALANCER)_/
 
-/** A name that differs from a setting by at most this many characters is taken for a misspelling of it. */
+/** Maximum edit distance at which an unknown name is treated as a misspelt setting. */
 const misspellingMax = 2
 
-/** What the user is told about a file of settings: sentences. */
+/** The messages for the user after loading a settings file. */
 export interface EnvFileReport {
-  /** What has no effect: misspelt names in the file and in the environment, and lines that are no settings. */
+  /** Warnings about misspelt names, in the file or the environment, and about lines that are not settings. */
   readonly notices: readonly string[]
   /** Why the file cannot be used. */
   readonly failure?: string
 }
 
 /**
- * Adds the settings of a file such as `.env` to the environment. A variable that is set already keeps its value.
+ * Adds the settings in a file such as `.env` to the environment. Variables that are already set keep their values.
  *
- * @param isShared the file is another program's as well: only names that begin with `SLUICE_` are ours
+ * @param isShared whether the file also belongs to another application; only names that start with `SLUICE_` are then
+ * read
  */
 export function loadEnvFile(path: string, env: NodeJS.ProcessEnv, isShared = false): EnvFileReport {
   const known = knownSettings()
@@ -49,13 +50,13 @@ interface EnvFile {
   readonly ignored: readonly string[]
 }
 
-/** @throws Error with a sentence for the user when the file cannot be read, or a value in it is not text */
+/** @throws Error if the file cannot be read or a value is not valid text */
 function readEnvFile(path: string, known: ReadonlySet<string>, isShared: boolean): EnvFile {
   const stats = statSync(path, { throwIfNoEntry: false })
   if (stats === undefined) return { settings: new Map(), ignored: [] }
-  // A Python environment, or what a container engine makes of a file that it cannot find.
+  // It may be a Python virtual environment, or a directory that a container engine created for a missing bind mount.
   if (stats.isDirectory())
-    return { settings: new Map(), ignored: [`${path} is a folder, so no settings were read from it`] }
+    return { settings: new Map(), ignored: [`${path} is a directory, so no settings were read from it`] }
   return parseEnvFile(path, decodeText(read(path)), known, isShared)
 }
 
@@ -64,7 +65,7 @@ function read(path: string): Buffer {
     return readFileSync(path)
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException
-    const reason = code === 'EACCES' ? 'this user may not read it' : (code ?? 'unknown error')
+    const reason = code === 'EACCES' ? 'permission denied' : (code ?? 'unknown error')
     throw new Error(`The settings in ${path} cannot be read: ${reason}`, { cause })
   }
 }
@@ -75,7 +76,7 @@ function parseEnvFile(path: string, text: string, known: ReadonlySet<string>, is
   const lineOf = (index: number): string => `${path}, line ${text.slice(0, index).split('\n').length}`
   const rest = text.replace(STATEMENT, (statement: string, name: string, value: string, index: number) => {
     if (isShared && !/^SLUICE_/i.test(name)) return statement.replace(/[^\n]/g, '')
-    // Of a value with typographic quotes, as some editors write them, only the quotes are changed.
+    // Replace the typographic quotes that some editors put around a value.
     const plain = value.replace(/^\s*[“”„‘’](.*?)[“”’](?=\s*(?:#|$))/, '"$1"')
     const parsed = parseEnv(`VALUE=${plain}`)['VALUE'] ?? ''
     const where = lineOf(index)
@@ -84,33 +85,35 @@ function parseEnvFile(path: string, text: string, known: ReadonlySet<string>, is
     settings.set(name, parsed)
     const mistake = nameMistake(name, known)
     if (mistake !== undefined) ignored.push(`${where}: ${mistake}`)
-    // The line ends stay, so that what is left has the same line numbers.
+    // Keep the line breaks, so that the remaining lines keep their numbers.
     return statement.replace(/[^\n]/g, '')
   })
   if (isShared) return { settings, ignored }
   for (const [index, line] of rest.split('\n').entries())
     if (!/^\s*(#|$)/.test(line))
-      ignored.push(`${path}, line ${index + 1} has no effect: a setting is written NAME=value`)
+      ignored.push(`${path}, line ${index + 1} is ignored: write a setting as NAME=value`)
   return { settings, ignored }
 }
 
-/** Says why a name looks like a setting but is none. */
+/** Returns a warning if a name looks like a setting but is not one. */
 export function nameMistake(name: string, known = knownSettings()): string | undefined {
   const meant = similarSetting(name, known)
   if (meant !== undefined) return `${name} is not a setting; did you mean ${meant}?`
   return PREFIX.test(name) && known.size > 0 && !known.has(name)
-    ? `${name} is not a setting of Sluice`
+    ? `${name} is not a Sluice setting`
     : undefined
 }
 
-/** Empty in an installation that has no example file; no name is doubted there. */
+/** Returns the names of all settings. Without `.env.example` the set is empty, and no name is reported. */
 function knownSettings(): ReadonlySet<string> {
   if (statSync(EXAMPLE, { throwIfNoEntry: false }) === undefined) return new Set()
   const example = readFileSync(EXAMPLE, 'utf8')
   return new Set([...example.matchAll(/^#?([A-Z][A-Z0-9_]+)=/gm)].map(([, name]) => name!))
 }
 
-/** The setting that a name was most likely meant to be; undefined for a setting, and for a name of something else. */
+/**
+ * Returns the setting of which `name` is probably a misspelling. Undefined for a valid setting or an unrelated name.
+ */
 function similarSetting(name: string, known: ReadonlySet<string>): string | undefined {
   if (known.has(name)) return undefined
   const written = name.toUpperCase().replaceAll(/[.-]/g, '_')

@@ -4,12 +4,12 @@ import { dirname } from 'node:path'
 import { makeDirectoryDurably, writeDurably } from '@sluice/foundation'
 import { EnvReader, secretFileOf } from '@sluice/service'
 
-/** For its owner only. */
+/** Readable and writable only by the owner. */
 const MODE = 0o600
 
 /**
- * Makes the secret of a cluster on this machine, where the settings name a file for it that is not there yet.
- * @returns the file, when it was made
+ * Generates a cluster secret if SLUICE_CLUSTER_SECRET_FILE names a file that does not exist.
+ * @returns the path of the file, if it was created
  */
 export async function makeSecretFile(env: NodeJS.ProcessEnv): Promise<string | undefined> {
   const file = secretFileOf(new EnvReader(env))

@@ -2,40 +2,42 @@ import { type PublicAccess, EnvReader, readPublicAccess } from '@sluice/service'
 import type { PortRange } from '../supervisor/ports.js'
 
 export interface ClusterSettings {
-  /** Absolute path of the directory that holds everything. */
+  /** Absolute path of the data directory. */
   readonly dataDirectory: string
-  /** Where the public port listens: 127.0.0.1 is this machine only, 0.0.0.0 every network it is on. */
+  /** Address on which the load balancers listen: 127.0.0.1 for this machine only, 0.0.0.0 for all interfaces. */
   readonly host: string
   readonly port: number
-  /** Ports of brokers, managers and PostgreSQL; absent: the usual ones, or any that are free. */
+  /** Port range for brokers, managers and PostgreSQL. Without it, the default ports or any free ports are used. */
   readonly innerPorts?: PortRange | undefined
   readonly access: PublicAccess
-  /** Address of the cluster that commands talk to; empty: that of the data directory. */
+  /** URL to which commands connect. Empty selects the cluster in the data directory. */
   readonly clusterUrl: string
-  /** Access key that commands show; empty: that of the data directory. */
+  /** Access key that commands send. Empty selects the admin key in the data directory. */
   readonly accessKey: string
   /** Runs the load balancer, the managers and the brokers in one process. */
   readonly isSingle?: boolean
-  /** Holds prepared PostgreSQL directories, which new clusters copy; absent: each runs `initdb` and the migrations. */
+  /**
+   * Cache of initialised PostgreSQL directories for new clusters. Without it, each runs `initdb` and the migrations.
+   */
   readonly cacheDirectory?: string | undefined
   readonly brokerCount: number
   readonly readManagerCount: number
   readonly writeManagerCount: number
-  /** The first listens on `port`, the others on the ports behind it, as far as they are free. */
+  /** The first load balancer listens on `port`, and the others on the following ports if those are free. */
   readonly loadBalancerCount: number
-  /** Existing PostgreSQL servers to use; none for the one that comes along. */
+  /** URLs of existing PostgreSQL servers. If empty, the embedded server is used. */
   readonly databaseUrls: readonly string[]
-  /** Start of the name of each broker's database; its number follows. */
+  /** Prefix of each broker's database name, to which the broker's number is appended. */
   readonly databasePrefix: string
-  /** Wait before a process that ended is started again, milliseconds. */
+  /** Initial delay before a process that exited is restarted. */
   readonly restartDelayMs: number
-  /** How long a start may take without getting further, milliseconds. */
+  /** Startup fails if it makes no progress for this long. */
   readonly startTimeoutMs: number
-  /** How long a process may take to stop before it is killed, milliseconds. */
+  /** Time that a process has to shut down before it is killed. */
   readonly stopTimeoutMs: number
 }
 
-/** What the command line says; it comes before the environment. */
+/** The flags that override settings in the environment. */
 export interface SettingsFlags {
   readonly single?: true
   readonly brokers?: string
@@ -47,7 +49,7 @@ export interface SettingsFlags {
   readonly dataDir?: string
 }
 
-/** @throws Error that names every setting that is wrong */
+/** @throws ConfigError that lists every invalid setting */
 export function readSettings(env: NodeJS.ProcessEnv, flags: SettingsFlags): ClusterSettings {
   const reader = new EnvReader({
     ...env,
@@ -116,15 +118,19 @@ function parseDatabaseUrls(text: string): string[] {
     .filter((part) => part !== '')
     .map((part) => {
       const valid = URL.canParse(part) && /^postgres(ql)?:$/.test(new URL(part).protocol)
-      // The text may hold a password, so it is not repeated.
+      // Do not include the value in the error, because it may contain a password.
       if (!valid)
-        throw new Error('is not a list of addresses such as postgres://user:password@host:5432/database')
+        throw new Error(
+          'must be a comma-separated list of URLs such as postgres://user:password@host:5432/database',
+        )
       return part
     })
 }
 
 function parsePrefix(text: string): string {
   if (!/^[a-z_][a-z0-9_]{0,39}$/.test(text))
-    throw new Error('must be small letters, digits and _, at most 40')
+    throw new Error(
+      'must be at most 40 lowercase letters, digits and underscores, and not start with a digit',
+    )
   return text
 }

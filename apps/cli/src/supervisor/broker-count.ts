@@ -1,18 +1,19 @@
 import type { KnownBroker, KnownBrokers } from '../commands/known-brokers.js'
 import { StartRefusedError } from './start-refused.js'
 
-/** The brokers that a start is to run. */
+/** The brokers to start. */
 export interface BrokerChoice {
   readonly founderCount: number
   readonly added: readonly KnownBroker[]
-  /** Numbers of brokers that are new, to be added to the cluster once it runs. */
+  /** Numbers of the new brokers, which are added to the cluster once it is running. */
   readonly joining: readonly number[]
 }
 
 /**
- * @param wanted how many brokers there are to be; undefined: as many as there are
- * @param gone ids of brokers that the cluster refuses for good
- * @throws StartRefusedError when there are more than are wanted
+ * Decides which brokers to start in an existing cluster.
+ * @param wanted the requested number of brokers, or undefined to keep the current number
+ * @param gone ids of permanently removed or evicted brokers
+ * @throws StartRefusedError if the cluster has more brokers than requested
  */
 export function chooseBrokers(
   known: KnownBrokers,
@@ -32,8 +33,8 @@ export function chooseBrokers(
 function tooFewText(ids: readonly number[], wanted: number): string {
   const last = ids.at(-1)
   return (
-    `This cluster has ${ids.length} brokers (${ids.join(', ')}), and was to be started with ${wanted}. Brokers leave while the cluster runs, ` +
-    `so that others take over what they hold: start it without --brokers and SLUICE_BROKER_COUNT, call DELETE /broker/${last}, ` +
-    `wait until GET /brokers does not list that broker any more, and stop the cluster`
+    `This cluster has ${ids.length} brokers (${ids.join(', ')}), so it cannot start with ${wanted}. A broker can be removed only while the cluster is running, ` +
+    `so that its replicas can move: start without --brokers and SLUICE_BROKER_COUNT, ` +
+    `then run "sluice broker remove ${last}" and wait until it finishes`
   )
 }

@@ -4,14 +4,14 @@ import { extraBrokers } from '../commands/status-command.js'
 
 /** The database of a broker. */
 export interface BrokerDatabase {
-  /** Of the broker: `broker-1`. */
+  /** Name of the broker, such as `broker-1`. */
   readonly name: string
   readonly id: number
-  /** `postgres://…`; may carry a password. */
+  /** Connection string, which may contain a password. */
   readonly database: string
 }
 
-/** The databases of the brokers that a data directory was last started with. */
+/** Lists the brokers' databases as of the last start of a data directory. */
 export function brokerDatabases(dataDirectory: string): readonly BrokerDatabase[] {
   const state = readClusterFile(dataPaths(dataDirectory).clusterFile)
   if (state === undefined) return []

@@ -2,7 +2,7 @@ import { migrateDatabase, migrationsDigest } from '@sluice/persistence'
 import type { PostgresTemplate } from '@sluice/postgres'
 import type { ClusterSettings } from '../settings/settings.js'
 
-/** A data directory in which the database of each broker is created and migrated. */
+/** Describes a cached PostgreSQL data directory in which each broker's database is already created and migrated. */
 export async function brokerTemplate(
   cacheDirectory: string,
   { brokerCount, databasePrefix }: ClusterSettings,

@@ -3,10 +3,10 @@ import { INTERNAL_HOST } from './cluster-plan.js'
 
 const RETRY_MS = 250
 const CALL_TIMEOUT_MS = 10_000
-/** For a look that the caller can do without. */
+/** Timeout of best-effort requests. */
 const LOOK_TIMEOUT_MS = 1000
 
-/** A write manager of the cluster, and the key that it asks for; `undefined` without access control. */
+/** The port of a write manager, and the access key for it. The key is `undefined` without access control. */
 export interface Manager {
   readonly port: number
   readonly key: string | undefined
@@ -22,10 +22,10 @@ interface Answer {
 }
 
 /**
- * Adds the broker that waits on a port of this machine to the cluster; tries again for as long as that may help.
+ * Adds the broker that is waiting on a local port to the cluster, retrying on retriable errors.
  *
  * @returns the id of the broker
- * @throws Error with the reason when the cluster refuses it or `timeoutMs` is over; the reason of `signal`
+ * @throws Error if the cluster rejects the broker or `timeoutMs` elapses; the abort reason if `signal` aborts
  */
 export async function addBroker(
   manager: Manager,
@@ -56,12 +56,15 @@ export async function addBroker(
   }
 }
 
-/** The cluster says no, and would again. */
+/** The cluster rejected the broker with a non-retriable error. */
 class AddRefusedError extends Error {
   override readonly name = 'AddRefusedError'
 }
 
-/** Brokers that DELETE /broker has taken out of the cluster, by id; none when the cluster does not tell at once. */
+/**
+ * Returns the ids of the brokers that were removed with `DELETE /broker`. Empty if the cluster does not respond
+ * promptly.
+ */
 export async function removedBrokers(manager: Manager): Promise<readonly number[]> {
   const query = 'kind=broker-removed&order=newest&limit=100'
   try {

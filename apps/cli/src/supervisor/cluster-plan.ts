@@ -3,7 +3,7 @@ import type { KnownBroker } from '../commands/known-brokers.js'
 import type { PortRange, PortWish } from './ports.js'
 import { type ProcessPlan, processMarks } from './process-plan.js'
 
-/** Absolute paths of what the processes run. */
+/** Absolute paths of the services' entry points. */
 export interface ProcessScripts {
   readonly broker: string
   readonly writeManager: string
@@ -14,26 +14,28 @@ export interface ProcessScripts {
 export interface ClusterShape {
   readonly clusterId: string
   readonly dataDirectory: string
-  /** The public address. */
+  /** Host of the public address. */
   readonly host: string
   readonly port: number
-  /** Brokers that founded the cluster: 1 to this number. */
+  /** Number of bootstrap members, which are numbered from 1. */
   readonly brokerCount: number
-  /** Those of them that the cluster refuses for good. */
+  /** Ids of the brokers that were permanently removed or evicted. */
   readonly givenUp?: ReadonlySet<number>
-  /** Brokers that were added to it. */
+  /** Brokers that were added after the bootstrap. */
   readonly added?: readonly KnownBroker[]
-  /** Numbers of brokers that are new, and wait to be added. */
+  /** Numbers of the new brokers that are still to be added. */
   readonly joining?: readonly number[]
   readonly readManagerCount: number
   readonly writeManagerCount: number
   readonly loadBalancerCount: number
 }
 
-/** What the processes talk to each other on. Only the public address leaves the machine. */
+/**
+ * The host on which the processes connect to each other. Only the public address may be reachable from other machines.
+ */
 export const INTERNAL_HOST = '127.0.0.1'
 
-/** The first of several has the name that the only one has: it finds its port and its log again. */
+/** The first instance has no number in its name, so it keeps its port and log file when instances are added. */
 const writeManagerName = (id: number): string => (id === 1 ? 'write-manager' : `write-manager-${id}`)
 const loadBalancerName = (id: number): string => (id === 1 ? 'load-balancer' : `load-balancer-${id}`)
 export const brokerName = (number: number): string => `broker-${number}`
@@ -41,14 +43,15 @@ const readManagerName = (id: number): string => `read-manager-${id}`
 
 const ids = (count: number): number[] => Array.from({ length: count }, (_, index) => index + 1)
 
-/** The numbers of all brokers that run, or are known to those that do. */
+/** Returns the numbers of all bootstrap, added and joining brokers. */
 export function brokerNumbers({ brokerCount, added = [], joining = [] }: ClusterShape): number[] {
   return [...ids(brokerCount), ...added.map(({ number }) => number), ...joining]
 }
 
 /**
- * The ports a cluster wants: those it had before, else the documented ones.
- * @param inner the range for every process but the load balancers, if there is one, and whether PostgreSQL is one of them
+ * Lists the preferred ports of each process: its previous port, then its default port.
+ * @param inner the optional port range for all processes except load balancers, and whether the embedded PostgreSQL is
+ * used
  */
 export function portWishes(
   shape: ClusterShape,
@@ -64,26 +67,26 @@ export function portWishes(
     ...brokerNumbers(shape).map((number) => wish(brokerName(number), 7000 + number)),
     ...ids(shape.writeManagerCount).map((id) => wish(writeManagerName(id), 7100 + id)),
     ...ids(shape.readManagerCount).map((id) => wish(readManagerName(id), 7200 + id)),
-    // Without a range, PostgreSQL finds its port itself.
+    // Without a range, PostgreSQL chooses its own port.
     ...(range !== undefined && inner.hasPostgres ? [wish('postgres')] : []),
   ].map((one) => ({ ...one, range }))
   const loadBalancers = ids(shape.loadBalancerCount)
     .slice(1)
     .map((id) => wish(loadBalancerName(id), Math.min(shape.port + id - 1, 65_535)))
-  // A new process must not take the port of one that had it before.
+  // Existing processes choose first, so that a new process cannot take their ports.
   return [...loadBalancers, ...internal].sort(
     (a, b) => Number(before.has(b.name)) - Number(before.has(a.name)),
   )
 }
 
-/** Where each load balancer listens; the first where the settings say. */
+/** Returns the port of each load balancer. The first one uses the configured public port. */
 function loadBalancerPorts(shape: ClusterShape, ports: ReadonlyMap<string, number>): number[] {
   return ids(shape.loadBalancerCount).map((id) =>
     id === 1 ? shape.port : portOf(ports, loadBalancerName(id)),
   )
 }
 
-/** Managers and load balancers: they follow the brokers, and wait for them when started first. */
+/** Plans the managers and load balancers. They can start before the brokers, and then wait for them. */
 export function planFront(
   shape: ClusterShape,
   ports: ReadonlyMap<string, number>,
@@ -147,13 +150,14 @@ export function planFront(
         LOAD_BALANCER_WRITE_MANAGERS: addressesOf(writeManagers),
         LOAD_BALANCER_READ_MANAGERS: addressesOf(readManagers),
       },
-      // A cluster that lost its majority starts too: how else is it recovered?
+      // Do not require a quorum for publishing: a cluster that has lost its quorum must start so that it can be
+      // recovered.
       readyPath: '/health/ready?publish=false',
     })),
   ]
 }
 
-/** The founders, who are told of each other; those that were added; and those that wait to be. */
+/** Plans the bootstrap members, the brokers that were added later, and the brokers that are still to be added. */
 export function planBrokers(
   shape: ClusterShape,
   ports: ReadonlyMap<string, number>,
@@ -194,12 +198,14 @@ export function planBrokers(
   ]
 }
 
-/** Empty is absent: the broker has its place from its data directory, or none before it is added. */
+/**
+ * Clears the bootstrap settings. The broker reads its identity from its data directory, or has none until it is added.
+ */
 const NO_FOUNDER = { SLUICE_CLUSTER_ID: '', SLUICE_BOOTSTRAP_BROKERS: '', BROKER_ID: '', BROKER_PEERS: '' }
-/** A broker is not ready to serve before it is added; alive is all that can be waited for. */
+/** A broker is not ready until it has been added, so wait only for liveness. */
 const WAITING_PATH = '/health/live'
 
-/** A broker that waits until POST /broker names its address. */
+/** Plans a broker that waits to be added with `POST /broker`. */
 export function planExtraBroker(
   cluster: { readonly clusterId: string; readonly dataDirectory: string },
   broker: { readonly port: number; readonly databaseUrl: string },

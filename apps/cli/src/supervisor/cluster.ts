@@ -27,31 +27,31 @@ import type { Terminal } from '../terminal/terminal.js'
 
 export interface ClusterParts {
   readonly shape: ClusterShape
-  /** It ran before: one broker that cannot start is no reason to keep the others from it. */
+  /** Whether the cluster has run before. If so, the other brokers start even if one cannot. */
   readonly isExisting: boolean
   readonly ports: ReadonlyMap<string, number>
   readonly scripts: ProcessScripts
   /** Runs every service in this process. */
   readonly isSingle: boolean
-  /** What every process gets, before its own settings. */
+  /** The environment of every process, to which its own settings are added. */
   readonly baseEnv: Readonly<Record<string, string>>
   readonly databasePrefix: string
-  /** Opens the database server; `changed` is told when its process is another one. */
+  /** Opens the database server. `changed` is called when the server's pid changes. */
   readonly openDatabases: (changed: () => void) => Promise<DatabaseServer>
   readonly times: ProcessTimes
   readonly terminal: Terminal
   readonly clock: Clock
-  /** Keeps the state where a later start finds it. */
+  /** Saves the state for later starts. */
   readonly save: (processes: readonly ProcessEntry[], postgresUrl: string | null) => void
 }
 
-/** The processes of a cluster on this machine: started side by side, kept running, stopped in order. */
+/** Supervises the processes of a local cluster: starts them concurrently, restarts them, and stops them in order. */
 export class Cluster implements ProcessListener {
   readonly #parts: ClusterParts
   readonly #logs: ProcessLogs
   readonly #front: readonly ManagedProcess[]
   #brokers: readonly ManagedProcess[] = []
-  /** Processes that ended before they served. */
+  /** Processes that exited before they became ready. */
   readonly #failed = new Set<ManagedProcess>()
   #databases: Promise<DatabaseServer> | undefined
   #server: DatabaseServer | undefined
@@ -59,7 +59,7 @@ export class Cluster implements ProcessListener {
   /** Aborted when the cluster is to stop. */
   readonly #end = new AbortController()
   readonly #progress: StartProgress
-  /** The databases are open and the brokers serve: what managers and load balancers wait for. */
+  /** Whether the databases and brokers are ready. Managers and load balancers wait for this. */
   #isBackReady = false
 
   constructor(parts: ClusterParts) {
@@ -70,12 +70,13 @@ export class Cluster implements ProcessListener {
   }
 
   /**
-   * Resolves when every process serves. Managers and load balancer start while PostgreSQL does; they wait
-   * for the brokers. A failed start leaves processes running until `stop` is called. In a cluster that ran before,
-   * brokers that end are started again and not waited for, unless they all do; the rest then waits as long as it takes, so
-   * that what is left can be looked at, and repaired.
+   * Starts all processes, and resolves when they are ready. Managers and load balancers start concurrently with
+   * PostgreSQL, and wait for the brokers. After a failed start, processes keep running until `stop` is called.
    *
-   * @throws ProcessStartError, or whatever the database server says
+   * In an existing cluster, a broker that exits is restarted in the background, and the start fails only if all brokers
+   * exit. The other processes then wait without a timeout, so that the cluster can be inspected and repaired.
+   *
+   * @throws ProcessStartError or a database error
    */
   async start(): Promise<void> {
     const { shape, terminal, databasePrefix } = this.#parts
@@ -87,9 +88,9 @@ export class Cluster implements ProcessListener {
       for (const number of brokerNumbers(shape))
         urls.set(number, await server.database(`${databasePrefix}${number}`))
       terminal.progress(
-        server.pid === null ? 'PostgreSQL reached' : `PostgreSQL ready on port ${server.port ?? 0}`,
+        server.pid === null ? 'connected to PostgreSQL' : `PostgreSQL ready on port ${server.port ?? 0}`,
       )
-      if (this.#stopping !== undefined) throw new Error('the start was given up')
+      if (this.#stopping !== undefined) throw new Error('the start was cancelled')
       this.#brokers = planBrokers(shape, this.#parts.ports, urls, this.#parts.scripts).map((plan) =>
         this.#manage(plan),
       )
@@ -109,14 +110,14 @@ export class Cluster implements ProcessListener {
     this.#progress.end()
   }
 
-  /** Load balancers, managers, brokers, PostgreSQL; each step waits for the one before. May be called twice. */
+  /** Stops the load balancers, managers, brokers and PostgreSQL, in that order. Idempotent. */
   stop(): Promise<void> {
     this.#end.abort(new Error('stopping'))
     this.#stopping ??= this.#stop()
     return this.#stopping
   }
 
-  /** Ends everything at once; PostgreSQL recovers at its next start, as do the brokers. */
+  /** Kills all processes immediately. PostgreSQL and the brokers run crash recovery at the next start. */
   killAll(): void {
     for (const one of [...this.#front, ...this.#brokers]) one.kill()
     const pid = this.#server?.pid
@@ -146,11 +147,11 @@ export class Cluster implements ProcessListener {
   }
 
   ended(name: string, reason: string, delayMs: number): void {
-    this.#parts.terminal.notice(`${name} ${reason}; starting it again in ${(delayMs / 1000).toFixed(1)} s`)
+    this.#parts.terminal.notice(`${name} ${reason}; restarting it in ${(delayMs / 1000).toFixed(1)} s`)
   }
 
   recovered(name: string): void {
-    this.#parts.terminal.notice(`${name} serves again`)
+    this.#parts.terminal.notice(`${name} is ready again`)
   }
 
   #manage(plan: ProcessPlan): ManagedProcess {
@@ -163,7 +164,7 @@ export class Cluster implements ProcessListener {
     )
   }
 
-  /** Adds the new brokers, in the order of their numbers. The others serve already, and go on when that fails. */
+  /** Adds the new brokers in numerical order. If that fails, the cluster keeps running without them. */
   async #addJoining(): Promise<void> {
     const { shape, terminal, times, baseEnv } = this.#parts
     const { joining = [] } = shape
@@ -179,7 +180,7 @@ export class Cluster implements ProcessListener {
       } catch (error) {
         this.#end.signal.throwIfAborted()
         terminal.notice(
-          `${one.plan.name} could not be added to the cluster, which goes on without it: ${messageOf(error)}. The next start with as many brokers tries again`,
+          `${one.plan.name} could not be added, so the cluster continues without it: ${messageOf(error)}. The next start with the same broker count will retry`,
         )
         return
       }
@@ -202,8 +203,8 @@ export class Cluster implements ProcessListener {
   }
 
   /**
-   * Managers and load balancers wait for PostgreSQL and the brokers for as long as those take: each of these has a limit of
-   * its own, and its failure names the cause.
+   * Returns the time from which a process's start timeout counts. Managers and load balancers do not time out while
+   * they wait for PostgreSQL and the brokers, because those have their own timeouts and more specific errors.
    */
   #progressFor({ plan }: ManagedProcess): number {
     const hasFailed = [...this.#failed].some(({ plan: { kind } }) => kind === 'broker')
@@ -211,14 +212,14 @@ export class Cluster implements ProcessListener {
     return waits ? this.#parts.clock.monotonic() : this.#progress.at
   }
 
-  /** @returns false for a process that the others of its kind go on without */
+  /** @returns false if the process failed, but the cluster can continue with the others of its kind */
   async #startOne(one: ManagedProcess): Promise<boolean> {
     const { kind, name } = one.plan
     try {
       await one.start(() => this.#progressFor(one))
       return true
     } catch (error) {
-      // A cluster is founded by all its brokers together.
+      // Bootstrapping a new cluster needs all its brokers.
       const mayFail = this.#parts.isExisting || kind !== 'broker'
       if (!mayFail || !(error instanceof ProcessStartError) || !error.hasEnded || error.portTaken) throw error
       this.#failed.add(one)
@@ -226,9 +227,9 @@ export class Cluster implements ProcessListener {
       if (same.every((other) => this.#failed.has(other))) throw error
       const others =
         kind === 'broker'
-          ? 'The others go on if they are a majority; if too many are lost for good, see docs/operating/recovery.md'
-          : 'The others of its kind serve meanwhile'
-      this.#parts.terminal.notice(`${name} cannot start, as its lines above say. ${others}`)
+          ? 'The other brokers continue if they form a quorum; if too many are permanently lost, see docs/operating/recovery.md'
+          : 'The other instances serve requests meanwhile'
+      this.#parts.terminal.notice(`${name} cannot start; see its log lines above. ${others}`)
       one.keepTrying()
       return false
     }
@@ -242,7 +243,7 @@ export class Cluster implements ProcessListener {
       const results = await Promise.allSettled(group.map((one) => this.#stopOne(one)))
       for (const result of results) if (result.status === 'rejected') failures.push(toError(result.reason))
     }
-    // A start that was given up may have brought brokers up meanwhile, and PostgreSQL.
+    // A cancelled start may have started PostgreSQL and brokers in the meantime.
     const server = await this.#databases?.catch(() => undefined)
     await Promise.allSettled(this.#brokers.map((one) => this.#stopOne(one)))
     try {

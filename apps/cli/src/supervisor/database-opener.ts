@@ -6,7 +6,7 @@ import { EmbeddedPostgres } from './embedded-postgres.js'
 import type { ClusterSettings } from '../settings/settings.js'
 import type { Terminal } from '../terminal/terminal.js'
 
-/** @param changed called when the server's process is another one */
+/** Opens the database server. `changed` is called when the server's pid changes. */
 export type OpenDatabases = (
   paths: DataPaths,
   port: number | undefined,
@@ -14,8 +14,8 @@ export type OpenDatabases = (
 ) => Promise<DatabaseServer>
 
 /**
- * Uses the PostgreSQL servers that the settings name, or else starts the embedded one.
- * @param options.durable false gives up crash safety for speed, for data that is thrown away
+ * Uses the configured PostgreSQL servers, or else starts the embedded one.
+ * @param options.durable false trades crash safety for speed, for disposable data
  */
 export function databaseOpener(
   settings: ClusterSettings,

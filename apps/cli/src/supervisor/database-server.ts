@@ -3,26 +3,26 @@ import { checkRootCertificate } from '@sluice/postgres'
 import pg from 'pg'
 import { databaseUrl, redactedUrl } from './database-url.js'
 
-/** Where the brokers' databases are. */
+/** The PostgreSQL server or servers that hold the brokers' databases. */
 export interface DatabaseServer {
-  /** For the state file: where further databases are created. */
+  /** URL of the server on which additional databases are created. It is saved in the state file. */
   readonly url: string
-  /** Of the server we run; null when it is not ours. */
+  /** Pid of the embedded server. Null for an external server, and while the embedded one is down. */
   readonly pid: number | null
   readonly port: number | null
-  /** Creates the database when it is absent, and gives its address. */
+  /** Creates the database if it does not exist, and returns its URL. */
   database(name: string): Promise<string>
   stop(): Promise<void>
 }
 
-/** PostgreSQL servers that exist already. Broker n uses server n, and again from the first after the last. */
+/** External PostgreSQL servers, which are assigned to the brokers round-robin. */
 export class ExistingServers implements DatabaseServer {
   readonly pid = null
   readonly port = null
   readonly #urls: readonly string[]
   #next = 0
 
-  /** @param urls at least one, `postgres://…`, each with a database that may be connected to */
+  /** @param urls one or more connection strings, each naming an existing database */
   constructor(urls: readonly string[]) {
     this.#urls = urls
   }
@@ -42,17 +42,17 @@ export class ExistingServers implements DatabaseServer {
   }
 }
 
-/** Creates a database on a server unless it is there, and gives its address. */
+/** Creates a database on a server if it does not exist, and returns its URL. */
 export async function ensureDatabase(serverUrl: string, name: string): Promise<string> {
   checkRootCertificate(serverUrl)
   const client = new pg.Client({
     connectionString: serverUrl,
     application_name: 'sluice',
     connectionTimeoutMillis: 15_000,
-    // A new database is a copy of a template, which takes a slow disk a while.
+    // Creating a database copies a template, which can take a while on a slow disk.
     query_timeout: 120_000,
   })
-  // A connection that breaks while idle says so here; the query that needs it fails as well.
+  // An idle connection that breaks emits an error here. The next query fails too, and reports it.
   client.on('error', () => undefined)
   try {
     await client.connect()
@@ -73,7 +73,7 @@ async function createDatabase(client: pg.Client, name: string): Promise<void> {
   try {
     await client.query(`CREATE DATABASE ${pg.escapeIdentifier(name)} ENCODING 'UTF8' TEMPLATE template0`)
   } catch (error) {
-    // Somebody else created it in between.
+    // Another process created the database concurrently.
     const duplicate = error instanceof pg.DatabaseError && (error.code === '42P04' || error.code === '23505')
     if (!duplicate) throw error
   }

@@ -13,23 +13,23 @@ import type { Terminal } from '../terminal/terminal.js'
 export interface EmbeddedPostgresOptions {
   readonly dataDirectory: string
   readonly logFile: string
-  /** The port it had before; another one when that is taken. */
+  /** The server's previous port. A free port is used if it is taken. */
   readonly port: number | undefined
   readonly durable: boolean
   readonly template: PostgresTemplate | undefined
   readonly restartDelayMs: number
   readonly terminal: Terminal
   readonly clock: Clock
-  /** Told when the server's process is another one. */
+  /** Called when the server's pid changes. */
   readonly changed: () => void
 }
 
-/** The PostgreSQL server that comes with this package, kept running on one port while the cluster runs. */
+/** Runs the bundled PostgreSQL server, and restarts it on the same port if it exits. */
 export class EmbeddedPostgres implements DatabaseServer {
   readonly #options: EmbeddedPostgresOptions
   readonly #stopping = new AbortController()
   readonly #keeping: Promise<void>
-  /** Fixed at the first start: the brokers have both in their settings. */
+  /** The port and password must survive restarts, because the brokers have both in their settings. */
   readonly #port: number
   readonly #password: string
   #server: PostgresServer | undefined
@@ -86,13 +86,13 @@ export class EmbeddedPostgres implements DatabaseServer {
       changed()
       const delayMs = restartDelay.next(clock.monotonic() - startedAt)
       if (server !== undefined)
-        terminal.notice(`PostgreSQL ended; starting it again in ${(delayMs / 1000).toFixed(1)} s`)
+        terminal.notice(`PostgreSQL exited; restarting it in ${(delayMs / 1000).toFixed(1)} s`)
       await delay(delayMs, stopping).catch(() => undefined)
       if (this.#isStopping()) return
       startedAt = clock.monotonic()
       server = await this.#relaunch()
       if (server === undefined) continue
-      terminal.notice('PostgreSQL serves again')
+      terminal.notice('PostgreSQL is ready again')
       changed()
     }
   }
@@ -113,7 +113,7 @@ export class EmbeddedPostgres implements DatabaseServer {
   }
 }
 
-/** On the port it had; on a free one when another program took that meanwhile. */
+/** Starts the server on its previous port, or on a free port if another program has taken that one. */
 async function launchOnUsualPort(options: EmbeddedPostgresOptions): Promise<PostgresServer> {
   if (options.port === undefined) return launch(options)
   try {

@@ -5,9 +5,9 @@ import { LineSplitter } from './line-splitter.js'
 import { ALLOCATOR, nodeArguments } from './process-settings.js'
 
 /**
- * Runs a service as a child process. It is forked with a channel, on whose end ('disconnect') it stops automatically, so that it
- * does not outlive this process; and into a process group of its own, so that Ctrl-C reaches this process alone, which then
- * stops the children in order.
+ * Runs a service as a child process. The child stops when its IPC channel disconnects, so it cannot outlive the
+ * supervisor. It has its own process group, so that Ctrl-C reaches only the supervisor, which then stops the children
+ * in order.
  */
 export const forkService: Launcher = ({ kind, script, args, env }, onLine) => {
   const ended = deferred<string>()
@@ -21,7 +21,7 @@ export const forkService: Launcher = ({ kind, script, args, env }, onLine) => {
     })
     watch(child, onLine, (how) => ended.resolve(how))
   } catch (error) {
-    // The system has no room for another process just now, for example.
+    // `fork` can throw, for example when the system's process limit is reached.
     onLine(messageOf(error), true)
     ended.resolve('cannot be started')
   }
@@ -45,10 +45,10 @@ function watch(child: ChildProcess, onLine: Parameters<Launcher>[1], onEnd: (how
     onLine(messageOf(error), true)
     if (child.pid === undefined) onEnd('cannot be started')
   })
-  // 'close' comes after 'exit', once everything the process wrote has been read.
+  // 'close' is emitted after 'exit', once all output of the process has been read.
   child.once('close', (code, signal) => {
     out.end()
     err.end()
-    onEnd(signal === null ? `ended with code ${code ?? 'unknown'}` : `was ended by ${signal}`)
+    onEnd(signal === null ? `exited with code ${code ?? 'unknown'}` : `was killed by ${signal}`)
   })
 }

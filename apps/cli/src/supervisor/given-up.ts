@@ -7,8 +7,9 @@ import { dataPaths } from '../data-directory/data-paths.js'
 const FILE_NAME = 'given-up.json'
 
 /**
- * Brokers that a forced recovery gave up: the cluster refuses them for good, so that there is no use in starting them.
- * @throws Error that names the file when it is not one of ours
+ * Returns the ids of the brokers that were evicted by a recovery or removed. The cluster rejects them permanently, so
+ * they are not started.
+ * @throws Error that names the file if it is invalid
  */
 export function givenUpBrokers(dataDirectory: string, clusterId: string): ReadonlySet<number> {
   const file = join(dataDirectory, FILE_NAME)
@@ -29,7 +30,7 @@ export function givenUpBrokers(dataDirectory: string, clusterId: string): Readon
   }
 }
 
-/** Notes it where the cluster was started from; elsewhere nothing is known of its processes. */
+/** Records brokers as permanently gone. Does nothing if the data directory does not belong to this cluster. */
 export function noteGivenUp(dataDirectory: string, clusterId: string, brokers: readonly number[]): void {
   if (readClusterFile(dataPaths(dataDirectory).clusterFile)?.clusterId !== clusterId) return
   const all = [...new Set([...givenUpBrokers(dataDirectory, clusterId), ...brokers])].sort((a, b) => a - b)

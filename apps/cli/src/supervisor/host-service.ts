@@ -4,7 +4,9 @@ import { createLogger, logStartFailure, type Service, type StartService } from '
 import type { Launcher } from './launcher.js'
 import type { ProcessPlan } from './process-plan.js'
 
-/** The same functions that `apps/<kind>` runs. Other commands than `start --single` never load them. */
+/**
+ * The same start functions that `apps/<kind>` runs. They are imported lazily, because only `start --single` needs them.
+ */
 const SERVICES: Readonly<
   Record<ProcessPlan['kind'], () => Promise<{ readonly startService: StartService }>>
 > = {
@@ -15,8 +17,8 @@ const SERVICES: Readonly<
 }
 
 /**
- * Runs a service in this process, with the settings and ports that it would have in its own. Code cannot be killed: `kill`
- * only stops waiting for it, and the caller must then exit.
+ * Runs a service in this process, with the same settings and ports as a separate process would have. It cannot be
+ * killed: `kill` only stops waiting for the service, and the caller must then exit.
  */
 export const hostService: Launcher = (plan, onLine) => {
   const stopping = new AbortController()
@@ -54,7 +56,7 @@ async function run(
   onStarted()
   const failure = await Promise.race([terminated, service.failed ?? terminated])
   if (failure === undefined) logger.info('stopping')
-  else logger.fatal({ err: failure }, `cannot go on: ${failure.message}`)
+  else logger.fatal({ err: failure }, `cannot continue: ${failure.message}`)
   await service.stop().catch((err: unknown) => logger.error({ err }, 'stopping failed'))
   return failure === undefined ? 'stopped' : 'failed'
 }

@@ -4,11 +4,14 @@ import type { ProcessPlan } from './process-plan.js'
 export interface ServiceRun {
   /** `undefined` when no process could be created. */
   readonly pid: number | undefined
-  /** Resolves when the run is over, with the end of a sentence that says how. */
+  /** Resolves when the run has ended, with a phrase that says how, such as `exited with code 1`. */
   readonly ended: Promise<string>
-  /** False while it is known not to have its port: a response from there would be another program's. */
+  /**
+   * False while the service is known not to be listening, so that any response on its port would come from another
+   * program.
+   */
   mayListen(): boolean
-  /** Asks for a graceful stop. */
+  /** Requests a graceful stop. */
   terminate(): void
   kill(): void
 }

@@ -4,8 +4,8 @@ import { processMarks } from './process-plan.js'
 import { signalProcess, waitUntilGone } from './signal-process.js'
 
 /**
- * True when the process still runs. One that we forked counts only when its command line carries the
- * marks of this cluster: the id may belong to a stranger by now.
+ * Whether a process in the state file is still running. Pids can be reused, so a forked service counts only if its
+ * command line has this cluster's markers.
  */
 export function stillRuns(clusterId: string, { kind, name, pid, hostStartedAt }: ProcessEntry): boolean {
   const state = pid === null ? undefined : processState(pid)
@@ -16,14 +16,17 @@ export function stillRuns(clusterId: string, { kind, name, pid, hostStartedAt }:
   return processMarks(clusterId, name).every((mark) => words.includes(mark))
 }
 
-/** Processes of an earlier run that outlived their supervisor. PostgreSQL sees to its own. */
+/**
+ * Lists the processes of an earlier run that outlived their supervisor. A leftover PostgreSQL server is handled when it
+ * starts.
+ */
 export function leftovers(state: ClusterState): ProcessEntry[] {
   return state.processes.filter(
     (entry) => entry.kind !== 'supervisor' && entry.kind !== 'postgres' && stillRuns(state.clusterId, entry),
   )
 }
 
-/** Stops them, and kills those that do not stop in time. */
+/** Stops the processes, and kills those that do not stop in time. */
 export async function stopLeftovers(entries: readonly ProcessEntry[], timeoutMs: number): Promise<void> {
   const pids = entries.flatMap(({ pid }) => (pid === null ? [] : [pid]))
   for (const pid of pids) signalProcess(pid, 'SIGTERM')

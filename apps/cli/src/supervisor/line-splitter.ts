@@ -1,6 +1,6 @@
 import { StringDecoder } from 'node:string_decoder'
 
-/** Cuts a stream of bytes into lines. A line over the bound is cut there and goes on as another. */
+/** Splits a byte stream into lines. A line that exceeds the length limit is emitted in several parts. */
 export class LineSplitter {
   readonly #decoder = new StringDecoder('utf8')
   readonly #onLine: (line: string) => void
@@ -16,7 +16,7 @@ export class LineSplitter {
     this.#take(this.#decoder.write(Buffer.from(chunk.buffer, chunk.byteOffset, chunk.byteLength)))
   }
 
-  /** The stream ended: what is left is a line too. */
+  /** Emits any unterminated last line. */
   end(): void {
     this.#take(this.#decoder.end())
     if (this.#partial !== '') this.#emit(this.#partial)

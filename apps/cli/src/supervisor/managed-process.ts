@@ -9,12 +9,12 @@ import { RestartDelay } from './restart-delay.js'
 const lastLinesMax = 20
 const readyPollMs = 25
 
-/** A process that did not come up, with what it said last. */
+/** A process did not become ready. The error carries its last log lines. */
 export class ProcessStartError extends Error {
   override readonly name = 'ProcessStartError'
   readonly processName: string
   readonly lastLines: readonly string[]
-  /** It is not there any more; else it took too long. */
+  /** True if the process exited, false if it timed out or was stopped. */
   readonly hasEnded: boolean
 
   constructor(processName: string, reason: string, lastLines: readonly string[], hasEnded = false) {
@@ -24,32 +24,34 @@ export class ProcessStartError extends Error {
     this.hasEnded = hasEnded
   }
 
-  /** The port was taken between its choice and its use. */
+  /** Whether another process took the port between choosing and binding it. */
   get portTaken(): boolean {
     return this.lastLines.some((line) => line.includes('EADDRINUSE'))
   }
 }
 
 export interface ProcessListener {
-  /** A line the process wrote; `fromStderr` is not JSON as a rule. */
+  /** Called for each line of the process's output. Lines from standard error are usually not JSON. */
   line(name: string, text: string, fromStderr: boolean): void
-  /** Its id changed: it was started, or it ended. */
+  /** Called when the pid changes, because the process has started or exited. */
   changed(): void
-  /** It ended though nobody asked it to, and is started again after `delayMs`. */
+  /** Called when the process has exited unexpectedly. It is restarted after `delayMs`. */
   ended(name: string, reason: string, delayMs: number): void
-  /** It serves again after it had ended. */
+  /** Called when a restarted process is ready. */
   recovered(name: string): void
 }
 
 export interface ProcessTimes {
-  /** How long a start may take without getting further, milliseconds. */
+  /** Startup fails if it makes no progress for this long. */
   readonly startTimeoutMs: number
-  /** How long a process may take to stop before it is killed, milliseconds. */
+  /** Time that a process has to shut down before it is killed. */
   readonly stopTimeoutMs: number
   readonly restartDelayMs: number
 }
 
-/** A service that is kept running: in a child process, or in this one if its plan says so. */
+/**
+ * A service that is restarted whenever it exits. It runs in a child process or, if its plan says so, in this process.
+ */
 export class ManagedProcess {
   readonly plan: ProcessPlan
   readonly #times: ProcessTimes
@@ -72,7 +74,7 @@ export class ManagedProcess {
     this.#restartDelay = new RestartDelay(times.restartDelayMs)
   }
 
-  /** Of the process that runs now. */
+  /** The pid of the current run, if any. */
   get pid(): number | undefined {
     return this.#run?.pid
   }
@@ -82,11 +84,11 @@ export class ManagedProcess {
   }
 
   /**
-   * Resolves once the process serves; it is kept running from then on.
+   * Starts the process, and resolves when it is ready. From then on it is restarted whenever it exits.
    *
-   * @param progressAt monotonic time of the last step towards readiness of the processes that this one waits for: its time
-   *   to get ready begins anew there
-   * @throws ProcessStartError when it ends or takes too long
+   * @param progressAt returns the monotonic time at which the processes that this one depends on last made progress;
+   * the start timeout counts from then
+   * @throws ProcessStartError if the process exits or times out
    */
   async start(progressAt: () => number = () => 0): Promise<void> {
     if (this.#isStopping()) throw new ProcessStartError(this.plan.name, 'was stopped', [])
@@ -97,12 +99,12 @@ export class ManagedProcess {
     this.#keeping = this.#keep(startedAt)
   }
 
-  /** After a start that failed because the process ended: starts it again whenever it ends, as if it had served. */
+  /** Enables automatic restarts after a start that failed because the process exited. */
   keepTrying(): void {
     this.#keeping = this.#keep(this.#startedAt)
   }
 
-  /** Asks the process to stop, and kills it when it does not. Gives how it went. */
+  /** Stops the process gracefully, and kills it after the stop timeout. */
   async stop(): Promise<'stopped' | 'killed'> {
     this.#stopping.abort(new Error('stopping'))
     const run = this.#run
@@ -125,7 +127,7 @@ export class ManagedProcess {
     return how
   }
 
-  /** Ends the process at once. */
+  /** Kills the process immediately. */
   kill(): void {
     this.#stopping.abort(new Error('stopping'))
     this.#run?.kill()
@@ -184,7 +186,7 @@ export class ManagedProcess {
     this.#ready = true
   }
 
-  /** Starts the process again whenever it ends, until it is to stop. */
+  /** Restarts the process whenever it exits, until it is stopped. */
   async #keep(firstStartedAt: number): Promise<void> {
     let startedAt = firstStartedAt
     for (;;) {
@@ -200,7 +202,9 @@ export class ManagedProcess {
     }
   }
 
-  /** A restarted process may take its time: it waits for others, and is not given up. */
+  /**
+   * Waits for a restarted process to become ready. There is no timeout, because it may be waiting for other processes.
+   */
   async #recover(): Promise<void> {
     const { name } = this.plan
     const run = this.#run

@@ -3,19 +3,19 @@ import { join } from 'node:path'
 import { DataLock, LockHeldError } from '../data-directory/data-lock.js'
 
 /**
- * Ports that a cluster of this machine means to use, from the moment they are chosen until it ends: a
- * process that is only being started does not listen yet, and would lose its port to another cluster.
+ * Reserves ports among the clusters of this machine, from the moment they are chosen until the cluster stops. Otherwise
+ * another cluster could take the port of a process that is not listening yet.
  */
 export class PortClaims {
   readonly #directory: string
   readonly #claims = new Map<number, DataLock>()
 
-  /** @param directory the same for all clusters that shall not get in each other's way */
+  /** @param directory holds the lock files, and must be the same for all clusters */
   constructor(directory = join(tmpdir(), `sluice-ports-${process.getuid?.() ?? 0}`)) {
     this.#directory = directory
   }
 
-  /** False when another cluster that is alive has claimed it. */
+  /** Reserves a port. Returns false if another running cluster has reserved it. */
   claim(port: number): boolean {
     if (this.#claims.has(port)) return true
     try {

@@ -2,7 +2,7 @@ import { type AddressInfo, createServer, type Server } from 'node:net'
 import type { PortClaims } from './port-claims.js'
 import { StartRefusedError } from './start-refused.js'
 
-/** Both ends are included. */
+/** An inclusive range of ports. */
 export interface PortRange {
   readonly first: number
   readonly last: number
@@ -10,21 +10,24 @@ export interface PortRange {
 
 export interface PortWish {
   readonly name: string
-  /** Tried first, in this order; when all are taken the operating system gives one. */
+  /** Ports to try first, in order. If all are taken, the operating system chooses one. */
   readonly preferred: readonly number[]
-  /** When given, the port comes from this range and never from the operating system. */
+  /** If set, the port is always chosen from this range. */
   readonly range?: PortRange | undefined
 }
 
-/** The operating system's choice; more than once, since another cluster may have claimed it. */
+/**
+ * Port 0 lets the operating system choose. It is tried several times, because another cluster may have reserved the
+ * chosen port.
+ */
 const ANY_PORT: readonly number[] = [0, 0, 0, 0, 0]
 
-/** True when a server could listen there now. */
+/** Whether a server could listen on the port now. */
 export async function isPortFree(host: string, port: number): Promise<boolean> {
   return (await listenRefusal(host, port)) === undefined
 }
 
-/** The code with which the system refuses to listen there, such as EADDRINUSE; undefined when a server could do so now. */
+/** Tries to listen on a port. Returns the error code, such as EADDRINUSE, or undefined if the port is available. */
 export async function listenRefusal(host: string, port: number): Promise<string | undefined> {
   const probe = await tryListen(host, port)
   if (typeof probe === 'string') return probe
@@ -32,7 +35,7 @@ export async function listenRefusal(host: string, port: number): Promise<string 
   return undefined
 }
 
-/** A port of this machine that nobody listens on. */
+/** Returns a free loopback port. */
 export async function freePort(): Promise<number> {
   const probe = await firstFree('127.0.0.1', { name: 'any', preferred: [] }, { claim: () => true })
   const { port } = probe.address() as AddressInfo
@@ -41,8 +44,8 @@ export async function freePort(): Promise<number> {
 }
 
 /**
- * A port for each wish, all different, and claimed: two clusters that start at once do not choose the
- * same ones. All are held until all are chosen.
+ * Chooses and reserves a distinct port for each process, so that clusters that start concurrently do not collide. Each
+ * port stays bound until all have been chosen.
  */
 export async function choosePorts(
   host: string,
@@ -69,7 +72,7 @@ async function firstFree(host: string, wish: PortWish, claims: Pick<PortClaims, 
   for (const port of candidates(wish)) {
     const probe = await tryListen(host, port)
     if (probe === 'EADDRINUSE' || probe === 'EACCES') continue
-    if (typeof probe === 'string') throw new Error(`nothing can listen on ${host}: ${probe}`)
+    if (typeof probe === 'string') throw new Error(`cannot listen on ${host}: ${probe}`)
     const address = probe.address()
     if (address !== null && typeof address !== 'string' && claims.claim(address.port)) return probe
     await closed(probe)
@@ -87,7 +90,7 @@ function candidates({ preferred, range }: PortWish): readonly number[] {
   return [...preferred.filter((port) => port >= first && port <= last), ...all]
 }
 
-/** @returns the server, or the code with which the system refuses */
+/** @returns the listening server, or the error code */
 function tryListen(host: string, port: number): Promise<Server | string> {
   return new Promise((resolve) => {
     const server = createServer()

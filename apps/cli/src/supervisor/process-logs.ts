@@ -4,8 +4,8 @@ import { LogFile } from '../data-directory/log-file.js'
 import type { Terminal } from '../terminal/terminal.js'
 
 /**
- * The log files of the processes. A cluster does not need them to work: a line that cannot be written, as on a full disk, is
- * lost, which the terminal says once for as long as it lasts.
+ * Writes the log files of the processes. A line that cannot be written, for example on a full disk, is dropped, and the
+ * terminal shows one warning per outage.
  */
 export class ProcessLogs {
   readonly #directory: string
@@ -24,12 +24,12 @@ export class ProcessLogs {
     if (known === undefined) this.#files.set(processName, file)
     try {
       file.append(line)
-      if (this.#isFailing) this.#terminal.notice(`logs are written to ${this.#directory} again`)
+      if (this.#isFailing) this.#terminal.notice(`logging to ${this.#directory} has resumed`)
       this.#isFailing = false
     } catch (error) {
       if (!this.#isFailing)
         this.#terminal.notice(
-          `logs cannot be written to ${this.#directory} (${messageOf(error)}); the cluster goes on without them`,
+          `logs cannot be written to ${this.#directory} (${messageOf(error)}); the cluster keeps running without them`,
         )
       this.#isFailing = true
     }

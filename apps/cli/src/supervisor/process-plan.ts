@@ -1,7 +1,7 @@
 import { processStartedAt } from '../data-directory/data-lock.js'
 import type { ProcessEntry, ProcessKind } from '../data-directory/cluster-file.js'
 
-/** How one process of the cluster is started: everything that the supervisor needs to know of it. */
+/** Everything that the supervisor needs to start one process of the cluster. */
 export interface ProcessPlan {
   readonly name: string
   readonly kind: Exclude<ProcessKind, 'supervisor' | 'postgres'>
@@ -12,19 +12,22 @@ export interface ProcessPlan {
   readonly isHosted?: boolean
   /** Absolute path of the JavaScript file to run. */
   readonly script: string
-  /** What the process does with them is its own affair; they also mark it as ours in the process table. */
+  /** Command-line arguments, which identify the process in the process table. */
   readonly args: readonly string[]
   readonly env: Readonly<Record<string, string>>
-  /** Answers 200 once the process serves. */
+  /** HTTP path that returns 200 once the process is ready. */
   readonly readyPath: string
 }
 
-/** Marks a process as one of this cluster, so that a leftover is told from a stranger with its id. */
+/**
+ * Returns the arguments that identify a process of this cluster, to tell it from an unrelated process that reuses its
+ * pid.
+ */
 export function processMarks(clusterId: string, name: string): readonly string[] {
   return [`--cluster=${clusterId}`, `--name=${name}`]
 }
 
-/** The process as the state file names it. */
+/** Returns the state file entry for a process. */
 export function entryOf(
   { name, kind, id, port, env, isHosted }: ProcessPlan,
   pid: number | undefined,

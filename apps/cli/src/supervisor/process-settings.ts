@@ -1,7 +1,8 @@
 /**
- * Settings of the GNU C library; others ignore them. By default it keeps ever larger blocks that were freed, and a broker that
- * is written to at full speed takes a sixth more memory than it uses. It also keeps freed memory apart for each thread. The
- * threshold lies below the size of the largest messages, whose freed copies would else leave holes in the heap.
+ * Settings for glibc's allocator, which other C libraries ignore. By default glibc retains ever larger freed blocks, so
+ * a broker under full write load occupies a sixth more memory than it uses. It also keeps a separate arena for each
+ * thread. The mmap threshold is below the size of the largest messages, whose freed copies would otherwise fragment the
+ * heap.
  */
 export const ALLOCATOR = {
   MALLOC_MMAP_THRESHOLD_: '524288',
@@ -9,16 +10,16 @@ export const ALLOCATOR = {
   MALLOC_ARENA_MAX: '2',
 }
 
-/** Arguments for the Node that runs a process of this kind. */
+/** Returns the Node flags for a process of this kind. */
 export function nodeArguments(kind: string, v8Version = process.versions.v8): readonly string[] {
   return [...heapArguments(kind), ...compilerArguments(v8Version)]
 }
 
 /**
- * New buffers count towards the limit at which V8 collects the old generation, and V8 sets that limit only
- * a little above a heap that grows slowly. A process that handles large batches would spend up to two thirds of its time on
- * collections. The heap of a broker grows with its partitions, so its limit is a multiple of the heap; a smaller young
- * generation makes up for the memory that this takes.
+ * Tunes garbage collection. New buffers count towards the limit at which V8 collects the old generation, and V8 sets
+ * that limit only slightly above a slowly growing heap. A process that handles large batches would spend up to two
+ * thirds of its time in GC. A broker's heap grows with its partitions, so its limit is a multiple of the heap size, and
+ * a smaller young generation offsets the extra memory.
  */
 function heapArguments(kind: string): readonly string[] {
   return kind === 'broker'
@@ -27,8 +28,9 @@ function heapArguments(kind: string): readonly string[] {
 }
 
 /**
- * A call passes hundreds of small functions, each of them once. V8 optimises such a function only after many thousands of
- * calls, so a cluster with few clients would stay slow for minutes. Nodes after 20 do not start with this argument.
+ * Makes V8 optimise functions sooner. A request runs hundreds of small functions once each, and V8 optimises them only
+ * after many thousands of calls, so a lightly loaded cluster would stay slow for minutes. Node versions after 20 reject
+ * this flag.
  */
 function compilerArguments(v8Version: string): readonly string[] {
   return v8Version.startsWith('11.3.') ? ['--interrupt-budget=8000'] : []

@@ -3,33 +3,34 @@ import { START_COMMAND } from '../installation.js'
 import { listenRefusal } from './ports.js'
 import { reachable } from './readiness.js'
 
-/** One sentence that says what to do when nothing can listen on the public port; undefined when a server can. */
+/** Explains why the public port is unavailable and what to do. Returns undefined if it is available. */
 export async function publicPortProblem(host: string, port: number): Promise<string | undefined> {
   const code = await listenRefusal(host, port)
   if (code === undefined) return undefined
   const isOther = code === 'EADDRINUSE' && (await isSluice(host, port))
   return isOther
-    ? `Port ${port} is in use by another Sluice cluster, with a data directory of its own; ${advice(port)}`
+    ? `Port ${port} is in use by another Sluice cluster, with a different data directory; ${advice(port)}`
     : portProblem(code, host, port)
 }
 
 /**
- * @param code with which the system refuses to listen there
- * @param remedy what to do when another port would help
+ * Turns a listen error into a message for the user.
+ * @param code the error code, such as EADDRINUSE
+ * @param remedy the advice to give if another port would help
  */
 export function portProblem(code: string, host: string, port: number, remedy = advice(port)): string {
   switch (code) {
     case 'EADDRINUSE':
       return `Port ${port} is in use by another program; ${remedy}`
     case 'EACCES':
-      return `Port ${port} is not for this user: the system keeps low ports for the administrator; ${remedy}`
+      return `Port ${port} is a privileged port, which this user may not bind; ${remedy}`
     case 'EADDRNOTAVAIL':
     case 'ENOTFOUND':
     case 'EAFNOSUPPORT':
     case 'EINVAL':
-      return `SLUICE_HOST=${host} is no address of this machine (${code}); 127.0.0.1 is this machine only, 0.0.0.0 every network it is on`
+      return `SLUICE_HOST=${host} is not an address of this machine (${code}); use 127.0.0.1 for this machine only, or 0.0.0.0 for all interfaces`
     default:
-      return `Nothing can listen on port ${port} of ${host}: ${code}`
+      return `Cannot listen on port ${port} of ${host}: ${code}`
   }
 }
 
@@ -38,7 +39,7 @@ function advice(port: number): string {
   return `choose another one, for example: SLUICE_PORT=${other} ${START_COMMAND}`
 }
 
-/** Asks whoever listens there for its name. */
+/** Whether the server on the port identifies itself as Sluice. */
 function isSluice(host: string, port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const call = get(

@@ -1,17 +1,19 @@
 import { request } from 'node:http'
 import { json } from 'node:stream/consumers'
 
-/** Where a process says whether it is ready. */
+/** The readiness endpoint of a process. */
 export interface ReadyTarget {
   readonly host: string
   readonly port: number
   readonly path: string
 }
 
-/** Resolves with `true` when the target answers 200 within `timeoutMs`, else with what keeps it: the end of a sentence. */
+/**
+ * Resolves with `true` if the target responds with 200 within `timeoutMs`, or else with the reason why it is not ready.
+ */
 export function readiness(target: ReadyTarget, timeoutMs: number): Promise<true | string> {
   return new Promise((resolve) => {
-    // A connection of its own each time: one that is kept would hold up the other side's stop.
+    // Use a new connection each time, because a keep-alive connection would delay the process's shutdown.
     const call = request(
       { ...target, host: reachable(target.host), agent: false, signal: AbortSignal.timeout(timeoutMs) },
       (response) => {
@@ -21,7 +23,7 @@ export function readiness(target: ReadyTarget, timeoutMs: number): Promise<true 
           resolve(true)
           return
         }
-        const silent = `it answers with status ${response.statusCode ?? 0}`
+        const silent = `it responds with status ${response.statusCode ?? 0}`
         json(response).then(
           (body) => resolve(messageIn(body) ?? silent),
           () => resolve(silent),
@@ -29,19 +31,19 @@ export function readiness(target: ReadyTarget, timeoutMs: number): Promise<true 
       },
     )
     call.once('error', (error: NodeJS.ErrnoException) =>
-      resolve(error.code === 'ECONNREFUSED' ? 'it does not listen on its port yet' : 'it does not answer'),
+      resolve(error.code === 'ECONNREFUSED' ? 'it is not listening on its port yet' : 'it does not respond'),
     )
     call.end()
   })
 }
 
-/** The reason in the body of a failure. */
+/** Extracts the message from the body of an error response. */
 function messageIn(body: unknown): string | undefined {
   const hasMessage = typeof body === 'object' && body !== null && 'message' in body
   return hasMessage && typeof body.message === 'string' ? body.message : undefined
 }
 
-/** Where a server that listens on every address is found from this machine. */
+/** Maps a wildcard listen address to the matching loopback address. */
 export function reachable(host: string): string {
   if (host === '0.0.0.0' || host === '') return '127.0.0.1'
   return host === '::' ? '::1' : host

@@ -1,20 +1,20 @@
 import { backoffMs } from '@sluice/foundation'
 
-/** A process that failed again this soon after its start has not recovered, milliseconds. */
+/** The backoff is reset after a process has run for this long. */
 const settledAfterMs = 10_000
 const delayMsMax = 30_000
 
-/** How long to wait before a process that ended is started again: doubles while it keeps failing. */
+/** Exponential backoff for restarting a process that keeps exiting. */
 export class RestartDelay {
   readonly #firstMs: number
   #restarts = 0
 
-  /** @param firstMs the delay after a process that ran well, milliseconds */
+  /** @param firstMs the initial delay */
   constructor(firstMs: number) {
     this.#firstMs = firstMs
   }
 
-  /** @param ranMs how long the process ran before it ended, milliseconds */
+  /** @param ranMs how long the process ran before it exited */
   next(ranMs: number): number {
     if (ranMs >= settledAfterMs) this.#restarts = 0
     const firstMs = this.#firstMs

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs'
 import { installedPath } from '../installation.js'
 import type { ProcessScripts } from './cluster-plan.js'
 
-/** The programs beside this one, in `apps/<name>/dist/main.js`. */
+/** Returns the entry points of the services, `apps/<name>/dist/main.js`. */
 export function installedScripts(): ProcessScripts {
   return {
     broker: scriptOf('broker'),
@@ -14,6 +14,6 @@ export function installedScripts(): ProcessScripts {
 
 function scriptOf(app: string): string {
   const path = installedPath(`apps/${app}/dist/main.js`)
-  if (!existsSync(path)) throw new Error(`${path} is missing: build first, with npm run build`)
+  if (!existsSync(path)) throw new Error(`${path} is missing: run npm run build first`)
   return path
 }

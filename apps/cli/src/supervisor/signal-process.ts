@@ -1,11 +1,11 @@
 import { delay, processState } from '@sluice/foundation'
 
-/** False also for a process that has ended and was not collected by its parent. */
+/** Whether a process is running. A zombie process is not. */
 export function isAlive(pid: number): boolean {
   return processState(pid).kind === 'running'
 }
 
-/** Waits until none of the processes is alive; gives those that still are after `timeoutMs`. */
+/** Waits for the processes to exit, and returns those that are still running after `timeoutMs`. */
 export async function waitUntilGone(pids: readonly number[], timeoutMs: number): Promise<number[]> {
   const limit = performance.now() + timeoutMs
   for (;;) {
@@ -15,7 +15,7 @@ export async function waitUntilGone(pids: readonly number[], timeoutMs: number):
   }
 }
 
-/** Sends a signal; a process that is gone already is no error. */
+/** Sends a signal, ignoring a process that has already exited. */
 export function signalProcess(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal)

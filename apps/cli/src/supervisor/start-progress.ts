@@ -2,12 +2,12 @@ import type { Clock } from '@sluice/foundation'
 import { parseLogLine } from '../terminal/log-line.js'
 
 /**
- * When the start of a cluster last got further. Its processes wait for each other, so the time that each of them has to get
- * ready begins anew with every step that any of them makes.
+ * Tracks when a starting cluster last made progress. Its processes wait for each other, so progress by any of them
+ * resets the start timeout of all.
  */
 export class StartProgress {
   readonly #clock: Clock
-  /** What the processes have said so far. Messages are constant phrases, so there is a limited number of them. */
+  /** The log messages seen so far. The set is bounded, because log messages are constant strings. */
   readonly #said = new Set<string>()
   #at: number
   #isOver = false
@@ -17,7 +17,7 @@ export class StartProgress {
     this.#at = clock.monotonic()
   }
 
-  /** Time of the last step, on the monotonic clock. */
+  /** Monotonic time of the last progress. */
   get at(): number {
     return this.#at
   }
@@ -26,7 +26,7 @@ export class StartProgress {
     this.#at = this.#clock.monotonic()
   }
 
-  /** A log line is a step when the process says it for the first time; one that repeats itself gets no further. */
+  /** Counts a log message as progress the first time that a process logs it. */
   heard(processName: string, line: string): void {
     if (this.#isOver || !line.startsWith('{')) return
     const phrase = `${processName} ${parseLogLine(line, { time: 0, levelOfText: 0 }).message}`
@@ -35,7 +35,7 @@ export class StartProgress {
     this.step()
   }
 
-  /** The cluster is started: from now on nothing is waited for, nor remembered. */
+  /** Stops tracking, once the cluster has started. */
   end(): void {
     this.#isOver = true
     this.#said.clear()

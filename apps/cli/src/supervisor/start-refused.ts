@@ -1,4 +1,4 @@
-/** A start that cannot succeed as things are; the message says what to do. */
+/** A precondition for starting is not met. The message tells the user what to do. */
 export class StartRefusedError extends Error {
   override readonly name = 'StartRefusedError'
 }

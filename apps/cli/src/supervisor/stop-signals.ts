@@ -4,15 +4,16 @@ import type { Terminal } from '../terminal/terminal.js'
 export interface StopSignals {
   /** Aborts at the first SIGINT or SIGTERM, or SIGHUP from a terminal. */
   readonly signal: AbortSignal
-  /** What to do at a second one, before this process ends with code 130. */
+  /** Sets the action to run at a second signal, before this process exits with code 130. */
   onSecond(kill: () => void): void
 }
 
 type SignalSource = Pick<NodeJS.Process, 'on' | 'off' | 'exit'>
 
 /**
- * @param hasTerminal whether this process reads from or writes to a terminal; the end of any other is no reason to stop. Node
- * takes back that `nohup` had SIGHUP ignored, and `nohup` leaves no terminal connected.
+ * Handles the signals that stop a cluster.
+ * @param hasTerminal whether this process is attached to a terminal. If not, SIGHUP is ignored: Node resets the SIGHUP
+ * disposition that `nohup` set, and under `nohup` no terminal is attached.
  */
 export function stopSignals(
   source: SignalSource,
@@ -22,7 +23,7 @@ export function stopSignals(
 ): StopSignals {
   let kill = (): void => undefined
   const onRepeat = (): void => {
-    terminal.notice('killing everything; what was acknowledged is kept')
+    terminal.notice('killing all processes; acknowledged messages are kept')
     kill()
     source.exit(130)
   }

@@ -2,13 +2,16 @@ import { formatLogLine, parseLogLine } from './log-line.js'
 import { ProcessStartError } from '../supervisor/managed-process.js'
 import { failureSentence } from './system-failure.js'
 
-/** What a person is told when a command fails: the reason, and what the process at fault said last. */
+/**
+ * Returns the lines to print when a command fails: the reason, and the last log lines of a process that failed to
+ * start.
+ */
 export function explainFailure(error: unknown): string[] {
   if (!(error instanceof ProcessStartError)) return [failureSentence(error)]
   const said = error.lastLines.map((text) => {
     const line = parseLogLine(text, { time: Number.NaN, levelOfText: 40 })
     return `  ${Number.isNaN(line.time) ? text : formatLogLine(line, error.processName, false)}`
   })
-  if (said.length === 0) return [`${error.message}; it wrote nothing`]
-  return [`${error.message}; its last lines:`, ...said]
+  if (said.length === 0) return [`${error.message}; it logged nothing`]
+  return [`${error.message}; its last log lines:`, ...said]
 }

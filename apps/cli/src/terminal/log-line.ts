@@ -1,4 +1,4 @@
-/** Levels of pino by number. */
+/** The names of pino's numeric log levels. */
 const levels: readonly (readonly [number, string])[] = [
   [60, 'FATAL'],
   [50, 'ERROR'],
@@ -8,21 +8,21 @@ const levels: readonly (readonly [number, string])[] = [
   [0, 'TRACE'],
 ]
 
-/** Fields every line has, or that the line shows elsewhere. */
+/** Fields that are not printed, because every line has them or they are shown separately. */
 const hidden = new Set(['level', 'time', 'pid', 'hostname', 'msg', 'name', 'v', 'component'])
 const fieldsCharactersMax = 240
 
 export interface LogLine {
-  /** Of pino: 30 is info, 40 a warning. */
+  /** The pino level: 30 is info, and 40 is a warning. */
   readonly level: number
-  /** Milliseconds since 1970 UTC. */
+  /** Milliseconds since the epoch. */
   readonly time: number
   readonly message: string
-  /** The other fields, as `name=value`. */
+  /** The remaining fields, formatted as `name=value`. */
   readonly fields: string
 }
 
-/** Reads one line of a process: pino's JSON, or any text, which counts as `levelOfText`. */
+/** Parses a line of a process's output. A line that is not pino JSON gets the fallback time and level. */
 export function parseLogLine(
   text: string,
   fallback: { readonly time: number; readonly levelOfText: number },
@@ -39,7 +39,7 @@ export function parseLogLine(
   }
 }
 
-/** A line for people: time, process, level, message, fields. */
+/** Formats a log line for the terminal: time, process, level, message and fields. */
 export function formatLogLine(line: LogLine, processName: string, colour: boolean): string {
   const level = (levels.find(([least]) => line.level >= least) ?? levels[levels.length - 1]!)[1]
   const paint = (code: number, text: string): string =>
@@ -55,7 +55,7 @@ export function formatLogLine(line: LogLine, processName: string, colour: boolea
   return parts.filter((part) => part !== '').join(' ')
 }
 
-/** Local time, `14:03:07.120`. */
+/** Formats a time in the local time zone, such as `14:03:07.120`. */
 export function timeOfDay(time: number): string {
   const date = new Date(time)
   const two = (value: number): string => String(value).padStart(2, '0')
@@ -63,7 +63,7 @@ export function timeOfDay(time: number): string {
   return `${clock}.${String(date.getMilliseconds()).padStart(3, '0')}`
 }
 
-/** Milliseconds, or an ISO date. */
+/** Parses a time given in milliseconds or as an ISO 8601 string. */
 function toTime(value: unknown): number | undefined {
   const time = typeof value === 'string' ? Date.parse(value) : value
   return typeof time === 'number' && Number.isFinite(time) ? time : undefined
@@ -101,7 +101,7 @@ function describeValue(value: unknown): string {
     'message' in value &&
     typeof value.message === 'string'
   ) {
-    // An error; its stack is in the log file.
+    // Show only the code and message of an error. The stack trace is in the log file.
     const code = 'code' in value && typeof value.code === 'string' ? `${value.code}: ` : ''
     return JSON.stringify(code + value.message)
   }

@@ -1,9 +1,9 @@
-// eslint-disable-next-line no-control-regex -- these are what is escaped
+// eslint-disable-next-line no-control-regex -- the pattern is meant to match control characters
 const UNPRINTABLE = /[\u0000-\u001f\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g
 
 /**
- * A text that somebody gave, on one line and without effect on a terminal: control characters, and those that turn the
- * direction of what follows, become `\u001b`.
+ * Makes untrusted text safe to print on one line, by escaping control and bidirectional characters as `\u001b` and so
+ * on.
  */
 export function printable(text: string): string {
   return text.replace(
@@ -12,7 +12,7 @@ export function printable(text: string): string {
   )
 }
 
-/** JSON that means the same, and has no effect on a terminal either. */
+/** Serialises a value as JSON in which all characters that a terminal would interpret are escaped. */
 export function jsonText(value: unknown, indent = 2): string {
   return JSON.stringify(value, null, indent).split('\n').map(printable).join('\n')
 }

@@ -1,4 +1,4 @@
-/** A line of a view; an alarm is red, where the terminal shows colours. */
+/** One line of a view. An alarm line is red if the terminal supports colours. */
 export interface ScreenLine {
   readonly text: string
   readonly isAlarm?: boolean
@@ -12,7 +12,7 @@ const HOME = '\u001b[H'
 const CLEAR_LINE = '\u001b[K'
 const CLEAR_BELOW = '\u001b[J'
 
-/** Shows one view in place of the last. Without a terminal the views follow each other. */
+/** A full-screen view that is redrawn in place. Without a TTY, each view is printed after the previous one. */
 export class Screen {
   readonly #out: Output
   readonly #colour: boolean
@@ -23,7 +23,7 @@ export class Screen {
     this.#colour = options.colour
   }
 
-  /** Lines that fit below each other; unlimited without a terminal. */
+  /** Number of lines that fit on the screen. Unlimited without a TTY. */
   get rows(): number {
     return this.#out.isTTY === true ? this.#out.rows - 1 : Number.POSITIVE_INFINITY
   }
@@ -37,13 +37,13 @@ export class Screen {
     const shown = lines
       .slice(0, this.rows)
       .map((line) => ({ ...line, text: line.text.slice(0, this.#out.columns) }))
-    // In one piece, and without clearing it all: the view does not flicker.
+    // A single write without clearing the screen avoids flicker.
     const text = `${HOME}${this.#text(shown, `${CLEAR_LINE}\n`)}${CLEAR_BELOW}`
     this.#out.write(this.#last === undefined ? `${OPEN}${text}` : text)
     this.#last = lines
   }
 
-  /** Gives the terminal back as it was, with the last view below. */
+  /** Restores the terminal's normal screen, and prints the last view on it. */
   close(): void {
     if (this.#last === undefined || this.#out.isTTY !== true) return
     this.#out.write(`${CLOSE}${this.#text(this.#last, '\n')}`)

@@ -1,19 +1,19 @@
 import { messageOf } from '@sluice/foundation'
 
-/** What the codes of the operating system mean for a file or directory. */
+/** Explanations of file system error codes. */
 const MEANINGS: Readonly<Record<string, (path: string) => string>> = {
   EACCES: (path) => `this user has no access to ${path}`,
   EPERM: (path) => `this user may not change ${path}`,
-  EROFS: (path) => `${path} is on a file system that cannot be written`,
+  EROFS: (path) => `${path} is on a read-only file system`,
   ENOSPC: (path) => `there is no space left for ${path}`,
-  EDQUOT: (path) => `the disk quota of this user is used up, at ${path}`,
-  EEXIST: (path) => `${path} is there already, and is no directory`,
-  ENOTDIR: (path) => `a part of the path ${path} is a file, and no directory`,
-  EISDIR: (path) => `${path} is a directory, and a file is needed there`,
+  EDQUOT: (path) => `this user's disk quota is exceeded at ${path}`,
+  EEXIST: (path) => `${path} already exists and is not a directory`,
+  ENOTDIR: (path) => `a component of the path ${path} is not a directory`,
+  EISDIR: (path) => `${path} is a directory, but a file is needed`,
   ENOENT: (path) => `${path} does not exist`,
 }
 
-/** A failure in a sentence: that of the operating system about a file names what is wrong and where, and keeps its code. */
+/** Returns an error's message. A file system error is explained, with its path and error code. */
 export function failureSentence(error: unknown): string {
   const { code, path } = (error ?? {}) as Readonly<Record<'code' | 'path', unknown>>
   const meaning = typeof code === 'string' ? MEANINGS[code] : undefined

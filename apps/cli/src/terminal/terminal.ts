@@ -5,7 +5,7 @@ import { formatLogLine, parseLogLine, timeOfDay } from './log-line.js'
 const infoLevel = 30
 const warnLevel = 40
 
-/** What a person sees while a cluster starts, runs and stops: one line after the other, on a TTY or not. */
+/** Line-based output for the user: progress, notices, errors and the processes' logs. Works with or without a TTY. */
 export class Terminal {
   readonly #out: Writable
   readonly #clock: Clock
@@ -13,23 +13,23 @@ export class Terminal {
   readonly #startedAt: number
   #quiet = true
 
-  /** @param options.colour whether the reader's terminal shows colours */
+  /** @param options.colour whether to use ANSI colours */
   constructor(out: Writable, clock: Clock, options: { readonly colour: boolean }) {
     this.#out = out
     this.#clock = clock
     this.#colour = options.colour
     this.#startedAt = clock.monotonic()
-    // A reader that went away (`npm start | head`) must not end the cluster.
+    // A closed pipe, as in `npm start | head`, must not stop the cluster.
     out.on('error', () => undefined)
   }
 
-  /** Seconds since the start, and what was reached. */
+  /** Prints a step with the seconds elapsed since the start. */
   progress(text: string): void {
     const seconds = ((this.#clock.monotonic() - this.#startedAt) / 1000).toFixed(1)
     this.#write(`${this.#paint(2, `${seconds.padStart(6)} s`)}  ${text}`)
   }
 
-  /** Something that went wrong, or needs to be known. */
+  /** Prints a warning or notice with the time of day. */
   notice(text: string): void {
     this.#write(`${this.#paint(2, timeOfDay(this.#clock.now()))} ${this.#paint(33, text)}`)
   }
@@ -42,19 +42,19 @@ export class Terminal {
     this.#write(text)
   }
 
-  /** A block between two rules, without side borders, so that its lines can be copied. */
+  /** Prints lines between two horizontal rules. There are no side borders, so that the lines can be copied. */
   box(lines: readonly string[]): void {
     const width = Math.max(...lines.map((line) => line.length)) + 2
     const rule = this.#paint(36, '─'.repeat(width))
     this.#write([rule, ...lines.map((line) => ` ${line}`), rule].join('\n'))
   }
 
-  /** From now on the processes' lines of level info are shown, not warnings alone. */
+  /** Starts printing the processes' info logs. Until this is called, only warnings and errors are printed. */
   showLogs(): void {
     this.#quiet = false
   }
 
-  /** One line that a process wrote. */
+  /** Prints one line of a process's output, if its level is high enough. */
   log(processName: string, text: string, fromStderr: boolean): void {
     const line = parseLogLine(text, {
       time: this.#clock.now(),

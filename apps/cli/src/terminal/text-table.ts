@@ -1,4 +1,4 @@
-/** Rows of text in columns, the first row being the heading. */
+/** Aligns rows of text in columns. The first row is the heading. */
 export function table(rows: readonly (readonly string[])[]): string[] {
   const widths = rows[0]!.map((_, column) => Math.max(...rows.map((row) => row[column]!.length)))
   return rows.map((row) =>

@@ -7,10 +7,13 @@ import { LineSplitter } from '../supervisor/line-splitter.js'
 import { type BrokerMessage, type DrainedRequest, START_ID } from './messages.js'
 import { TestBrokerError } from './test-broker-error.js'
 
-/** The same file from the sources, from what is built of them, and from the CommonJS bundle. */
+/** The child's entry point. This relative path resolves from `src`, from `dist` and from the CommonJS bundle. */
 const PROGRAM = fileURLToPath(new URL('../../dist/test-broker/main.js', import.meta.url))
 
-/** The rest of the environment is the application's: its `DATABASE_URL` and `NODE_OPTIONS` are not meant for the broker. */
+/**
+ * The only variables that the child inherits. Others, such as `DATABASE_URL` and `NODE_OPTIONS`, are meant for the
+ * application.
+ */
 const INHERITED = ['PATH', 'HOME', 'TMPDIR', 'XDG_CACHE_HOME', 'LD_LIBRARY_PATH', 'SLUICE_CACHE_DIR']
 const LAST_LINES_MAX = 20
 
@@ -20,7 +23,7 @@ export class BrokerProcess {
   readonly #start = deferred<string>()
   readonly #pending = new Map<number, Deferred<string>>([[START_ID, this.#start]])
   readonly #lastLines: string[] = []
-  /** Resolves when the process and its folder are gone; with an error if it did not stop as it should. */
+  /** Resolves when the process has exited and its folder is deleted, with an error if the exit was unexpected. */
   readonly #ended: Promise<TestBrokerError | undefined>
   #lastId = START_ID
   #folder: string | undefined
@@ -30,11 +33,11 @@ export class BrokerProcess {
   constructor(settings: Readonly<Record<string, string>>, onLog: ((line: string) => void) | undefined) {
     const inherited = Object.fromEntries(INHERITED.map((name) => [name, process.env[name]]))
     const child = fork(PROGRAM, [], {
-      // Node passes the coverage directory on unless it is named.
+      // Node passes the coverage directory to children unless it is overridden.
       env: { ...inherited, NODE_V8_COVERAGE: '', ...settings },
       execArgv: [],
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
-      // A signal to the test's process group must leave it alive to clean up.
+      // Detached, so that the child survives a signal to the test's process group and can clean up.
       detached: true,
     })
     this.#child = child
@@ -52,7 +55,7 @@ export class BrokerProcess {
     this.#ended = Promise.all([exited, ...outputsClosed]).then(([failure]) => this.#cleanUp(failure))
   }
 
-  /** @returns the URL */
+  /** Resolves with the broker's URL when it is ready. */
   async started(): Promise<string> {
     try {
       return await this.#start.promise
@@ -71,7 +74,7 @@ export class BrokerProcess {
     this.#lastId += 1
     this.#pending.set(this.#lastId, response)
     this.#holdParent()
-    // A channel that is closed ends in `#cleanUp`, which rejects the request.
+    // If the channel is closed, `#cleanUp` rejects the request.
     this.#child.send({ ...request, id: this.#lastId } satisfies DrainedRequest, () => undefined)
     await response.promise
   }
@@ -118,7 +121,7 @@ export class BrokerProcess {
 
   async #cleanUp(failure: string | undefined): Promise<TestBrokerError | undefined> {
     this.#hasExited = true
-    // A process that was killed has left its folder, in which PostgreSQL may still be shutting down.
+    // A killed process leaves its folder behind, and PostgreSQL may still be shutting down in it.
     if (this.#folder !== undefined)
       await rm(this.#folder, { recursive: true, force: true, maxRetries: 5 }).catch(() => undefined)
     const error =
@@ -127,7 +130,7 @@ export class BrokerProcess {
         : new TestBrokerError(
             'CRASHED',
             [
-              `The test broker ended unexpectedly (${failure ?? 'stopped by a signal'}). Its last lines:`,
+              `The test broker exited unexpectedly (${failure ?? 'stopped by a signal'}). Its last log lines:`,
               ...this.#lastLines,
             ].join('\n  '),
           )

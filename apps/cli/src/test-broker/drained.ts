@@ -16,10 +16,10 @@ interface GroupTopic {
 }
 
 /**
- * Waits until the group has no lag in the topic. Partitions are read one by one, and a handler may publish to one that was
- * read already, so two readings in a row must agree.
+ * Waits until the group has no lag in the topic. Partitions are read one by one, and a handler may publish to a
+ * partition that has already been read, so two consecutive readings must agree.
  *
- * @throws TestBrokerError NOT_DRAINED, which says what is left at the timeout
+ * @throws TestBrokerError NOT_DRAINED at the timeout, with the remaining lag in its message
  */
 export async function awaitDrained(
   sluice: Client,

@@ -8,34 +8,34 @@ import { TestBrokerError } from './test-broker-error.js'
 export { TestBrokerError, type TestBrokerErrorCode } from './test-broker-error.js'
 
 export interface TestBrokerOptions {
-  /** Default: a free port. */
+  /** Port on which the broker listens. Default: a free port. */
   readonly port?: number | undefined
   /** Number of brokers, for topics that ask for a replication factor. Default 1. */
   readonly brokers?: number | undefined
-  /** Settings, named as in `.env.example`. Those of the test's own environment and of `.env` are not used. */
+  /** Settings, named as in `.env.example`. The test's own environment and `.env` are not used. */
   readonly env?: Readonly<Record<string, string>> | undefined
   /** Receives each line of the broker's log. */
   readonly onLog?: ((line: string) => void) | undefined
 }
 
 export interface DrainedOptions {
-  /** Default 30,000. */
+  /** How long to wait, in milliseconds. Default 30,000. */
   readonly timeoutMs?: number | undefined
 }
 
 export interface TestBroker {
-  /** Such as `http://127.0.0.1:41234`. */
+  /** URL of the broker, such as `http://127.0.0.1:41234`. */
   readonly url: string
   /**
-   * Resolves when the group has no lag in the topic: each message is acknowledged or dead-lettered. It also waits for the group
-   * to be created.
+   * Resolves when the group has no lag in the topic: each message is acknowledged or dead-lettered. It also waits for
+   * the group to be created.
    *
-   * @throws TestBrokerError NOT_DRAINED, with what is left; INVALID_ARGUMENT, STOPPED, CRASHED
+   * @throws TestBrokerError NOT_DRAINED (with the remaining lag), INVALID_ARGUMENT, STOPPED or CRASHED
    */
   readonly drained: (topic: string, group: string, options?: DrainedOptions) => Promise<void>
   /**
-   * Resolves when the broker's processes and files are gone. May be called twice.
-   * @throws TestBrokerError CRASHED when the broker had ended before
+   * Stops the broker and deletes its files. May be called more than once.
+   * @throws TestBrokerError CRASHED if the broker had already exited unexpectedly
    */
   readonly stop: () => Promise<void>
   readonly [Symbol.asyncDispose]: () => Promise<void>
@@ -45,10 +45,10 @@ const DRAINED_TIMEOUT_MS = 30_000
 const DRAINED_TIMEOUT_MS_MAX = 2 ** 31 - 1
 
 /**
- * Starts a real, empty Sluice with its own PostgreSQL, in a temporary folder. It runs in a child process, where fake timers
- * and mocks do not reach it, and which cleans up when this process ends in any way.
+ * Starts a real, empty Sluice with its own PostgreSQL server in a temporary folder. It runs in a child process, so fake
+ * timers and mocks do not affect it, and it cleans up however the calling process exits.
  *
- * @throws TestBrokerError INVALID_ARGUMENT; START_FAILED, with nothing left running
+ * @throws TestBrokerError INVALID_ARGUMENT or START_FAILED; no process is left running
  */
 export async function startTestBroker(options: TestBrokerOptions = {}): Promise<TestBroker> {
   const { port, brokers, env, onLog } = options
@@ -70,8 +70,9 @@ export async function startTestBroker(options: TestBrokerOptions = {}): Promise<
 }
 
 /**
- * As `broker.drained`, for a test that has only the URL of a broker, such as one from a global setup. It needs real timers.
- * @param sluice a client of that broker
+ * Like `broker.drained`, for a test that has only the broker's URL, for example from a global setup. It needs real
+ * timers.
+ * @param sluice a client connected to that broker
  */
 export async function drained(
   sluice: { request(method: 'GET', path: string): Promise<Readonly<Record<string, unknown>>> },
@@ -80,7 +81,7 @@ export async function drained(
   options?: DrainedOptions,
 ): Promise<void> {
   if (typeof (sluice as Partial<typeof sluice> | undefined)?.request !== 'function')
-    throw new TestBrokerError('INVALID_ARGUMENT', 'The first argument of drained() is a Sluice client.')
+    throw new TestBrokerError('INVALID_ARGUMENT', 'The first argument of drained() must be a Sluice client.')
   await awaitDrained(sluice, drainedRequest(topic, group, options))
 }
 

@@ -1,5 +1,5 @@
 import { requireSupportedNode } from '@sluice/foundation'
 
-// Before anything else is loaded: an older Node cannot load the rest.
+// Runs before the dynamic import, because an unsupported Node version cannot load the other modules.
 requireSupportedNode()
 await import('./run.js')

@@ -1,6 +1,6 @@
 import type { TestBrokerErrorCode } from './test-broker-error.js'
 
-/** The one request of a test process to its broker. To stop the broker, it disconnects. */
+/** The only request that a test process sends to its broker. To stop the broker, it closes the IPC channel. */
 export interface DrainedRequest {
   readonly id: number
   readonly topic: string

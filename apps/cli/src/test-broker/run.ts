@@ -20,7 +20,7 @@ import { Terminal } from '../terminal/terminal.js'
 import { awaitDrained } from './drained.js'
 import { type BrokerMessage, type DrainedRequest, START_ID } from './messages.js'
 
-/** Another program may take a free port between its choice and its use. */
+/** Start attempts, because another program may take a free port between choosing and binding it. */
 const PORT_ATTEMPTS_MAX = 3
 const NOT_FOR_TESTS = ['DATABASE_URL', 'SLUICE_DATABASE_URLS', 'SLUICE_DATA_DIR']
 
@@ -49,7 +49,7 @@ try {
 }
 process.exit()
 
-/** Empty, which means no cache, for a user without a home directory. */
+/** Returns the user's cache directory for Sluice, or an empty string (no cache) if the user has no home directory. */
 function defaultCacheDirectory(): string {
   const { XDG_CACHE_HOME: cache = '', HOME: home = '' } = process.env
   if (cache !== '') return join(cache, 'sluice')
@@ -68,7 +68,7 @@ function checkSettingNames(): void {
 
 function makeFolder(): string {
   const path = makeTemporaryFolder('test-broker')
-  // Whatever else this process keeps in the temporary directory goes with the folder.
+  // Other temporary files of this process are then deleted together with the folder.
   process.env['TMPDIR'] = path
   process.once('exit', () => {
     cluster?.killAll()
@@ -129,7 +129,9 @@ function serve({ host, port, dataDirectory }: ClusterSettings): void {
   void send({ kind: 'done', id: START_ID, value: url })
 }
 
-/** Resolves when the message is written, or cannot be because the parent is gone. */
+/**
+ * Sends a message to the parent. Resolves when it is written, or when the write fails because the parent has exited.
+ */
 function send(message: BrokerMessage): Promise<unknown> {
   return new Promise((resolve) => process.send?.(message, undefined, undefined, resolve))
 }

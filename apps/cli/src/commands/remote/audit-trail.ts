@@ -1,14 +1,14 @@
 import type { Sluice } from '@sluice/client'
 import { printable } from '../../terminal/printable.js'
 
-/** An event of the audit trail in an answer of the API. */
+/** An audit event, as the API returns it. */
 export interface AuditEvent {
   readonly id: number
   readonly time: string
   readonly kind: string
   readonly subject: string
   readonly reason: string
-  /** null where nobody asked for it. */
+  /** Who requested the change, or null if it was automatic. */
   readonly by: string | null
 }
 
@@ -18,10 +18,10 @@ export interface EventQuery {
   readonly since?: string
 }
 
-/** In one answer of the API. */
+/** Maximum number of events in one API response. */
 export const EVENTS_MAX = 10_000
 
-/** The newest events that fit, the oldest of them first. */
+/** Returns the newest `limit` events that match the query, oldest first. */
 export async function newestEvents(
   sluice: Sluice,
   query: EventQuery,
@@ -30,7 +30,7 @@ export async function newestEvents(
   return (await eventsOf(sluice, { ...query, order: 'newest', limit })).toReversed()
 }
 
-/** @param after the id of the last event that is known */
+/** @param after id of the last event that has already been seen */
 export function eventsAfter(
   sluice: Sluice,
   query: EventQuery,
@@ -39,7 +39,7 @@ export function eventsAfter(
   return eventsOf(sluice, { ...query, order: 'oldest', after, limit: EVENTS_MAX })
 }
 
-/** Columns of a fixed width, because further events may follow. */
+/** Formats an event with fixed column widths, so that events printed later line up with it. */
 export function eventLine({ time, kind, subject, reason, by }: AuditEvent): string {
   const asked = by === null ? '' : `  (by ${by})`
   return printable(`${time}  ${kind.padEnd(20)}  ${subject.padEnd(20)}  ${reason}${asked}`)

@@ -10,19 +10,19 @@ interface BenchFlags {
   readonly partitions: number
 }
 
-/** Messages that are published one after the other, for the time that one takes. */
+/** Number of messages that are published one at a time to measure latency. */
 const SINGLE_COUNT = 200
 
-/** Measures a cluster with a topic of its own, through the client library, as a program would use it. */
+/** Adds `sluice bench`, which measures a cluster through the client library, using a temporary topic. */
 export function addBenchCommand(program: Command, context: RemoteContext & { readonly clock: Clock }): void {
   const command = program
     .command('bench')
     .description(
-      'measures how fast this machine publishes to a cluster and reads from it, in a topic that goes afterwards',
+      'measure publish and consume throughput and publish latency from this machine, using a temporary topic',
     )
-    .option('--messages <number>', 'how many', wholeNumber(1, 100_000_000), 100_000)
-    .option('--size <bytes>', 'of a message', wholeNumber(1, 1_000_000), 100)
-    .option('--partitions <number>', 'of the topic', wholeNumber(1, 64), 3)
+    .option('--messages <number>', 'number of messages', wholeNumber(1, 100_000_000), 100_000)
+    .option('--size <bytes>', 'size of each message', wholeNumber(1, 1_000_000), 100)
+    .option('--partitions <number>', 'number of partitions of the topic', wholeNumber(1, 64), 3)
   remoteCommand<BenchFlags>(command, context, async (sluice, flags) => {
     const topic = `bench-${randomBytes(6).toString('hex')}`
     await sluice.createTopic(topic, { partitions: flags.partitions })
@@ -43,7 +43,7 @@ export function addBenchCommand(program: Command, context: RemoteContext & { rea
       })
       if (flags.json !== true)
         context.say(
-          `One at a time, half of the messages are stored within ${answer.publish_ms_p50} ms, and 99 % within ${answer.publish_ms_p99} ms.`,
+          `Publish latency, one message at a time: p50 ${answer.publish_ms_p50} ms, p99 ${answer.publish_ms_p99} ms.`,
         )
     } finally {
       await sluice.request('DELETE', `/topics/${topic}`)
@@ -74,7 +74,7 @@ async function measure(parts: {
   const all = sluice.subscribe(topic, { follow: false })
   while ((await all.next()).done !== true) count++
   const read = rateSince(reading)
-  if (count !== messages) throw new Error(`${messages} messages were published, and ${count} came back`)
+  if (count !== messages) throw new Error(`${messages} messages were published, but ${count} were consumed`)
 
   const times: number[] = []
   for (let i = 0; i < SINGLE_COUNT; i++) {

@@ -21,11 +21,11 @@ interface Address {
   readonly port: number
 }
 
-/** @param broker the command `sluice broker`, which runs a broker itself */
+/** Adds the subcommands of `sluice broker`. */
 export function addBrokerCommands(broker: Command, context: OperatorContext): void {
   const { say } = context
 
-  const list = broker.command('list').description('lists the brokers of the cluster')
+  const list = broker.command('list').description('list the brokers of the cluster')
   remoteCommand(list, context, async (sluice, flags) => {
     const answer = await sluice.request('GET', '/brokers')
     printRows(context, flags, { rows: brokerRows(answer['brokers'] as readonly BrokerView[]), answer })
@@ -34,22 +34,22 @@ export function addBrokerCommands(broker: Command, context: OperatorContext): vo
   const add = broker
     .command('add')
     .description(
-      'adds a broker that runs and waits to be added; it gets its share of the partitions by itself',
+      'add a running, waiting broker to the cluster; replicas are rebalanced onto it automatically',
     )
-    .argument('<host:port>', 'address of the broker, as the other brokers reach it', parseAddress)
+    .argument('<host:port>', 'address at which the other brokers reach the new broker', parseAddress)
   remoteCommand<object, [Address]>(add, context, async (sluice, flags, address) => {
     const answer = await sluice.request('POST', '/broker', address)
-    const text = `Broker ${String(answer['broker_id'])} is part of the cluster. Replicas move to it now; "sluice watch" shows how far that is.`
+    const text = `Broker ${String(answer['broker_id'])} has joined the cluster. Replicas are moving to it; "sluice watch" shows the progress.`
     say(flags.json === true ? jsonText(answer) : text)
   })
 
   const remove = broker
     .command('remove')
     .description(
-      'moves everything off a broker, then takes it out of the cluster, and shows how far that is; Ctrl-C leaves the removal running',
+      'move all replicas off a broker, then remove it from the cluster; the removal continues after Ctrl-C',
     )
-    .argument('<id>', 'number of the broker', parseId)
-    .option('--force', 'also when partitions have fewer replicas afterwards than their topic asks for')
+    .argument('<id>', 'id of the broker', parseId)
+    .option('--force', 'remove the broker even if partitions fall below their replication factor')
   remoteCommand<{ readonly force?: true }, [number]>(remove, context, async (sluice, flags, id) => {
     const isRemoved = await removeBroker(sluice, id, {
       isForced: flags.force === true,
@@ -61,20 +61,22 @@ export function addBrokerCommands(broker: Command, context: OperatorContext): vo
 
   const maintenance = broker
     .command('maintenance')
-    .description('has a broker hand its leaderships over before it is stopped; it keeps its replicas')
-    .argument('<id>', 'number of the broker', parseId)
-    .option('--off', 'ends the maintenance: the broker takes its leaderships again')
+    .description(
+      'transfer partition leadership away from a broker before you stop it; the broker keeps its replicas',
+    )
+    .argument('<id>', 'id of the broker', parseId)
+    .option('--off', 'end maintenance, so that the broker leads partitions again')
   remoteCommand<{ readonly off?: true }, [number]>(maintenance, context, async (sluice, flags, id) => {
     const answer = await sluice.request('POST', `/broker/${id}/maintenance`, { enabled: flags.off !== true })
     const text =
       flags.off === true
-        ? `Broker ${id} takes its leaderships again.`
-        : `Broker ${id} hands its leaderships over. It may be stopped when "sluice broker list" shows that it leads nothing.`
+        ? `Broker ${id} has left maintenance and will lead partitions again.`
+        : `Broker ${id} is transferring its leaderships. You can stop it when "sluice broker list" shows that it leads no partitions.`
     say(flags.json === true ? jsonText(answer) : text)
   })
 }
 
-/** @returns true once the broker is out of the cluster, false when it is still on its way */
+/** @returns true if the broker has been removed, false if the command was interrupted while the removal continues */
 async function removeBroker(
   sluice: Sluice,
   id: number,
@@ -88,7 +90,7 @@ async function removeBroker(
   const broker = (await listBrokers(sluice)).find(({ broker_id: its }) => its === id)
   await sluice.request('DELETE', `/broker/${id}`, { force: isForced })
   say(
-    `Broker ${id} gives away ${counted(broker?.replicas ?? 0, 'replica')}, and is removed when nothing is left on it.`,
+    `Moving ${counted(broker?.replicas ?? 0, 'replica')} off broker ${id}. The broker is removed when it has none left.`,
   )
   const tell = onChange(say)
   let shownPlan: number | undefined
@@ -99,35 +101,35 @@ async function removeBroker(
       if (now.state !== 'removing' && now.state !== 'evicted') return 'stays'
       const plan = await newestPlan(sluice)
       if (plan?.reason !== 'broker-removed' || plan.broker_id !== id) {
-        if (plan !== undefined && !isOver(plan)) tell(`Plan ${plan.rebalance_id} has to end first.`)
+        if (plan !== undefined && !isOver(plan)) tell(`Waiting for plan ${plan.rebalance_id} to finish.`)
         return undefined
       }
       if (shownPlan !== plan.rebalance_id) for (const line of moveLines(plan.moves)) say(line)
       shownPlan = plan.rebalance_id
       tell(progressText(plan))
-      if (plan.state === 'incomplete') tell(`${shortfallText(plan)} The cluster tries again.`)
+      if (plan.state === 'incomplete') tell(`${shortfallText(plan)} The cluster will retry.`)
       return undefined
     }, signal),
   )
-  if (end === 'stays') throw new Error(`Broker ${id} stays in the cluster: its removal was called off.`)
+  if (end === 'stays') throw new Error(`Broker ${id} stays in the cluster: its removal was cancelled.`)
   if (end === undefined)
     say(
-      `The removal of broker ${id} goes on. "sluice broker list" shows the broker until it is gone, and "sluice rebalance --cancel" keeps it.`,
+      `The removal of broker ${id} continues. "sluice broker list" shows the broker until it is removed, and "sluice rebalance --cancel" cancels the removal.`,
     )
-  else say(`Broker ${id} is removed. Its process may be stopped.`)
+  else say(`Broker ${id} is removed. You can stop its process.`)
   return end === 'removed'
 }
 
 function parseId(text: string): number {
   if (/^[1-9][0-9]{0,9}$/.test(text)) return Number(text)
-  throw new InvalidArgumentError('It must be the number of a broker, such as 2.')
+  throw new InvalidArgumentError('It must be a broker id, such as 2.')
 }
 
-/** `127.0.0.1:7004`, `broker-4.example:7001` or `[::1]:7004` */
+/** Parses an address such as `127.0.0.1:7004`, `broker-4.example:7001` or `[::1]:7004`. */
 function parseAddress(text: string): Address {
   const [, bracketed, plain, digits] = /^(?:\[([0-9a-f:.]+)\]|([^\s:/@[\]]+)):([0-9]{1,5})$/i.exec(text) ?? []
   const host = bracketed ?? plain
   const port = Number(digits)
   if (host !== undefined && port >= 1 && port <= 65_535) return { host, port }
-  throw new InvalidArgumentError('It must be an address with its port, such as 127.0.0.1:7004.')
+  throw new InvalidArgumentError('It must be a host and port, such as 127.0.0.1:7004.')
 }

@@ -1,11 +1,11 @@
 import { bytesText } from '../../terminal/amount-text.js'
 import { addressOf, type BrokerView, lifeOf } from './broker-view.js'
 
-/** Brokers as a table, with its heading. */
+/** Returns a heading and one table row per broker. */
 export function brokerRows(brokers: readonly BrokerView[]): readonly (readonly string[])[] {
   const known = (value: number | string | null): string => String(value ?? '?')
   return [
-    ['broker', 'address', 'status', 'state', 'leads', 'replicas', 'behind', 'free disk', 'version'],
+    ['broker', 'address', 'status', 'state', 'leads', 'replicas', 'lag', 'free disk', 'version'],
     ...brokers.map((one) => [
       String(one.broker_id),
       addressOf(one),

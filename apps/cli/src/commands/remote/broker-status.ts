@@ -1,7 +1,7 @@
 import { type Clock, networkReason } from '@sluice/foundation'
 import type { BrokerFetch } from '../broker-fetch.js'
 
-/** What a broker says of itself when it is asked directly. */
+/** The body of a broker's `GET /status` response. */
 export interface BrokerStatus {
   readonly clusterId: string
   readonly version: string
@@ -9,20 +9,20 @@ export interface BrokerStatus {
   readonly partitions: readonly PartitionStatus[]
 }
 
-/** A replica of a partition. */
+/** The status of one replica of a partition. */
 export interface PartitionStatus {
-  /** `orders.1` */
+  /** Name of the partition, such as `orders.1`. */
   readonly name: string
-  /** Number of the broker that leads in this term; 0 when the replica knows of none. */
+  /** Id of the broker that leads in this term, or 0 if the replica knows no leader. */
   readonly leader: number
   readonly term: number
-  /** Offset of the first message that is kept. */
+  /** Offset of the oldest retained message. */
   readonly start: number
   /** Offset of the next message. */
   readonly end: number
 }
 
-/** How far the clock of another process is ahead of ours, as far as that can be told. Milliseconds; negative: behind. */
+/** Bounds on how far another process's clock is ahead of ours, in milliseconds. Negative if it is behind. */
 interface ClockOffset {
   readonly min: number
   readonly max: number
@@ -35,13 +35,13 @@ export interface BrokerAnswer {
 
 const TIMEOUT_MS = 5000
 
-/** What it takes to ask a broker. */
+/** The dependencies for querying a broker. */
 export interface AskParts {
   readonly clock: Clock
   readonly fetchBroker: BrokerFetch
 }
 
-/** Asks a broker for its status. @returns the reason when it does not answer */
+/** Requests a broker's status. Returns the reason as a string if the request fails. */
 export async function askBroker(
   address: string,
   { clock, fetchBroker }: AskParts,
@@ -52,15 +52,19 @@ export async function askBroker(
     const received = clock.now()
     const status = (await response.json()) as BrokerStatus & { readonly code?: unknown }
     if (status.code === 'CLUSTER_SECRET_REQUIRED')
-      return 'it asks for the cluster secret: set SLUICE_CLUSTER_SECRET or SLUICE_CLUSTER_SECRET_FILE here'
-    if (!response.ok || typeof status.clusterId !== 'string') return 'what answers there is no broker'
+      return 'the broker requires the cluster secret: set SLUICE_CLUSTER_SECRET or SLUICE_CLUSTER_SECRET_FILE for this command'
+    if (!response.ok || typeof status.clusterId !== 'string')
+      return 'the server at this address is not a Sluice broker'
     return { status, clock: offsetOf(response.headers.get('date'), { sent, received }) }
   } catch (error) {
     return networkReason(error)
   }
 }
 
-/** The header has whole seconds: the clock of the sender was there, or up to a second further. */
+/**
+ * Derives the clock offset from a `Date` header. The header is rounded down to seconds, which adds a second of
+ * uncertainty.
+ */
 function offsetOf(
   header: string | null,
   { sent, received }: { readonly sent: number; readonly received: number },

@@ -1,6 +1,6 @@
 import type { Sluice } from '@sluice/client'
 
-/** A broker in an answer of the API; `null` is what only the broker itself could tell, when it does not answer. */
+/** A broker, as the API returns it. Fields that only the broker knows are null while it is unreachable. */
 export interface BrokerView {
   readonly broker_id: number
   readonly host: string
@@ -21,13 +21,13 @@ export async function listBrokers(sluice: Sluice): Promise<readonly BrokerView[]
   return (await sluice.request('GET', '/brokers'))['brokers'] as readonly BrokerView[]
 }
 
-/** `127.0.0.1:7001`; an IPv6 address stands in brackets. */
+/** Formats an address as `127.0.0.1:7001`, with brackets around an IPv6 host. */
 export function addressOf({ host, port }: Pick<BrokerView, 'host' | 'port'>): string {
   return `${host.includes(':') ? `[${host}]` : host}:${port}`
 }
 
-/** `alive`, `no answer` from the moment that the cluster cannot reach it, and `dead` after the time for that. */
+/** Returns `alive`, `unreachable` as soon as the cluster cannot reach the broker, or `dead` after `dead_after_ms`. */
 export function lifeOf({ status, version }: BrokerView): string {
   if (status === 'dead') return 'dead'
-  return version === null ? 'no answer' : 'alive'
+  return version === null ? 'unreachable' : 'alive'
 }

@@ -3,17 +3,17 @@ import { type AskParts, askBroker, type PartitionStatus } from './broker-status.
 import { addressOf, type BrokerView, listBrokers } from './broker-view.js'
 import { isOver, newestPlan, type Plan } from './plan-progress.js'
 
-/** A partition, by the newest of its replicas. */
+/** A partition, as its most up-to-date replica reports it. */
 interface PartitionView {
   readonly name: string
-  /** null when none of the replicas that answer knows of one. */
+  /** Id of the leader, or null if no reachable replica knows one. */
   readonly leader: number | null
   readonly messages: number
   /** Offset of the next message. */
   readonly end: number
 }
 
-/** How many messages a consumer group has left of a topic. */
+/** The lag of a consumer group in one topic. */
 interface GroupView {
   readonly group: string
   readonly topic: string
@@ -21,19 +21,19 @@ interface GroupView {
 }
 
 export interface ClusterView {
-  /** Milliseconds since 1970. */
+  /** Time of the snapshot, in milliseconds since the epoch. */
   readonly at: number
   readonly brokers: readonly BrokerView[]
   readonly partitions: readonly PartitionView[]
   readonly groups: readonly GroupView[]
-  /** The plan by which replicas move now; null when none runs. */
+  /** The running rebalance plan, or null if there is none. */
   readonly plan: Plan | null
 }
 
-/** The lag of more groups would take too many calls each time. */
+/** Maximum number of groups whose lag is fetched, because each group costs one request per refresh. */
 const GROUPS_MAX = 50
 
-/** Asks the cluster, and every broker for its replicas. */
+/** Takes a snapshot of the cluster from its API and from the status of each reachable broker. */
 export async function lookAtCluster(sluice: Sluice, parts: AskParts): Promise<ClusterView> {
   const at = parts.clock.now()
   const [brokers, groups, plan] = await Promise.all([
@@ -48,12 +48,12 @@ export async function lookAtCluster(sluice: Sluice, parts: AskParts): Promise<Cl
   return { at, brokers, partitions: partitionViews(replicas), groups, plan }
 }
 
-/** Those without a leader come first. */
+/** Merges replica statuses into one view per partition. Partitions without a leader are sorted first. */
 export function partitionViews(replicas: readonly PartitionStatus[]): readonly PartitionView[] {
   const newest = new Map<string, PartitionStatus>()
   for (const replica of replicas) {
     const known = newest.get(replica.name)
-    // Of the replicas of one term, one that knows the leader tells more than one that does not yet.
+    // Within one term, prefer a replica that already knows the leader.
     const isNewer =
       known === undefined ||
       replica.term > known.term ||
@@ -95,7 +95,7 @@ async function groupViews(sluice: Sluice): Promise<readonly GroupView[]> {
       })),
     )
   } catch (error) {
-    // A cluster at an earlier feature level has no groups, and one may be removed between the calls.
+    // A cluster at an older feature level has no groups, and a group may be deleted between the requests.
     if (error instanceof SluiceError) return []
     throw error
   }

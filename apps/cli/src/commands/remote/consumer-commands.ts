@@ -11,16 +11,18 @@ interface PartitionPosition {
   readonly lag: number
 }
 
-/** For consumers that are known by their number; those of a group are looked after by its name. */
+/**
+ * Adds the commands for consumers that are addressed by id. Consumer groups are managed by name, with `sluice group`.
+ */
 export function addConsumerCommands(
   program: Command,
   context: RemoteContext & { readonly clock: Clock },
 ): void {
   const consumer = program
     .command('consumer')
-    .description('lists, moves and deletes consumers that have a number and no group')
+    .description('manage standalone consumers, which have an id and no group')
 
-  const list = consumer.command('list').description('lists all consumers, and when each made its last call')
+  const list = consumer.command('list').description('list all consumers with the time of their last request')
   remoteCommand(list, context, async (sluice, flags) => {
     const checks = await allChecks(sluice, { type: 'consumer' })
     const rows = checks.map(({ id, status, last_seen_at: seen }) => [String(id), status, seen])
@@ -29,7 +31,7 @@ export function addConsumerCommands(
   })
 
   const describe = withConsumer(consumer.command('describe')).description(
-    'says how far a consumer is in each partition',
+    'show the offset and lag of a consumer in each partition',
   )
   remoteCommand<object, [number, string]>(describe, context, async (sluice, flags, id, topic) => {
     const answer = await sluice.request(
@@ -43,13 +45,13 @@ export function addConsumerCommands(
   })
 
   const move = withPlace(withConsumer(consumer.command('seek')), context.clock).description(
-    'moves a consumer: it goes on there',
+    'move a consumer to another offset or time',
   )
   remoteCommand<SeekFlags, [number, string]>(move, context, (sluice, flags, id, topic) =>
     seek(sluice, { consumer_id: id, topic_name: topic }, flags, context),
   )
 
-  const remove = withConsumer(consumer.command('delete')).description('deletes a consumer with its positions')
+  const remove = withConsumer(consumer.command('delete')).description('delete a consumer and its offsets')
   remoteCommand<object, [number, string]>(remove, context, async (sluice, flags, id, topic) => {
     const answer = await sluice.request('POST', '/consumer/deregister', {
       consumer_id: id,
@@ -60,10 +62,10 @@ export function addConsumerCommands(
 }
 
 function withConsumer(command: Command): Command {
-  return command.argument('<consumer>', 'its number', parseId).argument('<topic>')
+  return command.argument('<consumer>', 'id of the consumer', parseId).argument('<topic>')
 }
 
 function parseId(text: string): number {
   if (/^[1-9][0-9]{0,9}$/.test(text)) return Number(text)
-  throw new InvalidArgumentError('It must be the number of a consumer.')
+  throw new InvalidArgumentError('It must be a consumer id, such as 2.')
 }

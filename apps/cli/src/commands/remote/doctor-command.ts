@@ -14,8 +14,8 @@ export function addDoctorCommand(program: Command, context: OperatorContext): vo
   const doctor = program
     .command('doctor')
     .description(
-      'looks for what is wrong with a cluster and its machine, and says what to do; changes nothing; ' +
-        'exit code 1 when something is wrong, 2 when nothing is but not everything could be checked',
+      'diagnose problems with a cluster and its machine, and suggest fixes; changes nothing; ' +
+        'exits with 1 if it finds a fault, or with 2 if it finds none but could not check everything',
     )
   remoteCommand(doctor, context, async (sluice, flags) => {
     const dataDir = localDirectory(flags, env)
@@ -26,7 +26,7 @@ export function addDoctorCommand(program: Command, context: OperatorContext): vo
     if (flags.json === true) say(jsonText(answerOf(results)))
     else {
       for (const name of CHECKS) tell(name, results[name], context)
-      say(faultCount === 0 ? 'Nothing wrong was found.' : `${counted(faultCount, 'fault')} found.`)
+      say(faultCount === 0 ? 'No faults found.' : `${counted(faultCount, 'fault')} found.`)
     }
     if (faultCount > 0) setExitCode(DOCTOR_EXIT.faults)
     else if (uncheckedCount > 0) setExitCode(DOCTOR_EXIT.unchecked)

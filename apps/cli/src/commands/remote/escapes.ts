@@ -1,17 +1,17 @@
 const ESCAPES: Readonly<Record<string, string>> = { t: '\t', n: '\n', r: '\r', '0': '\0', '\\': '\\' }
 
-/** Shells pass `\t` on as it is: takes it, `\n`, `\r`, `\0`, `\\` and `\x1f` for the characters that they name. */
+/** Replaces the escape sequences `\t`, `\n`, `\r`, `\0`, `\\` and `\xNN`, which shells pass through unchanged. */
 export function unescapeText(text: string): string {
   return text.replace(/\\(?:x([0-9a-fA-F]{2})|([tnr0\\]))/g, (_all, hex: string | undefined, name: string) =>
     hex === undefined ? ESCAPES[name]! : String.fromCharCode(Number.parseInt(hex, 16)),
   )
 }
 
-/** C0 without tab and line end, DEL, C1, and characters that turn the direction of the text around them. */
-// eslint-disable-next-line no-control-regex -- that is what it is for
+/** C0 controls except tab and newline, DEL, C1 controls, and bidirectional text controls. */
+// eslint-disable-next-line no-control-regex -- the pattern is meant to match control characters
 const CONTROLS = /[\0-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]/g
 
-/** Shows characters that would steer a terminal as `\x1b` or `\u202e`. */
+/** Escapes characters that a terminal would interpret, such as `\x1b` and `\u202e`. */
 export function escapeControls(text: string): string {
   return text.replace(CONTROLS, (character) => {
     const code = character.charCodeAt(0).toString(16)

@@ -19,15 +19,19 @@ export function addEventsCommand(program: Command, context: OperatorContext): vo
   const { clock, say } = context
   const events = program
     .command('events')
-    .description('shows what changed in the cluster, when, why, and who asked for it: the audit trail')
+    .description('show the audit trail: what changed in the cluster, when, why, and who requested it')
     .option(
       '--subject <name>',
-      'only events about this, such as broker/2, partition/orders.1 or topic/orders',
+      'show only events about this subject, such as broker/2, partition/orders.1 or topic/orders',
     )
-    .option('--kind <name>', 'only events of this kind, such as broker-dead')
-    .option('--since <time>', 'only events from then on: 2h ago, or 2026-02-28T09:30:00Z', sinceOf(clock))
-    .option('--limit <number>', 'the newest events, so many at most', parseLimit, 50)
-    .option('--follow', 'goes on with new events as they come, until Ctrl-C')
+    .option('--kind <name>', 'show only events of this kind, such as broker-dead')
+    .option(
+      '--since <time>',
+      'show only events since this time, such as "2h ago" or 2026-02-28T09:30:00Z',
+      sinceOf(clock),
+    )
+    .option('--limit <number>', 'number of most recent events to show', parseLimit, 50)
+    .option('--follow', 'keep printing new events until Ctrl-C')
   remoteCommand<EventFlags>(events, context, async (sluice, { limit, follow, json, ...flags }) => {
     const { subject, kind, since } = flags
     const query = { ...(subject && { subject }), ...(kind && { kind }), ...(since && { since }) }
@@ -37,7 +41,7 @@ export function addEventsCommand(program: Command, context: OperatorContext): vo
       return
     }
     const tell = (event: AuditEvent): void => say(json === true ? jsonText(event, 0) : eventLine(event))
-    if (found.length === 0 && json !== true) say('The audit trail has no such event.')
+    if (found.length === 0 && json !== true) say('The audit trail has no matching events.')
     found.forEach(tell)
     if (follow !== true) return
     let last = found.at(-1)?.id ?? 0
@@ -52,7 +56,9 @@ export function addEventsCommand(program: Command, context: OperatorContext): vo
   })
 }
 
-/** Reads a time span before now; the cluster reads everything else. */
+/**
+ * Converts a relative time such as `2h ago` to ISO 8601. Other formats are passed to the cluster, which parses them.
+ */
 function sinceOf(clock: Clock): (text: string) => string {
   return (text) =>
     /^\s*[0-9.]+\s*[a-z]+(\s+ago)?\s*$/i.test(text)

@@ -5,14 +5,14 @@ import type { MessageContext } from './message-context.js'
 import { printRows, remoteCommand, type RemoteFlags } from './remote-command.js'
 import { seek, type SeekFlags, withPlace } from './seek.js'
 
-/** The consumer of a group in one topic, in an answer of the API. */
+/** A consumer group's subscription to one topic, as the API returns it. */
 interface GroupConsumer {
   readonly group: string
   readonly topic: string
   readonly consumer_id: number
   readonly ack: string
   readonly paused: boolean
-  /** Absent in clusters of version 0.3.0. */
+  /** Absent if the cluster runs version 0.3.0. */
   readonly settings?: Readonly<Record<string, string | number | boolean>>
 }
 
@@ -25,7 +25,7 @@ interface GroupTopic extends GroupConsumer {
     readonly lag: number
     readonly parked?: number
   }[]
-  /** Only where each partition has one reader at a time. */
+  /** Present only if each partition is assigned to one member at a time. */
   readonly members?: readonly { readonly member: string; readonly partitions: readonly string[] }[]
 }
 
@@ -37,11 +37,9 @@ export function addGroupCommands(program: Command, context: MessageContext): voi
   const { clock } = context
   const group = program
     .command('group')
-    .description(
-      'lists, changes, moves, pauses and deletes groups of readers, which share the messages of a topic',
-    )
+    .description('manage consumer groups, whose members share the messages of a topic')
 
-  const list = group.command('list').description('lists all groups')
+  const list = group.command('list').description('list all consumer groups')
   remoteCommand(list, context, async (sluice, flags) => {
     const answer = await sluice.request('GET', '/groups')
     const rows = (answer['groups'] as readonly GroupConsumer[]).map(({ group: name, topic, ack, paused }) => [
@@ -55,7 +53,7 @@ export function addGroupCommands(program: Command, context: MessageContext): voi
 
   const describe = group
     .command('describe')
-    .description('shows the position of a group in each partition, its last request, and its settings')
+    .description('show the offset and lag of a group in each partition, its last request, and its settings')
     .argument('<group>')
   remoteCommand<object, [string]>(describe, context, async (sluice, flags, name) => {
     const answer = await sluice.request('GET', pathOf(name))
@@ -79,7 +77,7 @@ export function addGroupCommands(program: Command, context: MessageContext): voi
       'end',
       'lag',
       'state',
-      'last reader',
+      'last active',
       ...(isShared ? ['member'] : []),
     ]
     const withSeen = topics.map((topic, i) => ({ ...topic, last_seen_at: seen[i] }))
@@ -90,7 +88,7 @@ export function addGroupCommands(program: Command, context: MessageContext): voi
   })
 
   const alter = withGroupSettings(
-    withTopic(group.command('alter').description('changes settings of a group, which keeps its position')),
+    withTopic(group.command('alter').description('change the settings of a group, keeping its offsets')),
   )
   remoteCommand<GroupSettingsFlags & TopicFlags, [string]>(alter, context, async (sluice, flags, name) => {
     const answer = await sluice.request('PATCH', pathOf(name), {
@@ -101,26 +99,26 @@ export function addGroupCommands(program: Command, context: MessageContext): voi
   })
 
   const move = withPlace(
-    withTopic(group.command('seek').description('moves a group: its readers go on there')),
+    withTopic(group.command('seek').description('move a group to another offset or time')),
     clock,
   )
   remoteCommand<SeekFlags & TopicFlags, [string]>(move, context, async (sluice, flags, name) => {
     const [consumer, ...others] = await consumersOf(sluice, name, flags)
     if (others.length > 0)
       throw new Error(
-        `group ${name} reads several topics: add --topic ${[consumer!, ...others].map((one) => one.topic).join(' or ')}`,
+        `group ${name} consumes several topics: add --topic ${[consumer!, ...others].map((one) => one.topic).join(' or ')}`,
       )
     await seek(sluice, identityOf(consumer!), flags, context)
   })
 
   const actions = {
     pause: {
-      what: 'stops a group until it is resumed: its readers get no messages',
+      what: 'pause a group: its members receive no messages until it is resumed',
       path: 'pause',
       done: 'paused',
     },
-    resume: { what: 'lets a paused group go on', path: 'resume', done: 'active' },
-    delete: { what: 'deletes a group with its positions', path: 'deregister', done: 'deleted' },
+    resume: { what: 'resume a paused group', path: 'resume', done: 'active' },
+    delete: { what: 'delete a group and its offsets', path: 'deregister', done: 'deleted' },
   }
   for (const [verb, { what, path, done }] of Object.entries(actions)) {
     const command = withTopic(group.command(verb).description(what))
@@ -138,7 +136,7 @@ export function addGroupCommands(program: Command, context: MessageContext): voi
   }
 }
 
-/** A heading, and a row for each setting with a column for each topic. */
+/** Returns a table with one row per setting and one column per topic. */
 function settingsRows(consumers: readonly GroupConsumer[]): readonly (readonly string[])[] {
   const fields = new Set(consumers.flatMap(({ settings = {} }) => Object.keys(settings)))
   return [
@@ -154,14 +152,14 @@ function settingsRows(consumers: readonly GroupConsumer[]): readonly (readonly s
 function withTopic(command: Command): Command {
   return command
     .argument('<group>')
-    .option('--topic <name>', 'only in this topic, where the group reads several')
+    .option('--topic <name>', 'apply only to this topic, if the group consumes several')
 }
 
 function pathOf(group: string): string {
   return `/groups/${encodeURIComponent(group)}`
 }
 
-/** One for each topic that the group reads. @throws Error when there is none */
+/** Returns the group's consumer for each matching topic. Throws if there is none. */
 async function consumersOf(
   sluice: Sluice,
   group: string,
@@ -171,7 +169,7 @@ async function consumersOf(
   const all = (groups as readonly GroupConsumer[]).filter((one) => one.group === group)
   const consumers = all.filter((one) => topic === undefined || one.topic === topic)
   if (consumers.length > 0) return consumers
-  const where = all.length === 0 ? '' : `; it reads ${all.map((one) => one.topic).join(', ')}`
+  const where = all.length === 0 ? '' : `; it consumes ${all.map((one) => one.topic).join(', ')}`
   throw new Error(`there is no group ${group}${topic === undefined ? '' : ` in topic ${topic}`}${where}`)
 }
 
@@ -179,7 +177,7 @@ function identityOf({ consumer_id, topic }: GroupConsumer): object {
   return { consumer_id, topic_name: topic }
 }
 
-/** When a reader of the consumer made a call for the last time, as far as the cluster knows. */
+/** Returns the time of a consumer's last request, according to the cluster's health table. */
 async function lastSeen(sluice: Sluice, consumerId: number): Promise<string> {
   const after = consumerId > 1 ? `&after=consumer/${consumerId - 1}` : ''
   const answer = await sluice.request('GET', `/health-checks?type=consumer&limit=1${after}`)

@@ -20,7 +20,7 @@ export function withGroupSettings(command: Command): Command {
   return command
     .option(
       '--lease <time>',
-      'time until an unacknowledged message is redelivered, such as 90s',
+      'lease duration (visibility timeout): time until an unacknowledged message is redelivered, such as 90s',
       parseDuration,
     )
     .option(
@@ -28,34 +28,47 @@ export function withGroupSettings(command: Command): Command {
       'delivery attempts before a message is dead-lettered',
       parseWhole,
     )
-    .option('--dead-letter-topic <name>', 'topic for dead letters')
+    .option('--dead-letter-topic <name>', 'topic that receives dead-lettered messages')
     .addOption(
-      choice('--on-dead-letter <policy>', 'whether a dead letter blocks its key or partition', [
-        'skip',
-        'block',
-      ]),
+      choice(
+        '--on-dead-letter <policy>',
+        'whether a dead-lettered message is skipped, or blocks its key or partition',
+        ['skip', 'block'],
+      ),
     )
     .option('--retry-delay <time>', 'delay before a nacked message is redelivered, such as 5s', parseDuration)
     .addOption(
-      choice('--retry-backoff <growth>', 'whether the delay doubles with each attempt', [
+      choice('--retry-backoff <growth>', 'whether the retry delay is fixed or doubles with each attempt', [
         'fixed',
         'exponential',
       ]),
     )
-    .option('--retry-delay-max <time>', 'limit of an exponential delay, such as 1h', parseDuration)
-    .addOption(
-      choice('--retry-jitter <state>', 'shortens each delay at random, by up to half', ['on', 'off']),
+    .option(
+      '--retry-delay-max <time>',
+      'maximum retry delay with exponential backoff, such as 1h',
+      parseDuration,
     )
-    .option('--window <time>', 'reordering window of a group in timestamp order, such as 2s', parseDuration)
     .addOption(
-      choice('--auto-offset-reset <policy>', 'whether the group continues after deleted messages, or fails', [
-        'earliest',
-        'none',
+      choice('--retry-jitter <state>', 'shorten each retry delay by a random amount of up to half', [
+        'on',
+        'off',
       ]),
+    )
+    .option(
+      '--window <time>',
+      'reordering window of a group that consumes in timestamp order, such as 2s',
+      parseDuration,
+    )
+    .addOption(
+      choice(
+        '--auto-offset-reset <policy>',
+        'if unconsumed messages have been deleted, continue at the earliest offset, or fail',
+        ['earliest', 'none'],
+      ),
     )
 }
 
-/** The flags as fields of the API. @throws Error when no setting is named */
+/** Converts the flags to API fields. Throws if no setting was given. */
 export function settingsFields(flags: GroupSettingsFlags): object {
   const fields = {
     lease_ms: flags.lease,
@@ -70,5 +83,5 @@ export function settingsFields(flags: GroupSettingsFlags): object {
     auto_offset_reset: flags.autoOffsetReset,
   }
   if (Object.values(fields).some((value) => value !== undefined)) return fields
-  throw new Error('Name a setting to change, such as --max-deliveries 10. --help lists them.')
+  throw new Error('Specify a setting to change, such as --max-deliveries 10. --help lists them.')
 }

@@ -1,6 +1,6 @@
 import type { Sluice } from '@sluice/client'
 
-/** A row of the health table in an answer of the API. */
+/** A row of the health table, as the API returns it. */
 export interface HealthCheck {
   readonly type: 'broker' | 'producer' | 'consumer'
   readonly id: number
@@ -17,7 +17,7 @@ export interface HealthQuery {
   readonly status?: HealthCheck['status']
 }
 
-/** All pages of the table. */
+/** Fetches all pages of the health table. */
 export async function allChecks(sluice: Sluice, query: HealthQuery): Promise<readonly HealthCheck[]> {
   const checks: HealthCheck[] = []
   let after: string | null = null
@@ -29,13 +29,13 @@ export async function allChecks(sluice: Sluice, query: HealthQuery): Promise<rea
   return checks
 }
 
-/** The row of one broker, producer or consumer; undefined when there is none. */
+/** Returns the health row of one broker, producer or consumer, or undefined if there is none. */
 export async function checkOf(
   sluice: Sluice,
   type: HealthCheck['type'],
   id: number,
 ): Promise<HealthCheck | undefined> {
-  // The rows are in the order of their ids.
+  // Rows are sorted by id.
   const after = id > 1 ? `${type}/${id - 1}` : null
   const { rows } = await checksAfter(sluice, { type }, { after, limit: 1 })
   return rows.find((row) => row.id === id)

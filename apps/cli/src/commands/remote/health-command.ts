@@ -5,9 +5,9 @@ import { printRows, remoteCommand, type RemoteContext } from './remote-command.j
 export function addHealthCommand(program: Command, context: RemoteContext): void {
   const health = program
     .command('health')
-    .description('shows which brokers, producers and consumers count as alive or dead, since when and why')
-    .addOption(new Option('--type <type>', 'only these').choices(['broker', 'producer', 'consumer']))
-    .addOption(new Option('--status <status>', 'only those').choices(['alive', 'dead']))
+    .description('show which brokers, producers and consumers are alive or dead, since when, and why')
+    .addOption(new Option('--type <type>', 'show only this type').choices(['broker', 'producer', 'consumer']))
+    .addOption(new Option('--status <status>', 'show only this status').choices(['alive', 'dead']))
   remoteCommand<HealthQuery>(health, context, async (sluice, flags) => {
     const checks = await allChecks(sluice, flags)
     const rows = checks.map(({ type, id, status, since, last_seen_at: seen, reason, flush_stall: stall }) => [

@@ -4,7 +4,7 @@ import type { Terminal } from '../../terminal/terminal.js'
 import { parseDuration, parseWhole } from './quantity.js'
 import { printRows, remoteCommand, type RemoteContext } from './remote-command.js'
 
-/** A key in an answer of the API. */
+/** An access key, as the API returns it. */
 interface AccessKey {
   readonly key_id: string
   readonly name: string | null
@@ -21,32 +21,35 @@ interface CreateFlags {
   readonly burst?: number
 }
 
-/** @param context.notes standard error: standard output is for the key alone, so that a file can take it */
+/** @param context.notes standard error; standard output gets only the key, so that it can be redirected to a file */
 export function addKeyCommands(
   program: Command,
   context: RemoteContext & { readonly clock: Clock; readonly notes: Terminal },
 ): void {
-  const key = program.command('key').description('makes, lists and revokes access keys')
+  const key = program.command('key').description('create, list and revoke access keys (API keys)')
   const { say, notes, clock } = context
 
   const create = key
     .command('create')
-    .description('makes an access key and prints it, this once')
-    .argument('<scopes...>', "what it allows, such as 'publish:orders.*', 'consume:*', 'admin:*' or view")
-    .option('--name <text>', 'who or what has it')
-    .option('--expires <time>', 'how long it is valid, such as 12h or 90d (for ever)', parseDuration)
-    .option('--rate <calls>', 'calls a second that its clients may make (no limit)', parseWhole)
-    .option('--burst <calls>', 'calls at once after a pause (as many as a second)', parseWhole)
+    .description('create an access key and print it; the key cannot be shown again')
+    .argument(
+      '<scopes...>',
+      "permissions of the key, such as 'publish:orders.*', 'consume:*', 'admin:*' or view",
+    )
+    .option('--name <text>', 'name of the person or service that uses the key')
+    .option('--expires <time>', 'lifetime of the key, such as 12h or 90d (default: no expiry)', parseDuration)
+    .option('--rate <requests>', 'rate limit in requests per second (default: no limit)', parseWhole)
+    .option('--burst <requests>', 'burst size of the rate limit (default: the value of --rate)', parseWhole)
   remoteCommand<CreateFlags, [string[]]>(create, context, async (sluice, flags, scopes) => {
     const { name, expires, rate, burst } = flags
     const expiresAt = expires === undefined ? undefined : clock.now() + expires
     const body = { scopes, name, expires_at: expiresAt, calls_per_second: rate, burst }
     const answer = await sluice.request('POST', '/access-keys', body)
     say(flags.json === true ? JSON.stringify(answer, null, 2) : String(answer['key']))
-    notes.plain(`Access key ${String(answer['key_id'])} is made. Its text is not shown again.`)
+    notes.plain(`Created access key ${String(answer['key_id'])}. Store it now: it cannot be shown again.`)
   })
 
-  const list = key.command('list').description('lists all access keys, without their secrets')
+  const list = key.command('list').description('list all access keys, without their secrets')
   remoteCommand(list, context, async (sluice, flags) => {
     const answer = await sluice.request('GET', '/access-keys')
     const rows = (answer['access_keys'] as readonly AccessKey[]).map((one) => [
@@ -58,12 +61,12 @@ export function addKeyCommands(
       one.calls_per_second === null ? '' : `${one.calls_per_second}/s`,
     ])
     printRows(context, flags, {
-      rows: [['key', 'name', 'allows', 'made', 'expires', 'calls'], ...rows],
+      rows: [['key', 'name', 'scopes', 'created', 'expires', 'rate limit'], ...rows],
       answer,
     })
   })
 
-  const revoke = key.command('revoke').description('makes an access key invalid').argument('<id>')
+  const revoke = key.command('revoke').description('revoke an access key').argument('<id>')
   remoteCommand<object, [string]>(revoke, context, async (sluice, flags, id) => {
     const answer = await sluice.request('DELETE', `/access-keys/${encodeURIComponent(id)}`)
     say(flags.json === true ? JSON.stringify(answer, null, 2) : `Access key ${id} is revoked.`)

@@ -6,7 +6,7 @@ import { addGroupCommands } from './group-commands.js'
 import type { MessageContext } from './message-context.js'
 import { addProduceCommand } from './produce/produce-command.js'
 
-/** The commands that send and read messages, and those for groups of readers. */
+/** Adds the commands that publish and consume messages, and those that manage consumers and groups. */
 export function addMessageCommands(program: Command, context: MessageContext): void {
   addProduceCommand(program, context)
   addConsumeCommand(program, context)

@@ -3,9 +3,9 @@ import { type Clock, stopSignal } from '@sluice/foundation'
 import type { Terminal } from '../../terminal/terminal.js'
 import type { RemoteContext } from './remote-command.js'
 
-/** What the commands have that send and read messages. */
+/** The dependencies of the commands that publish and consume messages. */
 export interface MessageContext extends RemoteContext {
-  /** Standard error: standard output is for messages. */
+  /** Writes to standard error, because standard output carries the messages. */
   readonly notes: Terminal
   readonly process: NodeJS.Process
   readonly clock: Clock

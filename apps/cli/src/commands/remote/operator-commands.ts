@@ -9,8 +9,8 @@ import { addWatchCommand } from './watch-command.js'
 import { addWhyCommand } from './why-command.js'
 
 /**
- * The commands with which operators look after a cluster.
- * @param broker the command `sluice broker`, which runs a broker itself
+ * Adds the commands with which operators manage a cluster.
+ * @param broker the `sluice broker` command, which gets subcommands
  */
 export function addOperatorCommands(program: Command, broker: Command, context: OperatorContext): void {
   addBrokerCommands(broker, context)

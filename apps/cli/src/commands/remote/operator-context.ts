@@ -3,26 +3,26 @@ import type { BrokerFetch } from '../broker-fetch.js'
 import type { RemoteContext } from './remote-command.js'
 import type { Screen } from '../../terminal/screen.js'
 
-/** What the commands for operators have beside what all remote commands have. */
+/** The dependencies of the operator commands. */
 export interface OperatorContext extends RemoteContext {
   readonly clock: Clock
   readonly fetchBroker: BrokerFetch
-  /** Prints a line about a fault; in red, where the terminal shows colours. */
+  /** Prints a line about a fault, in red if the terminal supports colours. */
   readonly alarm: (line: string) => void
-  /** Where Ctrl-C arrives. */
+  /** Emits SIGINT and SIGTERM. */
   readonly signals: Events
   /** Standard output. */
   readonly output: Events
   readonly screen: Screen
-  /** For a command that has printed its result already. */
+  /** Sets the exit code without printing an error. */
   readonly setExitCode: (code: number) => void
 }
 
 type Events = Pick<NodeJS.EventEmitter, 'on' | 'off'>
 
 /**
- * Runs an action that Ctrl-C is to end, and not the process: the action's signal aborts. So it does when the reader of the
- * output is gone, as in `sluice events --follow | head`. A second Ctrl-C ends the process.
+ * Runs an action with a signal that aborts on Ctrl-C, instead of the process exiting. The signal also aborts when
+ * standard output is closed, as in `sluice events --follow | head`. A second Ctrl-C ends the process.
  */
 export async function interruptible<T>(
   { signals, output }: Pick<OperatorContext, 'signals' | 'output'>,

@@ -3,7 +3,7 @@ import { delay } from '@sluice/foundation'
 import { table } from '../../terminal/text-table.js'
 import { bytesText, counted, durationText } from '../../terminal/amount-text.js'
 
-/** A move of replicas in an answer of the API. */
+/** A replica move, as the API returns it. */
 export interface PlannedMove {
   readonly partition: string
   readonly from: readonly number[]
@@ -13,7 +13,7 @@ export interface PlannedMove {
   readonly reason?: string
 }
 
-/** A plan of moves, as `GET /rebalance` answers. */
+/** A rebalance plan, as `GET /rebalance` returns it. */
 export interface Plan {
   readonly rebalance_id: number
   readonly reason: string
@@ -30,7 +30,7 @@ export interface Plan {
 const MOVES_SHOWN_MAX = 20
 const POLL_MS = 500
 
-/** The newest plan; undefined when there was never one. */
+/** Returns the latest rebalance plan, or undefined if there has never been one. */
 export async function newestPlan(sluice: Sluice): Promise<Plan | undefined> {
   try {
     return (await sluice.request('GET', '/rebalance')) as unknown as Plan
@@ -44,7 +44,7 @@ export function isOver({ state }: Plan): boolean {
   return state === 'cancelled' || state === 'done' || state === 'incomplete'
 }
 
-/** The moves of a plan as a table, a few of them when there are many. */
+/** Formats the moves of a plan as a table, truncated if there are many. */
 export function moveLines(
   moves: readonly Pick<PlannedMove, 'partition' | 'from' | 'to' | 'bytes'>[],
 ): string[] {
@@ -59,7 +59,7 @@ export function moveLines(
   ]
 }
 
-/** How far a plan is, in one line. */
+/** Describes the progress of a plan in one line. */
 export function progressText(plan: Plan): string {
   const { moves_total: total, moves_by_state: states, bytes, bytes_done: copied, expected_ms: leftMs } = plan
   const done = `Plan ${plan.rebalance_id}: ${states['done'] ?? 0} of ${counted(total, 'move')} done`
@@ -67,20 +67,20 @@ export function progressText(plan: Plan): string {
   return `${done}${copying}${isOver(plan) || leftMs === 0 ? '' : `, about ${durationText(leftMs)} left`}`
 }
 
-/** Why a plan that ended did not do all that it was to do. */
+/** Explains why a finished plan did not complete all its moves. */
 export function shortfallText({ rebalance_id: id, state, moves }: Plan): string {
-  if (state === 'cancelled') return `Plan ${id} was called off.`
+  if (state === 'cancelled') return `Plan ${id} was cancelled.`
   const open = moves.filter((move) => move.state !== 'done')
   const reasons = open.map(
     ({ partition, state: its, reason }) => `${partition} ${its} (${reason ?? 'no reason'})`,
   )
-  return `Plan ${id} ended, and ${counted(open.length, 'move')} did not succeed: ${reasons.slice(0, MOVES_SHOWN_MAX).join(', ')}.`
+  return `Plan ${id} has finished, but ${counted(open.length, 'move')} did not succeed: ${reasons.slice(0, MOVES_SHOWN_MAX).join(', ')}.`
 }
 
 /**
- * Asks again and again until there is an answer.
- * @param pauseMs between two calls
- * @returns undefined when `signal` aborted first
+ * Calls `look` until it returns a value.
+ * @param pauseMs delay between calls
+ * @returns undefined if `signal` aborts first
  */
 export async function poll<T>(
   look: () => Promise<T | undefined>,
@@ -95,7 +95,7 @@ export async function poll<T>(
   return undefined
 }
 
-/** Passes a line on when it is another one than the last. */
+/** Wraps `say` so that consecutive duplicate lines are printed once. */
 export function onChange(say: (line: string) => void): (line: string) => void {
   let last = ''
   return (line) => {

@@ -3,14 +3,14 @@ import { messageOf } from '@sluice/foundation'
 import { InvalidArgumentError } from 'commander'
 import { parseDuration } from './quantity.js'
 
-/** A place in a topic, as a person names it. */
+/** A position in a topic, as given on the command line. */
 export type Position =
   | { readonly kind: 'earliest' | 'latest' }
   | { readonly kind: 'offset'; readonly offset: number }
-  /** Milliseconds since 1970. */
+  /** `ms` is in milliseconds since the epoch. */
   | { readonly kind: 'time'; readonly ms: number }
 
-/** A partition with more messages than this is not known; as milliseconds since 1970 it is in March 1973. */
+/** Smaller numbers are offsets, and larger ones are timestamps. As a timestamp, this value is in March 1973. */
 const OFFSET_MAX = 1e11
 
 /** @throws InvalidArgumentError */
@@ -25,7 +25,10 @@ export function parsePosition(text: string, now: number): Position {
   }
 }
 
-/** A time such as `5m ago`, `2026-02-28 09:30` on this machine's clock, or ISO 8601 with a zone. @throws InvalidArgumentError */
+/**
+ * Parses a time such as `5m ago`, `2026-02-28 09:30` (local time), or ISO 8601 with a time zone.
+ * @throws InvalidArgumentError
+ */
 export function parseTime(text: string, now: number): number {
   const [, ago] = /^(.+?)\s+ago$/.exec(text.trim()) ?? []
   if (ago !== undefined) return Math.max(0, now - parseDuration(ago))
@@ -34,12 +37,12 @@ export function parseTime(text: string, now: number): number {
     return toTimestamp(withZone(text.trim()), 'time')
   } catch {
     throw new InvalidArgumentError(
-      'A time is "5m ago", "2026-02-28 09:30", which is local, or "2026-02-28T09:30:00Z".',
+      'Write a time as "5m ago", "2026-02-28 09:30" (local time) or "2026-02-28T09:30:00Z".',
     )
   }
 }
 
-/** Gives a day, or a time of a day, the zone of this machine. */
+/** Appends the local time zone to a date, or a date and time, that has none. */
 function withZone(text: string): string {
   const match = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?))?$/.exec(text)
   if (match === null) return text

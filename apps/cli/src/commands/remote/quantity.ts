@@ -14,20 +14,29 @@ const BYTES = {
   tib: 2 ** 40,
 }
 
-/** A time such as `90s`, `12h` or `7d`, in milliseconds. @throws InvalidArgumentError */
+/**
+ * Parses a duration such as `90s`, `12h` or `7d` into milliseconds.
+ * @throws InvalidArgumentError
+ */
 export function parseDuration(text: string): number {
-  return quantity(text, MS, 'a time with its unit, such as 90s, 12h or 7d')
+  return quantity(text, MS, 'a duration with a unit, such as 90s, 12h or 7d')
 }
 
-/** A size such as `500MB` or `2GiB`, in bytes. @throws InvalidArgumentError */
+/**
+ * Parses a size such as `500MB` or `2GiB` into bytes.
+ * @throws InvalidArgumentError
+ */
 export function parseSize(text: string): number {
   return quantity(text, BYTES, 'a size such as 500MB or 2GiB')
 }
 
-/** A number such as `3`. @throws InvalidArgumentError */
+/**
+ * Parses a positive integer of up to six digits.
+ * @throws InvalidArgumentError
+ */
 export function parseWhole(text: string): number {
   if (/^[1-9][0-9]{0,5}$/.test(text)) return Number(text)
-  throw new InvalidArgumentError('It must be a whole number from 1 on.')
+  throw new InvalidArgumentError('It must be an integer from 1 to 999999.')
 }
 
 function quantity(text: string, units: Readonly<Record<string, number>>, expected: string): number {

@@ -24,18 +24,19 @@ export function addRebalanceCommand(program: Command, context: OperatorContext):
   const rebalance = program
     .command('rebalance')
     .description(
-      'spreads replicas and leaders evenly over the brokers, and shows how far it is; Ctrl-C leaves the moves running',
+      'spread replicas and leaders evenly over the brokers, and show the progress; the rebalance continues after Ctrl-C',
     )
-    .option('--dry-run', 'shows what would move, and changes nothing')
+    .option('--dry-run', 'show the planned moves without changing anything')
     .addOption(
-      new Option('--cancel', 'calls the running plan off; a broker that was being removed stays').conflicts(
-        'dryRun',
-      ),
+      new Option(
+        '--cancel',
+        'cancel the running plan; a broker that was being removed stays in the cluster',
+      ).conflicts('dryRun'),
     )
   remoteCommand<RebalanceFlags>(rebalance, context, async (sluice, { dryRun, cancel, json }) => {
     if (cancel === true) {
       const plan = (await sluice.request('DELETE', '/rebalance')) as unknown as Plan
-      say(json === true ? jsonText(plan) : `Plan ${plan.rebalance_id} is called off.`)
+      say(json === true ? jsonText(plan) : `Plan ${plan.rebalance_id} is cancelled.`)
       return
     }
     const begun = (await sluice.request('POST', '/rebalance', {
@@ -54,24 +55,24 @@ export function addRebalanceCommand(program: Command, context: OperatorContext):
     const ended = await interruptible(context, (signal) =>
       poll(async () => {
         const plan = await newestPlan(sluice)
-        // The next plan begins only when this one has ended.
+        // Plans run one at a time, so a newer plan means that this one has finished.
         if (plan?.rebalance_id !== id) return plan
         tell(progressText(plan))
         return isOver(plan) ? plan : undefined
       }, signal),
     )
     if (json === true) say(jsonText(ended ?? begun))
-    else if (ended === undefined) say(`Plan ${id} goes on. "sluice rebalance --cancel" calls it off.`)
+    else if (ended === undefined) say(`Plan ${id} is still running. "sluice rebalance --cancel" cancels it.`)
     else if (ended.rebalance_id !== id)
-      say(`Plan ${id} has ended. "sluice events --subject plan/${id}" says how.`)
+      say(`Plan ${id} has finished. "sluice events --subject plan/${id}" shows the result.`)
     else if (ended.state !== 'done') say(shortfallText(ended))
     if (ended?.rebalance_id === id && ended.state !== 'done') setExitCode(1)
   })
 }
 
 function summaryOf({ moves_total: total, bytes, expected_ms: ms }: Plan, isDryRun: boolean): string {
-  if (total === 0) return 'Replicas and leaders are spread evenly: nothing moves.'
-  const verb = isDryRun ? 'would take' : 'take'
+  if (total === 0) return 'Replicas and leaders are already balanced: there is nothing to move.'
+  const verb = isDryRun ? 'would take' : 'will take'
   const amount = `${counted(total, 'move')} ${verb} about ${durationText(ms)} and copy ${bytesText(bytes)}.`
   return isDryRun ? `${amount} Nothing was changed.` : amount
 }

@@ -16,27 +16,37 @@ interface RedriveFlags {
 export function addRedriveCommand(topic: Command, context: RemoteContext): void {
   const command = topic
     .command('redrive')
-    .description('redelivers dead letters to the groups that failed, or discards one')
+    .description(
+      'redeliver dead letters to the groups that failed to process them, or discard one dead letter',
+    )
     .argument('<name>', 'the dead-letter topic, such as orders.dead')
     .addOption(
-      new Option('--to <target>', 'topic: republishes them, so every group receives them').choices([
-        'group',
-        'topic',
-      ]),
+      new Option(
+        '--to <target>',
+        'redeliver to the failed group only, or republish to the original topic for all groups',
+      ).choices(['group', 'topic']),
     )
-    .option('--offset <number>', 'only the dead letter at this offset of the dead-letter topic', parseOffset)
-    .option('--partition <name>', 'the partition of that dead letter, such as orders.dead.2 or 2')
+    .option(
+      '--offset <number>',
+      'select only the dead letter at this offset of the dead-letter topic',
+      parseOffset,
+    )
+    .option('--partition <name>', 'partition to which --offset refers, such as orders.dead.2 or 2')
     .addOption(
-      new Option('--discard', 'removes that dead letter without redelivering it').conflicts([
+      new Option('--discard', 'remove the dead letter at --offset without redelivering it').conflicts([
         'to',
         'dryRun',
         'maxMessages',
         'rate',
       ]),
     )
-    .option('--max-messages <number>', 'redrives at most this many, up to 10000 (1000)', parseWhole)
-    .option('--rate <number>', 'messages per second (no limit)', parseWhole)
-    .option('--dry-run', 'only reports what would happen')
+    .option(
+      '--max-messages <number>',
+      'maximum number of messages to redrive, up to 10000 (default: 1000)',
+      parseWhole,
+    )
+    .option('--rate <number>', 'maximum messages per second (default: no limit)', parseWhole)
+    .option('--dry-run', 'show what would be redriven without changing anything')
   remoteCommand<RedriveFlags, [string]>(command, context, async (sluice, flags, name) => {
     const { to, partition, offset, discard, dryRun, maxMessages, rate } = flags
     if (discard === true && offset === undefined)
@@ -59,5 +69,5 @@ export function addRedriveCommand(topic: Command, context: RemoteContext): void 
 
 function parseOffset(text: string): number {
   if (/^[0-9]{1,15}$/.test(text)) return Number(text)
-  throw new InvalidArgumentError('It must be a whole number from 0 on.')
+  throw new InvalidArgumentError('It must be a non-negative integer.')
 }

@@ -7,13 +7,14 @@ import { dataPaths } from '../../data-directory/data-paths.js'
 import { readSettings } from '../../settings/settings.js'
 import { table } from '../../terminal/text-table.js'
 import { jsonText, printable } from '../../terminal/printable.js'
+import { dataDirOption } from '../data-dir-option.js'
 
-/** What the commands have that talk to a cluster, wherever it runs. */
+/** The dependencies of the commands that use the HTTP API of a local or remote cluster. */
 export interface RemoteContext {
   readonly env: NodeJS.ProcessEnv
   /** Prints a line on standard output. */
   readonly say: (line: string) => void
-  /** Runs an action; its failure is told in a few lines and makes the exit code 1. */
+  /** Runs an action. If it throws, prints the error and sets the exit code to 1. */
   readonly guarded: (action: () => Promise<void>) => Promise<void>
 }
 
@@ -25,32 +26,35 @@ export interface RemoteFlags {
   readonly json?: true
 }
 
-/** People wait for these calls. Milliseconds. */
+/** Request timeout in milliseconds. It is short, because a user is waiting. */
 const TIMEOUT_MS = 15_000
-/** Refusals that last until somebody does something: people are told at once. */
+/** Errors that persist until an operator acts. They are reported immediately instead of being retried. */
 const LASTING = new Set(['NOT_ENOUGH_BROKERS', 'BROKER_UNREACHABLE', 'BROKER_IN_USE', 'PLAN_RUNNING'])
 
 /**
- * Gives a command the flags that say which cluster it talks to.
- * @param action gets the arguments of the command behind its flags
- * @param descriptions.json what `--json` does, where there is more than an answer
+ * Adds the connection flags and `--json` to a command, and sets its action.
+ * @param action receives a client, the flags, and the command's positional arguments
+ * @param descriptions.json help text for `--json`, if it does more than print the response
  */
-// eslint-disable-next-line @typescript-eslint/no-unnecessary-type-parameters -- callers say what Commander gives them
+// eslint-disable-next-line @typescript-eslint/no-unnecessary-type-parameters -- callers declare the types that Commander passes
 export function remoteCommand<Flags extends object, Arguments extends unknown[] = []>(
   command: Command,
   { env, guarded }: RemoteContext,
   action: (sluice: Sluice, flags: Flags & RemoteFlags, ...args: Arguments) => Promise<void>,
-  { json = 'prints the answer as JSON, for programs' }: { readonly json?: string } = {},
+  { json = 'print the result as JSON' }: { readonly json?: string } = {},
 ): void {
   command
-    .option('--url <address>', 'address of the cluster (SLUICE_URL; that of the data directory)')
-    .option('--data-dir <path>', 'data directory of the cluster (SLUICE_DATA_DIR, ./.sluice)')
-    .option('--key-file <path>', 'file with an access key (SLUICE_KEY; that of the data directory)')
-    .option('--ca-file <path>', 'who may certify a cluster at an https address (SLUICE_TLS_CA_FILE)')
+    .option('--url <address>', 'URL of the cluster (SLUICE_URL; default: the cluster in the data directory)')
+    .addOption(dataDirOption())
+    .option(
+      '--key-file <path>',
+      'file that contains an access key (default: SLUICE_KEY, or the admin key of the local cluster)',
+    )
+    .option('--ca-file <path>', 'CA certificate for verifying an https cluster (SLUICE_TLS_CA_FILE)')
     .option('--json', json)
     .action((...given: unknown[]) =>
       guarded(async () => {
-        // The last two are the flags and the command itself. A command above it may have taken flags that both know.
+        // Commander passes the flags and the command last. A parent command may have parsed the flags that both define.
         const flags = (given.at(-1) as Command).optsWithGlobals<Flags & RemoteFlags>()
         const sluice = new Sluice(clusterAddress(flags, env), {
           key: accessKey(flags, env),
@@ -67,18 +71,21 @@ export function remoteCommand<Flags extends object, Arguments extends unknown[] 
     )
 }
 
-/** Ends the repetition of a call. */
+/** Stops the client's retries if the error will persist. */
 function throwLasting(error: SluiceError): void {
   if (LASTING.has(error.code)) throw error
 }
 
-/** The data directory of the cluster that a command talks to; undefined when the cluster was named by its address. */
+/** Returns the data directory of the target cluster, or undefined if the cluster was specified by URL. */
 export function localDirectory({ url, dataDir }: RemoteFlags, env: NodeJS.ProcessEnv): string | undefined {
   const { clusterUrl, dataDirectory } = readSettings(env, dataDir === undefined ? {} : { dataDir })
   return (url ?? clusterUrl) === '' ? dataDirectory : undefined
 }
 
-/** The address that was named, else that of the cluster in the data directory, else the usual one. */
+/**
+ * Returns the URL from `--url` or SLUICE_URL, else that of the cluster in the data directory, else the configured host
+ * and port.
+ */
 export function clusterAddress({ url, dataDir }: RemoteFlags, env: NodeJS.ProcessEnv): string {
   const settings = readSettings(env, dataDir === undefined ? {} : { dataDir })
   const named = url ?? settings.clusterUrl
@@ -88,9 +95,9 @@ export function clusterAddress({ url, dataDir }: RemoteFlags, env: NodeJS.Proces
 }
 
 /**
- * The key that a command shows: as it was told, else the first key of the cluster in the data directory. It is no flag of its own,
- * since everybody on the machine can read those.
- * @throws Error when its file cannot be read
+ * Returns the access key from `--key-file` or SLUICE_KEY, else the admin key of the local cluster. There is no `--key`
+ * flag for it, because other users of the machine can read command lines.
+ * @throws Error if the key file cannot be read
  */
 function accessKey(flags: RemoteFlags, env: NodeJS.ProcessEnv): string | undefined {
   if (flags.keyFile !== undefined) return readKeyFile(flags.keyFile)
@@ -100,7 +107,7 @@ function accessKey(flags: RemoteFlags, env: NodeJS.ProcessEnv): string | undefin
   return directory === undefined ? undefined : adminKeyOf(dataPaths(directory), env)
 }
 
-/** What a command answers: rows for people, the first being the heading, or JSON for programs. */
+/** Prints a result as a table whose first row is the heading, or as JSON with `--json`. */
 export function printRows(
   { say }: RemoteContext,
   { json }: RemoteFlags,

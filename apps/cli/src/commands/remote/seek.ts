@@ -11,13 +11,18 @@ export interface SeekFlags extends RemoteFlags {
 
 export function withPlace(command: Command, clock: Clock): Command {
   return command
-    .requiredOption('--to <place>', 'earliest, latest, an offset, or a time such as "5m ago"', (text) =>
-      parsePosition(text, clock.now()),
+    .requiredOption(
+      '--to <position>',
+      'new position: earliest, latest, an offset, or a time such as "5m ago"',
+      (text) => parsePosition(text, clock.now()),
     )
-    .option('--partition <name>', 'only this partition, such as orders.2 or 2; an offset needs one')
+    .option(
+      '--partition <name>',
+      'seek only this partition, such as orders.2 or 2; required if --to is an offset',
+    )
 }
 
-/** Moves a consumer, and prints where it is then. */
+/** Moves a consumer, and prints its new offsets. */
 export async function seek(
   sluice: Sluice,
   identity: object,
@@ -26,7 +31,7 @@ export async function seek(
 ): Promise<void> {
   const { to, partition } = flags
   if (to.kind === 'offset' && partition === undefined)
-    throw new Error('an offset is one of a partition: add --partition')
+    throw new Error('an offset refers to one partition: add --partition')
   const target = to.kind === 'offset' ? { offset: to.offset } : { to: to.kind === 'time' ? to.ms : to.kind }
   const answer = await sluice.request('POST', '/consumer/seek', { ...identity, partition, ...target })
   const moved = answer['partitions'] as readonly { readonly partition: string; readonly cursor: number }[]

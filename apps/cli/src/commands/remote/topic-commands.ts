@@ -3,7 +3,7 @@ import { parseDuration, parseSize, parseWhole } from './quantity.js'
 import { addRedriveCommand } from './redrive-command.js'
 import { printRows, remoteCommand, type RemoteContext } from './remote-command.js'
 
-/** A topic in an answer of the API. */
+/** A topic, as the API returns it. */
 interface Topic {
   readonly name: string
   readonly partitions: readonly string[]
@@ -17,7 +17,7 @@ interface Topic {
   readonly created_at: string
 }
 
-/** Commander takes `null` for no value at all. */
+/** A limit, or `none` to remove it. It cannot be `null`, which Commander treats as a missing value. */
 type Limit = number | 'none'
 
 interface TopicFlags {
@@ -32,18 +32,22 @@ interface TopicFlags {
 }
 
 export function addTopicCommands(program: Command, context: RemoteContext): void {
-  const topic = program.command('topic').description('makes, lists, changes and deletes topics')
+  const topic = program.command('topic').description('create, list, change and delete topics')
   const { say } = context
 
-  const create = withSettings(topic.command('create').description('makes a topic').argument('<name>'))
-  create.option('--replicas <number>', 'brokers that have each message (3)', parseWhole)
+  const create = withSettings(topic.command('create').description('create a topic').argument('<name>'))
+  create.option(
+    '--replicas <number>',
+    'replication factor: the number of brokers that store each message (default: 3)',
+    parseWhole,
+  )
   remoteCommand<TopicFlags, [string]>(create, context, async (sluice, flags, name) => {
     const body = { topic_name: name, replication_factor: flags.replicas, ...settingsOf(flags) }
     const answer = await sluice.request('POST', '/topics', body)
-    say(flags.json === true ? JSON.stringify(answer, null, 2) : `Topic ${name} is made.`)
+    say(flags.json === true ? JSON.stringify(answer, null, 2) : `Created topic ${name}.`)
   })
 
-  const list = topic.command('list').description('lists all topics')
+  const list = topic.command('list').description('list all topics')
   remoteCommand(list, context, async (sluice, flags) => {
     const answer = await sluice.request('GET', '/topics')
     const topics = answer['details'] as readonly Topic[]
@@ -57,12 +61,15 @@ export function addTopicCommands(program: Command, context: RemoteContext): void
       ],
     )
     printRows(context, flags, {
-      rows: [['topic', 'partitions', 'replicas', 'keeps', 'made'], ...rows],
+      rows: [['topic', 'partitions', 'replicas', 'retention', 'created'], ...rows],
       answer,
     })
   })
 
-  const describe = topic.command('describe').description('says what a topic is like').argument('<name>')
+  const describe = topic
+    .command('describe')
+    .description('show the partitions and settings of a topic')
+    .argument('<name>')
   remoteCommand<object, [string]>(describe, context, async (sluice, flags, name) => {
     const answer = await sluice.request('GET', pathOf(name))
     const rows = Object.entries(answer).flatMap(([field, value]) =>
@@ -71,24 +78,29 @@ export function addTopicCommands(program: Command, context: RemoteContext): void
     printRows(context, flags, { rows, answer })
   })
 
-  const alter = withSettings(topic.command('alter').description('changes a topic').argument('<name>'))
+  const alter = withSettings(
+    topic.command('alter').description('change the settings of a topic').argument('<name>'),
+  )
   remoteCommand<TopicFlags, [string]>(alter, context, async (sluice, flags, name) => {
     const answer = await sluice.request('PATCH', pathOf(name), settingsOf(flags))
-    say(flags.json === true ? JSON.stringify(answer, null, 2) : `Topic ${name} is changed.`)
+    say(flags.json === true ? JSON.stringify(answer, null, 2) : `Updated topic ${name}.`)
   })
 
   addRedriveCommand(topic, context)
 
   const remove = topic
     .command('delete')
-    .description('deletes a topic with its messages, producers and consumers')
+    .description('delete a topic with its messages, producers and consumers')
     .argument('<name>')
-    .requiredOption('--confirm <name>', 'the name once more: the messages cannot be brought back')
+    .requiredOption(
+      '--confirm <name>',
+      'the topic name again, to confirm that its messages are deleted permanently',
+    )
   remoteCommand<{ readonly confirm: string }, [string]>(remove, context, async (sluice, flags, name) => {
     if (flags.confirm !== name)
-      throw new Error(`--confirm says ${flags.confirm}, not ${name}: nothing was deleted`)
+      throw new Error(`--confirm ${flags.confirm} does not match the topic name ${name}: nothing was deleted`)
     const answer = await sluice.request('DELETE', pathOf(name))
-    say(flags.json === true ? JSON.stringify(answer, null, 2) : `Topic ${name} is deleted.`)
+    say(flags.json === true ? JSON.stringify(answer, null, 2) : `Deleted topic ${name}.`)
   })
 }
 
@@ -97,17 +109,17 @@ function withSettings(command: Command): Command {
   return command
     .option(
       '--partitions <number>',
-      'partitions; messages of a key stay in one of the first ones',
+      'number of partitions; keyed messages use only the partitions that the topic was created with',
       parseWhole,
     )
     .option(
       '--retention <time>',
-      'deletes messages after a time such as 12h or 7d; none',
+      'delete messages older than this, such as 12h or 7d; "none" removes the limit',
       orNone(parseDuration),
     )
     .option(
       '--retention-bytes <size>',
-      'what each partition keeps at least, such as 2GiB; none',
+      'delete the oldest messages of a partition beyond this size, such as 2GiB; "none" removes the limit',
       orNone(parseSize),
     )
     .addOption(
@@ -118,12 +130,20 @@ function withSettings(command: Command): Command {
         .choices(['on', 'off'])
         .preset('on'),
     )
-    .option('--message-bytes-max <size>', 'largest message, such as 64KiB; none', orNone(parseSize))
-    .option('--dedup-window <time>', 'how long a dedup key counts, such as 1h (10m)', parseDuration)
+    .option(
+      '--message-bytes-max <size>',
+      'maximum message size, such as 64KiB; "none" removes the topic\'s own limit',
+      orNone(parseSize),
+    )
+    .option(
+      '--dedup-window <time>',
+      'how long dedup keys are remembered, such as 1h (default: 10m)',
+      parseDuration,
+    )
     .addOption(
       new Option(
         '--acks <level>',
-        'disks that have a message before its producer is answered: those of a majority, or of the leader only',
+        'acknowledge a publish when a quorum of replicas has it on disk, or when only the leader has',
       ).choices(['quorum', 'leader']),
     )
 }
@@ -152,9 +172,9 @@ function retentionOf(topic: Partial<Topic>): string {
     ...(ms === undefined ? [] : [`${Number((ms / 86_400_000).toFixed(2))} days`]),
     ...(bytes === undefined ? [] : [`${Number((bytes / 2 ** 20).toFixed(1))} MiB`]),
     ...(messages === undefined ? [] : [`${messages} messages`]),
-    ...(topic.retention_by_key === true ? ['newest of each key'] : []),
+    ...(topic.retention_by_key === true ? ['compacted'] : []),
   ]
-  return parts.length === 0 ? 'everything' : parts.join(', ')
+  return parts.length === 0 ? 'unlimited' : parts.join(', ')
 }
 
 function textOf(value: unknown): string {

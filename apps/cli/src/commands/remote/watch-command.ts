@@ -19,18 +19,16 @@ interface WatchFlags {
 
 const INTERVAL_MS = { min: 500, max: 3_600_000, usual: 2000 }
 const COUNT_MAX = 1_000_000
-/** Without a terminal, which has as many rows as it has. */
+/** Maximum number of output rows. A smaller terminal lowers the limit. */
 const ROWS_MAX = 100
 
 export function addWatchCommand(program: Command, context: OperatorContext): void {
   const { say, screen } = context
   const watch = program
     .command('watch')
-    .description(
-      'shows brokers, partitions, leaders and what consumer groups have left, again and again until Ctrl-C',
-    )
-    .option('--interval <time>', 'time between two looks, such as 500ms or 10s (2s)', parseInterval)
-    .option('--count <number>', 'ends after so many looks', parseCount)
+    .description('show a live view of brokers, partitions, leaders and consumer lag until Ctrl-C')
+    .option('--interval <time>', 'refresh interval, such as 500ms or 10s (default: 2s)', parseInterval)
+    .option('--count <number>', 'exit after this many refreshes', parseCount)
   remoteCommand<WatchFlags>(
     watch,
     context,
@@ -44,7 +42,7 @@ export function addWatchCommand(program: Command, context: OperatorContext): voi
           else screen.draw(viewLines(view, last, Math.min(screen.rows, ROWS_MAX)))
           last = view
         } catch (error) {
-          // The first look says whether there is a cluster at all; later it may be away for a while.
+          // Fail if the first refresh fails. Later failures are displayed, since the cluster may come back.
           if (last === undefined) throw error
           if (json !== true) screen.draw([{ text: printable(messageOf(error)), isAlarm: true }])
         }
@@ -60,7 +58,7 @@ export function addWatchCommand(program: Command, context: OperatorContext): voi
   )
 }
 
-/** @param last the view before, for how fast messages come */
+/** @param last the previous view, from which publish rates are computed */
 export function viewLines(
   view: ClusterView,
   last: ClusterView | undefined,
@@ -74,7 +72,7 @@ export function viewLines(
     new Date(view.at).toISOString(),
     awayCount === 0
       ? `${counted(brokers.length, 'broker')} alive`
-      : `${awayCount} of ${counted(brokers.length, 'broker')} away`,
+      : `${awayCount} of ${counted(brokers.length, 'broker')} down`,
     `${counted(partitions.length, 'partition')}${unled === 0 ? '' : `, ${unled} WITHOUT A LEADER`}`,
   ].join('   ')
   const top: readonly ScreenLine[] = [
@@ -84,7 +82,7 @@ export function viewLines(
     ...lines(brokerRows(brokers), (row) => isAway[row] === true),
   ]
   const groupLines = groups.length === 0 ? [] : [{ text: '' }, ...lines(groupRows(view))]
-  // The groups get the lower half when there is not room for everything.
+  // If the screen is too small for everything, the groups get the lower half.
   const room = Math.max(rowsMax - top.length - 1, 4)
   const groupRoom = Math.min(groupLines.length, Math.max(Math.floor(room / 2), room - partitions.length - 1))
   return [
@@ -110,7 +108,7 @@ function partitionRows(
     return known === undefined || seconds <= 0 ? '-' : String(Math.round(Math.max(end - known, 0) / seconds))
   }
   return [
-    ['partition', 'leader', 'messages', 'new a second'],
+    ['partition', 'leader', 'messages', 'msg/s'],
     ...partitions.map(({ name, leader, messages, end }) => [
       name,
       leader === null ? 'none' : `broker ${leader}`,
@@ -124,10 +122,10 @@ function groupRows({ groups }: ClusterView): readonly (readonly string[])[] {
   const rows = groups
     .toSorted((a, b) => b.lag - a.lag)
     .map(({ group, topic, lag }) => [group, topic, String(lag)])
-  return [['group', 'topic', 'messages left'], ...rows]
+  return [['group', 'topic', 'lag'], ...rows]
 }
 
-/** @param isAlarm for a row behind the heading, from 0 on */
+/** @param isAlarm whether to highlight a row; index 0 is the first row after the heading */
 function lines(
   rows: readonly (readonly string[])[],
   isAlarm: (row: number) => boolean = () => false,

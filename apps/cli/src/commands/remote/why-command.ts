@@ -25,11 +25,11 @@ export function addWhyCommand(program: Command, context: OperatorContext): void 
   const why = program
     .command('why')
     .description(
-      'explains why a message came again, a partition moved, or a broker, consumer or producer counts as dead',
+      'explain why a message was redelivered, why a partition moved, or why a broker, consumer or producer is considered dead',
     )
     .argument(
       '<subject>',
-      'broker/2, consumer/7, producer/3, partition orders.1 or message orders.1/17',
+      'a subject such as broker/2, consumer/7, producer/3, orders.1 (a partition) or orders.1/17 (a message)',
       parseSubject,
     )
   remoteCommand<object, [Subject]>(why, context, async (sluice, flags, subject) => {
@@ -49,7 +49,7 @@ export function addWhyCommand(program: Command, context: OperatorContext): void 
   })
 }
 
-/** @param options.directory the data directory of the cluster, when it is on this machine */
+/** @param options.directory the cluster's data directory, or undefined if the cluster was specified by URL */
 async function explain(
   sluice: Sluice,
   subject: Subject,
@@ -62,7 +62,7 @@ async function explain(
       const record = await deliveryRecords(databases, { topic, number, offset })
       if (record === undefined && directory !== undefined)
         throw new NothingKnownError(
-          `no database of a broker has the partition ${topic}.${number}: there is none, or PostgreSQL does not answer`,
+          `partition ${topic}.${number} is not in any broker's database: it does not exist, or PostgreSQL does not respond`,
         )
       return explainMessage({ partition: `${topic}.${number}`, offset }, record, now)
     }
@@ -100,11 +100,13 @@ async function explain(
   }
 }
 
-/** @throws SluiceError, NothingKnownError when there is no such partition */
+/** @throws SluiceError or NothingKnownError if the partition does not exist */
 async function checkPartition(sluice: Sluice, topic: string, name: string): Promise<void> {
   const { partitions } = await sluice.request('GET', `/topics/${encodeURIComponent(topic)}`)
   if (!(partitions as readonly string[]).includes(name))
-    throw new NothingKnownError(`topic ${topic} has no partition ${name}, and the audit trail knows of none`)
+    throw new NothingKnownError(
+      `topic ${topic} has no partition ${name}, and the audit trail has no record of it`,
+    )
 }
 
 async function deadAfter(sluice: Sluice, type: 'broker' | 'consumer' | 'producer'): Promise<number> {

@@ -24,33 +24,44 @@ export function addConsumeCommand(program: Command, context: MessageContext): vo
   const isForTerminal = process.stdout.isTTY
   const command = program
     .command('consume')
-    .description('prints the messages of a topic, and new ones as they come, until Ctrl-C')
+    .description('print the messages of a topic, and follow new ones until Ctrl-C')
     .argument('<topic>')
-    .option('--from <place>', 'earliest (default), latest, an offset, or a time such as "5m ago"', (text) =>
-      parsePosition(text, clock.now()),
+    .option(
+      '--from <position>',
+      'start position: earliest (default), latest, an offset, or a time such as "5m ago"',
+      (text) => parsePosition(text, clock.now()),
     )
-    .option('--until <time>', 'ends each partition at its first message of this time or later', (text) =>
-      parseTime(text, clock.now()),
+    .option(
+      '--until <time>',
+      'stop each partition before its first message with this timestamp or a later one',
+      (text) => parseTime(text, clock.now()),
     )
-    .option('--count <number>', 'ends after so many messages', parseCount, Number.POSITIVE_INFINITY)
-    .option('--no-follow', 'ends when everything has been read')
+    .addOption(
+      new Option('--count <number>', 'exit after this many messages')
+        .argParser(parseCount)
+        .default(Number.POSITIVE_INFINITY, 'no limit'),
+    )
+    .option('--no-follow', 'exit at the end of the topic instead of waiting for new messages')
     .addOption(
       new Option(
         '--order <order>',
-        'time: messages of all partitions, a second late, by their times',
+        'merge all partitions in timestamp order, which delays messages by a second',
       ).choices(['time']),
     )
-    .option('--group <name>', 'shares the messages with the other readers of the group, which is kept')
+    .option(
+      '--group <name>',
+      'consume as a member of this consumer group, which keeps its offsets after the command exits',
+    )
     .option(
       '--format <text>',
-      'a line such as "{offset} {key}\\t{value}"; {partition}, {time}, {timestamp}, {headers}, {header:NAME}',
+      'output template, such as "{offset} {key}\\t{value}"; other fields are {partition}, {time}, {timestamp}, {headers} and {header:NAME}',
       (text) => parseFormat(text, isForTerminal),
     )
   remoteCommand<ConsumeFlags, [string]>(
     command,
     context,
     (sluice, flags, topic) => consume({ sluice, flags, topic, context }),
-    { json: 'prints each message as an object on a line' },
+    { json: 'print each message as one line of JSON' },
   )
 }
 
@@ -64,10 +75,10 @@ interface ConsumeCall {
 async function consume({ sluice, flags, topic, context }: ConsumeCall): Promise<void> {
   const { group, order, from = { kind: 'earliest' }, until, count, json } = flags
   const { notes, process, clock } = context
-  if (json === true && flags.format !== undefined) throw new Error('--json and --format exclude each other')
+  if (json === true && flags.format !== undefined) throw new Error('--json cannot be combined with --format')
   if (group !== undefined && until !== undefined)
-    throw new Error('--until cannot be combined with --group: messages of a later time would count as read')
-  // A reader of a group would make a topic that is not there.
+    throw new Error('--until cannot be combined with --group: later messages would be marked as consumed')
+  // Check that the topic exists first, because subscribing with a group would create it.
   const { partitions } = await sluice.request('GET', `/topics/${encodeURIComponent(topic)}`)
   if (group !== undefined && flags.from !== undefined) await requireNewGroup(sluice, group, topic)
 
@@ -87,17 +98,17 @@ async function consume({ sluice, flags, topic, context }: ConsumeCall): Promise<
     follow,
     signal: AbortSignal.any([interruption(context), output.closed, silence.signal]),
     onSkipped: (partition, skipped) =>
-      notes.notice(`${skipped} messages of ${partition} were deleted before they could be read`),
+      notes.notice(`${skipped} messages of ${partition} were deleted before they could be consumed`),
     onLost: (error) => notes.notice(`messages may be redelivered: ${error.message}`),
   })
   let printed = 0
-  /** @returns false when there is nothing more to print */
+  /** @returns false if no more messages should be printed */
   const print = async (message: Message): Promise<boolean> => {
     if (limit?.includes(message) === false) return !limit.isReached
     await output.write(format(message))
     if (group !== undefined) await output.flush()
     if (output.closed.aborted) {
-      // Nobody has seen the message, so it goes to another member without using up an attempt.
+      // The message was not printed, so release it to another member without counting a delivery attempt.
       if (group !== undefined) message.release()
       return false
     }
@@ -117,7 +128,7 @@ async function consume({ sluice, flags, topic, context }: ConsumeCall): Promise<
   await output.end()
 }
 
-/** `--from` would be left out of account where a group has a position already. */
+/** Throws if the group already consumes the topic, because `--from` would then be ignored. */
 async function requireNewGroup(sluice: Sluice, group: string, topic: string): Promise<void> {
   const { groups } = await sluice.request('GET', '/groups')
   const isKnown = (groups as readonly { readonly group: string; readonly topic: string }[]).some(
@@ -125,7 +136,7 @@ async function requireNewGroup(sluice: Sluice, group: string, topic: string): Pr
   )
   if (isKnown)
     throw new Error(
-      `group ${group} goes on where it is in ${topic}; \`sluice group seek ${group} --to\` moves it, and --from does not`,
+      `group ${group} already has offsets in ${topic}, so --from does not apply; change them with \`sluice group seek ${group} --to\``,
     )
 }
 
@@ -136,5 +147,5 @@ function startOf(position: Position): 'earliest' | 'latest' | number | { readonl
 
 function parseCount(text: string): number {
   if (/^[1-9][0-9]{0,14}$/.test(text)) return Number(text)
-  throw new InvalidArgumentError('It must be a whole number from 1 on.')
+  throw new InvalidArgumentError('It must be a positive integer.')
 }

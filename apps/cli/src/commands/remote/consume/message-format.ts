@@ -2,7 +2,7 @@ import type { Message } from '@sluice/client'
 import { InvalidArgumentError } from 'commander'
 import { escapeControls, unescapeText } from '../escapes.js'
 
-/** Writes a message as the line, or the bytes, that are printed. */
+/** Converts a message to the text or bytes to print. */
 export type MessageFormat = (message: Message) => string | Uint8Array
 
 type Field = (message: Message) => string | Uint8Array
@@ -17,12 +17,12 @@ const FIELDS: Readonly<Record<string, Field>> = {
   headers: ({ headers }) => JSON.stringify(headers),
 }
 
-/** Text without anything to fill in, fields, and `{{` and `}}` for the brackets themselves. */
+/** Splits a template into literal text, `{field}` placeholders, and the escaped braces `{{` and `}}`. */
 const PARTS = /\{\{|\}\}|\{([^{}]*)\}|[^{}]+|[{}]/g
 
 /**
- * A format such as `{offset} {key}\t{value}`.
- * @param isForTerminal control characters of the messages are shown, so that none of them steers the terminal
+ * Compiles a template such as `{offset} {key}\t{value}`.
+ * @param isForTerminal escapes control characters in messages, so that the terminal does not interpret them
  * @throws InvalidArgumentError
  */
 export function parseFormat(template: string, isForTerminal: boolean): MessageFormat {
@@ -35,14 +35,14 @@ export function parseFormat(template: string, isForTerminal: boolean): MessageFo
     const field = name === undefined ? undefined : fieldOf(name)
     if (field === undefined)
       throw new InvalidArgumentError(
-        `There is no ${text}; there are {${Object.keys(FIELDS).join('}, {')}} and {header:NAME}, and {{ for a bracket.`,
+        `Unknown field ${text}. The fields are {${Object.keys(FIELDS).join('}, {')}} and {header:NAME}. Write {{ for a literal brace.`,
       )
     return isForTerminal ? (message) => shown(field(message)) : field
   })
   return (message) => joined([...fields.map((field) => field(message)), '\n'])
 }
 
-/** An object on one line, as `sluice produce --json` takes it. */
+/** Formats each message as one line of JSON, in the input format of `sluice produce --json`. */
 export function jsonFormat(isForTerminal: boolean): MessageFormat {
   return (message) => {
     const { partition, offset, timestamp, key, headers } = message
@@ -56,7 +56,7 @@ export function jsonFormat(isForTerminal: boolean): MessageFormat {
       ...(Object.keys(headers).length === 0 ? {} : { headers }),
       ...(typeof value === 'string' ? { value } : { value_base64: base64(value) }),
     })
-    // JSON escapes some control characters only, and knows `\u009b`, not `\x9b`.
+    // JSON.stringify escapes only some control characters, and JSON allows `\u009b` but not `\x9b`.
     return `${isForTerminal ? escapeControls(text).replace(/\\x/g, '\\u00') : text}\n`
   }
 }
@@ -75,7 +75,7 @@ function valueOf(message: Message): string | Uint8Array {
   }
 }
 
-/** A client may have sent a time that no calendar has. */
+/** Formats a timestamp as ISO 8601, or as a number if it is outside the range of `Date`. */
 function timeText(timestamp: number): string {
   const time = new Date(timestamp)
   return Number.isNaN(time.getTime()) ? String(timestamp) : time.toISOString()

@@ -1,9 +1,9 @@
 import type { Writable } from 'node:stream'
 
-/** Text that is written at once. */
+/** Length at which buffered text is flushed. */
 const TOGETHER_LENGTH = 64 * 1024
 
-/** Writes messages to a stream whose reader may leave at any time, as that of `| head` does. */
+/** Writes messages to a stream whose reader may close it at any time, as `| head` does. */
 export class MessageOutput {
   readonly #stream: Writable
   readonly #closed = new AbortController()
@@ -20,17 +20,17 @@ export class MessageOutput {
     stream.on('error', this.#onError)
   }
 
-  /** Aborts when the reader has left, or writing failed. */
+  /** Aborts when the reader has closed the stream or a write has failed. */
   get closed(): AbortSignal {
     return this.#closed.signal
   }
 
-  /** Nobody reads any more. */
+  /** Marks the stream as closed by its reader. */
   close(): void {
     this.#closed.abort()
   }
 
-  /** What is written in one turn of the event loop travels together. */
+  /** Writes a message. Writes in the same turn of the event loop are batched. */
   async write(message: string | Uint8Array): Promise<void> {
     if (typeof message === 'string') this.#text += message
     else {
@@ -47,14 +47,14 @@ export class MessageOutput {
     }
   }
 
-  /** Resolves once the system has everything, or will never have it: then `closed` is aborted. */
+  /** Resolves when all buffered text has been handed to the operating system, or `closed` has aborted. */
   async flush(): Promise<void> {
     const text = this.#text
     this.#text = ''
     if (text !== '') await this.#send(text)
   }
 
-  /** @throws what writing failed with, unless the reader has left */
+  /** @throws the write error, if there was one other than a closed pipe */
   async end(): Promise<void> {
     await this.flush()
     this.#stream.off('error', this.#onError)

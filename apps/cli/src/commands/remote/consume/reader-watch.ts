@@ -2,10 +2,9 @@ import { spawn } from 'node:child_process'
 import { fstatSync } from 'node:fs'
 
 /**
- * Notices that the program behind a pipe has ended while there is nothing to write, as after `| head`: else this one would stay
- * until the next message. Node cannot ask a pipe for that, and `tail` of GNU can. Where there is another `tail` or none, the next
- * message tells.
- * @param signal ends the watch
+ * Detects that the reader of a pipe has exited, as after `| head`, while there is nothing to write. Node cannot poll a
+ * pipe for this, but GNU `tail` can. Without GNU `tail`, the closed pipe is noticed at the next write.
+ * @param signal stops watching
  */
 export function watchReader(descriptor: number, signal: AbortSignal, onLeft: () => void): void {
   if (signal.aborted || !fstatSync(descriptor).isFIFO()) return
@@ -13,7 +12,7 @@ export function watchReader(descriptor: number, signal: AbortSignal, onLeft: () 
     stdio: ['ignore', descriptor, 'ignore'],
     signal,
   })
-  // Also when `signal` aborts, and when there is no `tail`.
+  // An error is expected when `signal` aborts or `tail` is not installed.
   tail.on('error', () => undefined)
   tail.on('exit', (_code, endedBy) => {
     if (endedBy === 'SIGPIPE') onLeft()

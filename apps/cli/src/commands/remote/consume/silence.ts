@@ -1,38 +1,38 @@
 import type { Clock } from '@sluice/foundation'
 
 const TICK_MS = 200
-/** Messages that were published just before the end may still be on their way. */
+/** Number of idle ticks to wait, because messages published just before the end time may still be in flight. */
 const TICKS = 10
 
-/** Notices, from some time on, that messages were waited for in vain. */
+/** An idle timeout that starts counting at a given time. */
 export class Silence {
   readonly #fromMs: number
   readonly #clock: Clock
   readonly #controller = new AbortController()
   #timer: NodeJS.Timeout | undefined
 
-  /** @param fromMs milliseconds since 1970; Infinity for never */
+  /** @param fromMs start time in milliseconds since the epoch, or Infinity to disable the timeout */
   constructor(fromMs: number, clock: Clock) {
     this.#fromMs = fromMs
     this.#clock = clock
   }
 
-  /** Aborts when there was nothing for about two seconds. */
+  /** Aborts when no message has arrived for about two seconds. */
   get signal(): AbortSignal {
     return this.#controller.signal
   }
 
-  /** A message is waited for. */
+  /** Starts waiting for a message. */
   begin(): void {
     if (this.#fromMs === Number.POSITIVE_INFINITY) return
-    // Counted, not measured: while this process stood still, no message could come.
+    // Count ticks instead of elapsed time, because no message can arrive while this process is suspended.
     let ticks = 0
     this.#timer = setInterval(() => {
       if (this.#clock.now() >= this.#fromMs && ++ticks === TICKS) this.#controller.abort()
     }, TICK_MS)
   }
 
-  /** There is one, or none is waited for any more. */
+  /** Stops waiting, because a message has arrived or consuming has ended. */
   end(): void {
     clearInterval(this.#timer)
   }

@@ -1,26 +1,26 @@
 import type { Message } from '@sluice/client'
 
 /**
- * Ends what is read at a time. As a consumer that starts at a time begins at the first message dated then or later, each
- * partition ends before that message: two readings that meet at a time have every message once.
+ * Implements `--until`. Each partition ends before its first message at or after the time, which is exactly where
+ * `--from` starts. Two runs that meet at the same time therefore print every message once.
  */
 export class TimeLimit {
   readonly #untilMs: number
   readonly #open: Set<string>
 
-  /** @param partitions of the topic */
+  /** @param partitions names of the topic's partitions */
   constructor(untilMs: number, partitions: readonly string[]) {
     this.#untilMs = untilMs
     this.#open = new Set(partitions)
   }
 
-  /** To be asked for the messages of a partition in order. */
+  /** Whether a message is before the limit. Must be called in offset order within each partition. */
   includes({ partition, timestamp }: Pick<Message, 'partition' | 'timestamp'>): boolean {
     if (timestamp >= this.#untilMs) this.#open.delete(partition)
     return this.#open.has(partition)
   }
 
-  /** No partition has more. */
+  /** Whether every partition has reached the limit. */
   get isReached(): boolean {
     return this.#open.size === 0
   }

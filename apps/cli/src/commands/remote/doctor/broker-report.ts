@@ -1,13 +1,13 @@
 import type { BrokerAnswer } from '../broker-status.js'
 import type { BrokerView } from '../broker-view.js'
 
-/** A broker of the cluster, and what was learnt of it. */
+/** The information that `sluice doctor` has collected about one broker. */
 export interface BrokerReport {
-  /** `broker 2` */
+  /** Display name, such as `broker 2`. */
   readonly name: string
   readonly address: string
-  /** What the cluster says of it; undefined when the cluster does not answer, or does not know it. */
+  /** The broker's entry in `GET /brokers`. Undefined if the cluster is unreachable or does not list the broker. */
   readonly view: BrokerView | undefined
-  /** Its own answer, or why there is none. */
+  /** The broker's own status response, or the reason why the request failed. */
   readonly answer: BrokerAnswer | string
 }

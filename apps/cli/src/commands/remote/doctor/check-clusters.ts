@@ -8,8 +8,8 @@ export interface BrokerDirectory {
 }
 
 /**
- * Finds brokers, and directories of brokers, that belong to another cluster.
- * @param clusterId of the data directory; without one the cluster is that of most brokers
+ * Finds running brokers and broker directories that belong to another cluster.
+ * @param clusterId the data directory's cluster id; if undefined, the id that most brokers have is expected
  */
 export function checkClusters(
   clusterId: string | undefined,
@@ -28,23 +28,23 @@ export function checkClusters(
       .map(({ path, clusterId: other }) => ({
         code: 'clusters-mixed' as const,
         subject: path,
-        problem: `${path} belongs to cluster ${other}, and the data directory to cluster ${own}.`,
+        problem: `${path} belongs to cluster ${other}, but the data directory belongs to cluster ${own}.`,
         remedy:
-          'Put the directory back that belongs there. If it is lost, take the broker out with "sluice broker remove", and add a new one.',
+          'Restore the correct broker directory. If it is lost, remove the broker with "sluice broker remove" and add a new one.',
       })),
     ...answers
       .filter((one) => one.clusterId !== own)
       .map(({ name, address, clusterId: other }) => ({
         code: 'clusters-mixed' as const,
         subject: address,
-        problem: `At ${address}, where ${name} should be, a broker of cluster ${other} answers. This cluster is ${own}.`,
-        remedy: 'Stop that broker, or give it another port, and start the right one.',
+        problem: `${address} should be ${name} of cluster ${own}, but a broker of cluster ${other} responds there.`,
+        remedy: 'Stop that broker or move it to another port, then start the correct broker.',
       })),
   ]
   return {
     findings,
     isSkipped: own === undefined,
-    summary: own === undefined ? 'no cluster yet' : `all of cluster ${own}`,
+    summary: own === undefined ? 'no cluster yet' : `all brokers belong to cluster ${own}`,
   }
 }
 

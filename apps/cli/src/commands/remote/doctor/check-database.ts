@@ -9,7 +9,10 @@ import type { CheckResult, Finding } from './finding.js'
 const TIMEOUT_MS = 5000
 const VERSION_MIN = 15
 
-/** Connects to each server once, as the brokers do. */
+/**
+ * Connects once to each PostgreSQL server with the brokers' credentials, and collects the database errors that brokers
+ * report.
+ */
 export async function checkDatabases(
   urls: readonly string[],
   brokers: readonly BrokerReport[],
@@ -23,9 +26,9 @@ export async function checkDatabases(
           {
             code: 'database-failing',
             subject: address,
-            problem: `The database of ${name} fails: ${answer.status.database_failure}.`,
+            problem: `The database of ${name} is failing: ${answer.status.database_failure}.`,
             remedy:
-              'Check that its PostgreSQL server runs, and that no lock or constraint blocks its writes. Until then the broker keeps new messages in its log, as far as there is room.',
+              'Check that its PostgreSQL server is running, and that no lock or constraint blocks its writes. Meanwhile the broker keeps new messages in its write-ahead log, as long as there is space.',
           },
         ],
   )
@@ -34,14 +37,14 @@ export async function checkDatabases(
     isSkipped: servers.length === 0 && brokers.length === 0,
     summary:
       servers.length > 0
-        ? `${counted(servers.length, 'server')} asked`
+        ? `${counted(servers.length, 'server')} checked`
         : brokers.length > 0
           ? 'no broker reports a failure'
           : 'PostgreSQL starts with the cluster',
   }
 }
 
-/** The same server, user and password, whichever database is named. */
+/** Removes the database name from a URL, leaving the server, user and password. */
 function serverOf(url: string): string {
   const server = new URL(url)
   server.pathname = ''
@@ -76,7 +79,7 @@ async function checkServer(url: string): Promise<readonly Finding[]> {
 }
 
 interface ServerSettings {
-  /** Such as `150004`. */
+  /** `server_version_num`, such as `150004`. */
   readonly version: string
   readonly fsync: string
   readonly full_page_writes: string
@@ -95,29 +98,29 @@ function judge(
           {
             code: 'database-old' as const,
             subject,
-            problem: `PostgreSQL ${major} serves at ${subject}, and brokers need ${VERSION_MIN} or newer.`,
+            problem: `The server at ${subject} runs PostgreSQL ${major}, but brokers need ${VERSION_MIN} or newer.`,
             remedy: 'Upgrade the server.',
           },
         ]),
     ...off.map((name) => ({
       code: 'database-unsafe' as const,
       subject,
-      problem: `PostgreSQL at ${subject} runs with ${name}=off: a crash can lose messages that it has confirmed.`,
-      remedy: `Run "ALTER SYSTEM SET ${name} = on; SELECT pg_reload_conf();" there.`,
+      problem: `PostgreSQL at ${subject} runs with ${name}=off: a crash can lose committed messages.`,
+      remedy: `Run "ALTER SYSTEM SET ${name} = on; SELECT pg_reload_conf();" on that server.`,
     })),
   ]
 }
 
 function refusal(subject: string, error: unknown): Finding {
   const reason = networkReason(error)
-  // Class 28 of PostgreSQL: invalid authorization.
+  // SQLSTATE class 28 is "invalid authorization specification".
   const isLogin = error instanceof pg.DatabaseError && error.code?.startsWith('28') === true
   return isLogin
     ? {
         code: 'database-login',
         subject,
-        problem: `PostgreSQL at ${subject} refuses the user or the password: ${reason}.`,
-        remedy: 'Correct both in SLUICE_DATABASE_URLS, then start the cluster again.',
+        problem: `PostgreSQL at ${subject} rejects the user or password: ${reason}.`,
+        remedy: 'Correct the user and password in SLUICE_DATABASE_URLS, then restart the cluster.',
       }
     : {
         code: 'database-unreachable',

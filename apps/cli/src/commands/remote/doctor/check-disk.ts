@@ -4,14 +4,17 @@ import type { BrokerReport } from './broker-report.js'
 import type { DiskProbe } from './disk-probe.js'
 import type { CheckResult, Finding } from './finding.js'
 
-/** Below that a broker takes no more messages, until there is twice as much. */
+/** Below this much free space, a broker rejects new messages until twice as much is free. */
 const NEARLY_FULL_BYTES = 256 * 1024 * 1024
-/** Every message waits for a sync on a majority of the brokers. A hard disk takes about 10 ms. */
+/**
+ * Largest acceptable fsync latency. Every publish waits for an fsync on a quorum of brokers. A hard disk takes about 10
+ * ms.
+ */
 const SYNC_MS_MAX = 50
 
 /**
- * Looks at the room on the disks of a data directory, and at how long they take to store something for good.
- * @param directories one on each disk that the cluster uses
+ * Checks the free space and fsync latency of the disks that a data directory uses.
+ * @param directories one directory on each disk
  */
 export async function checkDisks(directories: readonly string[], probe: DiskProbe): Promise<CheckResult> {
   const findings: Finding[] = []
@@ -22,7 +25,7 @@ export async function checkDisks(directories: readonly string[], probe: DiskProb
       if (freeBytes < 2 * NEARLY_FULL_BYTES) findings.push(fullDisk(directory, directory, freeBytes))
       const syncMs = median(await probe.syncTimesMs(directory))
       if (syncMs > SYNC_MS_MAX) findings.push(slowDisk(directory, syncMs))
-      summaries.push(`${bytesText(freeBytes)} free, a sync takes ${syncMs.toFixed(1)} ms`)
+      summaries.push(`${bytesText(freeBytes)} free, fsync takes ${syncMs.toFixed(1)} ms`)
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException
       const isFull = code === 'ENOSPC' || code === 'EDQUOT'
@@ -33,7 +36,7 @@ export async function checkDisks(directories: readonly string[], probe: DiskProb
   return { findings, isSkipped, summary: isSkipped ? 'no data directory yet' : summaries.join('; ') }
 }
 
-/** Looks at the room that the brokers report, where their disks are on other machines. */
+/** Checks the free disk space that the brokers report, for a cluster on other machines. */
 export function checkReportedDisks(brokers: readonly BrokerReport[]): CheckResult {
   const free = brokers.flatMap(({ view }) =>
     view === undefined || view.disk === null ? [] : [{ id: view.broker_id, bytes: view.disk.free_bytes }],
@@ -44,7 +47,7 @@ export function checkReportedDisks(brokers: readonly BrokerReport[]): CheckResul
       .filter(({ bytes }) => bytes < 2 * NEARLY_FULL_BYTES)
       .map(({ id, bytes }) => fullDisk(`broker/${id}`, `The disk of broker ${id}`, bytes)),
     isSkipped: free.length === 0,
-    summary: free.length === 0 ? 'no broker tells its room' : `${bytesText(least)} free, or more`,
+    summary: free.length === 0 ? 'no broker reports its free space' : `at least ${bytesText(least)} free`,
   }
 }
 
@@ -52,8 +55,8 @@ function fullDisk(subject: string, name: string, freeBytes: number): Finding {
   return {
     code: 'disk-full',
     subject,
-    problem: `${name} has ${bytesText(freeBytes)} left. Below 256 MiB brokers take no messages, and go on at 512 MiB.`,
-    remedy: 'Free some room, enlarge the disk, or give topics a shorter retention ("sluice topic alter").',
+    problem: `${name} has ${bytesText(freeBytes)} left. Brokers reject new messages below 256 MiB, and accept them again at 512 MiB.`,
+    remedy: 'Free up space, enlarge the disk, or shorten the retention of topics ("sluice topic alter").',
   }
 }
 
@@ -61,8 +64,8 @@ function slowDisk(directory: string, syncMs: number): Finding {
   return {
     code: 'disk-slow',
     subject: directory,
-    problem: `The disk of ${directory} takes ${Math.round(syncMs)} ms to store 4 KiB for good (fdatasync), and every message waits for that.`,
-    remedy: `Move the data directory to a disk of this machine that takes less than ${SYNC_MS_MAX} ms, or find what else keeps this one busy.`,
+    problem: `The disk of ${directory} takes ${Math.round(syncMs)} ms to fdatasync 4 KiB, which adds to the latency of every publish.`,
+    remedy: `Move the data directory to a local disk that takes less than ${SYNC_MS_MAX} ms, or find out what else keeps this disk busy.`,
   }
 }
 
@@ -70,8 +73,8 @@ function unusableDisk(directory: string, reason: string): Finding {
   return {
     code: 'disk-unusable',
     subject: directory,
-    problem: `Nothing can be written in ${directory}: ${reason}.`,
-    remedy: 'Let the user that runs the cluster write there, or name another directory with --data-dir.',
+    problem: `Cannot write to ${directory}: ${reason}.`,
+    remedy: 'Give the user that runs the cluster write access, or choose another directory with --data-dir.',
   }
 }
 

@@ -1,12 +1,12 @@
 import { readFileSync } from 'node:fs'
 import type { CheckResult } from './finding.js'
 
-/** A process needs a few dozen for itself, and one for every connection of a client. */
+/** Smallest acceptable limit on open files. A process needs a few dozen descriptors, plus one per client connection. */
 const OPEN_FILES_MIN = 4096
 
 export interface LimitedProcess {
   readonly name: string
-  /** Files and connections that it may have open at once; undefined when the system does not tell. */
+  /** The process's limit on open files and connections, or undefined if the system does not report it. */
   readonly openFilesMax: number | undefined
 }
 
@@ -16,23 +16,23 @@ export function checkOpenFiles(processes: readonly LimitedProcess[]): CheckResul
   )
   const [lowest] = known.toSorted((a, b) => a.openFilesMax - b.openFilesMax)
   if (lowest === undefined)
-    return { findings: [], isSkipped: true, summary: 'this system does not tell the limit' }
+    return { findings: [], isSkipped: true, summary: 'this system does not report the limit' }
   if (lowest.openFilesMax >= OPEN_FILES_MIN)
-    return { findings: [], summary: `${lowest.openFilesMax} may be open at once` }
+    return { findings: [], summary: `the limit is ${lowest.openFilesMax}` }
   return {
     findings: [
       {
         code: 'open-files-low',
         subject: lowest.name,
-        problem: `${lowest.name} may have only ${lowest.openFilesMax} files and connections open at once.`,
-        remedy: `Raise the limit to ${OPEN_FILES_MIN} or more, with "ulimit -n", LimitNOFILE= of systemd or --ulimit of Docker, and start the cluster again.`,
+        problem: `${lowest.name} is limited to ${lowest.openFilesMax} open files and connections.`,
+        remedy: `Raise the limit to at least ${OPEN_FILES_MIN} with "ulimit -n", LimitNOFILE= in systemd or --ulimit in Docker, then restart the cluster.`,
       },
     ],
     summary: '',
   }
 }
 
-/** The limit of a process; that of this one also on systems without `/proc`. */
+/** Returns a process's limit on open files. Without `/proc`, only the limit of the current process is available. */
 export function openFilesMaxOf(pid: number): number | undefined {
   try {
     const [, soft] =

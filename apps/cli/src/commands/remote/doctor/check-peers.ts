@@ -2,7 +2,7 @@ import { counted } from '../../../terminal/amount-text.js'
 import type { BrokerReport } from './broker-report.js'
 import type { CheckResult, Finding } from './finding.js'
 
-/** A process of the cluster on this machine that should run. */
+/** A process of the local cluster that should be running. */
 export interface LocalProcess {
   readonly name: string
   readonly kind: string
@@ -11,22 +11,22 @@ export interface LocalProcess {
 }
 
 export interface PeerFacts {
-  /** Empty when the cluster is on other machines, or stopped. */
+  /** The local processes. Empty if the cluster is remote or stopped. */
   readonly processes: readonly LocalProcess[]
   readonly brokers: readonly BrokerReport[]
-  /** Why the cluster does not answer; undefined when it does, or was not asked. */
+  /** Why the cluster is unreachable. Undefined if it responded or was not queried. */
   readonly silence: string | undefined
-  /** Why the cluster cannot store messages; undefined when it can, or was not asked. */
+  /** Why the cluster cannot store messages. Undefined if it is ready or was not queried. */
   readonly notReady: string | undefined
 }
 
-/** Looks for processes that do not run, and brokers that do not answer. */
+/** Finds processes that are not running and brokers that do not respond. */
 export function checkPeers({ processes, brokers, silence, notReady }: PeerFacts): CheckResult {
   const missing = processes.filter(({ isAlive }) => !isAlive)
   if (processes.length > 0 && missing.length === processes.length)
     return { findings: [clusterDown(missing)], summary: '' }
   const away = brokers.filter(isAway)
-  // A broker that is missing here is found by its name as well.
+  // Report a broker only once if it is both not running and unreachable.
   const named = new Set(away.map(({ name }) => name.replace(' ', '-')))
   const findings: Finding[] = [
     ...missing.filter(({ name }) => !named.has(name)).map(missingProcess),
@@ -37,9 +37,9 @@ export function checkPeers({ processes, brokers, silence, notReady }: PeerFacts)
           {
             code: 'cluster-unreachable' as const,
             subject: 'cluster',
-            problem: `The cluster does not answer: ${silence}.`,
+            problem: `The cluster does not respond: ${silence}.`,
             remedy:
-              'Start it, or name its address with --url. Where it runs, the log of its load balancer says more.',
+              'Start the cluster, or pass its address with --url. If it is running, check the log of its load balancer.',
           },
         ]),
     ...(notReady === undefined
@@ -49,8 +49,7 @@ export function checkPeers({ processes, brokers, silence, notReady }: PeerFacts)
             code: 'cluster-not-ready' as const,
             subject: 'cluster',
             problem: `The cluster cannot store messages: ${notReady}.`,
-            remedy:
-              'Start the brokers that are missing; a majority of the replicas of a partition has to run.',
+            remedy: 'Start the missing brokers. Each partition needs a quorum of its replicas.',
           },
         ]),
   ]
@@ -58,17 +57,18 @@ export function checkPeers({ processes, brokers, silence, notReady }: PeerFacts)
     isAway(broker) || typeof broker.answer !== 'string'
       ? []
       : [
-          `${broker.name} serves the cluster, but does not answer here (${broker.address}: ${broker.answer}): its clock and cluster are not compared.`,
+          `${broker.name} is serving the cluster, but is unreachable from this machine (${broker.address}: ${broker.answer}), so its clock and cluster id were not checked.`,
         ],
   )
   const summary =
-    brokers.length === 0
-      ? 'the cluster does not run now'
-      : `answers from ${counted(brokers.length, 'broker')}`
+    brokers.length === 0 ? 'the cluster is not running' : `${counted(brokers.length, 'broker')} responded`
   return { findings, isSkipped: brokers.length === 0, summary, unchecked }
 }
 
-/** A broker that answers here was only too busy to answer the cluster in time, unless it counts as dead there. */
+/**
+ * Whether a broker is down. A broker that responds to this command is considered only busy, unless the cluster has
+ * marked it dead.
+ */
 function isAway({ view, answer }: BrokerReport): boolean {
   const isSilentHere = typeof answer === 'string'
   if (view === undefined) return isSilentHere
@@ -76,12 +76,12 @@ function isAway({ view, answer }: BrokerReport): boolean {
 }
 
 function missingBroker({ name, address, view }: BrokerReport): Finding {
-  const since = view === undefined ? '' : ` It was last heard of at ${view.last_seen}.`
+  const since = view === undefined ? '' : ` It was last seen at ${view.last_seen}.`
   return {
     code: 'broker-missing',
     subject: view === undefined ? address : `broker/${view.broker_id}`,
-    problem: `${name.charAt(0).toUpperCase()}${name.slice(1)} does not answer at ${address}.${since}`,
-    remedy: `Start it again with its data directory, or see what ended it: "sluice why broker/${view?.broker_id ?? '<id>'}". When it is lost for good, "sluice broker remove" gives its replicas to others.`,
+    problem: `${name.charAt(0).toUpperCase()}${name.slice(1)} does not respond at ${address}.${since}`,
+    remedy: `Restart it with its data directory, or find out why it stopped with "sluice why broker/${view?.broker_id ?? '<id>'}". If it is permanently lost, "sluice broker remove" moves its replicas to other brokers.`,
   }
 }
 
@@ -89,8 +89,8 @@ function missingProcess({ name, kind, logFile }: LocalProcess): Finding {
   return {
     code: kind === 'broker' ? 'broker-missing' : 'process-missing',
     subject: name,
-    problem: `The process ${name} does not run.`,
-    remedy: `The cluster starts it again by itself; when it keeps ending, ${logFile} says why.`,
+    problem: `The process ${name} is not running.`,
+    remedy: `The supervisor restarts it automatically. If it keeps exiting, see ${logFile}.`,
   }
 }
 
@@ -98,7 +98,7 @@ function clusterDown(missing: readonly LocalProcess[]): Finding {
   return {
     code: 'cluster-down',
     subject: 'cluster',
-    problem: `None of the ${missing.length} processes of the cluster runs, and nobody stopped it: they were killed, or the machine was restarted.`,
-    remedy: 'Start it again with "sluice start"; everything that was acknowledged is there.',
+    problem: `None of the cluster's ${missing.length} processes is running, but the cluster was not shut down: they were killed, or the machine was restarted.`,
+    remedy: 'Restart the cluster with "sluice start". No acknowledged message has been lost.',
   }
 }

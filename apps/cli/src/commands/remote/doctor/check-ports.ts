@@ -2,7 +2,7 @@ import { listenRefusal } from '../../../supervisor/ports.js'
 import { publicPortProblem } from '../../../supervisor/public-port.js'
 import type { CheckResult } from './finding.js'
 
-/** @param isServed a load balancer of this cluster listens there */
+/** @param isServed whether a load balancer of this cluster is listening on the port */
 export async function checkPublicPort({
   host,
   port,
@@ -12,7 +12,7 @@ export async function checkPublicPort({
   readonly port: number
   readonly isServed: boolean
 }): Promise<CheckResult> {
-  if (isServed) return { findings: [], summary: `the cluster serves at port ${port}` }
+  if (isServed) return { findings: [], summary: `the cluster is listening on port ${port}` }
   const code = await listenRefusal(host, port)
   const sentence = code === undefined ? undefined : await publicPortProblem(host, port)
   if (sentence === undefined) return { findings: [], summary: `port ${port} is free` }

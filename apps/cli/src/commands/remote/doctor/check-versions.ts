@@ -1,7 +1,7 @@
 import type { BrokerReport } from './broker-report.js'
 import type { CheckResult } from './finding.js'
 
-/** @param own version of this command */
+/** @param own version of this CLI */
 export function checkVersions(own: string, brokers: readonly BrokerReport[]): CheckResult {
   const names = new Map<string, string[]>([[own, ['this command']]])
   for (const { name, answer, view } of brokers) {
@@ -18,9 +18,9 @@ export function checkVersions(own: string, brokers: readonly BrokerReport[]): Ch
             {
               code: 'versions-differ',
               subject: 'cluster',
-              problem: `Several versions run: ${list.join('; ')}.`,
+              problem: `Different versions are running: ${list.join('; ')}.`,
               remedy:
-                'Finish the upgrade: start every process with the newest of them, one broker at a time.',
+                'Finish the upgrade: restart every process with the newest version, one broker at a time.',
             },
           ],
     summary: `${own} everywhere, on Node ${process.versions.node}`,

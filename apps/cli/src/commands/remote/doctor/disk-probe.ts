@@ -3,10 +3,10 @@ import { open, readdir, rm, stat, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Clock } from '@sluice/foundation'
 
-/** What a disk is asked. */
+/** Measures the disk that holds a directory. */
 export interface DiskProbe {
   readonly freeBytes: (directory: string) => Promise<number>
-  /** How long syncs of a small file took, milliseconds; at least one. */
+  /** Returns one or more fsync latencies of a small file, in milliseconds. */
   readonly syncTimesMs: (directory: string) => Promise<readonly number[]>
 }
 
@@ -14,12 +14,12 @@ const SYNCS_MAX = 21
 const TIME_MS_MAX = 2000
 const WRITE_BYTES = 4096
 
-/** Asks the real disk, by a file that is removed afterwards. */
+/** Measures a real disk, using a temporary file. */
 export function diskProbe(clock: Clock): DiskProbe {
   return {
     async freeBytes(directory) {
       const { bavail, blocks, bsize } = await statfs(directory)
-      // A file system that does not tell its size has no end.
+      // Treat a file system that reports no size as unlimited.
       return blocks === 0 ? Number.POSITIVE_INFINITY : bavail * bsize
     },
     async syncTimesMs(directory) {
@@ -43,7 +43,10 @@ export function diskProbe(clock: Clock): DiskProbe {
   }
 }
 
-/** The data directory, and those in it that are on other disks; none while there is no data directory. */
+/**
+ * Returns the data directory and those of its subdirectories that are on other disks. Empty if the directory does not
+ * exist.
+ */
 export async function directoriesByDisk(dataDirectory: string): Promise<readonly string[]> {
   const found = new Map<number, string>()
   const names = await readdir(dataDirectory).catch(() => undefined)

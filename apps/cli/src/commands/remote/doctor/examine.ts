@@ -19,7 +19,7 @@ const ELSEWHERE: CheckResult = { findings: [], isSkipped: true, summary: 'not on
 
 /**
  * Runs all checks.
- * @param local the settings of the cluster on this machine; undefined when the cluster was named by its address
+ * @param local settings of the local cluster, or undefined if the cluster was specified by URL
  */
 export async function examine(
   sluice: Sluice,
@@ -48,25 +48,29 @@ export async function examine(
   }
 }
 
-/** Those that the settings name, and those that the brokers use now. */
+/** Returns the configured database URLs and the URLs that the running brokers use. */
 function databaseUrls(site: LocalSite | undefined, settings: ClusterSettings | undefined): readonly string[] {
   const isRunning = site?.processes.some(({ isAlive }) => isAlive) === true
   const used = isRunning ? brokerDatabases(site.directory).map(({ database }) => database) : []
   return [...(settings?.databaseUrls ?? []), ...used]
 }
 
-/** The port of the cluster that runs, else the one that the next start takes. */
+/** Checks the public port of the running cluster, or else the port that the next start will use. */
 function checkPorts({ processes, state }: LocalSite, settings: ClusterSettings): Promise<CheckResult> {
   const isServed = processes.some(({ kind, isAlive }) => kind === 'load-balancer' && isAlive)
   const { host, port } = processes.length > 0 && state !== undefined ? state : settings
   return checkPublicPort({ host, port, isServed })
 }
 
-/** Those that run, else this one: a cluster that is started from here gets the same limits. PostgreSQL keeps to its own. */
+/**
+ * Returns the open-file limits of the running processes, or else of this process, whose limit a new cluster would
+ * inherit. PostgreSQL is left out, because it stays within its limit.
+ */
 function limitedProcesses({ processes }: LocalSite): Parameters<typeof checkOpenFiles>[0] {
   const running = processes.flatMap(({ name, kind, pid, isAlive }) =>
     isAlive && pid !== null && kind !== 'postgres' ? [{ name, pid }] : [],
   )
-  const asked = running.length > 0 ? running : [{ name: 'a process that is started here', pid: process.pid }]
+  const asked =
+    running.length > 0 ? running : [{ name: 'a process started from this shell', pid: process.pid }]
   return asked.map(({ name, pid }) => ({ name, openFilesMax: openFilesMaxOf(pid) }))
 }

@@ -1,4 +1,4 @@
-/** What `sluice doctor` looks at, in the order in which it tells. */
+/** The checks of `sluice doctor`, in output order. */
 export const CHECKS = [
   'clock',
   'disk',
@@ -11,7 +11,7 @@ export const CHECKS = [
 ] as const
 export type CheckName = (typeof CHECKS)[number]
 
-/** What `sluice doctor` can find. Codes are public API: never renamed, never reused. */
+/** The faults that `sluice doctor` can report. Codes are public API: never rename or reuse one. */
 type FindingCode =
   | 'clock-skew'
   | 'disk-full'
@@ -35,7 +35,7 @@ type FindingCode =
 
 export interface Finding {
   readonly code: FindingCode
-  /** What is at fault: `broker/2`, a path, an address. */
+  /** The faulty component: a name such as `broker/2`, a path or an address. */
   readonly subject: string
   /** A sentence that says what is wrong. */
   readonly problem: string
@@ -45,10 +45,10 @@ export interface Finding {
 
 export interface CheckResult {
   readonly findings: readonly Finding[]
-  /** What is well, for people, or why there was nothing to look at; the end of a line. */
+  /** Short text that is printed after the check's name if the check passed or was skipped. */
   readonly summary: string
-  /** There was nothing to look at. */
+  /** True if there was nothing to check. */
   readonly isSkipped?: boolean
-  /** What could not be looked at, in sentences. */
+  /** Sentences about the parts that could not be checked. */
   readonly unchecked?: readonly string[]
 }

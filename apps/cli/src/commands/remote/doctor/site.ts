@@ -13,26 +13,26 @@ import type { BrokerReport } from './broker-report.js'
 import type { BrokerDirectory } from './check-clusters.js'
 import type { LocalProcess } from './check-peers.js'
 
-/** A process of the state file, and whether it runs. */
+/** A process listed in the state file, and whether it is running. */
 interface SiteProcess extends LocalProcess {
   readonly pid: number | null
   readonly port: number | null
 }
 
-/** What a data directory says of its cluster. */
+/** The state of a cluster according to its data directory. */
 export interface LocalSite {
   readonly directory: string
-  /** Undefined before the first start. */
+  /** Contents of the state file. Undefined before the first start. */
   readonly state: ClusterState | undefined
-  /** Everything that should run; empty when the cluster was stopped. */
+  /** The processes that should be running. Empty if the cluster was shut down. */
   readonly processes: readonly SiteProcess[]
   readonly brokerDirectories: readonly BrokerDirectory[]
 }
 
-/** What the cluster and its brokers say of themselves. */
+/** The state of a cluster according to its API and its brokers. */
 export interface ClusterSite {
   readonly brokers: readonly BrokerReport[]
-  /** Why the cluster does not answer. */
+  /** Why the cluster is unreachable. */
   readonly silence: string | undefined
   /** Why the cluster cannot store messages. */
   readonly notReady: string | undefined
@@ -59,7 +59,7 @@ export function readLocalSite(directory: string): LocalSite {
   }
 }
 
-/** Asks the cluster for its brokers, then every broker for itself. */
+/** Lists the brokers through the API, then requests the status of each broker directly. */
 export async function askCluster(
   sluice: Sluice,
   local: LocalSite | undefined,
@@ -101,7 +101,7 @@ async function readiness(sluice: Sluice): Promise<string | undefined> {
   }
 }
 
-/** The directories of brokers that have taken their place in a cluster. */
+/** Lists the directories of the brokers that have joined a cluster. */
 function brokerDirectories(directory: string): readonly BrokerDirectory[] {
   let names: readonly string[]
   try {
@@ -116,7 +116,9 @@ function brokerDirectories(directory: string): readonly BrokerDirectory[] {
   })
 }
 
-/** Empty for a broker that has no cluster yet, and for a file that only the broker itself can judge. */
+/**
+ * Reads the cluster id from an identity file. Empty if the broker has not joined a cluster or the file is unreadable.
+ */
 function clusterOf(file: string): string {
   try {
     const { clusterId } = JSON.parse(decodeText(readFileSync(file))) as { readonly clusterId?: unknown }

@@ -1,10 +1,11 @@
-/** A string, a punctuation mark, or a number or other literal. */
+/** Matches one JSON token: a string, a punctuation mark, or a number or other literal. */
 const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s"{}[\],:]+/g
 
 /**
- * The source of a member of a JSON object, without whitespace. Numbers keep their digits, which parsing would round to 53 bits.
+ * Returns the source text of one member's value in a JSON object, without whitespace. Numbers keep all their digits,
+ * whereas parsing would round them to 53 bits.
  * @param json a valid JSON object
- * @returns the last member of that name, as `JSON.parse` does; an empty string when there is none
+ * @returns the value of the last member with that name, as in `JSON.parse`, or an empty string if there is none
  */
 export function memberSource(json: string, name: string): string {
   const tokens = json.match(TOKENS) ?? []

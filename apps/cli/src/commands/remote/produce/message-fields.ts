@@ -1,7 +1,7 @@
 import { toTimestamp } from '@sluice/contracts'
 import { memberSource } from './member-source.js'
 
-/** A message as the API takes it. */
+/** A message in the format of a produce request. */
 export interface MessageFields {
   readonly message?: string
   readonly message_base64?: string
@@ -12,22 +12,22 @@ export interface MessageFields {
   readonly dedup_key?: string
 }
 
-/** What the command line says about all messages. */
+/** The flags that apply to every line of the input. */
 export interface LineFormat {
   readonly key?: string | undefined
-  /** Only for an input of one message. */
+  /** Allowed only if the input is a single message. */
   readonly dedupKey?: string | undefined
-  /** Lines are a key, this text and a value. */
+  /** If set, each line is a key, this separator and a value. */
   readonly keySeparator?: string | undefined
   readonly headers: Readonly<Record<string, string>>
-  /** Lines are objects with a value and perhaps a key and headers. */
+  /** Whether each line is a JSON object with a value and an optional key and headers. */
   readonly isJson: boolean
 }
 
-/** Fields that `sluice consume --json` writes, and that say nothing about a new message. */
+/** Fields that `sluice consume --json` writes and that are ignored when publishing. */
 const PLACE_FIELDS = new Set(['partition', 'offset'])
 
-/** The message that a line stands for. @throws Error with what is wrong with the line */
+/** Parses a line into a message. Throws if the line is invalid. */
 export function messageOfLine(text: string, format: LineFormat): MessageFields {
   const fields = format.isJson ? messageOfJson(text, format) : messageOfText(text, format)
   return format.dedupKey === undefined ? fields : { dedup_key: format.dedupKey, ...fields }
@@ -37,7 +37,7 @@ function messageOfText(text: string, { key, keySeparator, headers }: LineFormat)
   const common = Object.keys(headers).length === 0 ? {} : { headers }
   if (keySeparator === undefined) return { message: text, ...(key === undefined ? {} : { key }), ...common }
   const at = text.indexOf(keySeparator)
-  if (at === -1) throw new Error(`there is no ${JSON.stringify(keySeparator)} between a key and a value`)
+  if (at === -1) throw new Error(`the key separator ${JSON.stringify(keySeparator)} is missing`)
   return { message: text.slice(at + keySeparator.length), key: text.slice(0, at), ...common }
 }
 
@@ -46,12 +46,12 @@ function messageOfJson(text: string, { key: commonKey, headers: common }: LineFo
   const unknown = Object.keys(fields).find((name) => !JSON_FIELDS.has(name) && !PLACE_FIELDS.has(name))
   if (unknown !== undefined)
     throw new Error(
-      `there is no field ${JSON.stringify(unknown)}; there are ${[...JSON_FIELDS].join(', ')}. ` +
+      `unknown field ${JSON.stringify(unknown)}; the fields are ${[...JSON_FIELDS].join(', ')}. ` +
         'To publish each line as it is, leave out --json',
     )
   const { value, value_base64: valueBytes, key = commonKey, key_base64: keyBytes, timestamp } = fields
   if ((value === undefined) === (valueBytes === undefined))
-    throw new Error('a message has either a value or a value_base64')
+    throw new Error('a message needs exactly one of value and value_base64')
   const dedupKey = fields['dedup_key'] ?? undefined
   const headers = { ...common, ...headersOf(fields['headers']) }
   return {
@@ -94,10 +94,10 @@ function parseObject(text: string): Readonly<Record<string, unknown>> {
   try {
     value = JSON.parse(text)
   } catch (error) {
-    throw new Error(`this is not JSON: ${(error as Error).message}`, { cause: error })
+    throw new Error(`invalid JSON: ${(error as Error).message}`, { cause: error })
   }
   if (typeof value === 'object' && value !== null) return value as Readonly<Record<string, unknown>>
-  throw new Error('this is no object such as {"value":"…","key":"…"}')
+  throw new Error('expected a JSON object such as {"value":"…","key":"…"}')
 }
 
 function headersOf(value: unknown): Readonly<Record<string, string>> {
@@ -105,12 +105,12 @@ function headersOf(value: unknown): Readonly<Record<string, string>> {
   const isObject = typeof value === 'object' && !Array.isArray(value)
   if (isObject && Object.values(value).every((text) => typeof text === 'string'))
     return value as Readonly<Record<string, string>>
-  throw new Error('headers must be an object of texts')
+  throw new Error('headers must be an object with string values')
 }
 
 function textOf(field: string, value: unknown): string {
   if (typeof value === 'string') return value
-  throw new Error(`${field} must be text`)
+  throw new Error(`${field} must be a string`)
 }
 
 function bytesOf(field: string, value: unknown): string {

@@ -2,7 +2,7 @@ import { type Sluice, SluiceError } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import type { MessageFields } from './message-fields.js'
 
-/** Where a message is stored. */
+/** The partition and offset at which a message is stored. */
 export interface Place {
   readonly partition: string
   readonly offset: number
@@ -10,38 +10,39 @@ export interface Place {
 }
 
 export interface NumberedMessage {
-  /** Of its line, for errors. */
+  /** Line number in the input, for error messages. */
   readonly line: number
   readonly fields: MessageFields
 }
 
-/** Where a batch goes, and by whom: a message that comes again must come to the same place. */
+/** The producer and partition of a batch. A resent batch must use the same ones to be deduplicated. */
 export interface Target {
   readonly producerId: number
-  /** For messages without a key. */
+  /** Partition for the messages that have no key. */
   readonly partition: number
 }
 
 export interface MessageSenderParts {
   readonly sluice: Pick<Sluice, 'request' | 'createProducer'>
   readonly topic: string
-  /** Of an earlier run whose messages are sent once more. */
+  /** The producer id of an earlier run whose messages are being resent. */
   readonly producerId?: number | undefined
-  /** Stops the repetition of calls, not a call. */
+  /** Stops retries. It does not abort a request in flight. */
   readonly signal: AbortSignal
-  /** Told why a call is made again. */
+  /** Called with the reason before each retry. */
   readonly onRetry: (reason: string) => void
 }
 
-/** How long a batch is sent again while the cluster may have taken it, or cannot take it. The cluster knows it for ten minutes. */
+/** How long a batch is retried after retriable errors. The cluster deduplicates it for ten minutes. */
 const TRY_MS = 120_000
 const PAUSE_MS = 500
-/** Partitions come and go; a batch for one that was closed is refused. */
+/** How long the partition list is cached. Partitions can be added or closed, and a closed partition rejects batches. */
 const PARTITIONS_MS = 5000
 
 /**
- * Sends messages under their numbers, so that the cluster stores one that comes again only once. Unlike `publish` of the
- * client library it sends nothing behind a message that was refused, which leaves one place to go on from.
+ * Publishes messages with their sequence numbers as message ids, so that the cluster deduplicates resent messages.
+ * Unlike the client library's `publish`, it sends nothing after a rejected message, so there is a single position to
+ * resume from.
  */
 export class MessageSender {
   readonly #parts: MessageSenderParts
@@ -56,12 +57,12 @@ export class MessageSender {
   }
 
   /**
-   * Partitions take turns, a batch each. Left to itself the cluster would look for every message in all partitions that were
-   * added lately, which takes it several times as long.
+   * Chooses the next partition round-robin, one batch at a time. Without an explicit partition, the cluster would check
+   * every recently added partition for a duplicate of each message, which is several times slower.
    */
   async target(): Promise<Target> {
     const { sluice, topic } = this.#parts
-    // Makes the topic when there is none.
+    // Creates the topic if it does not exist.
     this.#producerId ??= await sluice.createProducer(topic)
     if (performance.now() > this.#partitionsUntil) {
       const { partitions, closing } = await sluice.request('GET', `/topics/${encodeURIComponent(topic)}`)
@@ -69,15 +70,16 @@ export class MessageSender {
       this.#partitions = (partitions as readonly string[]).filter((name) => !closed.has(name)).map(numberOf)
       this.#partitionsUntil = performance.now() + PARTITIONS_MS
     }
-    // Many short runs begin at different partitions.
+    // Starting from the producer id spreads many short runs over different partitions.
     const turn = this.#producerId + this.#batchCount++
     return { producerId: this.#producerId, partition: this.#partitions[turn % this.#partitions.length]! }
   }
 
   /**
-   * @param firstNumber of the first message, counted over all runs
-   * @returns where each message is
-   * @throws SluiceError; its `outcome` is `no` when nothing of the batch is stored
+   * Publishes one batch, with retries.
+   * @param firstNumber sequence number of the first message, counted from the start of the input
+   * @returns the partition and offset of each message
+   * @throws SluiceError, whose `outcome` is `no` if no message of the batch was stored
    */
   async send(
     messages: readonly NumberedMessage[],
@@ -111,21 +113,21 @@ export class MessageSender {
     }
   }
 
-  /** Leaves nothing behind on the cluster. */
+  /** Deregisters the producer. */
   async close(): Promise<void> {
     if (this.#producerId === undefined) return
     const body = { producer_id: this.#producerId, topic_name: this.#parts.topic }
-    // A producer that stays is only a row more in the table of dead ones.
+    // A failure is harmless: the producer only remains as a dead entry in the health table.
     await this.#parts.sluice.request('POST', '/producer/deregister', body).catch(() => undefined)
   }
 }
 
-/** Of a partition such as `orders.2`. */
+/** Returns the number in a partition name such as `orders.2`. */
 function numberOf(partition: string): number {
   return Number(partition.slice(partition.lastIndexOf('.') + 1))
 }
 
-/** Names the line in place of its place in the call. */
+/** Rewrites an error so that it names the input line instead of the index in the request. */
 function failureOf(
   error: SluiceError,
   messages: readonly NumberedMessage[],

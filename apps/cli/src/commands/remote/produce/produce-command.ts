@@ -21,36 +21,56 @@ interface ProduceFlags extends RemoteFlags, ResumeFlags {
   readonly rate: number
 }
 
-/** As shells have it for a program that Ctrl-C ended. */
+/** The conventional exit code after SIGINT. */
 const INTERRUPTED = 130
 
 export function addProduceCommand(program: Command, context: MessageContext): void {
   const command = program
     .command('produce')
-    .description('publishes messages: those named, else each line of a file or of standard input')
-    .argument('<topic>', 'is made when there is none')
+    .description('publish the messages given as arguments, or each line of a file or of standard input')
+    .argument('<topic>', 'name of the topic, which is created if it does not exist')
     .argument('[message...]')
-    .option('--file <path>', 'a text whose lines are the messages; it is checked before anything is sent')
-    .option('--key <text>', 'key of all messages: they stay in one partition, in order')
-    .option('--key-separator <text>', 'lines are a key, this text (\\t is a tab) and a value', parseSeparator)
+    .option(
+      '--file <path>',
+      'text file with one message per line; the whole file is validated before anything is sent',
+    )
+    .option('--key <text>', 'key for all messages, which keeps them in one partition and in order')
+    .option(
+      '--key-separator <text>',
+      'split each line into a key and a value at this separator (\\t is a tab)',
+      parseSeparator,
+    )
     .option(
       '--dedup-key <text>',
-      'for one message: it is skipped when the topic has a recent one with this key',
+      'deduplication key for a single message, which is skipped if the topic has a recent message with the same one',
     )
-    .option('--header <name=value>', 'header of all messages; may be repeated', addHeader, {})
-    .option('--rate <number>', 'messages a second at most', parseRate, Number.POSITIVE_INFINITY)
-    .option('--resume', 'goes on where the same command was interrupted or killed, without sending twice')
+    .addOption(
+      new Option('--header <name=value>', 'header for all messages; may be repeated')
+        .argParser(addHeader)
+        .default({}, 'none'),
+    )
+    .addOption(
+      new Option('--rate <number>', 'maximum messages per second')
+        .argParser(parseRate)
+        .default(Number.POSITIVE_INFINITY, 'no limit'),
+    )
+    .option(
+      '--resume',
+      'continue an interrupted or killed run of the same command, without publishing duplicates',
+    )
     .addOption(
       new Option(
-        '--doubtful <what>',
-        'with --resume, when it asks for it: what is done with messages that may be stored',
+        '--doubtful <action>',
+        'with --resume: send or skip the messages that may already be stored, if the cluster cannot deduplicate them',
       ).choices(['send', 'skip']),
     )
   remoteCommand<ProduceFlags, [string, string[]]>(
     command,
     context,
     (sluice, flags, topic, texts) => produce({ sluice, flags, topic, texts, context }),
-    { json: 'lines are objects: {"value":"…","key":"…","headers":{…}}, as `consume --json` writes them' },
+    {
+      json: 'read each line as a JSON object, {"value":"…","key":"…","headers":{…}}, as `consume --json` prints it',
+    },
   )
 }
 
@@ -72,9 +92,11 @@ async function produce({ sluice, flags, topic, texts, context }: ProduceCall): P
   const signal = interruption(context)
   const total = input.isFile ? await checkLines(input.blocks(signal), format) : undefined
   if (known !== undefined && start === undefined)
-    notes.notice(`everything is sent anew; --resume would have gone on behind ${known.storedCount} messages`)
+    notes.notice(
+      `publishing from the beginning; --resume would have continued after ${known.storedCount} messages`,
+    )
   const isTyped = process.stdin.isTTY && texts.length === 0 && flags.file === undefined
-  if (isTyped) notes.plain('Each line is a message; Ctrl-D ends.')
+  if (isTyped) notes.plain('Type one message per line. Press Ctrl-D to finish.')
 
   const progress = new ProgressLine(process.stderr, clock)
   const sender = new MessageSender({
@@ -84,12 +106,12 @@ async function produce({ sluice, flags, topic, texts, context }: ProduceCall): P
     signal,
     onRetry: (reason) => {
       progress.clear()
-      notes.notice(`tried again: ${reason}`)
+      notes.notice(`retrying: ${reason}`)
     },
   })
   const report = new ProduceReport({ topic, total, isResumable: stateFile !== undefined, clock })
   const onProgress = (run: ProduceRun): void => {
-    // It would stand between the lines that a person types.
+    // A progress line would interfere with the lines that the user types.
     if (!isTyped) progress.show(() => report.progress(run))
   }
   const blocks = input.blocks(signal)
@@ -101,7 +123,7 @@ async function produce({ sluice, flags, topic, texts, context }: ProduceCall): P
     throw report.failure(run, error)
   } finally {
     progress.clear()
-    // The cluster knows messages that are sent again by their producer.
+    // Keep the producer if a batch is in doubt, because the cluster deduplicates resent messages by producer id.
     if (!run.isInDoubt) await sender.close()
   }
   if (signal.aborted) {
@@ -122,17 +144,17 @@ function inputOf(
   { stdin }: NodeJS.Process,
 ): ProduceInput {
   if (file !== undefined && texts.length > 0)
-    throw new Error('messages come from --file or from the command line, not from both')
+    throw new Error('--file cannot be combined with message arguments')
   if (dedupKey !== undefined && texts.length !== 1)
     throw new Error(
       '--dedup-key needs exactly one message on the command line; with --json each line can have a dedup_key',
     )
-  if (doubtful !== undefined && resume === undefined) throw new Error('--doubtful only goes with --resume')
+  if (doubtful !== undefined && resume === undefined) throw new Error('--doubtful requires --resume')
   const input =
     file !== undefined ? fileInput(file) : texts.length > 0 ? textInput(texts) : streamInput(stdin)
   if (resume === true && input.name === undefined)
     throw new Error(
-      '--resume needs an input that can be given again: --file, or a standard input that is no terminal',
+      '--resume needs an input that can be replayed: use --file, or pipe or redirect standard input',
     )
   return input
 }
@@ -140,13 +162,13 @@ function inputOf(
 function parseSeparator(text: string): string {
   const separator = unescapeText(text)
   if (separator !== '' && !/[\n\0]/.test(separator)) return separator
-  throw new InvalidArgumentError('It must be a text without line ends.')
+  throw new InvalidArgumentError('It must be a non-empty string without line breaks or NUL characters.')
 }
 
 function addHeader(text: string, others: Readonly<Record<string, string>>): Readonly<Record<string, string>> {
   const at = text.indexOf('=')
   if (at > 0) return { ...others, [text.slice(0, at)]: text.slice(at + 1) }
-  throw new InvalidArgumentError('It must be a name, = and a value.')
+  throw new InvalidArgumentError('It must have the form name=value.')
 }
 
 function parseRate(text: string): number {

@@ -3,22 +3,22 @@ import { resolve } from 'node:path'
 import { addAbortSignal, type Readable } from 'node:stream'
 import { type Line, TextLines } from './text-lines.js'
 
-/** Where messages come from, a line each. */
+/** A source of messages, one per line. */
 export interface ProduceInput {
-  /** The same for a later run that is given the same input; `undefined` for one that cannot be given again. */
+  /** Identifies the input across runs, for `--resume`. Undefined if the input cannot be replayed. */
   readonly name: string | undefined
-  /** It can be read more than once. */
+  /** Whether the input is a regular file, which can be read more than once. */
   readonly isFile: boolean
-  /** Ends when `signal` aborts. @throws Error naming the line that is no text */
+  /** Yields blocks of lines until the input ends or `signal` aborts. Throws if a line is not valid text. */
   readonly blocks: (signal: AbortSignal) => AsyncIterable<readonly Line[]>
 }
 
 const PIECE_BYTES = 256 * 1024
 
-/** @throws Error when there is no such file */
+/** @throws Error if the path does not exist or is a directory */
 export function fileInput(path: string): ProduceInput {
   const stats = statSync(path)
-  if (stats.isDirectory()) throw new Error(`${path} is a directory, and a file is needed there`)
+  if (stats.isDirectory()) throw new Error(`${path} is a directory, but --file needs a file`)
   return {
     name: resolve(path),
     isFile: stats.isFile(),
@@ -34,7 +34,7 @@ export function streamInput(stream: Readable & { readonly isTTY?: boolean }): Pr
   }
 }
 
-/** Messages of the command line; each may have several lines. */
+/** The messages given as command-line arguments. Each may contain line breaks. */
 export function textInput(texts: readonly string[]): ProduceInput {
   const lines = texts.map((text, i) => ({ number: i + 1, text }))
   return { name: undefined, isFile: false, blocks: () => toAsync([lines]) }

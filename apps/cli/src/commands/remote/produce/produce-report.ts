@@ -4,7 +4,7 @@ import type { ProduceRun } from './produce-run.js'
 
 type Counts = Pick<ProduceRun, 'doneCount' | 'storedCount' | 'duplicateCount' | 'isInDoubt' | 'lastPlace'>
 
-/** What a person is told of a run. */
+/** Formats the progress and result of a `sluice produce` run. */
 export class ProduceReport {
   readonly #topic: string
   readonly #total: number | undefined
@@ -12,7 +12,7 @@ export class ProduceReport {
   readonly #clock: Clock
   readonly #startedAt: number
 
-  /** @param parts.total messages in the whole input, when they were counted */
+  /** @param parts.total number of messages in the input, if known */
   constructor(parts: {
     readonly topic: string
     readonly total: number | undefined
@@ -21,7 +21,7 @@ export class ProduceReport {
   }) {
     this.#topic = parts.topic
     this.#total = parts.total
-    this.#hint = parts.isResumable ? '; the same command with --resume goes on there' : ''
+    this.#hint = parts.isResumable ? '; run the same command with --resume to continue' : ''
     this.#clock = parts.clock
     this.#startedAt = parts.clock.monotonic()
   }
@@ -30,13 +30,13 @@ export class ProduceReport {
     const perSecond = Math.round((storedCount * 1000) / (this.#clock.monotonic() - this.#startedAt))
     const total = this.#total
     const share = total === undefined ? '' : ` of ${total} (${Math.floor((doneCount * 100) / total)} %)`
-    return `${doneCount}${share} messages, ${perSecond} a second`
+    return `${doneCount}${share} messages, ${perSecond} msg/s`
   }
 
-  /** The failure, and how far the run came. */
+  /** Extends an error with the number of messages that were stored before it. */
   failure({ storedCount, doneCount, isInDoubt }: Counts, error: unknown): unknown {
     if (storedCount === 0 && !isInDoubt) return error
-    const doubt = isInDoubt ? ', and some behind them may be' : ''
+    const doubt = isInDoubt ? ', and some later ones may be stored too' : ''
     const reached = `${messages(doneCount)} stored${doubt}${this.#hint}`
     return new Error(`${failureSentence(error)}\n${reached}`, { cause: error })
   }
@@ -50,7 +50,7 @@ export class ProduceReport {
     if (doneCount === 1 && lastPlace !== undefined)
       return `1 message ${duplicateCount === 0 ? 'is' : 'was already'} stored, in ${lastPlace.partition} at offset ${lastPlace.offset}.`
     const earlier = doneCount - storedCount
-    const more = earlier === 0 ? '' : `, after ${earlier} of an earlier run`
+    const more = earlier === 0 ? '' : `, after ${earlier} from an earlier run`
     const skipped = duplicateCount === 0 ? '' : ` Duplicates skipped: ${duplicateCount}.`
     return `${messages(storedCount - duplicateCount)} stored in ${this.#topic}${more}.${skipped}`
   }

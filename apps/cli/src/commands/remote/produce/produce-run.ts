@@ -11,42 +11,42 @@ export interface ProduceRunParts {
   readonly format: LineFormat
   readonly sender: Pick<MessageSender, 'target' | 'send'>
   readonly pace: Pace
-  /** Without it the run cannot be resumed. */
+  /** Records the progress. Without it, the run cannot be resumed. */
   readonly stateFile: Pick<ProduceStateFile, 'write' | 'remove'> | undefined
-  /** Where an earlier run came to. */
+  /** The position at which an earlier run stopped. */
   readonly start?: StartPoint | undefined
-  /** Ends the run behind the batch that is on its way. */
+  /** Stops the run after the batch that is in flight. */
   readonly signal: AbortSignal
   readonly clock: Clock
   /** Called after each batch. */
   readonly onProgress: (run: ProduceRun) => void
 }
 
-/** The messages of an earlier run. */
+/** The position from which an earlier run is resumed. */
 export interface StartPoint {
   readonly state: ProduceState
-  /** Messages behind the stored ones that are not sent again. */
+  /** Number of in-doubt messages, following the stored ones, that are skipped. */
   readonly leftOutCount: number
-  /** The cluster still knows the messages that may be stored, and stores them once. */
+  /** Whether the cluster can still deduplicate the in-doubt messages. */
   readonly isRemembered: boolean
 }
 
 const BATCH_MESSAGES_MAX = 2000
-/** Of the lines in a batch, in UTF-16 units; a longer line travels alone. */
+/** Maximum total length of the lines in a batch, in UTF-16 code units. A longer line gets its own batch. */
 const BATCH_LENGTH_MAX = 512 * 1024
 
-/** Publishes lines in order, a batch at a time, and notes how far it is before each one. */
+/** Publishes lines in order, one batch at a time, and saves its progress before each batch. */
 export class ProduceRun {
   readonly #parts: ProduceRunParts
   readonly #digest: InputDigest
-  /** Messages from the start of the input that need not be sent any more. */
+  /** Number of messages, from the start of the input, that no longer need to be sent. */
   #doneCount = 0
   #storedCount = 0
   #duplicateCount = 0
   #lastPlace: Place | undefined
-  /** The state file is this run's. */
+  /** Whether this run has written the state file. */
   #isNoted = false
-  /** Messages up to this one may be stored by a call whose answer is lost. */
+  /** The in-doubt batch: messages up to `upTo` were sent without a response, and may or may not be stored. */
   #doubt: (Omit<SendingState, 'count'> & { readonly upTo: number }) | undefined
 
   constructor(parts: ProduceRunParts) {
@@ -59,17 +59,17 @@ export class ProduceRun {
     }
   }
 
-  /** Messages from the start of the input, those of earlier runs included. */
+  /** Number of finished messages from the start of the input, including those of earlier runs. */
   get doneCount(): number {
     return this.#doneCount
   }
 
-  /** Messages that this run has stored. */
+  /** Number of messages that this run has stored. */
   get storedCount(): number {
     return this.#storedCount
   }
 
-  /** Messages of `storedCount` that were skipped, because the topic had their dedup key. */
+  /** How many of `storedCount` were skipped because the topic already had their dedup key. */
   get duplicateCount(): number {
     return this.#duplicateCount
   }
@@ -78,12 +78,12 @@ export class ProduceRun {
     return this.#lastPlace
   }
 
-  /** Nobody knows whether the next messages are stored. */
+  /** Whether it is unknown if the next messages are already stored. */
   get isInDoubt(): boolean {
     return this.#doubt !== undefined && this.#doubt.upTo > this.#doneCount
   }
 
-  /** @throws Error when a line cannot be sent; everything before its batch is stored, and nothing behind it */
+  /** @throws Error if a line cannot be published; all earlier batches are stored, and no later batch has been sent */
   async run(): Promise<void> {
     const { signal, stateFile } = this.#parts
     try {
@@ -107,7 +107,7 @@ export class ProduceRun {
     const messages = lines.map((line) => numbered(line, format))
     await delay(pace.take(lines.length, clock.monotonic()), signal).catch(() => undefined)
     if (signal.aborted) return
-    // What may be stored already must come to the same partition, for the cluster to know it again.
+    // An in-doubt batch must be resent to the same partition, so that the cluster can deduplicate it.
     const before = this.isInDoubt ? this.#doubt : undefined
     const target = before ?? (await sender.target())
     this.#doubt = before ?? {
@@ -134,7 +134,7 @@ export class ProduceRun {
     onProgress(this)
   }
 
-  /** The lines behind those of an earlier run. @throws Error when those are not the same any more */
+  /** Yields the lines that an earlier run has not stored. Throws if the lines that it did send have changed. */
   async *#unsent(): AsyncGenerator<readonly Line[], void, undefined> {
     const { blocks, start } = this.#parts
     const knownCount = start?.state.storedCount ?? 0
@@ -160,7 +160,7 @@ export class ProduceRun {
         doubtful = [...doubtful, ...rest.slice(0, missingCount)]
         if (rest.length < missingCount) continue
         rest = rest.slice(missingCount)
-        // The cluster would take a line that was changed for the one that it has.
+        // The cluster would drop a changed line as a duplicate of the original one.
         if (this.#digest.valueWith(doubtful) !== this.#doubt!.digest) throw doubtfulChanged(doubtful)
         yield doubtful
         doubtful = []
@@ -177,10 +177,10 @@ export class ProduceRun {
     this.#doneCount += lines.length
   }
 
-  /** No call is on its way any more. */
+  /** Saves the final state of a stopped run. No request is in flight at this point. */
   #noteStop(): void {
     const { stateFile } = this.#parts
-    // The state of an earlier run holds until this one has sent something.
+    // Keep the state of an earlier run until this run has sent something.
     if (!this.#isNoted) return
     if (this.#doneCount === 0 && !this.isInDoubt) stateFile?.remove()
     else stateFile?.write(this.#state())
@@ -194,14 +194,14 @@ export class ProduceRun {
   }
 }
 
-/** Finds the first line that cannot be sent, before anything is. @returns how many messages there are */
+/** Validates all lines before any is sent, and returns the number of messages. */
 export async function checkLines(
   blocks: AsyncIterable<readonly Line[]>,
   format: LineFormat,
 ): Promise<number> {
   let count = 0
   for await (const block of blocks) {
-    // Every line is a message of its own, unless the format says more.
+    // Without `--json` or `--key-separator`, every line is a valid message.
     if (format.isJson || format.keySeparator !== undefined) for (const line of block) numbered(line, format)
     count += block.length
   }
@@ -236,14 +236,14 @@ function* batchesOf(
 
 function changed(count: number): Error {
   return new Error(
-    `the input, or how it is to be read, is not the same any more in its first ${count} messages, which are stored: ` +
-      'nothing was sent. Without --resume everything is sent anew',
+    `cannot resume: the first ${count} messages are already stored, but the input or the flags that format it have changed. ` +
+      'Nothing was sent. Leave out --resume to publish everything again',
   )
 }
 
 function doubtfulChanged(lines: readonly Line[]): Error {
   return new Error(
-    `lines ${lines[0]!.number} to ${lines.at(-1)!.number} may be stored, and are not the same any more: nothing was sent. ` +
-      'Look whether they are, and add --doubtful send or --doubtful skip',
+    `cannot resume: lines ${lines[0]!.number} to ${lines.at(-1)!.number} may already be stored, but they have changed. Nothing was sent. ` +
+      'Check whether the topic has them, then add --doubtful send or --doubtful skip',
   )
 }

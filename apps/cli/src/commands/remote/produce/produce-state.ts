@@ -3,30 +3,30 @@ import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node
 import { dirname, join } from 'node:path'
 import type { Line } from './text-lines.js'
 
-/** Messages whose call was sent, and whose answer may be lost. */
+/** A batch that was sent, but whose response has not been received. */
 export interface SendingState {
-  /** The cluster knows the messages again by this producer and their numbers. */
+  /** The cluster deduplicates the batch by this producer id and the messages' sequence numbers. */
   readonly producerId: number
-  /** Number of the partition to which those without a key went. */
+  /** Number of the partition to which the messages without a key were sent. */
   readonly partition: number
   readonly count: number
-  /** As that of the stored messages, with these behind them. */
+  /** Digest of the stored lines followed by the lines of this batch. */
   readonly digest: string
-  /** Milliseconds since 1970. */
+  /** When the batch was first sent, in milliseconds since the epoch. */
   readonly at: number
 }
 
-/** How far the messages of an input are stored. */
+/** The saved progress of publishing one input. */
 export interface ProduceState {
-  /** So many messages from the start of the input are stored for certain. */
+  /** Number of messages, from the start of the input, that are known to be stored. */
   readonly storedCount: number
-  /** SHA-256 of their lines. */
+  /** SHA-256 of the stored lines. */
   readonly digest: string
-  /** The messages behind them, when nobody knows what became of them. */
+  /** The batch after the stored messages, if its outcome is unknown. */
   readonly sending?: SendingState
 }
 
-/** The lines from the start of an input, by which it is known again. What the command line says about them is a part of it. */
+/** A running hash of the input's lines and format flags, which detects changes between a run and its resumption. */
 export class InputDigest {
   readonly #hash
 
@@ -38,12 +38,12 @@ export class InputDigest {
     this.#hash.update(textOf(lines))
   }
 
-  /** Of everything so far. */
+  /** Returns the digest of all lines added so far. */
   value(): string {
     return this.#hash.copy().digest('hex')
   }
 
-  /** As it will be when these are added. */
+  /** Returns the digest that adding `lines` would give, without adding them. */
   valueWith(lines: readonly Line[]): string {
     return this.#hash.copy().update(textOf(lines)).digest('hex')
   }
@@ -55,17 +55,20 @@ function textOf(lines: readonly Line[]): string {
   return text
 }
 
-/** The state of one input for one topic of one cluster, in a small file. */
+/** A small file with the progress of one input, for one topic of one cluster. */
 export class ProduceStateFile {
   readonly #path: string
 
-  /** @param directory is made when it is needed @param identity what makes the input another one */
+  /**
+   * @param directory created when it is first needed
+   * @param identity the cluster, topic and input, which determine the file name
+   */
   constructor(directory: string, identity: readonly string[]) {
     const name = createHash('sha256').update(JSON.stringify(identity)).digest('hex').slice(0, 32)
     this.#path = join(directory, `${name}.json`)
   }
 
-  /** @throws Error when the file is not one of ours */
+  /** @throws Error if the file is damaged */
   read(): ProduceState | undefined {
     let text: string
     try {
@@ -76,11 +79,13 @@ export class ProduceStateFile {
     }
     const state = parseState(text)
     if (state === undefined)
-      throw new Error(`${this.#path} is damaged: without it there is nothing to resume`)
+      throw new Error(
+        `${this.#path} is damaged, so the run cannot be resumed: delete the file to publish from the beginning`,
+      )
     return state
   }
 
-  /** A process that is killed leaves either the old state or the new one. */
+  /** Replaces the file atomically, so that a killed process leaves either the old state or the new one. */
   write(state: ProduceState): void {
     mkdirSync(dirname(this.#path), { recursive: true, mode: 0o700 })
     const draft = `${this.#path}.${process.pid}.draft`
@@ -93,7 +98,7 @@ export class ProduceStateFile {
   }
 }
 
-/** `$XDG_STATE_HOME`, or what stands for it. */
+/** Returns the directory for state files, under `$XDG_STATE_HOME` or `~/.local/state`. */
 export function stateDirectory(env: NodeJS.ProcessEnv, home: string): string {
   const base = env['XDG_STATE_HOME'] ?? ''
   return join(base.startsWith('/') ? base : join(home, '.local', 'state'), 'sluice', 'produce')

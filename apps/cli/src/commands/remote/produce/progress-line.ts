@@ -3,7 +3,7 @@ import type { Clock } from '@sluice/foundation'
 const EVERY_MS = 200
 const CLEAR = '\r\u001b[K'
 
-/** One line of a terminal that says how far something is; nothing where there is no terminal. */
+/** A progress line that is redrawn in place. Prints nothing if the stream is not a TTY. */
 export class ProgressLine {
   readonly #out: NodeJS.WriteStream
   readonly #clock: Clock
@@ -15,7 +15,7 @@ export class ProgressLine {
     this.#clock = clock
   }
 
-  /** @param text is asked for only when it is time for a new one */
+  /** @param text called only when the line is due to be redrawn */
   show(text: () => string): void {
     const now = this.#clock.monotonic()
     if (!this.#out.isTTY || now - this.#shownAt < EVERY_MS) return
@@ -24,7 +24,7 @@ export class ProgressLine {
     this.#isShown = true
   }
 
-  /** To be called before anything else is written to the terminal. */
+  /** Erases the line. Call this before writing anything else to the terminal. */
   clear(): void {
     if (this.#isShown) this.#out.write(CLEAR)
     this.#isShown = false

@@ -8,14 +8,14 @@ import { type ProduceState, ProduceStateFile, stateDirectory } from './produce-s
 
 export interface ResumeFlags {
   readonly resume?: true
-  /** What is done with messages that may be stored, in place of leaving it to the cluster to know them again. */
+  /** Whether to send or skip in-doubt messages, instead of relying on the cluster to deduplicate them. */
   readonly doubtful?: 'send' | 'skip'
 }
 
-/** The cluster knows a message again for ten minutes; clocks may differ by one. */
+/** The cluster's ten-minute deduplication window, minus one minute for clock skew. */
 const REMEMBERED_MS = 9 * 60_000
 
-/** `undefined` where a run cannot be resumed. */
+/** Returns the state file for an input, or undefined if the run cannot be resumed. */
 export function stateFileOf(
   { name }: ProduceInput,
   identity: readonly string[],
@@ -28,12 +28,12 @@ export function stateFileOf(
     accessSync(directory, constants.W_OK)
     return new ProduceStateFile(directory, [...identity, name])
   } catch (error) {
-    notes.notice(`if this is interrupted, it cannot be resumed: ${failureSentence(error)}`)
+    notes.notice(`this run cannot be resumed if it is interrupted: ${failureSentence(error)}`)
     return undefined
   }
 }
 
-/** @throws Error when there is nothing to resume, or when that would need a decision */
+/** @throws Error if there is nothing to resume, or if resuming needs `--doubtful` */
 export function startPoint(
   state: ProduceState | undefined,
   { resume, doubtful }: ResumeFlags,
@@ -43,7 +43,7 @@ export function startPoint(
   if (state === undefined)
     throw new Error(
       'there is nothing to resume: no earlier run of this input for this topic was interrupted. ' +
-        'Without --resume everything is sent',
+        'Leave out --resume to publish everything',
     )
   const { sending, storedCount } = state
   if (sending === undefined) return { state, leftOutCount: 0, isRemembered: false }
@@ -51,10 +51,10 @@ export function startPoint(
     return { state, leftOutCount: 0, isRemembered: true }
   if (doubtful === undefined)
     throw new Error(
-      `messages ${storedCount + 1} to ${storedCount + sending.count} were on their way when the earlier run ended, ` +
-        `at ${new Date(sending.at).toISOString()}. That is too long ago for the cluster to know them again. ` +
-        'Look whether they are stored, with `sluice consume --from` and that time, ' +
-        'and add --doubtful send or --doubtful skip',
+      `messages ${storedCount + 1} to ${storedCount + sending.count} were in flight when the earlier run ended, ` +
+        `at ${new Date(sending.at).toISOString()}. That is too long ago for the cluster to deduplicate them. ` +
+        'Check whether they are stored, using `sluice consume --from` with that time, ' +
+        'then add --doubtful send or --doubtful skip',
     )
   return { state, leftOutCount: doubtful === 'skip' ? sending.count : 0, isRemembered: false }
 }

@@ -2,16 +2,16 @@ import { isUtf8 } from 'node:buffer'
 
 const LONE_SURROGATE = /\p{Surrogate}/u
 
-/** How the bytes of a text stand for its characters. */
+/** A character encoding of the input. */
 export interface TextEncoding {
   readonly name: string
-  /** Bytes of a code unit, of which a line end is one. */
+  /** Size of a code unit in bytes. A line feed is one code unit. */
   readonly unitBytes: 1 | 2
   readonly lineEnd: Buffer
-  /** Lone surrogates and U+FFFD stand where the bytes are no text. */
+  /** Decodes bytes. Invalid sequences become lone surrogates or U+FFFD. */
   readonly decode: (bytes: Buffer) => string
   readonly isText: (bytes: Buffer, text: string) => boolean
-  /** Place of the first byte that is no text, from 0; the length when all of it is. */
+  /** Returns the index of the first invalid byte, or the length if all bytes are valid. */
   readonly faultAt: (bytes: Buffer) => number
 }
 
@@ -49,8 +49,8 @@ const MARKS: readonly { readonly mark: readonly number[]; readonly encoding: Tex
 ]
 
 /**
- * The encoding that the byte-order mark at the start of a text names, UTF-8 without one.
- * @returns `undefined` while the bytes may be the beginning of a mark
+ * Detects the encoding from the byte-order mark at the start of the input. The default is UTF-8.
+ * @returns `undefined` if more bytes are needed to decide
  */
 export function encodingOf(
   start: Uint8Array,
@@ -62,10 +62,10 @@ export function encodingOf(
   return { encoding: UTF_8, markBytes: 0 }
 }
 
-/** Of bytes that ended before they were a whole byte-order mark. */
+/** The encoding of an input that ends before a byte-order mark is complete. */
 export const ENCODING_WITHOUT_MARK = { encoding: UTF_8, markBytes: 0 }
 
-/** The longest beginning that is text tells where the first character stands that is none. */
+/** Finds the first invalid byte by a binary search for the longest valid prefix. */
 function utf8FaultAt(bytes: Buffer): number {
   if (isUtf8(bytes)) return bytes.length
   const beginning = (length: number): string | undefined => {

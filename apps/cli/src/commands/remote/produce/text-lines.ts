@@ -1,34 +1,40 @@
 import { ENCODING_WITHOUT_MARK, encodingOf, type TextEncoding } from './text-encoding.js'
 
-/** A line that has more than spaces, without its end. */
+/** A non-blank line of the input, without its line ending. */
 export interface Line {
-  /** From 1; empty lines count. */
+  /** Line number, starting at 1. Blank lines are counted. */
   readonly number: number
   readonly text: string
 }
 
-/** Longer than any message: what has no line ends for so long is no text with lines. */
+/**
+ * Maximum line length. It exceeds the size of any message, so a longer line means that the input is not line-based
+ * text.
+ */
 const LINE_BYTES_MAX = 64 * 1024 * 1024
 
 /**
- * Cuts a text that comes in pieces into its lines. The byte-order mark, lines without text and the `\r` of a line end are left out,
- * so that a text gives the same lines however it was saved.
+ * Splits a stream of byte chunks into lines. It drops the byte-order mark, blank lines and the `\r` of CRLF, so the
+ * same text gives the same lines however it was saved.
  */
 export class TextLines {
   readonly #lineBytesMax: number
   #encoding: TextEncoding | undefined
   #half: Buffer = Buffer.alloc(0)
-  /** What has no line end yet. */
+  /** The bytes of the current, unterminated line. */
   #rest: Buffer[] = []
   #restBytes = 0
-  /** Lines that were given. */
+  /** Number of lines read so far. */
   #count = 0
 
   constructor(lineBytesMax = LINE_BYTES_MAX) {
     this.#lineBytesMax = lineBytesMax
   }
 
-  /** The lines that end in this piece, which must not change later. @throws Error naming the line and byte that are no text */
+  /**
+   * Returns the lines that end in this chunk. The caller must not modify the chunk afterwards.
+   * @throws Error with the line and byte position of invalid text
+   */
   write(piece: Buffer): readonly Line[] {
     const begun = this.#encoding === undefined ? this.#begin(piece) : piece
     if (begun === undefined) return []
@@ -39,13 +45,16 @@ export class TextLines {
     return lines
   }
 
-  /** The last line, when it has no end. @throws Error naming the line and byte that are no text */
+  /**
+   * Returns the last line if it has no line ending.
+   * @throws Error with the line and byte position of invalid text
+   */
   end(): readonly Line[] {
     this.#encoding ??= ENCODING_WITHOUT_MARK.encoding
     return this.#linesOf(this.#taken(this.#half))
   }
 
-  /** @returns the text behind the byte-order mark; `undefined` while that is not complete */
+  /** @returns the bytes after the byte-order mark, or `undefined` if the mark may still be incomplete */
   #begin(piece: Buffer): Buffer | undefined {
     const start = this.#taken(piece)
     const found = encodingOf(start)
@@ -57,7 +66,7 @@ export class TextLines {
     return start.subarray(found.markBytes)
   }
 
-  /** Half a code unit at the end waits for the next piece, so that a line end is never in two pieces. */
+  /** Holds back a trailing half code unit for the next chunk, so that a line ending is never split. */
   #wholeUnits(piece: Buffer): Buffer {
     const all = this.#half.length === 0 ? piece : Buffer.concat([this.#half, piece])
     const length = all.length - (all.length % this.#encoding!.unitBytes)
@@ -71,11 +80,11 @@ export class TextLines {
     this.#restBytes += bytes.length
     if (this.#restBytes > this.#lineBytesMax)
       throw new Error(
-        `line ${this.#count + 1} is longer than ${this.#lineBytesMax} bytes: this is no text with lines`,
+        `line ${this.#count + 1} is longer than ${this.#lineBytesMax} bytes: the input must be text with one message per line`,
       )
   }
 
-  /** Everything that was kept, and `more` behind it. */
+  /** Empties the buffer, and returns its bytes followed by `more`. */
   #taken(more: Buffer): Buffer {
     const all = this.#rest.length === 0 ? more : Buffer.concat([...this.#rest, more])
     this.#rest = []
@@ -89,10 +98,10 @@ export class TextLines {
     const text = encoding.decode(bytes)
     if (!encoding.isText(bytes, text) || text.includes('\0')) throw this.#noText(bytes, encoding)
     const lines: Line[] = []
-    // A text without a single line feed may have carriage returns in their place, as some spreadsheets save it.
+    // A text without any line feed may use carriage returns as line endings, as some spreadsheet exports do.
     const hasOldEnds = this.#count === 0 && !text.includes('\n')
     const parts = (hasOldEnds ? text.replaceAll('\r', '\n') : text).split('\n')
-    // Behind the last line end there is no line.
+    // The final line ending does not start another line.
     if (parts.at(-1) === '') parts.pop()
     for (const part of parts) {
       this.#count++
@@ -105,7 +114,7 @@ export class TextLines {
   #noText(bytes: Buffer, encoding: TextEncoding): Error {
     const zeroAt = encoding.decode(bytes).indexOf('\0')
     const faultAt = encoding.faultAt(bytes)
-    // Everything before the first fault is text, so the characters up to there can be counted.
+    // The bytes before the first invalid one can be decoded, which gives its line and position.
     const before = encoding.decode(bytes.subarray(0, faultAt))
     const isZero = zeroAt !== -1 && zeroAt < before.length
     const good = isZero ? before.slice(0, zeroAt) : before
@@ -113,16 +122,16 @@ export class TextLines {
     const inLine = line.at(-1)!
     const byte = (encoding.unitBytes === 1 ? Buffer.byteLength(inLine) : inLine.length * 2) + 1
     const reason = isZero
-      ? 'a zero byte, which text does not have; UTF-16 needs a byte-order mark'
-      : `no ${encoding.name} text`
+      ? 'unexpected NUL byte; the input must be text, and UTF-16 needs a byte-order mark'
+      : `invalid ${encoding.name}`
     return new Error(`line ${this.#count + line.length}, byte ${byte}: ${reason}`)
   }
 }
 
-/** Behind the last line end; 0 when there is none. */
+/** Returns the index after the last line ending, or 0 if there is none. */
 function endOfLines(bytes: Buffer, { lineEnd, unitBytes }: TextEncoding): number {
   let at = bytes.lastIndexOf(lineEnd)
-  // Halves of two neighbours can look like a line end.
+  // Skip misaligned matches: the halves of two adjacent code units can look like a line ending.
   while (at > 0 && at % unitBytes !== 0) at = bytes.lastIndexOf(lineEnd, at - 1)
   return at === -1 || at % unitBytes !== 0 ? 0 : at + unitBytes
 }

@@ -2,51 +2,51 @@ import { checkRootCertificate } from '@sluice/postgres'
 import pg from 'pg'
 import type { BrokerDatabase } from '../../../supervisor/broker-databases.js'
 
-/** What one consumer was given of a partition, as the brokers note it in the partition's state. */
+/** One consumer's delivery state in a partition, as stored in a broker's database. */
 export interface ConsumerRecord {
   readonly consumer: number
   readonly group: string | null
   readonly ack: 'auto' | 'manual' | 'each'
   readonly paused: boolean
-  /** Only of a consumer that acknowledges each message. */
+  /** Lease settings. Null unless the consumer uses per-message acknowledgement. */
   readonly terms: {
     readonly leaseMs: number
     readonly deliveriesMax: number
     readonly deadLetterTopic: string
   } | null
-  /** Offset of the next message that was never delivered. */
+  /** Offset of the first message that has never been delivered. */
   readonly cursor: number
-  /** Messages before the cursor that are not done. They include the one that was asked for, if it is not. */
+  /** Unfinished messages before the cursor. If the requested message is unfinished, it is among them. */
   readonly open: readonly OpenMessages[]
 }
 
-/** Messages that were delivered and not acknowledged, or that wait for others. */
+/** A range of messages that are delivered but unacknowledged, or blocked by earlier messages. */
 interface OpenMessages {
   readonly from: number
-  /** One past the last. */
+  /** End offset (exclusive). */
   readonly to: number
   readonly lease?: {
-    /** Until then nobody else is given them. Milliseconds since 1970. */
+    /** The messages are not redelivered before this time, in milliseconds since the epoch. */
     readonly until: number
     readonly deliveries: number
-    /** The newest ones. */
+    /** Times of the most recent deliveries. */
     readonly deliveredAt: readonly number[]
-    /** Present once a reader has given them back. */
+    /** The error from the last nack. Absent if the messages have not been nacked. */
     readonly error?: string
-    /** It is in the dead-letter topic, and blocks its key or partition. */
+    /** Whether the message is dead-lettered and blocks its key or partition. */
     readonly isParked?: boolean
   }
 }
 
 export interface PartitionRecord {
   readonly logStart: number
-  /** Offset of the next message that is published. */
+  /** Offset that the next published message will get. */
   readonly end: number
   readonly consumers: readonly ConsumerRecord[]
 }
 
 const TIMEOUT_MS = 5000
-/** A topic with more of them shows those with the smallest numbers. */
+/** Maximum number of consumers to read. Those with the lowest ids are chosen. */
 const CONSUMERS_MAX = 1000
 
 const PARTITION = `SELECT group_id, applied_index::text, log_start::float8, next_offset::float8 FROM partition_state
@@ -56,7 +56,10 @@ const CONSUMERS = `SELECT c.id::float8, c.group_name, c.ack, c.paused, c.leases,
   FROM consumers c LEFT JOIN consumer_cursors p ON p.consumer_id = c.id AND p.group_id = $1
   WHERE c.topic = $2 ORDER BY c.id LIMIT ${CONSUMERS_MAX}`
 
-/** The leases that may hold an offset: the range that starts nearest before it, and the backlogs of keys that list it. */
+/**
+ * Selects the leases that may contain an offset: the nearest range that starts at or before it, and key backlogs that
+ * list it.
+ */
 const LEASES = `SELECT c.consumer_id::float8 AS consumer, l.lease
   FROM consumer_cursors c, LATERAL (
     (SELECT lease FROM consumer_leases WHERE (group_id, consumer_id) = (c.group_id, c.consumer_id) AND first_offset <= $2
@@ -78,8 +81,8 @@ interface Found {
 }
 
 /**
- * What the brokers' databases say of the deliveries of a partition; the newest of them counts. They are up to five seconds old.
- * @returns undefined when no database that answers has the partition
+ * Reads a partition's delivery state from the most up-to-date broker database. The state may be up to five seconds old.
+ * @returns undefined if no reachable database has the partition
  */
 export async function deliveryRecords(
   databases: readonly BrokerDatabase[],
@@ -87,7 +90,7 @@ export async function deliveryRecords(
 ): Promise<PartitionRecord | undefined> {
   let newest: Found | undefined
   for (const { database } of databases) {
-    // The replicas on other brokers say the same.
+    // Ignore an unreachable database, because other replicas hold the same state.
     const found = await readRecord(database, message).catch(() => undefined)
     if (found !== undefined && (newest === undefined || found.appliedIndex > newest.appliedIndex))
       newest = found

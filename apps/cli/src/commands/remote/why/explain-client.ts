@@ -6,33 +6,36 @@ import { type Explanation, NothingKnownError } from './explanation.js'
 export interface ClientFacts {
   readonly kind: 'consumer' | 'producer'
   readonly id: number
-  /** Undefined when it is not registered. */
+  /** Undefined if the client is not registered. */
   readonly check: HealthCheck | undefined
-  /** Oldest first. */
+  /** The client's audit events, oldest first. */
   readonly events: readonly AuditEvent[]
-  /** The silence after which one counts as dead. */
+  /** Time without requests after which a client is considered dead. */
   readonly deadAfterMs: number
 }
 
-/** Why a consumer or a producer counts as dead. @throws NothingKnownError */
+/**
+ * Explains why a consumer or producer is considered alive or dead.
+ * @throws NothingKnownError
+ */
 export function explainClient({ kind, id, check, events, deadAfterMs }: ClientFacts): Explanation {
   const name = kind === 'consumer' ? 'Consumer' : 'Producer'
   if (check === undefined && events.length === 0)
-    throw new NothingKnownError(`no ${kind} ${id} is registered, and the audit trail knows of none`)
+    throw new NothingKnownError(`no ${kind} ${id} is registered, and the audit trail has no record of it`)
   return {
     answer: [
       check === undefined
-        ? `${name} ${id} is registered no more: it was deregistered, or its topic was deleted.`
+        ? `${name} ${id} is no longer registered: it was deregistered, or its topic was deleted.`
         : lifeText(name, check, events),
       ...(check?.status === 'dead'
         ? [
-            `A ${kind} makes itself heard by its calls, and is dead after ${durationText(deadAfterMs)} without one (dead_after_ms). It loses nothing: its next call makes it alive.`,
+            `A ${kind} is marked dead after ${durationText(deadAfterMs)} without a request (dead_after_ms). It loses no state, and its next request marks it alive again.`,
           ]
         : []),
     ],
     events,
     unknown: [
-      `The audit trail does not record why a program stopped calling, nor registrations of ${kind}s.`,
+      `The audit trail does not record why a client stopped sending requests, or when ${kind}s were registered.`,
     ],
   }
 }
@@ -40,9 +43,9 @@ export function explainClient({ kind, id, check, events, deadAfterMs }: ClientFa
 function lifeText(name: string, check: HealthCheck, events: readonly AuditEvent[]): string {
   const { id, status, since, reason, last_seen_at: seen } = check
   if (status === 'dead')
-    return `${name} ${id} counts as dead since ${since}: ${reason}. Its last call was at ${seen}.`
+    return `${name} ${id} was marked dead at ${since}: ${reason}. Its last request was at ${seen}.`
   const death = events.findLast(({ kind }) => kind.endsWith('-dead'))
   return death === undefined
-    ? `${name} ${id} is alive, and the audit trail knows of no death. Its last call was at ${seen}.`
-    : `${name} ${id} is alive since ${since}. It counted as dead from ${death.time}: ${death.reason}.`
+    ? `${name} ${id} is alive, and the audit trail has no record of it being marked dead. Its last request was at ${seen}.`
+    : `${name} ${id} has been alive since ${since}. It was marked dead at ${death.time}: ${death.reason}.`
 }

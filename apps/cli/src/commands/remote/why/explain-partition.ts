@@ -3,13 +3,13 @@ import type { Explanation } from './explanation.js'
 import { causeOfPlan } from './plan-cause.js'
 
 const UNKNOWN = [
-  'The audit trail does not record elections: which broker led the partition at what time is in the logs of the brokers.',
+  'The audit trail does not record leader elections. The broker logs show which broker led the partition at what time.',
 ]
 
 /**
- * Why the replicas of a partition are where they are.
- * @param events of the partition
- * @param plans events of the kind `plan-started`
+ * Explains the most recent move of a partition's replicas.
+ * @param events the partition's audit events
+ * @param plans audit events of the kind `plan-started`
  */
 export function explainPartition(
   partition: string,
@@ -19,18 +19,18 @@ export function explainPartition(
   const move = events.findLast(({ kind }) => /^(?:replicas-moved|move-[a-z]+)$/.test(kind))
   if (move === undefined)
     return {
-      answer: [`${partition} has never moved, as far as the audit trail goes back.`],
+      answer: [`The audit trail has no record of a move of ${partition}.`],
       events,
       unknown: UNKNOWN,
     }
-  // One plan runs at a time, so the newest one before the move is its plan.
+  // Plans run one at a time, so the move belongs to the last plan that started before it.
   const plan = plans.findLast(({ id }) => id < move.id)
   return {
     answer: [
       `${SENTENCES[move.kind] ?? move.kind} at ${move.time}: ${move.reason}.`,
       ...(plan === undefined
         ? []
-        : [`That is part of ${plan.subject.replace('/', ' ')}: ${causeOfPlan(plan)}.`]),
+        : [`The move is part of ${plan.subject.replace('/', ' ')}: ${causeOfPlan(plan)}.`]),
     ],
     events: plan === undefined ? events : [...events, plan].sort((a, b) => a.id - b.id),
     unknown: UNKNOWN,
@@ -38,10 +38,10 @@ export function explainPartition(
 }
 
 const SENTENCES: Readonly<Record<string, string>> = {
-  'move-started': 'Its replicas move since',
-  'replicas-moved': 'Its replicas have moved',
-  'move-undoing': 'Its move is undone since',
-  'move-undone': 'Its move was undone',
+  'move-started': 'Its replicas started moving',
+  'replicas-moved': 'Its replicas finished moving',
+  'move-undoing': 'Its move started rolling back',
+  'move-undone': 'Its move was rolled back',
   'move-failed': 'Its move failed',
-  'move-skipped': 'Its move was left out',
+  'move-skipped': 'Its move was skipped',
 }

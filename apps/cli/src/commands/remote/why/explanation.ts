@@ -1,16 +1,16 @@
 import type { AuditEvent } from '../audit-trail.js'
 
-/** Why something happened, as far as the cluster knows. */
+/** The result of `sluice why`. */
 export interface Explanation {
-  /** Sentences, the most important first. */
+  /** The explanation, with the most important sentence first. */
   readonly answer: readonly string[]
-  /** What the audit trail has about it, oldest first. */
+  /** The related audit events, oldest first. */
   readonly events: readonly AuditEvent[]
-  /** What nobody has recorded, in sentences. */
+  /** Sentences that say which information the cluster does not record. */
   readonly unknown: readonly string[]
 }
 
-/** Nothing has the name that was asked for, and nothing is known of it. */
+/** The subject does not exist, and the audit trail has no record of it. */
 export class NothingKnownError extends Error {
   override readonly name = 'NothingKnownError'
 }

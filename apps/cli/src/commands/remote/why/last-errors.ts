@@ -5,7 +5,7 @@ const TAIL_BYTES = 64 * 1024
 const ERROR_LEVEL = 50
 const LINES_MAX = 3
 
-/** The last errors in the log of a process; none when it cannot be read. */
+/** Returns the last errors in a process's log file, or none if the file cannot be read. */
 export async function lastErrors(path: string): Promise<readonly string[]> {
   return errorsOf(await readTail(path).catch(() => ''))
 }

@@ -1,7 +1,7 @@
 import type { AuditEvent } from '../audit-trail.js'
 
 const CAUSES: Readonly<Record<string, string>> = {
-  'asked-for': 'somebody asked for even replicas and leaders',
+  'asked-for': 'a rebalance was requested',
   'broker-added': 'a broker was added',
   'broker-removed': 'a broker is being removed',
   'replicas-missing': 'partitions lacked a replica, or a replica in another rack',
@@ -9,13 +9,13 @@ const CAUSES: Readonly<Record<string, string>> = {
   'broker-dead': 'a broker stayed dead',
 }
 
-/** Why a plan was made, from its first event: `broker-added (broker 4): 5 moves, 3 at once`. */
+/** Describes why a plan was created, given the reason in its first event, such as `broker-added (broker 4): …`. */
 export function causeOfPlan({ reason, by }: Pick<AuditEvent, 'reason' | 'by'>): string {
   const [, code = '', broker] = /^([a-z-]+)(?: \(broker ([0-9]+)\))?/.exec(reason) ?? []
   const cause = (CAUSES[code] ?? reason).replace(
     'a broker',
     broker === undefined ? 'a broker' : `broker ${broker}`,
   )
-  // The leader of the metadata makes most plans, which says nothing of their cause.
+  // Omit a requester that is a broker: the metadata leader creates most plans, whatever their cause.
   return by === null || by.startsWith('broker ') ? cause : `${cause} (${by})`
 }

@@ -1,6 +1,6 @@
 import { InvalidArgumentError } from 'commander'
 
-/** What `sluice why` can explain. */
+/** A subject that `sluice why` can explain. */
 export type Subject =
   | { readonly kind: 'broker' | 'consumer' | 'producer'; readonly id: number }
   | { readonly kind: 'partition'; readonly topic: string; readonly number: number }
@@ -14,7 +14,10 @@ export type Subject =
 const EXPECTED =
   'It must be broker/2, consumer/7, a partition such as orders.1, or a message such as orders.1/17.'
 
-/** Reads a subject as the audit trail spells it; a message is its partition and offset. @throws InvalidArgumentError */
+/**
+ * Parses a subject in the audit trail's notation. A message is written `<partition>/<offset>`. @throws
+ * InvalidArgumentError
+ */
 export function parseSubject(text: string): Subject {
   const actor = /^(broker|consumer|producer)\/([1-9][0-9]{0,9})$/.exec(text)
   if (actor !== null) return { kind: actor[1] as 'broker' | 'consumer' | 'producer', id: Number(actor[2]) }

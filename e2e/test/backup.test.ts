@@ -149,7 +149,7 @@ test('a backup under load brings every message and every position back after the
   await must('POST', '/broker/1/sql', { query: 'SELECT 1' })
   const backup = path.join(folder, 'backup')
   const made = await documented('sluice backup', backup)
-  const report = /^Backed up .* MB to .*; the brokers stood still for \d+ ms\.\n$/
+  const report = /^Backed up .* MB to .*; the brokers were paused for \d+ ms\.\n$/
   expect([made.code, made.output]).toEqual([0, expect.stringMatching(report)])
   const publishedThen = published
   await until(
@@ -251,9 +251,11 @@ test('a backup that is damaged or not whole is refused, and nothing is restored'
     writeFileSync(path.join(copy, table), bytes)
     return Promise.resolve()
   })
-  expect(changed).toContain(`is damaged: ${table} has other content; nothing was restored`)
+  expect(changed).toContain(`is damaged: ${table} has the wrong checksum; nothing was restored`)
   expect(await restoreOf((copy) => rm(path.join(copy, table)))).toContain(`${table} is missing`)
-  expect(await restoreOf((copy) => rm(path.join(copy, 'backup.json')))).toContain('holds no whole backup')
+  expect(await restoreOf((copy) => rm(path.join(copy, 'backup.json')))).toContain(
+    'does not contain a complete backup',
+  )
   const edited = await restoreOf((copy) => {
     const file = path.join(copy, 'backup.json')
     writeFileSync(file, readFileSync(file, 'utf8').replace(/"made_at": "\d/, '"made_at": "3'))
@@ -270,7 +272,10 @@ test('a cluster that is stopped is backed up too, and nothing is written over', 
   const again = await documented('sluice backup', backup)
   expect([again.code, again.output]).toEqual([1, expect.stringContaining('is not empty')])
   const over = await documented('sluice restore /', backup)
-  expect([over.code, over.output]).toEqual([1, expect.stringContaining('is not empty: restore into a new')])
+  expect([over.code, over.output]).toEqual([
+    1,
+    expect.stringContaining('is not empty: use --data-dir to restore into a new'),
+  ])
   const before = path.join(folder, 'before')
   await rename(cluster.dataDirectory, before)
   expect(await documented('sluice restore /', backup, { SLUICE_SINGLE: 'true' })).toMatchObject({ code: 0 })

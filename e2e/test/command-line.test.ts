@@ -99,7 +99,7 @@ test('a file gives the same messages however it is saved, and one that is no tex
 
   writeFileSync(path.join(directory, 'latin1.txt'), 'fine\nZo\xeb\n', 'latin1')
   const refused = await type('sluice produce unsaved --file latin1.txt')
-  expect(refused).toEqual({ code: 1, out: '', errors: 'line 2, byte 3: no UTF-8 text\n' })
+  expect(refused).toEqual({ code: 1, out: '', errors: 'line 2, byte 3: invalid UTF-8\n' })
   expect((await type('sluice consume unsaved')).errors).toContain('topic unsaved does not exist')
 })
 
@@ -124,14 +124,14 @@ test('a file whose sending is killed and stopped goes on with --resume, and ever
   const stopped = await stopBehind('--resume', 20_000, 'SIGINT')
   expect(stopped).toMatchObject({ code: 130, out: '' })
   expect(stopped.errors).toMatch(
-    /^Stopped: \d+ messages are stored; the same command with --resume goes on there\.\n$/,
+    /^Stopped: \d+ messages are stored; run the same command with --resume to continue\.\n$/,
   )
 
   writeFileSync(path.join(directory, 'lines.txt'), ['changed', ...lines.slice(1)].join('\n'))
-  expect((await type(`${command} --resume`)).errors).toContain('is not the same any more')
+  expect((await type(`${command} --resume`)).errors).toContain('have changed. Nothing was sent')
   writeFileSync(path.join(directory, 'lines.txt'), lines.join('\n'))
   expect(await answer(`${command} --resume`)).toMatch(
-    /^\d+ messages are stored in lines, after \d+ of an earlier run\.\n$/,
+    /^\d+ messages are stored in lines, after \d+ from an earlier run\.\n$/,
   )
 
   const stored = (await answer('sluice consume lines --no-follow')).trimEnd().split('\n')
@@ -172,11 +172,11 @@ test('a group goes on where it was, and can be looked at, moved, paused and dele
   expect(await answer('sluice group describe billing')).toMatch(/\njobs\.1 +3 +4 +1 +active +20/)
 
   const refused = await type('sluice group seek billing --to 1')
-  expect(refused).toMatchObject({ code: 1, errors: 'an offset is one of a partition: add --partition\n' })
+  expect(refused).toMatchObject({ code: 1, errors: 'an offset refers to one partition: add --partition\n' })
   await answer('sluice group seek billing --to 1 --partition 1')
   expect(await answer('sluice consume jobs --group billing --count 1')).toBe('b\n')
   expect((await type('sluice consume jobs --group billing --from earliest')).errors).toContain(
-    'goes on where it is',
+    'already has offsets in jobs',
   )
 
   await answer('sluice group pause billing')

@@ -120,7 +120,7 @@ test('a broker whose directory is gone does not start beside the database that i
   await until(
     () =>
       cluster.processes().filter(({ kind }) => kind === 'broker').length === 3 &&
-      cluster.output.includes('broker-3 serves again'),
+      cluster.output.includes('broker-3 is ready again'),
     LIMIT_MS,
     () => cluster.output.slice(-3000),
   )

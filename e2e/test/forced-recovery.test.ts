@@ -186,10 +186,10 @@ async function nothingIsForcedOnTheHealthy(running: LocalCluster): Promise<void>
     running.dataDirectory,
   )
   expect(all).toMatchObject({ code: 1 })
-  expect(all.output).toMatch(/every broker of the cluster answers: nobody is lost/)
+  expect(all.output).toMatch(/every broker of the cluster responds: no broker is lost/)
   const one = await from('--broker', `127.0.0.1:${port}`)
   expect(one).toMatchObject({ code: 1 })
-  expect(one.output).toMatch(/is not named, and broker 1 heard it/)
+  expect(one.output).toMatch(/is not listed as a survivor, but broker 1 heard from it/)
   const api = new Api(port)
   try {
     const { cluster_id } = await api.must('GET', '/recovery')
@@ -266,14 +266,14 @@ test('two of three brokers are lost for good: nothing happens by itself, and an 
   )
   const made = await plan(running, [1])
   expect(await attempt()).toBe('NO_QUORUM')
-  expect(made.output).toMatch(/GIVEN UP FOR GOOD: broker 2 .*, broker 3 /)
+  expect(made.output).toMatch(/PERMANENTLY EVICTED: broker 2 .*, broker 3 /)
   expect(made.output).toMatch(/metadata +1, 2, 3 +1 +broker 1 /)
-  expect(made.output).toMatch(/orders\.\d: offsets 0 to 199 are kept, the newest of 20/)
-  expect(made.output).toMatch(/0 partitions have their majority/)
+  expect(made.output).toMatch(/orders\.\d: offsets 0 to 199 are kept, the newest from 20/)
+  expect(made.output).toMatch(/0 partitions have a quorum/)
 
   for (const [id, file, why] of [
-    ['000000000000', 'plan.json', /000000000000 was confirmed: nothing was changed/],
-    [made.id, 'changed.json', /was changed since it was made/],
+    ['000000000000', 'plan.json', /000000000000 does not match the plan id \w+: nothing was changed/],
+    [made.id, 'changed.json', /has been modified/],
   ] as const) {
     const path_ = path.join(running.dataDirectory, 'plan.json')
     writeFileSync(
@@ -313,7 +313,7 @@ test('two of three brokers are lost for good: nothing happens by itself, and an 
     ].toSorted(),
   )
   for (const { by } of told) expect(by).toBe('ann')
-  expect(told.find(({ kind }) => kind === 'recovery-begun')?.reason).toMatch(/^brokers 2, 3 are given up/)
+  expect(told.find(({ kind }) => kind === 'recovery-begun')?.reason).toMatch(/^brokers 2, 3 are evicted/)
 
   const returned = await relaunch(launch, { BROKER_DATA_DIR: old }, AbortSignal.timeout(60_000))
   expect(returned.code).toBeGreaterThan(0)
@@ -491,7 +491,7 @@ test('a topic whose creation was stored and not answered is kept, and needs a pl
   expect(first.output).toMatch(/early\.1: /)
   expect(first.output).not.toMatch(/late/)
   const { code, output } = await apply(running, first.id)
-  expect(output).toMatch(/late\.1: .*Make another plan now/)
+  expect(output).toMatch(/late\.1: .*Create another plan now/)
   expect(code).toBe(0)
   const second = await plan(running, [leader], 'second.json')
   expect(second.output).toMatch(/late\.1: no message is known to be committed/)

@@ -130,7 +130,7 @@ test('founders with new disks wait for all the others, and are refused by the on
   const again = ['recover', 'plan', '--broker', `127.0.0.1:${first!.port}`, '--out', 'plan.json']
   expect(await sluice(again, cluster.dataDirectory)).toMatchObject({
     code: 1,
-    output: expect.stringContaining('plan.json is there already'),
+    output: expect.stringContaining('plan.json already exists'),
   })
   end.abort()
   await survivor

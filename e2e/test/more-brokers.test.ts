@@ -44,7 +44,10 @@ test('a cluster of one broker is started with three, and later with two: it has 
 
   expect(await running.down()).toBe(0)
   const refused = await sluice(['start', '--brokers', '2', '--data-dir', dataDirectory], dataDirectory)
-  expect(refused).toMatchObject({ code: 1, output: expect.stringContaining('DELETE /broker/3') as unknown })
+  expect(refused).toMatchObject({
+    code: 1,
+    output: expect.stringContaining('sluice broker remove 3') as unknown,
+  })
 
   await running.up(3)
   expect((await api.raw('DELETE', '/broker/3', undefined)).status).toBe(200)

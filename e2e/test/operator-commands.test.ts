@@ -69,7 +69,7 @@ async function diagnoseNothing(port: number): Promise<Ended> {
 
 test('a broker is added, gets its share, and is removed again, and the trail tells why partitions moved', async () => {
   await printed('topic', 'create', 'orders', '--partitions', '6')
-  expect(await printed('rebalance', '--dry-run')).toContain('nothing moves')
+  expect(await printed('rebalance', '--dry-run')).toContain('nothing to move')
   const refused = {
     code: 1,
     output: expect.stringContaining('orders has 3 replicas, but only 2 brokers') as unknown,
@@ -77,7 +77,7 @@ test('a broker is added, gets its share, and is removed again, and the trail tel
   expect(await run('broker', 'remove', '2')).toMatchObject(refused)
   extra = await ExtraBroker.start(cluster)
   expect(await printed('broker', 'add', `127.0.0.1:${extra.port}`)).toContain(
-    'Broker 4 is part of the cluster',
+    'Broker 4 has joined the cluster',
   )
   expect(await printed('broker', 'list')).toMatch(new RegExp(`^4 +127.0.0.1:${extra.port} +alive`, 'm'))
   await untilAudited('kind=plan-ended', /done/)
@@ -90,16 +90,16 @@ test('a broker is added, gets its share, and is removed again, and the trail tel
 
   const removal = await printed('broker', 'remove', '4')
   expect(removal).toMatch(/Plan \d+: \d+ of \d+ moves done/)
-  expect(removal).toContain('Broker 4 is removed. Its process may be stopped.')
+  expect(removal).toContain('Broker 4 is removed. You can stop its process.')
   expect(await printed('broker', 'list')).not.toMatch(/^4 /m)
-  expect(await printed('why', 'broker/4')).toContain('Broker 4 is no part of the cluster since')
+  expect(await printed('why', 'broker/4')).toContain('Broker 4 left the cluster at')
   await extra.stop()
 })
 
 test('maintenance begins and ends, and health and events tell of it', async () => {
   await printed('broker', 'maintenance', '2')
   expect(await printed('broker', 'list')).toMatch(/^2 .* maintenance /m)
-  expect(await printed('why', 'broker/2')).toContain('Its state is maintenance since')
+  expect(await printed('why', 'broker/2')).toContain('Its state changed to maintenance at')
   await printed('broker', 'maintenance', '2', '--off')
   expect(await printed('events', '--subject', 'broker/2', '--limit', '1')).toContain(
     'from maintenance to active',
@@ -111,8 +111,8 @@ test('what is wrong on the command line changes nothing', async () => {
   const before = await printed('events', '--json')
   for (const [args, reason] of [
     [['broker', 'remove', '9'], 'broker 9 does not exist'],
-    [['broker', 'remove', 'two'], 'must be the number of a broker'],
-    [['broker', 'add', '127.0.0.1'], 'must be an address with its port'],
+    [['broker', 'remove', 'two'], 'must be a broker id'],
+    [['broker', 'add', '127.0.0.1'], 'must be a host and port'],
     [['broker'], "required option '--port <number>'"],
     [['rebalance', '--dry-run', '--cancel'], 'cannot be used with'],
     [['events', '--since', 'yesterday'], 'since'],
@@ -159,7 +159,7 @@ test('a view shows leaders and what groups have left; a message says why it came
   // The databases store the nack with the next message, or else after five seconds.
   await api.must('POST', '/producer/produce', { producer_id: producer, ...place, message: 'two' })
   await until(
-    async () => (await printed('why', 'orders.1/0')).includes('gave it back, and said: no \\u001b[31mstock'),
+    async () => (await printed('why', 'orders.1/0')).includes('nacked the message: no \\u001b[31mstock'),
     LIMIT_MS,
     () => 'the delivery is not explained',
   )
@@ -214,7 +214,7 @@ test('the doctor finds a broker that is missing, and one of another cluster in i
     expect(await diagnose()).toContainEqual(expect.objectContaining(missing))
     await untilAudited('subject=broker/3', /broker-dead/)
     await until(
-      async () => (await printed('why', 'broker/3')).includes('Broker 3 counts as dead since'),
+      async () => (await printed('why', 'broker/3')).includes('Broker 3 was marked dead at'),
       LIMIT_MS,
       () => 'the death is not explained',
     )

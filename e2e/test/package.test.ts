@@ -66,7 +66,7 @@ test('the packed package runs a cluster and a program in an empty folder', async
       said += text
       if (said.includes(`ready: ${url}`)) break
     }
-    expect(said).toContain('npx sluice start goes on with it')
+    expect(said).toContain('npx sluice start restarts the cluster')
     const { processes } = JSON.parse(readFileSync(path.join(project, '.sluice/cluster.json'), 'utf8'))
     const outside = (processes as { kind: string; port: number }[]).filter(
       ({ port }) => !(port >= 29_700 && port <= 29_799),

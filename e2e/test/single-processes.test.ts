@@ -97,8 +97,8 @@ test('single processes with files of settings are a cluster', async () => {
 
 test('a process or a file that is not there is named', async () => {
   for (const [name, file, why] of [
-    ['brokr', '.env', /there is no process 'brokr'; there are broker, write-manager/],
-    ['broker', 'none.env', /There is no file none\.env/],
+    ['brokr', '.env', /unknown process 'brokr'; the processes are broker, write-manager/],
+    ['broker', 'none.env', /The settings file none\.env does not exist/],
   ] as const) {
     const output = run(name, [file])
     const child = children.at(-1)!

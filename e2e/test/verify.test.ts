@@ -79,7 +79,7 @@ test('verify says what is the same, finds what was changed behind a broker, and 
   process.kill(follower.pid, 'SIGSTOP')
   try {
     const away = await verify(running)
-    expect(away.output).toContain('does not answer')
+    expect(away.output).toContain('does not respond')
     expect(away.code).toBe(2)
   } finally {
     process.kill(follower.pid, 'SIGCONT')

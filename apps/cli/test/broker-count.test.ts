@@ -68,6 +68,6 @@ describe('the brokers of a start', () => {
     expect(chooseBrokers(known, undefined, gone)).toEqual({ founderCount: 3, added: [], joining: [] })
     expect(chooseBrokers(known, 3, gone).joining).toEqual([5])
     expect(chooseBrokers({ ...known, nextNumber: 4 }, 3, gone).joining).toEqual([5])
-    expect(() => chooseBrokers(known, 1, gone)).toThrow(/has 2 brokers \(1, 2\).*DELETE \/broker\/2/)
+    expect(() => chooseBrokers(known, 1, gone)).toThrow(/has 2 brokers \(1, 2\).*sluice broker remove 2/)
   })
 })

@@ -78,7 +78,7 @@ describe('the embedded server', () => {
       const url = await postgres.database('kept')
       await ask(url, 'CREATE TABLE kept AS SELECT 1 AS id')
       signalProcess(pid!, 'SIGKILL')
-      await until(() => world.printed.includes('PostgreSQL serves again'), 20_000)
+      await until(() => world.printed.includes('PostgreSQL is ready again'), 20_000)
       expect(postgres.port).toBe(port)
       expect(postgres.pid).not.toBe(pid)
       expect(await ask(url, 'SELECT * FROM kept')).toEqual([{ id: 1 }])

@@ -81,8 +81,8 @@ describe('the clock', () => {
   })
 
   test.each([
-    [HOUR_MS, 'The clock of broker 2 is 60 min behind that of this machine.'],
-    [-HOUR_MS, 'The clock of broker 2 is 60 min ahead of that of this machine.'],
+    [HOUR_MS, "The clock of broker 2 is 60 min behind this machine's clock."],
+    [-HOUR_MS, "The clock of broker 2 is 60 min ahead of this machine's clock."],
   ])('of this machine that is %i ms ahead is found', async (shiftMs, problem) => {
     const { findings } = await checkAgainst(shiftMs)
     expect(findings).toMatchObject([{ code: 'clock-skew', subject: 'broker/2', problem }])
@@ -160,7 +160,7 @@ test('the lowest limit of open files counts', () => {
     {
       code: 'open-files-low',
       subject: 'broker-3',
-      problem: expect.stringContaining('only 512 files') as unknown,
+      problem: expect.stringContaining('limited to 512 open files') as unknown,
     },
   ])
   expect(codes(limits(4096, undefined))).toEqual([])
@@ -173,7 +173,7 @@ test('several versions are found, this command included', () => {
   expect(checkVersions('0.3.0', [report(), older]).findings).toMatchObject([
     {
       code: 'versions-differ',
-      problem: 'Several versions run: 0.3.0 (this command, broker 2); 0.2.0 (broker 2).',
+      problem: 'Different versions are running: 0.3.0 (this command, broker 2); 0.2.0 (broker 2).',
     },
   ])
   expect(codes(checkVersions('0.3.0', [report(), report({ answer: 'gone' })]))).toEqual([])
@@ -223,7 +223,7 @@ describe('the peers', () => {
     const hidden = report({ answer: 'connect ETIMEDOUT' })
     const { findings, unchecked } = checkPeers({ ...facts, brokers: [hidden] })
     expect(findings).toEqual([])
-    expect(unchecked).toEqual([expect.stringContaining('broker 2 serves the cluster') as unknown])
+    expect(unchecked).toEqual([expect.stringContaining('broker 2 is serving the cluster') as unknown])
   })
 
   test('a cluster of which nothing runs is one fault', () => {

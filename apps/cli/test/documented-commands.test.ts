@@ -80,9 +80,7 @@ describe.each(commands)('the command $name', ({ name, folder, file }) => {
       cpSync(join(root, folder, 'package.json'), join(copy, 'package.json'))
       cpSync(join(root, folder, file), join(copy, file))
       const { status, stderr } = spawnSync(process.execPath, [join(copy, file)], { encoding: 'utf8' })
-      expect(stderr).toBe(
-        `${name} is not built yet. Build it first, in the root of the repository: npm run build\n`,
-      )
+      expect(stderr).toBe(`${name} is not built yet. Run npm run build in the repository root.\n`)
       expect(status).toBe(1)
     } finally {
       rmSync(copy, { recursive: true, force: true })

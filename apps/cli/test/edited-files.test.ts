@@ -28,7 +28,7 @@ beforeEach(() => {
 
 afterEach(() => rmSync(directory, { recursive: true }))
 
-/** Saves a file again, as somebody who looked at it may. */
+/** Saves a file again, as a user who opened it in an editor might. */
 function saveAgain(path: string, form: number): void {
   writeFileSync(path, savedAs(readFileSync(path, 'utf8'))[form]![1])
 }
@@ -95,5 +95,7 @@ test.each(FORMS)('a plan of recovery is read from %s', async (_name, form) => {
     say: () => undefined,
     fetchBroker: () => Promise.reject(new Error('nothing is asked')),
   }
-  await expect(recoverApply(options)).rejects.toThrow(`the plan is ${plan.id}, and another was confirmed`)
+  await expect(recoverApply(options)).rejects.toThrow(
+    `the confirmation another does not match the plan id ${plan.id}`,
+  )
 })

@@ -11,6 +11,7 @@ function settingsReadBy(app: string): string[] {
   // A service's code is in the library of the same name.
   return ['apps', 'libs']
     .map((parent) => join(root, parent, app, 'src'))
+    .concat(app === 'cli' ? [join(root, 'apps/cli/src/settings')] : [])
     .filter(existsSync)
     .concat(app.endsWith('-manager') ? [join(root, 'libs/broker-client/src/manager')] : [])
     .flatMap((folder) => settingsIn(folder, /^(config|manager-config|settings)\.ts$/))
@@ -28,7 +29,7 @@ test('.env.example lists every setting, and none that nobody reads', () => {
   const compose = readFileSync(join(root, 'docker-compose.yml'), 'utf8')
   const listed = new Set([...text.matchAll(/^#?([A-Z][A-Z0-9_]+)=/gm)].map(([, name]) => name!))
   const read = new Set(readdirSync(join(root, 'apps')).flatMap(settingsReadBy))
-  // Those that all processes have.
+  // The settings that all processes share.
   for (const name of settingsIn(join(root, 'libs/service/src'), /(credentials|certificates|aliases)\.ts$/))
     read.add(name)
   for (const [, name] of compose.matchAll(/\$\{([A-Z_]+):-/g)) read.add(name!)

@@ -59,9 +59,9 @@ describe('a file of settings', () => {
     expect(notices).toEqual([
       `${path}, line 1: SLUICE_PROT is not a setting; did you mean SLUICE_PORT?`,
       `${path}, line 2: sluice-host is not a setting; did you mean SLUICE_HOST?`,
-      `${path}, line 3: BROKER_SHOE_SIZE is not a setting of Sluice`,
-      `${path}, line 5 has no effect: a setting is written NAME=value`,
-      `${path}, line 6 has no effect: a setting is written NAME=value`,
+      `${path}, line 3: BROKER_SHOE_SIZE is not a Sluice setting`,
+      `${path}, line 5 is ignored: write a setting as NAME=value`,
+      `${path}, line 6 is ignored: write a setting as NAME=value`,
     ])
     expect(env['SLUICE_PORT']).toBe('2')
   })
@@ -102,13 +102,13 @@ describe('a file of settings', () => {
   test('that is a folder is left alone, and that is said', () => {
     mkdirSync(path)
     expect(loadEnvFile(path, {})).toEqual({
-      notices: [`${path} is a folder, so no settings were read from it`],
+      notices: [`${path} is a directory, so no settings were read from it`],
     })
   })
 
   const isRoot = process.getuid?.() === 0
   test('that cannot be read is a failure with a sentence', () => {
-    // Root may read every file, and nobody may read a process's memory as text from its start.
+    // Root may read every file, but even root cannot read a process's memory from address 0.
     const unreadable = isRoot ? '/proc/self/mem' : path
     if (!isRoot) {
       writeFileSync(path, SAMPLE)

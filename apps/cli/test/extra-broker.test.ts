@@ -50,15 +50,19 @@ function pretendClusterRuns(): DataLock {
 
 describe('one more broker', () => {
   test('needs a cluster that runs', async () => {
-    await expect(runExtraBroker(parts, stop.signal, () => undefined)).rejects.toThrow('No cluster runs in')
+    await expect(runExtraBroker(parts, stop.signal, () => undefined)).rejects.toThrow(
+      'No cluster is running in',
+    )
     pretendClusterRuns().release()
-    await expect(runExtraBroker(parts, stop.signal, () => undefined)).rejects.toThrow('No cluster runs in')
+    await expect(runExtraBroker(parts, stop.signal, () => undefined)).rejects.toThrow(
+      'No cluster is running in',
+    )
   })
 
   test('waits to be added, belongs to no cluster yet, and is shown among the processes', async () => {
     const lock = pretendClusterRuns()
     running = runExtraBroker(parts, stop.signal, () => undefined)
-    await Promise.race([running, until(() => world.printed.includes('A broker waits'), 20_000)])
+    await Promise.race([running, until(() => world.printed.includes('A broker is waiting'), 20_000)])
     expect(world.printed).toContain(
       `curl http://127.0.0.1:8080/broker -H 'content-type: application/json' -d '{"port":${parts.port}}'`,
     )
@@ -73,7 +77,7 @@ describe('one more broker', () => {
     expect(describeStatus(world.directory).lines.join('\n')).toMatch(
       new RegExp(`broker-extra-${parts.port} +\\d+ +${parts.port} +alive`),
     )
-    await expect(runExtraBroker(parts, stop.signal, () => undefined)).rejects.toThrow('runs already')
+    await expect(runExtraBroker(parts, stop.signal, () => undefined)).rejects.toThrow('is already running')
     stop.abort()
     await running
     expect(world.events).toEqual([`started broker-extra-${parts.port}`, `stopped broker-extra-${parts.port}`])

@@ -9,9 +9,9 @@ import { failureSentence } from '../src/terminal/system-failure.js'
 describe('a port on which nothing can listen', () => {
   test.each([
     ['EADDRINUSE', '127.0.0.1', 8080, /^Port 8080 is in use by another program; .*SLUICE_PORT=8081/],
-    ['EACCES', '127.0.0.1', 80, /^Port 80 is not for this user: .*SLUICE_PORT=8080 npm start/],
-    ['EADDRNOTAVAIL', '192.0.2.1', 8080, /^SLUICE_HOST=192\.0\.2\.1 is no address of this machine/],
-    ['EMFILE', '127.0.0.1', 8080, /^Nothing can listen on port 8080 of 127\.0\.0\.1: EMFILE/],
+    ['EACCES', '127.0.0.1', 80, /^Port 80 is a privileged port, .*SLUICE_PORT=8080 npm start/],
+    ['EADDRNOTAVAIL', '192.0.2.1', 8080, /^SLUICE_HOST=192\.0\.2\.1 is not an address of this machine/],
+    ['EMFILE', '127.0.0.1', 8080, /^Cannot listen on port 8080 of 127\.0\.0\.1: EMFILE/],
   ])('%s is told by its cause', (code, host, port, sentence) => {
     expect(portProblem(code, host, port)).toMatch(sentence)
   })
@@ -36,8 +36,8 @@ test('what the system says of a file is told in a sentence, which names it', () 
   }
   try {
     writeFileSync(file, '')
-    expect(failureOf(file)).toBe(`${file} is there already, and is no directory (EEXIST)`)
-    expect(failureOf(join(file, 'in'))).toMatch(/^a part of the path .* is a file, and no directory/)
+    expect(failureOf(file)).toBe(`${file} already exists and is not a directory (EEXIST)`)
+    expect(failureOf(join(file, 'in'))).toMatch(/^a component of the path .* is not a directory/)
     const denied = Object.assign(new Error('EACCES: permission denied'), { code: 'EACCES', path: '/data' })
     expect(failureSentence(denied)).toBe('this user has no access to /data (EACCES)')
     expect(failureSentence(new Error('another'))).toBe('another')

@@ -79,11 +79,11 @@ describe('the state file', () => {
   test.each([
     ['{', /cannot be read/],
     ['[]', /is not an object/],
-    [JSON.stringify({ ...state, version: 2 }), /version 2 is not known/],
+    [JSON.stringify({ ...state, version: 2 }), /unknown version 2/],
     [JSON.stringify({ ...state, clusterId: 'x' }), /clusterId/],
     [JSON.stringify({ ...state, port: '8080' }), /port is not a number/],
-    [JSON.stringify({ ...state, processes: [{ name: 'x', kind: 'cat' }] }), /kind of x/],
-    [JSON.stringify({ ...state, processes: 3 }), /processes is not a list/],
+    [JSON.stringify({ ...state, processes: [{ name: 'x', kind: 'cat' }] }), /x has an unknown kind/],
+    [JSON.stringify({ ...state, processes: 3 }), /processes is not an array/],
   ])('that is not one of ours is named: %s', (text, message) => {
     writeFileSync(path(), text)
     expect(() => readClusterFile(path())).toThrow(message)

@@ -61,7 +61,7 @@ describe('a managed process', () => {
   test('that ends while it starts fails the start, with what it said last', async () => {
     world.order('one', 'fail')
     const failure = (await manage()).start()
-    await expect(failure).rejects.toThrow('one ended with code 3')
+    await expect(failure).rejects.toThrow('one exited with code 3')
     const error = await failure.catch((reason: unknown) => reason)
     expect(error).toBeInstanceOf(ProcessStartError)
     expect((error as ProcessStartError).lastLines.join()).toContain('cannot go on')
@@ -73,7 +73,7 @@ describe('a managed process', () => {
     const pid = managed.pid
     await fetch(`http://127.0.0.1:${managed.plan.port}/crash`).catch(() => undefined)
     await until(() => managed.ready && managed.pid !== pid, 10_000)
-    expect(heard).toContain('one ended with code 7')
+    expect(heard).toContain('one exited with code 7')
     await until(() => heard.includes('one recovered'), 1000)
   })
 
@@ -83,7 +83,7 @@ describe('a managed process', () => {
     const pid = managed.pid!
     process.kill(pid, 'SIGKILL')
     await until(() => managed.ready && managed.pid !== pid, 10_000)
-    expect(heard).toContain('one was ended by SIGKILL')
+    expect(heard).toContain('one was killed by SIGKILL')
   })
 
   test('that does not stop when asked is killed', async () => {

@@ -42,8 +42,8 @@ test('a format fills fields in, and keeps brackets that are doubled', () => {
   expect(format(message({ key: 'k', headers: { a: '1' } }))).toBe(
     '{orders.2} 17\tk=value 2026-02-28T12:00:00.000Z 1\n',
   )
-  expect(() => parseFormat('{vlaue}', false)).toThrow('There is no {vlaue}; there are {value}')
-  expect(() => parseFormat('{value', false)).toThrow('There is no {')
+  expect(() => parseFormat('{vlaue}', false)).toThrow('Unknown field {vlaue}. The fields are {value}')
+  expect(() => parseFormat('{value', false)).toThrow('Unknown field {')
 })
 
 test('bytes that are no text are written as they are, and shown as digits on a terminal', () => {
@@ -73,14 +73,14 @@ test('what is read as JSON can be sent as JSON', () => {
   })
   expect(messageOfLine('{"value":{"id":7}}', { headers: {}, isJson: true })).toEqual({ message: '{"id":7}' })
   for (const [wrong, reason] of [
-    ['{"value":1,"kye":"k"}', 'there is no field "kye"'],
-    ['{"key":"k"}', 'either a value or a value_base64'],
+    ['{"value":1,"kye":"k"}', 'unknown field "kye"'],
+    ['{"key":"k"}', 'exactly one of value and value_base64'],
     ['{"value_base64":"?"}', 'value_base64 is not base64'],
-    ['{"value":1,"headers":{"a":1}}', 'headers must be an object of texts'],
+    ['{"value":1,"headers":{"a":1}}', 'headers must be an object with string values'],
     ['[1]', 'this begins a JSON array'],
     ['{', 'this begins an object that spans several lines'],
-    ['{"value"', 'this is not JSON'],
-    ['1', 'this is no object'],
+    ['{"value"', 'invalid JSON'],
+    ['1', 'expected a JSON object'],
   ] as const)
     expect(() => messageOfLine(wrong, format)).toThrow(reason)
 })
@@ -88,7 +88,7 @@ test('what is read as JSON can be sent as JSON', () => {
 test('a line with a separator is a key and a value', () => {
   const format = { headers: {}, isJson: false, keySeparator: unescapeText(String.raw`\t`) }
   expect(messageOfLine('k\tv\tw', format)).toEqual({ key: 'k', message: 'v\tw' })
-  expect(() => messageOfLine('k v', format)).toThrow('there is no "\\t" between a key and a value')
+  expect(() => messageOfLine('k v', format)).toThrow('the key separator "\\t" is missing')
   expect(unescapeText(String.raw`\x1f\\t\0\q`)).toBe('\u001f\\t\0\\q')
 })
 

@@ -50,7 +50,7 @@ class StubSender {
     const details = { retriable: false, outcome: fate === 'refused' ? ('no' as const) : ('unknown' as const) }
     if (fate === 'refused') throw new SluiceError('INVALID_REQUEST', 'refused', details)
     for (const [i, { fields }] of messages.entries()) {
-      // An answer is lost when some partitions or none have the batch, too.
+      // A response can also be lost when only some partitions, or none, have stored the batch.
       if (fate === 'lost answer' && i % 3 === 0) continue
       this.stored.set(`${target.producerId}/${target.partition}/${first + i}`, fields.message!)
     }
@@ -135,7 +135,7 @@ test('an input that changed before the place where it stopped is not resumed, an
   for (const [what, changed, format] of changes) {
     const sender = new StubSender(2)
     const run = runOf(changed, { sender, stateFile, random, start, format })
-    await expect(run.run()).rejects.toThrow('not the same any more')
+    await expect(run.run()).rejects.toThrow('changed. Nothing was sent')
     expect({ what, stored: sender.stored.size, state: stateFile.read() }).toEqual({ what, stored: 0, state })
   }
 
@@ -179,7 +179,7 @@ test('a line that cannot be sent is found before anything is', async () => {
   const format = { ...FORMAT, isJson: true }
   const lines = ['{"value":1}', '{"value":"a","key":7}']
   await expect(checkLines(blocksOf(lines, new SeededRandom(1)), format)).rejects.toThrow(
-    'line 2: key must be text',
+    'line 2: key must be a string',
   )
   const pairs = { ...FORMAT, keySeparator: ':' }
   await expect(checkLines(blocksOf(['a:b', 'ab'], new SeededRandom(1)), pairs)).rejects.toThrow(

@@ -103,7 +103,7 @@ describe('a plan', () => {
       last_term: 3,
     })
     expect(plan.partitions[0]!.loss).toBe(
-      'offsets 0 to 99 are kept, the newest of 2020-09-13T12:26:40.000Z. 2 entries behind that are kept too, committed or not. Messages from offset 100 on that only brokers 2, 3 had are lost, also when they were acknowledged.',
+      'offsets 0 to 99 are kept, the newest from 2020-09-13T12:26:40.000Z. 2 later log entries are kept too, whether committed or not. Messages from offset 100 on that only brokers 2, 3 had are lost, even if they were acknowledged.',
     )
   })
 
@@ -177,7 +177,7 @@ describe('a plan', () => {
       { name: 'p3', why: 'broker 2: it has a replica' },
     ])
     expect(describePlan(plan).join('\n')).toMatch(
-      /p3: for another plan, once this one is carried out: broker 2/,
+      /p3: needs another plan after this one is applied: broker 2/,
     )
     const its = view(1, 5, groups)
     const partitions = its.partitions.map((place) => ({ ...place, replicas: [2, 3, 4] }))
@@ -202,8 +202,8 @@ describe('a plan', () => {
     expect(planOf(view(1, 3, everything()))).toEqual(plan)
     const text = JSON.stringify(plan)
     expect(parsePlan(text)).toEqual(plan)
-    expect(() => parsePlan(text.replace('"chosen":1', '"chosen":2'))).toThrow(/was changed/)
-    expect(() => parsePlan(text.replace(plan.id, '000000000000'))).toThrow(/was changed/)
+    expect(() => parsePlan(text.replace('"chosen":1', '"chosen":2'))).toThrow(/has been modified/)
+    expect(() => parsePlan(text.replace(plan.id, '000000000000'))).toThrow(/has been modified/)
     expect(() => parsePlan(text.slice(1))).toThrow(RecoveryError)
     expect(plan.id).toBe(plan.checksum.slice(0, 12))
   })
@@ -217,13 +217,13 @@ describe('there is no plan', () => {
       silent_ms: broker.broker_id === 3 ? 200 : 60_000,
     }))
     expect(() => planOf({ ...its, brokers })).toThrow(
-      /broker 3 is not named, and broker 1 heard it 200 ms ago/,
+      /broker 3 is not listed as a survivor, but broker 1 heard from it 200 ms ago/,
     )
   })
 
   test('while a group may still elect a leader', () => {
     expect(() => planOf(view(1, 3, everything({ leaderless_ms: 500 })))).toThrow(
-      /p1 has been without a leader for 500 ms/,
+      /p1 has had no leader for only 500 ms/,
     )
   })
 
@@ -232,14 +232,14 @@ describe('there is no plan', () => {
       its.name === 'metadata' ? { ...its, leader: 1, leaderless_ms: 0 } : its,
     )
     expect(() => planOf(view(1, 3, groups))).toThrow(
-      /metadata is led by broker 1, says broker 1, but too many of its voters are silent/,
+      /broker 1 still reports broker 1 as the leader of metadata, although too many voters are unreachable/,
     )
   })
 
   test('while a survivor is not done with what it has: that is not gone', () => {
     const opening = { unfit: 'it is not open yet', unsettled: 'it is not open yet', voters: [] }
     expect(() => planOf(view(1, 3, everything(opening)))).toThrow(
-      /broker 1 cannot say yet what it has of p1: it is not open yet/,
+      /broker 1 cannot report the state of p1 yet: it is not open yet/,
     )
     const unsettled = 'it has applied 3 of 18 entries'
     expect(() => planOf(view(1, 3, everything({ unsettled })))).toThrow(/of p1: it has applied 3 of 18/)
@@ -253,10 +253,10 @@ describe('there is no plan', () => {
   })
 
   test('when nobody is lost, nothing is to be forced, or the brokers are of different clusters', () => {
-    expect(() => planOf()).toThrow(/no broker answers/)
-    expect(() => planOf(view(1, 1, everything()))).toThrow(/nobody is lost/)
+    expect(() => planOf()).toThrow(/no broker responds/)
+    expect(() => planOf(view(1, 1, everything()))).toThrow(/no broker is lost/)
     const led = everything().map((its) => ({ ...its, leader: 1 }))
-    expect(() => planOf(view(1, 3, led), view(2, 3, led))).toThrow(/nothing is to be forced/)
+    expect(() => planOf(view(1, 3, led), view(2, 3, led))).toThrow(/there is nothing to recover/)
     expect(() => planOf(view(1, 3, led), view(2, 3, led, { cluster_id: 'd' }))).toThrow(/different clusters/)
   })
 })
@@ -290,8 +290,12 @@ describe('a plan does not fit any more', () => {
     ],
     ['more is known to be committed', view(1, 3, everything({ commit: 19 })), /p1 on broker 1 has changed/],
     ['somebody leads', view(1, 3, everything({ leader: 1 })), /broker 1 leads p1/],
-    ['the replica is gone', view(1, 3, everything().slice(0, 3)), /does not have p3 any more/],
-    ['the directory is another', view(1, 3, everything(), { node_uuid: 'x' }), /another data directory/],
+    ['the replica is gone', view(1, 3, everything().slice(0, 3)), /no longer has a replica of p3/],
+    [
+      'the directory is another',
+      view(1, 3, everything(), { node_uuid: 'x' }),
+      /data directory of broker 1 has been replaced/,
+    ],
     ['the cluster is another', view(1, 3, everything(), { cluster_id: 'd' }), /belongs to cluster d/],
   ])('when %s', (_what, its, problem) => {
     expect(misfits(plan, [its]).join()).toMatch(problem)
@@ -300,8 +304,8 @@ describe('a plan does not fit any more', () => {
   test('when somebody who was given up is heard again, or a survivor does not answer', () => {
     const its = view(1, 3, everything())
     const brokers = its.brokers.map((broker) => ({ ...broker, silent_ms: 0 }))
-    expect(misfits(plan, [{ ...its, brokers }]).join()).toMatch(/broker 2 was heard by broker 1/)
-    expect(misfits(plan, [])).toEqual(['broker 1 does not answer'])
+    expect(misfits(plan, [{ ...its, brokers }]).join()).toMatch(/broker 1 heard from broker 2/)
+    expect(misfits(plan, [])).toEqual(['broker 1 does not respond'])
   })
 
   test('but what an interrupted run has done already is no reason', () => {

@@ -181,12 +181,14 @@ describe('a cluster', () => {
     expect(world.printed).toContain('broker-2 cannot start')
     expect(world.printed).toContain('docs/operating/recovery.md')
     world.order('broker-2', '')
-    await until(() => world.printed.includes('broker-2 serves again'), 20_000)
+    await until(() => world.printed.includes('broker-2 is ready again'), 20_000)
     stop.abort()
     await running
     for (const id of [1, 2, 3]) world.order(`broker-${id}`, 'fail')
     stop = new AbortController()
-    await expect(runCluster(given, stop.signal, () => undefined)).rejects.toThrow(/broker-\d ended with code/)
+    await expect(runCluster(given, stop.signal, () => undefined)).rejects.toThrow(
+      /broker-\d exited with code/,
+    )
   })
 
   test('that ran before starts without a manager that cannot, while another one serves', async () => {
@@ -194,7 +196,7 @@ describe('a cluster', () => {
     await start(await parts())
     expect(world.printed).toContain('read-manager-2 cannot start')
     world.order('read-manager-2', '')
-    await until(() => world.printed.includes('read-manager-2 serves again'), 20_000)
+    await until(() => world.printed.includes('read-manager-2 is ready again'), 20_000)
   })
 
   test('goes on when its state file and logs cannot be written, and writes them when that works again', async () => {
@@ -208,7 +210,7 @@ describe('a cluster', () => {
     const pidOf = (): number | null => state().processes.find(({ name }) => name === 'broker-1')!.pid
     const before = pidOf()!
     process.kill(before, 'SIGKILL')
-    await until(() => world.printed.includes('broker-1 serves again'), 10_000)
+    await until(() => world.printed.includes('broker-1 is ready again'), 10_000)
     expect(world.printed.split('cluster.json cannot be written').length).toBe(2)
     expect(pidOf()).toBe(before)
     rmdirSync(draft)
@@ -278,9 +280,9 @@ describe('a cluster', () => {
     const pidOf = (): number | null => state().processes.find(({ name }) => name === 'broker-1')!.pid
     const before = pidOf()!
     process.kill(before, 'SIGKILL')
-    await until(() => world.printed.includes('broker-1 serves again'), 10_000)
+    await until(() => world.printed.includes('broker-1 is ready again'), 10_000)
     expect(pidOf()).not.toBe(before)
-    expect(world.printed).toContain('broker-1 was ended by SIGKILL; starting it again')
+    expect(world.printed).toContain('broker-1 was killed by SIGKILL; restarting it')
   })
 
   test('writes each process its own log, and shows it readably', async () => {
@@ -344,7 +346,7 @@ describe('a cluster that has one broker', () => {
     expect(brokers()).toEqual(['broker-1', 'broker-2', 'broker-3'])
     expect(world.events.filter((event) => event.startsWith('added'))).toHaveLength(2)
     await expect(again(one, 2)).rejects.toThrow(
-      /has 3 brokers \(1, 2, 3\), and was to be started with 2\..*DELETE \/broker\/3/,
+      /has 3 brokers \(1, 2, 3\), so it cannot start with 2\..*sluice broker remove 3/,
     )
   })
 })
@@ -353,7 +355,7 @@ describe('a start that cannot succeed', () => {
   test('shows why when a process fails, and leaves nothing running', async () => {
     world.order('broker-2', 'fail')
     await expect(runCluster(await parts(), stop.signal, () => undefined)).rejects.toThrow(
-      'broker-2 ended with code 3',
+      'broker-2 exited with code 3',
     )
     expect(pids().filter(isAlive)).toEqual([])
     expect(world.events).toContain('stopped postgres')
@@ -376,7 +378,7 @@ describe('a start that cannot succeed', () => {
     // For documentation: no machine has this address, so nothing can listen there either.
     const open = { ...given, settings: { ...given.settings, host: '192.0.2.1' } }
     const starting = (): Promise<void> => runCluster(open, stop.signal, () => undefined)
-    await expect(starting()).rejects.toThrow(/reach SLUICE_HOST=192\.0\.2\.1.*SLUICE_ADMIN_KEY/)
+    await expect(starting()).rejects.toThrow(/SLUICE_HOST=192\.0\.2\.1 is reachable.*SLUICE_ADMIN_KEY/)
     await start(given)
     stop.abort()
     await running
@@ -386,14 +388,14 @@ describe('a start that cannot succeed', () => {
     // As version 0.2.0 writes it.
     const identity = { clusterId, brokerId: 1, isPlaced: true, founders: [], version: '0.2.0' }
     writeFileSync(join(world.directory, 'broker-1', 'node.json'), JSON.stringify(identity))
-    await expect(starting()).rejects.toThrow('is no address of this machine')
+    await expect(starting()).rejects.toThrow('is not an address of this machine')
   })
 
   test('names the process of the cluster when it runs already', async () => {
     const given = await parts()
     await start(given)
     await expect(runCluster(given, stop.signal, () => undefined)).rejects.toThrow(
-      `This cluster runs already on http://127.0.0.1:${given.settings.port}, as process ${process.pid}`,
+      `This cluster is already running on http://127.0.0.1:${given.settings.port} as process ${process.pid}`,
     )
   })
 
@@ -440,7 +442,9 @@ describe('what an earlier run left behind', () => {
     })
     await start(given)
     expect(isAlive(orphan.pid!)).toBe(false)
-    expect(world.printed).toContain(`stopping what an earlier run left behind: broker-1 (${orphan.pid!})`)
+    expect(world.printed).toContain(
+      `stopping processes left over from an earlier run: broker-1 (${orphan.pid!})`,
+    )
     expect(state().clusterId).toBe(clusterId)
     expect(state().processes.find(({ name }) => name === 'broker-1')!.port).toBe(orphanPort)
   })

@@ -46,9 +46,9 @@ test('nothing is changed, and what cannot be answered says why', async () => {
   await expect(run("SELECT setval('s', 1)")).rejects.toThrow(/rejected the query/)
   await expect(run('SELECT 1; COMMIT; CREATE TABLE forbidden ()')).rejects.toThrow(/multiple commands/)
   expect(await run("SELECT to_regclass('forbidden') IS NULL AS absent")).toContain('t')
-  await expect(run('SELECT 1', { brokerId: 7 })).rejects.toThrow('no broker has the number 7; there are 1, 2')
+  await expect(run('SELECT 1', { brokerId: 7 })).rejects.toThrow('there is no broker 7; the brokers are 1, 2')
   const unreachable = run('SELECT 1', { brokerId: 2 })
   await expect(unreachable).rejects.toThrow(
-    /broker-2, postgres:\/\/me:\*\*\*@.*ECONNREFUSED.*does the cluster run/,
+    /broker-2, postgres:\/\/me:\*\*\*@.*ECONNREFUSED.*check that the cluster is running/,
   )
 })

@@ -84,17 +84,17 @@ describe('the delay before a restart', () => {
 
 describe('a failure', () => {
   test('of a process is explained with its last lines', () => {
-    const error = new ProcessStartError('broker-1', 'ended with code 1', [
+    const error = new ProcessStartError('broker-1', 'exited with code 1', [
       'plain',
       JSON.stringify({ level: 50, time: at, msg: 'no disk' }),
     ])
     expect(explainFailure(error)).toEqual([
-      'broker-1 ended with code 1; its last lines:',
+      'broker-1 exited with code 1; its last log lines:',
       '  plain',
       '  03:04:05.067 broker-1        ERROR no disk',
     ])
     expect(explainFailure(new ProcessStartError('x', 'was not ready', []))).toEqual([
-      'x was not ready; it wrote nothing',
+      'x was not ready; it logged nothing',
     ])
     expect(explainFailure(new Error('simple'))).toEqual(['simple'])
   })

@@ -73,11 +73,11 @@ test('a view fits its rows, tells what is away in red, and counts what is new', 
   const lines = viewLines(viewOf(2000, 50), viewOf(0, 10), 20)
   const text = lines.map((line) => line.text).join('\n')
   expect(lines.length).toBeLessThanOrEqual(20)
-  expect(text).toContain('1 of 2 brokers away')
+  expect(text).toContain('1 of 2 brokers down')
   expect(text).toContain('Plan 3: 2 of 5 moves done, 1.0 KiB of 2.0 KiB copied, about 90 s left')
   expect(lines.filter(({ isAlarm }) => isAlarm)).toMatchObject([
-    { text: expect.stringContaining('away') as unknown },
-    { text: expect.stringContaining('no answer') as unknown },
+    { text: expect.stringContaining('down') as unknown },
+    { text: expect.stringContaining('unreachable') as unknown },
   ])
   expect(text).toMatch(/orders\.1 +broker 1 +50 +20\n/)
   expect(text).toMatch(/and 2\d more/)

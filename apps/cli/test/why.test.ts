@@ -55,43 +55,49 @@ describe('a message', () => {
 
   test('that its readers did not acknowledge in time came again for that', () => {
     expect(answerTo(open({}))).toBe(
-      'Consumer 3 (group billing) got it 2 times of at most 5, at 2026-02-28T09:28:30.000Z, 2026-02-28T09:29:29.000Z. ' +
-        'No reader gave it back: a reader did not acknowledge it within 30 s (lease_ms). It is free: the next call gets it.',
+      'Consumer 3 (group billing) received the message 2 times of at most 5, at 2026-02-28T09:28:30.000Z, 2026-02-28T09:29:29.000Z. ' +
+        'The lease expired: a worker neither acknowledged nor nacked the message within 30 s (lease_ms). The message is ready for redelivery to the next consume request.',
     )
   })
 
   test('that was given back came again for what the reader said', () => {
     expect(answerTo(open({ error: 'no stock', until: T0 + MINUTE_MS }))).toMatch(
-      /and said: no stock Nobody else gets it before 2026-02-28T09:31:00.000Z/,
+      /nacked the message: no stock The message is not redelivered before 2026-02-28T09:31:00.000Z/,
     )
   })
 
   test('is in the dead-letter topic after its last delivery', () => {
-    expect(answerTo(open({ deliveries: 5 }))).toContain('it goes to the topic orders.dead')
+    expect(answerTo(open({ deliveries: 5 }))).toContain('moves to the dead-letter topic orders.dead')
   })
 
   test('that waits for its key was not delivered', () => {
     expect(answerTo(open({ deliveries: 0, deliveredAt: [], until: 0 }))).toContain(
-      'earlier messages of its key',
+      'earlier messages with the same key',
     )
   })
 
   test.each<[string, Partial<ConsumerRecord>, number]>([
-    ['is done with it', {}, 4],
-    ['has not got it yet', {}, 10],
-    ['does not get it again', { ack: 'auto' }, 4],
-    ['every read gives it again until it is acknowledged', { ack: 'manual', cursor: 3 }, 4],
-    ['the answer with it did not reach the reader', { ack: 'auto', open: [{ from: 4, to: 5 }] }, 4],
+    ['has finished with the message', {}, 4],
+    ['has not received the message yet', {}, 10],
+    ['the message is not redelivered', { ack: 'auto' }, 4],
+    ['it is redelivered until it is acknowledged', { ack: 'manual', cursor: 3 }, 4],
+    [
+      'the response that contained it did not reach the client',
+      { ack: 'auto', open: [{ from: 4, to: 5 }] },
+      4,
+    ],
     ['is paused', { paused: true }, 4],
-    ['has no message 12 yet', {}, 12],
-    ['is deleted', {}, 1],
+    ['has no message at offset 12 yet', {}, 12],
+    ['has been deleted', {}, 1],
   ])('%s', (sentence, more, offset) => {
     expect(answerTo(more, offset)).toContain(sentence)
   })
 
   test('of which nothing can be read from here says where to ask', () => {
     const { unknown } = explainMessage({ partition: 'orders.1', offset: 4 }, undefined, T0)
-    expect(unknown.join(' ')).toContain('run this command where the data directory of the cluster is')
+    expect(unknown.join(' ')).toContain(
+      "run this command on the machine that has the cluster's data directory",
+    )
   })
 })
 
@@ -127,15 +133,15 @@ test('a partition moved for the plan that ran then', () => {
   ]
   expect(explainPartition('orders.1', [moved], plans)).toMatchObject({
     answer: [
-      'Its replicas have moved at 2026-02-28T09:35:00.000Z: replicas are 1, 2, 4.',
-      'That is part of plan 2: broker 4 was added (request abc).',
+      'Its replicas finished moving at 2026-02-28T09:35:00.000Z: replicas are 1, 2, 4.',
+      'The move is part of plan 2: broker 4 was added (request abc).',
     ],
     events: [{ id: 3 }, { id: 5 }],
   })
   const latest = explainPartition('orders.1', [{ ...moved, id: 10 }], plans).answer[1]
-  expect(latest).toBe('That is part of plan 3: broker 1 stayed dead.')
+  expect(latest).toBe('The move is part of plan 3: broker 1 stayed dead.')
   expect(explainPartition('orders.1', [], plans).answer).toEqual([
-    expect.stringContaining('never moved') as unknown,
+    expect.stringContaining('no record of a move') as unknown,
   ])
 })
 
@@ -146,15 +152,17 @@ test('a broker is dead, silent, back, or gone', () => {
     explainBroker({ ...facts, deadAfterMs: 300_000, ...more }).answer.join(' ')
   const death = event(1, 'broker-dead', 'broker/7', 'silent for 300012 ms')
   expect(answerTo({ view: { ...view, status: 'dead' } })).toContain(
-    'Broker 7 counts as dead since 2026-02-28T09:31:00.000Z: silent for 60012 ms.',
+    'Broker 7 was marked dead at 2026-02-28T09:31:00.000Z: silent for 60012 ms.',
   )
-  expect(answerTo({ view: { ...view, version: null } })).toContain('counts as dead after 5 min of silence')
+  expect(answerTo({ view: { ...view, version: null } })).toContain(
+    'is marked dead after 5 min without contact',
+  )
   expect(answerTo({ events: [death, event(4, 'broker-alive', 'broker/7', 'active again')] })).toBe(
-    'Broker 7 is alive. It counted as dead from 2026-02-28T09:31:00.000Z to 2026-02-28T09:34:00.000Z: silent for 300012 ms.',
+    'Broker 7 is alive. It was marked dead from 2026-02-28T09:31:00.000Z to 2026-02-28T09:34:00.000Z: silent for 300012 ms.',
   )
   const removal = event(6, 'broker-removed', 'broker/7', 'asked for', 'request abc')
   expect(answerTo({ view: undefined, events: [removal] })).toContain(
-    'no part of the cluster since 2026-02-28T09:36:00.000Z: asked for (request abc)',
+    'left the cluster at 2026-02-28T09:36:00.000Z: asked for (request abc)',
   )
   expect(answerTo({ lastErrors: ['the disk is full'] })).toContain(
     'The last errors in its log:   the disk is full',
@@ -165,7 +173,7 @@ test('a broker is dead, silent, back, or gone', () => {
 test('a consumer is dead for its silence, and one that nobody knows is refused', () => {
   const facts = { kind: 'consumer', id: 7, events: [], deadAfterMs: MINUTE_MS } as const
   expect(explainClient({ ...facts, check }).answer.join(' ')).toMatch(
-    /^Consumer 7 counts as dead since .*: silent for 60012 ms\. .* dead after 60 s without one/,
+    /^Consumer 7 was marked dead at .*: silent for 60012 ms\. .* dead after 60 s without a request/,
   )
   expect(() => explainClient({ ...facts, check: undefined })).toThrow('no consumer 7 is registered')
 })

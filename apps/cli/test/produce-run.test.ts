@@ -183,7 +183,7 @@ test('a line that cannot be sent is found before anything is', async () => {
   )
   const pairs = { ...FORMAT, keySeparator: ':' }
   await expect(checkLines(blocksOf(['a:b', 'ab'], new SeededRandom(1)), pairs)).rejects.toThrow(
-    'line 2: there is no ":"',
+    'line 2: the key separator ":" is missing',
   )
 })
 

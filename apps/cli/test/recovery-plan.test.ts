@@ -242,7 +242,7 @@ describe('there is no plan', () => {
       /broker 1 cannot report the state of p1 yet: it is not open yet/,
     )
     const unsettled = 'it has applied 3 of 18 entries'
-    expect(() => planOf(view(1, 3, everything({ unsettled })))).toThrow(/of p1: it has applied 3 of 18/)
+    expect(() => planOf(view(1, 3, everything({ unsettled })))).toThrow(/of p1 yet: it has applied 3 of 18/)
     const metadata = everything().map((its) => (its.name === 'metadata' ? { ...its, unsettled } : its))
     expect(() => planOf(view(1, 3, metadata))).toThrow(/of metadata: it has applied 3 of 18/)
     // One that has its majority is none of the plan's business.

@@ -49,6 +49,6 @@ test('nothing is changed, and what cannot be answered says why', async () => {
   await expect(run('SELECT 1', { brokerId: 7 })).rejects.toThrow('there is no broker 7; the brokers are 1, 2')
   const unreachable = run('SELECT 1', { brokerId: 2 })
   await expect(unreachable).rejects.toThrow(
-    /broker-2, postgres:\/\/me:\*\*\*@.*ECONNREFUSED.*check that the cluster is running/,
+    /broker-2 at postgres:\/\/me:\*\*\*@.*ECONNREFUSED.*check that the cluster is running/,
   )
 })

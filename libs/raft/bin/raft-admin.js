@@ -6,6 +6,6 @@ const program = new URL('../dist/node/raft-admin.js', import.meta.url)
 if (existsSync(program)) {
   await import(program)
 } else {
-  console.error('raft-admin is not built yet. Build it first, in the root of the repository: npm run build')
+  console.error('raft-admin is not built yet. Run npm run build in the repository root.')
   process.exitCode = 1
 }

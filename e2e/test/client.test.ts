@@ -43,6 +43,11 @@ test('a topic is made as its options say, and one that exists stays as it is', a
     replicationFactor: 1,
     retentionMs: 60_000,
     retentionBytes: 1000,
+    retentionMessages: 500,
+    compacted: true,
+    messageBytesMax: 2048,
+    growth: 'rate' as const,
+    growthLimit: 100,
     acks: 'leader' as const,
   }
   expect(await sluice.createTopic('made', options)).toBe(true)
@@ -53,7 +58,21 @@ test('a topic is made as its options say, and one that exists stays as it is', a
     replication_factor: 1,
     retention_ms: 60_000,
     retention_bytes: 1000,
+    retention_messages: 500,
+    retention_by_key: true,
+    message_bytes_max: 2048,
+    growth: 'rate',
+    growth_limit: 100,
     acks: 'leader',
+  })
+})
+
+test('a group takes maxDeliveries and autoOffsetReset as its settings', async () => {
+  const options = { group: 'strict', maxDeliveries: 7, autoOffsetReset: 'none', follow: false } as const
+  expect(await sluice.subscribe('settings', options).next()).toMatchObject({ done: true })
+  const registration = { topic_name: 'settings', group: 'strict', ack: 'each' }
+  expect(await sluice.request('POST', 'consumer/register', registration)).toMatchObject({
+    settings: { deliveries_max: 7, auto_offset_reset: 'none' },
   })
 })
 

@@ -1,4 +1,4 @@
-import { InvariantError, type Random, toError } from '@sluice/foundation'
+import { backoffMs, InvariantError, type Random, toError } from '@sluice/foundation'
 import type { Connection } from './connection.js'
 import { TransportError } from './transport-error.js'
 import type { TransportTimings } from './transport-options.js'
@@ -16,14 +16,13 @@ interface PeerDialerParts {
 export class PeerDialer {
   readonly #parts: PeerDialerParts
   #attempts = 0
-  #backOffMs: number
+  #retries = 0
   #underWay: AbortController | undefined
   #timer: NodeJS.Timeout | undefined
   #stopped = false
 
   constructor(parts: PeerDialerParts) {
     this.#parts = parts
-    this.#backOffMs = parts.timings.retryMs
   }
 
   start(): void {
@@ -33,7 +32,7 @@ export class PeerDialer {
   /** The connection that an attempt has made is gone, `livedMs` after it was up. */
   lost(livedMs: number): void {
     // A connection that breaks as soon as it is up is as bad as none: the pauses grow on.
-    if (livedMs >= this.#backOffMs) this.#backOffMs = this.#parts.timings.retryMs
+    if (livedMs >= this.#backOffMs) this.#retries = 0
     this.#schedule()
   }
 
@@ -58,10 +57,15 @@ export class PeerDialer {
     }
   }
 
+  get #backOffMs(): number {
+    const { retryMs, retryMsMax } = this.#parts.timings
+    return backoffMs(this.#retries, { firstMs: Math.max(1, retryMs), maxMs: retryMsMax })
+  }
+
   #schedule(): void {
     if (this.#stopped) return
     const waitMs = this.#backOffMs * (0.5 + this.#parts.random.next())
-    this.#backOffMs = Math.min(Math.max(1, this.#backOffMs * 2), this.#parts.timings.retryMsMax)
+    this.#retries++
     clearTimeout(this.#timer)
     this.#timer = setTimeout(() => void this.#attempt(), waitMs)
   }

@@ -18,7 +18,8 @@ export interface ScenarioResult {
 
 /** A round is stuck when no attempt has started for this long. */
 const STUCK_MS = 20_000
-const ROUND_MS_MAX = 90_000
+/** Ends a round whose messages are retried forever. The longest rounds take 90 s on an overloaded machine. */
+const ROUND_MS_MAX = 300_000
 const RESTART_MS = 25
 const LAG_CHECK_MS = 300
 
@@ -142,7 +143,8 @@ export class Scenario {
       if (performance.now() - sentAt > LEASE_MS) startedAt = performance.now()
       const progressAt = Math.max(startedAt, this.#history.attempts.at(-1)?.startedAt ?? 0)
       if (performance.now() > Math.min(progressAt + STUCK_MS, startedAt + ROUND_MS_MAX)) {
-        this.#app.report('stuck', `the group does not finish its messages: ${backlog}`)
+        const idleMs = Math.round(performance.now() - progressAt)
+        this.#app.report('stuck', `the group has ${backlog}, and its last attempt started ${idleMs} ms ago`)
         return
       }
       await delay(LAG_CHECK_MS)

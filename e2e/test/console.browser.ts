@@ -168,8 +168,8 @@ test('with a thousand topics the page stays usable, and finds one by a part of i
 
 test('the description of the API is a page, where a call can be tried', async () => {
   const page = await open('docs')
-  await page.getByText('Publishes one message, or several').waitFor()
-  await page.getByText('All brokers').click()
+  await page.getByText('Publish messages').waitFor()
+  await page.getByText('List brokers').click()
   await page.getByRole('button', { name: 'Execute' }).click()
   const response = page.locator('.live-responses-table')
   await response.getByText('"host": "127.0.0.1"').first().waitFor()

@@ -51,7 +51,7 @@ const OF_OPENTELEMETRY = /^OTEL_/
 
 test('every setting and error code that a page names exists', () => {
   const settings = readFileSync(join(root, '.env.example'), 'utf8').matchAll(/^#?([A-Z][A-Z\d_]*)=/gm)
-  const codes = readFileSync(join(root, 'docs/guides/http.md'), 'utf8').matchAll(
+  const codes = readFileSync(join(root, 'docs/reference/error-codes.md'), 'utf8').matchAll(
     /^\| `([A-Z_]+)` +\| \d{3} /gm,
   )
   const ofLibrary = [

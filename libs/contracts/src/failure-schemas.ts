@@ -1,37 +1,51 @@
+const message = { type: 'string', description: 'A human-readable explanation. Its wording can change.' }
+
 const commonFields = {
-  code: { type: 'string', description: 'Stable; branch on it' },
-  component: { type: 'string' },
-  retriable: { type: 'boolean', description: 'The same call may succeed later' },
-  outcome: { enum: ['no', 'unknown'], description: 'unknown: the call may have taken effect' },
-  field: { type: 'string', description: 'The field at fault, as it was spelt' },
+  code: { type: 'string', description: 'The error code. It is stable, so programs should branch on it.' },
+  component: {
+    type: 'string',
+    description: 'The kind of process that detected the error, such as `write-manager`.',
+  },
+  retriable: { type: 'boolean', description: 'Whether a retry of the same request can succeed.' },
+  outcome: {
+    enum: ['no', 'unknown'],
+    description: '`no`: the request had no effect. `unknown`: the request may have taken effect.',
+  },
+  field: { type: 'string', description: 'The request field that caused the error, as the client spelt it.' },
   ack_ids: {
     type: 'array',
     items: { type: 'string' },
-    description: 'With LEASE_EXPIRED: the messages that were refused. The call took effect for all others',
+    description:
+      'With `LEASE_EXPIRED`: the ack ids that were rejected. The request took effect for all other messages.',
   },
   skipped: {
     type: 'object',
     additionalProperties: { type: 'integer' },
-    description: 'With NO_MESSAGES: messages that were deleted before the consumer read them, by partition',
+    description:
+      'With `NO_MESSAGES`: the number of messages that were deleted before the consumer received them, by partition.',
   },
 }
 
-/** What failures look like, by media type. The client asks for the second one with `Accept`. */
+/** The two forms of an error response. A client selects `Problem` with its `Accept` header. */
 export const FAILURE_SCHEMAS = {
   Failure: {
     type: 'object',
     required: ['status', 'code', 'message', 'component', 'retriable', 'outcome'],
     properties: {
-      status: { const: 'failure' },
-      message: { type: 'string', description: 'For people; may change' },
+      status: { const: 'failure', description: 'Distinguishes an error from a successful response.' },
+      message,
       ...commonFields,
-      leaderId: { type: 'integer', description: 'With NOT_LEADER: the broker that leads' },
+      leaderId: {
+        type: 'integer',
+        description: 'With `NOT_LEADER`: the id of the broker that is the leader.',
+      },
     },
     additionalProperties: false,
   },
   Problem: {
     type: 'object',
-    description: 'The same failure by RFC 9457, for clients that send Accept: application/problem+json',
+    description:
+      'The same error as RFC 9457 problem details, for clients that send `Accept: application/problem+json`.',
     required: [
       'type',
       'title',
@@ -47,10 +61,10 @@ export const FAILURE_SCHEMAS = {
     properties: {
       type: { type: 'string', format: 'uri-reference' },
       title: { type: 'string' },
-      status: { type: 'integer', description: 'That of the answer' },
-      detail: { type: 'string', description: 'For people; may change' },
-      instance: { type: 'string', description: 'The path of the call' },
-      summary: { type: 'string', description: 'What the code means' },
+      status: { type: 'integer', description: 'The HTTP status of the response.' },
+      detail: message,
+      instance: { type: 'string', description: 'The path of the request.' },
+      summary: { type: 'string', description: 'The general meaning of the error code.' },
       ...commonFields,
     },
     additionalProperties: false,

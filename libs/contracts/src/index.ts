@@ -1,14 +1,47 @@
+export type { AddBrokerRequest } from './api/add-broker.js'
+export type { AlterGroupRequest } from './api/alter-group.js'
+export type { AlterTopicRequest } from './api/alter-topic.js'
+export type { BrowsePlace, BrowseRequest } from './api/browse-messages.js'
+export type { SettingsChange } from './api/change-settings.js'
+export type { CreateAccessKeyRequest } from './api/create-access-key.js'
+export type { CreateTopicRequest } from './api/create-topic.js'
+export type { DiscardRequest } from './api/discard.js'
+export type { ExtendRequest } from './api/extend.js'
+export { API, OPERATIONS, type ResponseOf } from './api/index.js'
+export type { AuditQuery } from './api/list-audit-events.js'
+export type { HealthQuery } from './api/list-health-checks.js'
+export type { NackRequest } from './api/nack.js'
+export type { RebalanceRequest } from './api/rebalance.js'
+export type { RedriveRequest } from './api/redrive.js'
+export type { RegisterConsumerRequest } from './api/register-consumer.js'
+export type { SeekRequest } from './api/seek.js'
+export type { MaintenanceRequest } from './api/set-maintenance.js'
+export type { RemoveBrokerRequest } from './api/shared/broker.js'
+export type { ConsumerStart } from './api/shared/consumer.js'
+export { checkSettings, type NamedSettings, newLeaseTerms } from './api/shared/consumer-settings.js'
+export type { DeadLetterPosition } from './api/shared/dead-letter.js'
+export type { TopicRequest } from './api/shared/topic.js'
+export type { TopicChangeRequest } from './api/shared/topic-settings.js'
+export { type StreamRequest, UNSETTLED_MESSAGES } from './api/stream.js'
+export type { HttpMethod, Operation, ResponseBody } from './definition/operation.js'
+export { withClientSpelling } from './definition/renamed-fields.js'
+export { RETRY_RULES, type RetryRule } from './definition/retry-rules.js'
 export {
-  type AddBrokerRequest,
-  type CreateTopicRequest,
-  parseAddBroker,
-  parseCreateTopic,
-  parseProducerCall,
-  parseTopicRequest,
-  type TopicRequest,
-} from './admin-requests.js'
+  type AckRequest,
+  parseAck,
+  parseAckMessages,
+  type SettleMessagesRequest,
+} from './parsers/ack-request.js'
+export { type ConsumeRequest, parseConsumeRequest, WAIT_MS_MAX } from './parsers/consume-request.js'
+export type { ConsumerCall } from './parsers/consumer-call.js'
+export {
+  type MessageInput,
+  MESSAGES_PER_CALL_MAX,
+  parseProduceRequest,
+  type ProduceRequest,
+  sizeRefusal,
+} from './parsers/produce-request.js'
 export { authorizationOf, CHALLENGE } from './access/authorization.js'
-export { type CreateAccessKeyRequest, parseCreateAccessKey, toAccessKeyId } from './access/key-requests.js'
 export { isNavigation, sourceOf } from './access/request-source.js'
 export { needsAt, OPEN_PATHS, relayedMethodOf } from './access/route-needs.js'
 export { Grants, type Need } from './access/scopes.js'
@@ -103,62 +136,9 @@ export {
 } from './calls/release.js'
 export { CLUSTER_PROTOCOL, RpcMethod } from './calls/rpc-method.js'
 export { decodeSeekCall, encodeSeekCall, type SeekCall, type SeekTarget } from './calls/seek.js'
-export {
-  type AckRequest,
-  type ConsumeRequest,
-  type ConsumerStart,
-  parseAck,
-  parseConsumeRequest,
-  parseConsumerCall,
-  type AlterGroupRequest,
-  parseAlterGroup,
-  parseRegisterConsumer,
-  parseSeek,
-  parseStreamRequest,
-  type RegisterConsumerRequest,
-  parseLeave,
-  type SeekRequest,
-  type StreamRequest,
-  UNSETTLED_MESSAGES,
-  WAIT_MS_MAX,
-} from './consumer-requests.js'
-export { checkSettings, type NamedSettings, newLeaseTerms } from './consumer-settings.js'
 export { ackIdOf, ackIdSuffix, type DeliveredMessage } from './ack-id.js'
-export type { ConsumerCall } from './consumer-call.js'
-export {
-  type ExtendRequest,
-  type NackRequest,
-  parseAckMessages,
-  parseExtend,
-  parseNack,
-  type SettleMessagesRequest,
-} from './settle-requests.js'
-export {
-  type AuditQuery,
-  type HealthQuery,
-  parseAuditQuery,
-  parseHealthQuery,
-  parseSettingsChange,
-  type SettingsChange,
-} from './health-requests.js'
 export { openApiDocument } from './openapi.js'
 export { errorBody, type FailureBody, problemDetails, PROBLEMS, toBrokerError } from './problem.js'
-export {
-  type MessageInput,
-  MESSAGES_PER_CALL_MAX,
-  parsePartitionField,
-  parseProduceRequest,
-  type ProduceRequest,
-  sizeRefusal,
-} from './produce-request.js'
-export {
-  type MaintenanceRequest,
-  parseMaintenance,
-  parseRebalance,
-  parseRemoveBroker,
-  type RebalanceRequest,
-  type RemoveBrokerRequest,
-} from './rebalance-requests.js'
 export {
   type ForceAnswer,
   type ForceOutcome,
@@ -173,11 +153,8 @@ export {
   RECOVERY_GROUPS_MAX,
   type RecoveryView,
 } from './recovery.js'
-export { OPERATIONS } from './operations.js'
-export { SCHEMAS } from './schemas.js'
-export { mergedFields, TOPIC_SPELLINGS_ALL } from './request-fields.js'
+export { TOPIC_SPELLINGS_ALL } from './request-fields.js'
 export { toTimestamp } from './timestamp.js'
-export { type AlterTopicRequest, parseAlterTopic, type TopicChangeRequest } from './topic-change.js'
 export { type AwaitLeaseCall, decodeAwaitLeaseCall, encodeAwaitLeaseCall } from './calls/await-lease.js'
 export {
   decodeIsEmptyAnswer,
@@ -227,14 +204,5 @@ export {
 } from './calls/dead-letters.js'
 export type { LeaseCounts } from './calls/lease-counts.js'
 export { decodeTrimCall, encodeTrimCall, type TrimCall } from './calls/trim.js'
-export {
-  type DeadLetterPosition,
-  type DiscardRequest,
-  parseDiscard,
-  parseRedrive,
-  type RedriveRequest,
-} from './redrive-request.js'
-export { type BrowsePlace, type BrowseRequest, parseBrowse } from './browse-request.js'
 export { parseSqlCall, type SqlAnswer, type SqlCall } from './calls/sql.js'
-export { parseSqlRequest, type SqlRequest } from './sql-request.js'
 export { decodeTimeOffsetCall, encodeTimeOffsetCall, type TimeOffsetCall } from './calls/time-offset.js'

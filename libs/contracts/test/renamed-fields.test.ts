@@ -1,11 +1,17 @@
 import { describe, expect, test } from '@jest/globals'
-import { parseAlterGroup, parseAlterTopic, parseCreateTopic, parseRegisterConsumer } from '@sluice/contracts'
+import { API } from '@sluice/contracts'
+import { bodyParser } from './parse.js'
+
+const parseAlterGroup = bodyParser(API.alterGroup, { group: 'g' })
+const parseAlterTopic = bodyParser(API.alterTopic, { topic: 'a' })
+const parseCreateTopic = bodyParser(API.createTopic)
+const parseRegisterConsumer = bodyParser(API.registerConsumer)
 
 const rejected = (field: string): unknown => expect.objectContaining({ code: 'INVALID_REQUEST', field })
 
 describe.each([
   ['registering', (fields: object) => parseRegisterConsumer({ topic: 'a', ack: 'each', ...fields })],
-  ['changing a group', (fields: object) => parseAlterGroup('g', fields)],
+  ['changing a group', (fields: object) => parseAlterGroup(fields)],
 ])('max_deliveries when %s', (_name, parse) => {
   test.each([
     { max_deliveries: 7 },
@@ -29,7 +35,7 @@ describe.each([
 
 describe.each([
   ['creating a topic', (fields: object) => parseCreateTopic({ topic: 'a', ...fields })],
-  ['changing a topic', (fields: object) => parseAlterTopic('a', fields)],
+  ['changing a topic', (fields: object) => parseAlterTopic(fields)],
 ])('compacted when %s', (_name, parse) => {
   test.each([
     [{ compacted: true }, true],

@@ -1,26 +1,28 @@
 import { describe, expect, test } from '@jest/globals'
 import {
+  API,
   errorBody,
-  mergedFields,
   parseAck,
-  parseAddBroker,
-  parseAlterTopic,
   parseConsumeRequest,
-  parseConsumerCall,
-  parseCreateTopic,
-  parseMaintenance,
   parseProduceRequest,
-  parseRebalance,
   newLeaseTerms,
-  parseRegisterConsumer,
-  parseSeek,
-  parseSettingsChange,
-  parseTopicRequest,
   PROBLEMS,
   problemDetails,
   toBrokerError,
 } from '@sluice/contracts'
 import { BrokerError, ERROR_CODES, type ErrorCode } from '@sluice/domain'
+import { bodyParser } from './parse.js'
+
+const parseAddBroker = bodyParser(API.addBroker)
+const parseAlterTopic = bodyParser(API.alterTopic, { topic: 'a' })
+const parseConsumerCall = bodyParser(API.size)
+const parseCreateTopic = bodyParser(API.createTopic)
+const parseMaintenance = bodyParser(API.setMaintenance, { broker_id: 1 })
+const parseRebalance = bodyParser(API.rebalance)
+const parseRegisterConsumer = bodyParser(API.registerConsumer)
+const parseSeek = bodyParser(API.seek)
+const parseSettingsChange = bodyParser(API.changeSettings)
+const parseTopicRequest = bodyParser(API.addPartition)
 
 const LIMITS = { messageBytesMax: 100 }
 const produce = (fields: object): unknown =>
@@ -219,11 +221,8 @@ describe('null is absent', () => {
   })
 
   test('and does not hide the same field in another part of the request', () => {
-    expect(mergedFields({ force: 'true', a: 1 }, { force: null, b: null }, undefined)).toEqual({
-      force: 'true',
-      a: 1,
-      b: null,
-    })
+    const parts = { query: { broker_id: '1', force: 'true' }, body: { force: null } }
+    expect(API.removeBrokerByBody.request.parse(parts)).toEqual({ brokerId: 1, force: true })
   })
 })
 
@@ -338,10 +337,10 @@ describe('administration', () => {
     expect(parseCreateTopic({ name: 'a', message_bytes_max: 8 }).change.settings).toEqual({
       messageBytesMax: 8,
     })
-    expect(parseAlterTopic('a', { message_bytes_max: null }).change.settings).toEqual({
+    expect(parseAlterTopic({ message_bytes_max: null }).change.settings).toEqual({
       messageBytesMax: null,
     })
-    const byKey = (value: unknown) => parseAlterTopic('a', { retention_by_key: value }).change.settings
+    const byKey = (value: unknown) => parseAlterTopic({ retention_by_key: value }).change.settings
     expect([true, 'true', false, null].map(byKey)).toEqual([
       { retentionByKey: true },
       { retentionByKey: true },

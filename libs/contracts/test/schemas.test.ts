@@ -1,30 +1,34 @@
 import { readFileSync } from 'node:fs'
 import { describe, expect, test } from '@jest/globals'
-import {
-  openApiDocument,
-  parseAck,
-  parseAddBroker,
-  parseConsumeRequest,
-  parseCreateTopic,
-  parseMaintenance,
-  parseProduceRequest,
-  parseRebalance,
-  parseRegisterConsumer,
-  parseRemoveBroker,
-  parseSeek,
-  SCHEMAS,
-} from '@sluice/contracts'
+import { API, openApiDocument, parseAck, parseConsumeRequest, parseProduceRequest } from '@sluice/contracts'
 import { undocumented } from '@sluice/contracts/testing'
 import type { TSchema } from 'typebox'
 import Value from 'typebox/value'
+import { bodyParser } from './parse.js'
+
+const parseAddBroker = bodyParser(API.addBroker)
+const parseCreateTopic = bodyParser(API.createTopic)
+const parseMaintenance = bodyParser(API.setMaintenance, { broker_id: 1 })
+const parseRebalance = bodyParser(API.rebalance)
+const parseRegisterConsumer = bodyParser(API.registerConsumer)
+const parseRemoveBroker = bodyParser(API.removeBrokerByBody)
+const parseSeek = bodyParser(API.seek)
 
 const root = new URL('../../../', import.meta.url)
+
+/** Returns the schema that the OpenAPI document gives an operation's body, or its query if it has no body. */
+function schemaOf(id: keyof typeof API): TSchema {
+  const { paths } = openApiDocument('1.0.0') as { paths: Record<string, Record<string, DocumentedCall>> }
+  const { parameters, requestBody } = paths[API[id].path]![API[id].method.toLowerCase()]!
+  const properties = Object.fromEntries(parameters.map(({ name, schema }) => [name, schema]))
+  return requestBody?.content['application/json'].schema ?? { properties, additionalProperties: false }
+}
 
 const LIMITS = { messageBytesMax: 1000 }
 const CASES = [
   {
     name: 'produce',
-    schema: SCHEMAS.produce.body,
+    schema: schemaOf('produce'),
     parse: (body: unknown): unknown => parseProduceRequest(body, LIMITS),
     taken: [
       { producer_id: 1, topic_name: 'a', message: 'm' },
@@ -56,14 +60,14 @@ const CASES = [
   },
   {
     name: 'create topic',
-    schema: SCHEMAS.createTopic.body,
+    schema: schemaOf('createTopic'),
     parse: parseCreateTopic,
     taken: [{ name: 'a' }, { topic: 'a', partitions: 3, replication_factor: '2' }],
     refused: [{ name: 'a b' }, { name: 'a', partitions: 65 }, { name: 'a', x: 1 }],
   },
   {
     name: 'register consumer',
-    schema: SCHEMAS.registerConsumer.body,
+    schema: schemaOf('registerConsumer'),
     parse: parseRegisterConsumer,
     taken: [
       { topic: 'a' },
@@ -75,7 +79,7 @@ const CASES = [
   },
   {
     name: 'consume',
-    schema: SCHEMAS.consumeByBody.body,
+    schema: schemaOf('consumeByBody'),
     parse: parseConsumeRequest,
     taken: [
       { consumer_id: 1, topic: 'a' },
@@ -90,7 +94,7 @@ const CASES = [
   },
   {
     name: 'acknowledge',
-    schema: SCHEMAS.acknowledge.body,
+    schema: schemaOf('acknowledge'),
     parse: parseAck,
     taken: [{ consumer_id: 1, topic: 'a', partition: 'a.1', offset: 0 }],
     refused: [
@@ -100,7 +104,7 @@ const CASES = [
   },
   {
     name: 'seek',
-    schema: SCHEMAS.seek.body,
+    schema: schemaOf('seek'),
     parse: parseSeek,
     taken: [
       { consumer_id: 1, topic: 'a', to: 'earliest' },
@@ -110,30 +114,29 @@ const CASES = [
   },
   {
     name: 'add broker',
-    schema: SCHEMAS.addBroker.body,
+    schema: schemaOf('addBroker'),
     parse: parseAddBroker,
     taken: [{ port: 7004 }, { port: '7004', host: 'h' }],
     refused: [{}, { port: 70_000 }, { port: 1, host: 5 }],
   },
   {
     name: 'rebalance',
-    schema: SCHEMAS.rebalance.querystring,
+    schema: schemaOf('rebalance'),
     parse: parseRebalance,
     taken: [{}, { dry_run: true }, { dry_run: 'false', moves_at_once: '2', move_timeout_ms: 5000 }],
     refused: [{ dry_run: 'yes' }, { moves_at_once: 0 }, { move_timeout_ms: 1 }, { colour: 1 }],
   },
   {
     name: 'remove broker',
-    schema: SCHEMAS.removeBrokerByBody.body,
+    schema: schemaOf('removeBrokerByBody'),
     parse: parseRemoveBroker,
     taken: [{ broker_id: 1 }, { broker_id: '2', force: true }],
     refused: [{}, { broker_id: 'x' }, { broker_id: 1, force: 1 }, { broker_id: 1, now: true }],
   },
   {
     name: 'maintenance',
-    schema: SCHEMAS.setMaintenance.body,
-    parse: (body: unknown): unknown =>
-      parseMaintenance(typeof body === 'object' ? { ...body, broker_id: 1 } : body),
+    schema: schemaOf('setMaintenance'),
+    parse: parseMaintenance,
     taken: [{}, { enabled: false }, { enabled: 'true' }],
     refused: [{ enabled: 1 }, { on: true }],
   },
@@ -176,7 +179,7 @@ test('the published document names the fields of every answer', () => {
   for (const [path, operations] of Object.entries(paths))
     for (const [method, { responses }] of Object.entries(operations)) {
       const json = responses['200']!.content['application/json']
-      // A stream of events has no fields.
+      // An event stream has no fields.
       if (json === undefined) continue
       const fields = fieldsOf(json.schema)
       expect([method, path, fields.filter((name) => name !== 'status')]).not.toEqual([method, path, []])
@@ -207,6 +210,7 @@ test('every call of the OpenAPI document has an example that its schema takes', 
 
 interface DocumentedCall {
   readonly parameters: readonly {
+    readonly name: string
     readonly in: string
     readonly example?: unknown
     readonly schema: TSchema

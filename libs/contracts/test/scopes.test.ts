@@ -1,5 +1,8 @@
 import { expect, test } from '@jest/globals'
-import { authorizationOf, Grants, needsAt, parseCreateAccessKey } from '@sluice/contracts'
+import { API, authorizationOf, Grants, needsAt } from '@sluice/contracts'
+import { bodyParser } from './parse.js'
+
+const parseCreateAccessKey = bodyParser(API.createAccessKey)
 
 test.each([
   [['publish:orders.*'], 'publish:{topic}', ['orders.eu'], true],

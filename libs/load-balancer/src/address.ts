@@ -16,12 +16,14 @@ export function parseManagerAddress(text: string): ManagerAddress {
   try {
     url = new URL(spelt)
   } catch (cause) {
-    throw new Error(`"${text}" is not an address such as http://127.0.0.1:7101`, { cause })
+    throw new Error(`"${text}" is not a valid manager address; use a URL such as http://127.0.0.1:7101`, {
+      cause,
+    })
   }
   const bare =
     url.pathname === '/' && url.search === '' && url.hash === '' && url.username === '' && url.password === ''
   if (url.protocol !== 'http:' || url.hostname === '' || !bare) {
-    throw new Error(`"${text}" is not an address such as http://127.0.0.1:7101`)
+    throw new Error(`"${text}" is not a valid manager address; use a URL such as http://127.0.0.1:7101`)
   }
   return { origin: url.origin, label: url.port === '' ? `${url.host}:80` : url.host }
 }

@@ -43,11 +43,10 @@ export function passedOnHeaders(headers: IncomingHttpHeaders): string[] {
  * Looks at the two ends only: whoever reads the answer parses it.
  */
 export function defectOf(contentType: string | string[] | undefined, body: Buffer): string | undefined {
-  if (body.length === 0) return 'answered with an empty body (empty answer)'
+  if (body.length === 0) return 'responded with an empty body (empty response)'
   const isJson = typeof contentType === 'string' && /^application\/(problem\+)?json(;|$)/.test(contentType)
-  if (!isJson) return 'answered with something that is not JSON'
-  if (body[0] !== 0x7b || body[body.length - 1] !== 0x7d)
-    return 'answered with something that is not a JSON object'
+  if (!isJson) return 'sent a response that is not JSON'
+  if (body[0] !== 0x7b || body[body.length - 1] !== 0x7d) return 'sent a response that is not a JSON object'
   return undefined
 }
 

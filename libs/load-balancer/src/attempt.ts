@@ -63,7 +63,7 @@ export class Attempt implements Try, Dispatcher.DispatchHandler {
 
   onRequestStart(controller: Dispatcher.DispatchController): void {
     this.#controller = controller
-    if (this.#ended) controller.abort(new Error('the call was abandoned before it was sent'))
+    if (this.#ended) controller.abort(new Error('the request was abandoned before it was sent'))
     else this.#sent = true
   }
 
@@ -83,9 +83,9 @@ export class Attempt implements Try, Dispatcher.DispatchHandler {
       this.#fail({
         kind: 'too-large',
         address: this.#address,
-        reason: `answered with more than the ${this.#answerBytesMax} bytes that may be passed on`,
+        reason: `sent a response that exceeds the limit of ${this.#answerBytesMax} bytes`,
       })
-      this.#controller?.abort(new Error('the answer is too large'))
+      this.#controller?.abort(new Error('the response is too large'))
       return
     }
     if (this.#first === undefined) this.#first = chunk

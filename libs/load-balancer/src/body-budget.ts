@@ -12,9 +12,13 @@ export class BodyBudget {
   /** Why there is no room for so many bytes more; undefined when there is. */
   refusal(sizeBytes: number): BrokerError | undefined {
     if (this.#usedBytes + sizeBytes <= this.#bytesMax) return undefined
-    return new BrokerError('OVERLOADED', `bodies of ${this.#usedBytes} bytes are in memory already`, {
-      component: 'load-balancer',
-    })
+    return new BrokerError(
+      'OVERLOADED',
+      `the load balancer is already buffering ${this.#usedBytes} bytes of request bodies; retry later`,
+      {
+        component: 'load-balancer',
+      },
+    )
   }
 
   take(sizeBytes: number): void {

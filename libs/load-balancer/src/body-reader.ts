@@ -79,7 +79,7 @@ export class BodyReader {
     if (encoding !== 'identity' && !UNPACKERS.has(encoding))
       return new BrokerError(
         'UNSUPPORTED_MEDIA_TYPE',
-        `content-encoding ${encoding} is not known; ${[...UNPACKERS.keys()].join(', ')} are`,
+        `content-encoding ${encoding} is not supported; use one of ${[...UNPACKERS.keys()].join(', ')}`,
       )
     if (announcedBytes > this.#bodyBytesMax) return tooLarge(this.#bodyBytesMax)
     return announcedBytes > SMALL_BODY_BYTES ? this.#budget.refusal(announcedBytes) : undefined

@@ -40,13 +40,17 @@ export class BodyUpload {
     if (source !== request)
       source.on('error', ({ message }: Error) =>
         this.#refuse(
-          new BrokerError('INVALID_REQUEST', `the body is not what its content-encoding says: ${message}`),
+          new BrokerError(
+            'INVALID_REQUEST',
+            `the request body cannot be decompressed with its content-encoding: ${message}`,
+          ),
         ),
       )
     // Nothing has moved on the connection for a while, and the body is not complete.
     request.on('timeout', () => {
       if (this.#isOver) request.destroy()
-      else this.#refuse(new BrokerError('REQUEST_TIMEOUT', 'the body stopped arriving'))
+      else
+        this.#refuse(new BrokerError('REQUEST_TIMEOUT', 'timed out waiting for the rest of the request body'))
     })
   }
 
@@ -94,5 +98,5 @@ export class BodyUpload {
 }
 
 export function tooLarge(bodyBytesMax: number): BrokerError {
-  return new BrokerError('PAYLOAD_TOO_LARGE', `the body is over the limit of ${bodyBytesMax} bytes`)
+  return new BrokerError('PAYLOAD_TOO_LARGE', `the request body exceeds the limit of ${bodyBytesMax} bytes`)
 }

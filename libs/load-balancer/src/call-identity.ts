@@ -33,7 +33,7 @@ export class CallIdentities {
 
   /** @throws BrokerError INVALID_REQUEST when the key is none */
   of(rule: RouteRule, { request: { headers }, id }: Pick<Exchange, 'request' | 'id'>): CallIdentity {
-    if (!rule.takesKey) return { id: id, isClients: false }
+    if (!rule.takesIdempotencyKey) return { id: id, isClients: false }
     const key = idOfKey(headers['idempotency-key'])
     if (key !== undefined) return { id: key, isClients: true }
     if (givenRequestId(headers['x-request-id']) === undefined) return { id: id, isClients: false }

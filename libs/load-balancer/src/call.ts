@@ -91,8 +91,8 @@ export class Call implements AttemptListener, Waiting {
     const address = this.#tried[this.#tried.length - 1]?.address.label ?? ''
     const sent = this.#everSent || this.#attempt?.sent === true
     const reason = sent
-      ? `did not answer within ${this.#options.timeoutMs} ms (time-out)`
-      : `had no connection free within ${this.#options.timeoutMs} ms (time-out)`
+      ? `did not respond within ${this.#options.timeoutMs} ms (timeout)`
+      : `had no free connection within ${this.#options.timeoutMs} ms (timeout)`
     this.#failures.push({ kind: sent ? 'time-out' : 'refused', address, reason })
     this.#finish(undefined, this.#errorOf(this.#failures[this.#failures.length - 1]!))
   }
@@ -190,7 +190,9 @@ export class Call implements AttemptListener, Waiting {
     const others = this.#failures.filter((other) => other !== failure)
     const before = others.map((other) => `; ${component} at ${other.address} ${other.reason}`).join('')
     const doubt =
-      outcome === 'unknown' && this.#options.leavesDoubt ? '; whether the call took effect is not known' : ''
+      outcome === 'unknown' && this.#options.leavesDoubt
+        ? '; the request may or may not have taken effect'
+        : ''
     const where = failure.address === '' ? component : `${component} at ${failure.address}`
     return new BrokerError(code, `${where} ${failure.reason}${before}${doubt}`, { component, outcome })
   }

@@ -1,4 +1,4 @@
-import { type ClockReport, type ComparedClock, parseClockReport } from '@sluice/contracts'
+import { type ClockReport, type ComparedClock, parseClockReport, type ResponseOf } from '@sluice/contracts'
 import type { Clock } from '@sluice/foundation'
 import { compareClocks } from '@sluice/service'
 import type { Manager } from './manager.js'
@@ -32,7 +32,7 @@ export async function describeClocks({
   writeManagers,
   readManagers,
   authorization,
-}: ClockParts): Promise<object> {
+}: ClockParts): Promise<ResponseOf<'time'>> {
   const managers = [writeManagers, readManagers].flatMap(({ component, managers: all }) =>
     all.map(async (manager) => {
       const compared = await managerClock(manager, clock, authorization)
@@ -52,8 +52,8 @@ export async function describeClocks({
     late_messages: asked.reduce((sum, { compared }) => sum + (compared?.lateMessages ?? 0), 0),
     processes,
     message: own.isCompared
-      ? `The clocks are within ${apart} ms`
-      : `The clocks are within ${apart} ms; SLUICE_NTP_SERVERS names no server to compare them with`,
+      ? `The clocks are within ${apart} ms of each other`
+      : `The clocks are within ${apart} ms of each other. NTP is off, because SLUICE_NTP_SERVERS names no server`,
   }
 }
 
@@ -105,7 +105,7 @@ function viewOf(process: string, clock: ComparedClock | null): ClockView {
     skew_ms: rounded(clock?.skewMs),
     server: clock?.server ?? null,
     last_success: typeof clock?.lastSuccess === 'number' ? new Date(clock.lastSuccess).toISOString() : null,
-    failure: clock === null ? 'does not answer' : clock.failure,
+    failure: clock === null ? 'does not respond' : clock.failure,
   }
 }
 

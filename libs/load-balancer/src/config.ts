@@ -140,6 +140,6 @@ export function readLoadBalancerConfig(env: NodeJS.ProcessEnv): LoadBalancerConf
 function parseManagers(text: string): readonly ManagerAddress[] {
   const parts = text.split(',').map((part) => part.trim())
   const managers = parts.filter((part) => part !== '').map(parseManagerAddress)
-  if (managers.length === 0) throw new Error('names no manager')
+  if (managers.length === 0) throw new Error('must list at least one manager address')
   return managers
 }

@@ -13,7 +13,7 @@ import { answerFailure, type Exchange, hasLeft } from './exchange.js'
 import type { ManagerGroup } from './manager-group.js'
 import type { RelayedRequest, UpstreamRequest } from './manager.js'
 import { OpenCalls } from './open-calls.js'
-import type { RouteMethod, RouteRule } from './routes.js'
+import type { RouteRule } from './routes.js'
 import { TryNumbers } from './try-numbers.js'
 import type { Undelivered } from './undelivered.js'
 
@@ -99,17 +99,20 @@ export class Forwarder {
   /** @throws BrokerError OVERLOADED when too many calls are open, INVALID_REQUEST */
   forward(rule: RouteRule, group: ManagerGroup, exchange: Exchange): void {
     if (this.#open.count >= this.#limits.callsMax) {
-      throw new BrokerError('OVERLOADED', `${this.#limits.callsMax} calls wait for an answer already`, {
-        component: 'load-balancer',
-      })
+      throw new BrokerError(
+        'OVERLOADED',
+        `${this.#limits.callsMax} requests are already in flight at this load balancer; retry later`,
+        {
+          component: 'load-balancer',
+        },
+      )
     }
     const { request, response, body } = exchange
     const { socket } = request
-    const method = request.method as RouteMethod
     const path = request.url ?? '/'
     const waits = rule.waits && asksToWait(path, body)
     const timeoutMs = waits ? this.#limits.waitTimeoutMs : this.#limits.callTimeoutMs
-    const counts = waits ? this.#calls.waiting : this.#calls.of(method, rule.path)
+    const counts = waits ? this.#calls.waiting : this.#calls.of(rule.method, rule.path)
     const startedMs = this.#clock.monotonic()
     const identity = this.#identities.of(rule, exchange)
     const step =
@@ -118,8 +121,8 @@ export class Forwarder {
       {
         group,
         request: upstreamRequest(rule, exchange, identity, step?.traceparent),
-        repeatable: rule.repeatable(method),
-        leavesDoubt: rule.leavesDoubt(method),
+        repeatable: rule.failsOver,
+        leavesDoubt: rule.warnsOfUnknownOutcome,
         deadlineMs: startedMs + timeoutMs,
         timeoutMs,
         answerBytesMax: this.#limits.answerBytesMax,
@@ -196,7 +199,8 @@ function upstreamRequest(
   const { request, body } = exchange
   const path = request.url ?? '/'
   return {
-    method: rule.bodyTurnsGetIntoPost && body !== null ? 'POST' : (request.method as RouteMethod),
+    // Managers accept every relayed operation as a POST, so a GET with a body is forwarded as one.
+    method: rule.relayed && body !== null ? 'POST' : rule.method,
     path,
     headers: () => upstreamHeaders(exchange, identity),
     body,

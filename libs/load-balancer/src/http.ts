@@ -1,9 +1,9 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Socket } from 'node:net'
-import { authorizationOf, PROBLEMS, SCHEMAS } from '@sluice/contracts'
+import { API, authorizationOf, OPERATIONS, PROBLEMS, type ResponseOf } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
-import { type BrowserGuard, createHttpService, type Metrics, responseOn } from '@sluice/service'
+import { type BrowserGuard, createHttpService, type Metrics, responseOn, serve } from '@sluice/service'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { Logger } from 'pino'
 import { BodyReader } from './body-reader.js'
@@ -13,7 +13,7 @@ import type { Forwarder } from './forwarder.js'
 import type { ManagerGroup } from './manager-group.js'
 import { servePages } from './pages.js'
 import { givenRequestId, type RequestIds } from './request-id.js'
-import { type RouteMethod, ROUTES, type RouteRule } from './routes.js'
+import { ROUTES, type RouteRule, rulesByPath } from './routes.js'
 import { scrapeTargets } from './scrape-targets.js'
 import type { StreamForwarder } from './stream-forwarder.js'
 import { serveWithoutUpgrade } from './upgrade.js'
@@ -26,7 +26,7 @@ export interface HttpParts {
   readonly writeManagers: ManagerGroup
   readonly readManagers: ManagerGroup
   /** The answer of GET /time. */
-  readonly clocks: (authorization: string | undefined) => Promise<object>
+  readonly clocks: (authorization: string | undefined) => Promise<ResponseOf<'time'>>
   readonly access: ClientAccess
   readonly browsers: BrowserGuard
   readonly requestIds: RequestIds
@@ -60,39 +60,47 @@ export function buildHttp(parts: HttpParts): FastifyInstance {
   app.get('/metrics/targets', ({ headers }) => scrapeTargets(headers, parts))
   servePages(app)
   app.get('/', async ({ headers }) => describe(parts, await parts.access.mayView(authorizationOf(headers))))
-  app.get('/time', { schema: SCHEMAS.time }, async ({ headers }) => {
+  serve(app, API.time, async (_request, { headers }) => {
     const authorization = authorizationOf(headers)
     await parts.access.checkView(authorization)
     return parts.clocks(authorization)
   })
   const answer = answering(parts)
-  for (const rule of ROUTES) addRoute(app, rule, answer)
+  for (const [path, rules] of rulesByPath(ROUTES)) addRoutes(app, path, rules, answer)
   serveDirectly(app, answer, parts)
   serveWebSockets(app, parts)
   return app
 }
 
-function addRoute(
+function addRoutes(
   app: FastifyInstance,
-  rule: RouteRule,
+  path: string,
+  rules: readonly RouteRule[],
   answer: (rule: RouteRule, exchange: Omit<Exchange, 'body'>) => void,
 ): void {
+  for (const rule of rules)
+    app.route({
+      method: rule.method,
+      url: path,
+      exposeHeadRoute: false,
+      handler: (request, reply) => {
+        reply.hijack()
+        answer(rule, { request: request.raw, response: reply.raw, id: request.id })
+      },
+    })
+  const allowed = ['GET', 'POST', 'PATCH', 'DELETE'].filter((method) =>
+    rules.some((rule) => rule.method === method),
+  )
+  const allow = allowed.join(', ')
   app.route({
-    method: [...rule.methods],
-    url: rule.path,
-    exposeHeadRoute: false,
-    handler: (request, reply) => {
-      reply.hijack()
-      answer(rule, { request: request.raw, response: reply.raw, id: request.id })
-    },
-  })
-  const allow = rule.methods.join(', ')
-  app.route({
-    method: app.supportedMethods.filter((method) => !rule.methods.some((taken) => taken === method)),
-    url: rule.path,
+    method: app.supportedMethods.filter((method) => !allowed.includes(method)),
+    url: path,
     handler: (request, reply) => {
       void reply.header('allow', allow)
-      throw new BrokerError('METHOD_NOT_ALLOWED', `${request.method} is not for ${rule.path}; ${allow} is`)
+      throw new BrokerError(
+        'METHOD_NOT_ALLOWED',
+        `${request.method} is not allowed for ${path}; use ${allow}`,
+      )
     },
   })
 }
@@ -111,7 +119,7 @@ function answering(parts: HttpParts): (rule: RouteRule, exchange: Omit<Exchange,
         else forwarder.forward(rule, group, exchange)
       } catch (error) {
         if (!(error instanceof BrokerError))
-          logger.error({ err: error, requestId: call.id }, 'a call failed for a reason of our own')
+          logger.error({ err: error, requestId: call.id }, 'a request failed with an internal error')
         const failure =
           error instanceof BrokerError
             ? error
@@ -131,24 +139,19 @@ function serveDirectly(
   answer: (rule: RouteRule, exchange: Omit<Exchange, 'body'>) => void,
   { forwarder, browsers, requestIds, stopping }: HttpParts,
 ): void {
-  const rules = new Map(ROUTES.filter(({ relayed }) => relayed).map((rule) => [rule.path, rule]))
+  const rules = rulesByPath(ROUTES.filter(({ relayed }) => relayed))
   const [framework] = app.server.listeners('request') as ((
     request: IncomingMessage,
     response: ServerResponse,
   ) => void)[]
-  invariant(framework !== undefined, 'the framework listens for requests')
+  invariant(framework !== undefined, 'Fastify has registered a request listener')
   app.server.removeAllListeners('request')
   app.server.on('request', (request, response) => {
     forwarder.requested(request.socket)
     const { url = '/', method, headers } = request
     const query = url.indexOf('?')
-    const rule = rules.get(query === -1 ? url : url.slice(0, query))
-    if (
-      rule === undefined ||
-      stopping() ||
-      !rule.methods.includes(method as RouteMethod) ||
-      !browsers.isPlain(headers)
-    ) {
+    const rule = rules.get(query === -1 ? url : url.slice(0, query))?.find((one) => one.method === method)
+    if (rule === undefined || stopping() || !browsers.isPlain(headers)) {
       framework(request, response)
       return
     }
@@ -241,7 +244,7 @@ function describe({ writeManagers, readManagers }: HttpParts, mayView: boolean):
     component: 'load-balancer',
     ...(mayView ? { managers } : {}),
     pages: ['/console', '/docs', '/openapi.json'],
-    paths: ROUTES.flatMap(({ path, methods }) => methods.map((method) => `${method} ${path}`)),
+    paths: OPERATIONS.map(({ method, route }) => `${method} ${route}`),
     message: 'Sluice, a message broker',
   }
 }

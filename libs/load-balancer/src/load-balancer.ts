@@ -44,7 +44,7 @@ export async function startLoadBalancer(
   const closers = new Closers()
   if (tracing !== undefined) closers.add('traces', () => tracing.close())
   const time = new ClockSync({ source: machineClock, settings: config.time, logger })
-  closers.add('comparison of the clock', () => time.close())
+  closers.add('clock synchronisation', () => time.close())
   const { clock } = time
   const groupOf = (
     component: 'write-manager' | 'read-manager',
@@ -60,7 +60,7 @@ export async function startLoadBalancer(
       const onUntrusted = (err: Error): void =>
         logger.error(
           { manager: address.label, err },
-          'a manager and this load balancer do not trust each other: calls go over HTTP, more slowly',
+          'a manager and this load balancer do not trust each other, so requests fall back to slower HTTP: check the cluster secret and certificates',
         )
       return new Manager(address, config.managers, onChange, { credentials, onUntrusted })
     })
@@ -82,7 +82,7 @@ export async function startLoadBalancer(
       () => readManagers.managers.flatMap((manager) => manager.relay({ isBulk: false }) ?? []),
       logger,
     )
-    closers.add('answers that did not arrive', () => undelivered.close())
+    closers.add('undelivered responses', () => undelivered.close())
     const identities = new CallIdentities({ requestIds, requestIdRepeats })
     const encode = config.gzip ? gzipWhereTaken : identity
     const streams = new StreamForwarder()

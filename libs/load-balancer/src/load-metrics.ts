@@ -16,9 +16,13 @@ export function describeLoad(
     readonly managers: readonly ManagerGroup[]
   },
 ): void {
-  metrics.gauge('sluice_open_calls', 'Calls that wait for an answer', () => forwarder.openCount)
-  metrics.gauge('sluice_open_streams', 'Streams of messages that are open', () => streams.openCount)
-  metrics.gauge('sluice_manager_up', '1 for each manager that serves, 0 for the others', () =>
+  metrics.gauge('sluice_open_calls', 'Requests in flight', () => forwarder.openCount)
+  metrics.gauge(
+    'sluice_open_streams',
+    'Open message streams, over Server-Sent Events or WebSocket',
+    () => streams.openCount,
+  )
+  metrics.gauge('sluice_manager_up', '1 if the manager passes its health check, 0 otherwise', () =>
     managers.flatMap((group) =>
       group.managers.map(
         ({ address, up }) => [{ kind: group.component, manager: address.label }, up ? 1 : 0] as const,

@@ -1,19 +1,18 @@
 import type { SecureContext } from 'node:tls'
 import { buildConnector, type Dispatcher, Pool } from 'undici'
 import { delay, entropy, messageOf, TurnoverMap } from '@sluice/foundation'
-import { ManagerHeader, type RelayedCall, toBrokerError } from '@sluice/contracts'
+import { type HttpMethod, ManagerHeader, type RelayedCall, toBrokerError } from '@sluice/contracts'
 import { RelayLink, type RelayLinkOptions } from '@sluice/relay'
 import { OPENNESS, type Openness } from '@sluice/service'
 import type { ManagerAddress } from './address.js'
 import type { Attempt } from './attempt.js'
-import type { RouteMethod } from './routes.js'
 import { requestUpgrade, type UpgradeAnswer } from './upgrade.js'
 
 type ClusterTls = NonNullable<RelayLinkOptions['credentials']>['tls']
 
 /** What an attempt puts on the wire. */
 export interface UpstreamRequest {
-  readonly method: RouteMethod
+  readonly method: HttpMethod
   /** Path and query. */
   readonly path: string
   /** Names and values in turn. Asked only of calls that go over HTTP. */
@@ -204,9 +203,9 @@ export class Manager {
         signal,
       })
       await body.dump({ limit: 65_536 })
-      return statusCode === 200 || 'no partition takes messages'
+      return statusCode === 200 || 'no partition accepts messages'
     } catch (error) {
-      return `the write manager does not answer (${messageOf(error)})`
+      return `the write manager does not respond (${messageOf(error)})`
     }
   }
 
@@ -305,7 +304,7 @@ export class Manager {
       this.#slowChecks = isLate ? this.#slowChecks + 1 : slowChecksMax
       if (this.#slowChecks < slowChecksMax && this.#up) return
       const reason = isLate
-        ? `did not answer its health check within ${this.#limits.healthTimeoutMs} ms (time-out)`
+        ? `did not respond to its health check within ${this.#limits.healthTimeoutMs} ms (timeout)`
         : `cannot be reached (connection error: ${messageOf(error)})`
       this.#set({ up: false, reason })
       if (isLate) for (const waiting of [...this.#waiting.values()]) waiting.stalled(reason)

@@ -58,6 +58,6 @@ async function readPage(path: string): Promise<Buffer> {
   try {
     return await readFile(new URL(`../../../apps/console/dist/${path}`, import.meta.url))
   } catch (cause) {
-    throw new BrokerError('ROUTE_NOT_FOUND', 'the pages are not built; `npm run build` does it', { cause })
+    throw new BrokerError('ROUTE_NOT_FOUND', 'the console is not built; run `npm run build`', { cause })
   }
 }

@@ -57,7 +57,7 @@ export class RelayedAttempt implements Try {
     this.#ended = true
     if (body.length > this.#answerBytesMax) {
       this.#undelivered.add(receipt)
-      const reason = `answered with more than the ${this.#answerBytesMax} bytes that may be passed on`
+      const reason = `sent a response that exceeds the limit of ${this.#answerBytesMax} bytes`
       this.#listener.failed({ kind: 'too-large', address: this.#address, reason })
       return
     }
@@ -82,7 +82,7 @@ export class RelayedAttempt implements Try {
       address: this.#address,
       reason: isUnsent
         ? `cannot be reached (connection error: ${messageOf(error)})`
-        : `broke the connection before it answered (connection error: ${messageOf(error)})`,
+        : `dropped the connection before responding (connection error: ${messageOf(error)})`,
     })
   }
 }

@@ -37,7 +37,7 @@ async function brokerAddresses(
     } catch {
       // The next one may know.
     }
-  throw new BrokerError('MANAGER_UNAVAILABLE', `no ${component} tells where the brokers are`, {
+  throw new BrokerError('MANAGER_UNAVAILABLE', `no ${component} returned the addresses of the brokers`, {
     component,
     outcome: 'no',
   })

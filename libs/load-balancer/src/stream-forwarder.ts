@@ -52,9 +52,13 @@ export class StreamForwarder {
    */
   #begin(client: ServerResponse | Socket): AbortSignal {
     if (this.#open.size >= STREAMS_MAX)
-      throw new BrokerError('OVERLOADED', `${STREAMS_MAX} streams are open already`, {
-        component: 'load-balancer',
-      })
+      throw new BrokerError(
+        'OVERLOADED',
+        `${STREAMS_MAX} streams are already open at this load balancer; retry later`,
+        {
+          component: 'load-balancer',
+        },
+      )
     const ending = new AbortController()
     this.#open.add(ending)
     client.once('close', () => {
@@ -145,7 +149,7 @@ export class StreamForwarder {
     const { component } = group
     answerFailure(
       exchange,
-      new BrokerError('MANAGER_UNAVAILABLE', `no ${component} answers`, { component, outcome: 'no' }),
+      new BrokerError('MANAGER_UNAVAILABLE', `no ${component} responds`, { component, outcome: 'no' }),
     )
     return undefined
   }

@@ -29,7 +29,7 @@ export class Undelivered {
     if (this.#open.size >= OPEN_MAX) {
       this.#logger.warn(
         { requestId: decodeReceipt(receipt).requestId },
-        'too many answers did not reach their clients: messages of one are not given back',
+        'too many undelivered responses are pending, so the messages of this one are not requeued',
       )
       return
     }
@@ -59,7 +59,7 @@ export class Undelivered {
     }
     this.#logger.warn(
       { requestId: decodeReceipt(receipt).requestId },
-      'no read manager heard of an answer that did not reach its client',
+      'a response did not reach its client, and no read manager could be told to requeue its messages',
     )
   }
 }

@@ -35,7 +35,10 @@ export function requestUpgrade(
         ? { agent: false }
         : { createConnection: () => connectSecurely({ host, port: Number(port), secureContext }) }),
     })
-    const timer = setTimeout(() => upstream.destroy(new Error(`no answer in ${UPGRADE_MS} ms`)), UPGRADE_MS)
+    const timer = setTimeout(
+      () => upstream.destroy(new Error(`no response to the WebSocket upgrade within ${UPGRADE_MS} ms`)),
+      UPGRADE_MS,
+    )
     upstream.once('close', () => clearTimeout(timer))
     upstream.on('error', reject)
     upstream.once('response', (answer) => {

@@ -47,29 +47,33 @@ export interface AttemptProgress {
 export function classify(error: unknown, address: string, progress: AttemptProgress): UpstreamFailure {
   const message = messageOf(error)
   if (error instanceof errors.InvalidArgumentError || error instanceof errors.NotSupportedError) {
-    return { kind: 'unsendable', address, reason: `cannot be sent this request: ${message}` }
+    return {
+      kind: 'unsendable',
+      address,
+      reason: `did not receive the request, which is not valid HTTP: ${message}`,
+    }
   }
   if (!progress.sent) {
     return { kind: 'refused', address, reason: `cannot be reached (connection error: ${message})` }
   }
   if (error instanceof errors.HTTPParserError || error instanceof errors.HeadersOverflowError) {
-    return { kind: 'broken', address, reason: `answered with something that is not HTTP (${message})` }
+    return { kind: 'broken', address, reason: `sent a response that is not valid HTTP (${message})` }
   }
   if (error instanceof errors.ResponseExceededMaxSizeError) {
-    return { kind: 'too-large', address, reason: `answered with more than may be passed on (${message})` }
+    return { kind: 'too-large', address, reason: `sent a response that exceeds the size limit (${message})` }
   }
   if (error instanceof errors.HeadersTimeoutError || error instanceof errors.BodyTimeoutError) {
-    return { kind: 'time-out', address, reason: 'did not answer in time (time-out)' }
+    return { kind: 'time-out', address, reason: 'did not respond in time (timeout)' }
   }
   if (progress.answered) {
-    return { kind: 'broken', address, reason: `broke its answer off half-way (connection error: ${message})` }
+    return { kind: 'broken', address, reason: `sent a truncated response (connection error: ${message})` }
   }
   if (error instanceof errors.SocketError && message === 'other side closed') {
-    return { kind: 'empty', address, reason: 'closed the connection without an answer (empty answer)' }
+    return { kind: 'empty', address, reason: 'closed the connection without responding (empty response)' }
   }
   return {
     kind: 'lost',
     address,
-    reason: `broke the connection before it answered (connection error: ${message})`,
+    reason: `dropped the connection before responding (connection error: ${message})`,
   }
 }

@@ -38,11 +38,11 @@ test('GET /time says how far the clocks of all processes are apart', async () =>
   expect(undocumented('GET', '/time', body)).toBeUndefined()
   expect(body.processes.map(({ process, skew_ms: skew, failure }) => [process, skew, failure])).toEqual([
     ['load-balancer', 0, null],
-    [`write-manager ${dead!.address}`, null, 'does not answer'],
+    [`write-manager ${dead!.address}`, null, 'does not respond'],
     [`write-manager ${write!.address}`, expect.any(Number), null],
     [`read-manager ${world.read[0]!.address}`, expect.any(Number), null],
     ['broker 1', expect.any(Number), null],
-    ['broker 2', null, 'does not answer'],
+    ['broker 2', null, 'does not respond'],
   ])
   const skews = body.processes.map(({ skew_ms: skew }) => Math.round((skew ?? 0) / 500) + 0)
   expect(skews).toEqual([0, 0, 4, 0, -6, 0])

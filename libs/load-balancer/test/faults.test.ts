@@ -13,20 +13,20 @@ describe('when every write manager fails a produce call, the caller is told how 
       'reset',
       502,
       { code: 'CONNECTION_LOST' },
-      /broke the connection before it answered \(connection error: .+\)/,
+      /dropped the connection before responding \(connection error: .+\)/,
     ],
     [
       'close',
       502,
       { code: 'BAD_UPSTREAM_ANSWER' },
-      /closed the connection without an answer \(empty answer\)/,
+      /closed the connection without responding \(empty response\)/,
     ],
-    ['half', 502, { code: 'BAD_UPSTREAM_ANSWER' }, /broke its answer off half-way/],
-    ['garbage', 502, { code: 'BAD_UPSTREAM_ANSWER' }, /answered with something that is not HTTP/],
-    ['empty', 502, { code: 'BAD_UPSTREAM_ANSWER' }, /answered with an empty body \(empty answer\)/],
-    ['html', 502, { code: 'BAD_UPSTREAM_ANSWER' }, /answered with something that is not JSON/],
-    ['list', 502, { code: 'BAD_UPSTREAM_ANSWER' }, /answered with something that is not a JSON object/],
-    ['silence', 504, { code: 'TIMEOUT' }, /did not answer within 1000 ms \(time-out\)/],
+    ['half', 502, { code: 'BAD_UPSTREAM_ANSWER' }, /sent a truncated response/],
+    ['garbage', 502, { code: 'BAD_UPSTREAM_ANSWER' }, /sent a response that is not valid HTTP/],
+    ['empty', 502, { code: 'BAD_UPSTREAM_ANSWER' }, /responded with an empty body \(empty response\)/],
+    ['html', 502, { code: 'BAD_UPSTREAM_ANSWER' }, /sent a response that is not JSON/],
+    ['list', 502, { code: 'BAD_UPSTREAM_ANSWER' }, /sent a response that is not a JSON object/],
+    ['silence', 504, { code: 'TIMEOUT' }, /did not respond within 1000 ms \(timeout\)/],
   ])('%s', async (behaviour, status, expected, sentence) => {
     world = await World.start({ write: 2 }, behaviour === 'silence' ? impatient : undefined)
     for (const manager of world.write) manager.behaviour = behaviour
@@ -41,7 +41,7 @@ describe('when every write manager fails a produce call, the caller is told how 
     })
     expect(failure.message).toMatch(sentence)
     expect(failure.message).toMatch(/^write-manager at 127\.0\.0\.1:\d+ /)
-    expect(failure.message).toContain('whether the call took effect is not known')
+    expect(failure.message).toContain('the request may or may not have taken effect')
     // Nobody is asked again after the time is up.
     const calls = world.write.flatMap((manager) => manager.calls)
     expect(calls).toHaveLength(behaviour === 'silence' ? 1 : 2)
@@ -59,7 +59,7 @@ describe('when every write manager fails a produce call, the caller is told how 
     expect(failure.message).toContain(
       `write-manager at ${world.write[0]!.address} cannot be reached (connection error: `,
     )
-    expect(failure.message).not.toContain('not known')
+    expect(failure.message).not.toContain('may or may not')
   })
 })
 
@@ -230,7 +230,7 @@ describe('a call always ends', () => {
     expect(failures.filter(({ code }) => code === 'TIMEOUT')).toHaveLength(4 - waiting.length)
     for (const { outcome, message } of waiting) {
       expect(outcome).toBe('no')
-      expect(message).toContain('had no connection free within 1000 ms')
+      expect(message).toContain('had no free connection within 1000 ms')
     }
   })
 

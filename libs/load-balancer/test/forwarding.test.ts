@@ -211,7 +211,7 @@ describe('limits', () => {
     world.write[0]!.behaviour = 'huge'
     const failure = await failureOf(await world.post('/topics'))
     expect(failure).toMatchObject({ code: 'BAD_UPSTREAM_ANSWER', component: 'write-manager' })
-    expect(failure.message).toContain('more than the 1024 bytes')
+    expect(failure.message).toContain('exceeds the limit of 1024 bytes')
   })
 })
 

@@ -102,7 +102,7 @@ describe('a client that leaves while its answer is compressed', () => {
       },
     )
     const group = { component: 'read-manager', next: () => manager } as unknown as ManagerGroup
-    const rule = ROUTES.find(({ path }) => path === '/consumer/consume')!
+    const rule = ROUTES.find(({ method, path }) => method === 'GET' && path === '/consumer/consume')!
     let isClosed = false
     server = createServer((request, response) => {
       response.once('close', () => (isClosed = true))

@@ -34,7 +34,7 @@ describe('the configuration', () => {
         LOAD_BALANCER_READ_MANAGERS: 'ftp://x',
       })
     expect(read).toThrow(
-      /LOAD_BALANCER_PORT.*LOAD_BALANCER_WRITE_MANAGERS: names no manager.*LOAD_BALANCER_READ_MANAGERS: "ftp:/s,
+      /LOAD_BALANCER_PORT.*LOAD_BALANCER_WRITE_MANAGERS: must list at least one manager address.*LOAD_BALANCER_READ_MANAGERS: "ftp:/s,
     )
   })
 })

@@ -1,5 +1,5 @@
 import { type AccessControl, admitRelayedCall } from '@sluice/access'
-import { decodeReceipt, encodeReceipt, parseConsumeRequest } from '@sluice/contracts'
+import { API, decodeReceipt, encodeReceipt, parseConsumeRequest } from '@sluice/contracts'
 import { type RelayHandler, RelayServer, type RelayServerOptions } from '@sluice/relay'
 import { type HttpServiceOptions, relayedCalls, strangerLog } from '@sluice/service'
 import { consumeAnswer } from './consume-answer.js'
@@ -17,7 +17,7 @@ export function relayedConsume(
   const handle: RelayHandler = relayedCalls(
     new Map([
       [
-        '/consumer/consume',
+        API.consumeByBody.path,
         async (input, { requestId, isRetry, tryNumber }, caller) => {
           const call = parseConsumeRequest(input)
           const delivery = await consumeService.consume({

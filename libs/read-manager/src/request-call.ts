@@ -15,11 +15,6 @@ export function callFactsOf({
   return { requestId, isRetry, tryNumber }
 }
 
-/** Returns the fields of a GET request: its JSON body, or else its query. */
-export function inputOf(request: FastifyRequest): unknown {
-  return request.body ?? request.query
-}
-
 const EVENT_STREAM = {
   'content-type': 'text/event-stream; charset=utf-8',
   'cache-control': 'no-cache, no-transform',

@@ -1,26 +1,9 @@
 import { askerOf, type Caller, callerOf as keyHolderOf, type GuardedStreams } from '@sluice/access'
-import {
-  type MembersAnswer,
-  type NamedSettings,
-  parseAck,
-  parseAckMessages,
-  parseAlterGroup,
-  parseBrowse,
-  parseConsumerCall,
-  parseConsumeRequest,
-  parseDiscard,
-  parseExtend,
-  parseLeave,
-  parseNack,
-  parseRedrive,
-  parseRegisterConsumer,
-  parseSeek,
-  parseStreamRequest,
-  SCHEMAS,
-} from '@sluice/contracts'
-import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import { BrokerError, toConsumerGroupName, toTopicName } from '@sluice/domain'
+import { API, type MembersAnswer, type NamedSettings, type ResponseOf } from '@sluice/contracts'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
+import { BrokerError } from '@sluice/domain'
 import { type ConsumerInfo, settingsOf } from '@sluice/metadata'
+import { serve } from '@sluice/service'
 import type { TopicBrowser } from './browse/topic-browser.js'
 import { consumeAnswer } from './consume-answer.js'
 import type { ConsumeService } from './consume-service.js'
@@ -30,7 +13,7 @@ import type { ConsumerDirectory } from './consumer-directory.js'
 import type { MemberPartitions } from './leases/member-partitions.js'
 import type { MessageSettlement } from './leases/message-settlement.js'
 import type { Redrive } from './redrive/redrive.js'
-import { callerOf, callFactsOf, inputOf, streamClientOf } from './request-call.js'
+import { callerOf, callFactsOf, streamClientOf } from './request-call.js'
 import type { MessageStreams } from './stream/message-streams.js'
 
 export interface RouteParts {
@@ -60,64 +43,56 @@ function addConsumeRoutes(
   app: FastifyInstance,
   { consumeService, offsets, groups, directory }: RouteParts,
 ): void {
-  app.post('/consumer/register', { schema: SCHEMAS.registerConsumer }, async (request) => {
-    const registration = parseRegisterConsumer(request.body)
+  serve(app, API.registerConsumer, async (registration, http) => {
     const { topic, topicField, groupName, ack, settings } = registration
-    checkDeadLetterTopic(topic, settings, keyHolderOf(request))
+    checkDeadLetterTopic(topic, settings, keyHolderOf(http))
     const consumerId =
       groupName === undefined
         ? await offsets.register(registration)
-        : await groups.join({ ...registration, groupName }, askerOf(request))
+        : await groups.join({ ...registration, groupName }, askerOf(http))
     const consumer = await directory.consumer({ consumerId, topic, topicField })
     return {
-      status: 'success',
       consumer_id: consumerId,
       topic,
       ...(groupName === undefined ? {} : { group: groupName }),
-      ...(ack === 'each' ? { settings: settingsOf(consumer) } : {}),
+      ...(ack === 'each' ? { settings: consumerView(consumer).settings } : {}),
+      // Older clients match on this wording.
       message: `Consumer ID ${consumerId} subscribed to topic ${topic}`,
     }
   })
 
-  app.post('/consumer/deregister', { schema: SCHEMAS.deregisterConsumer }, async (request) => {
-    const { consumerId, topic } = parseConsumerCall(request.body)
+  serve(app, API.deregisterConsumer, async ({ consumerId, topic }) => {
     await offsets.deregister({ consumerId, topic })
     return {
-      status: 'success',
       consumer_id: consumerId,
       topic,
       message: `Consumer ID ${consumerId} deregistered from topic ${topic}`,
     }
   })
 
-  const pause = (isPaused: boolean) => async (request: FastifyRequest) => {
-    const { consumerId, topic } = parseConsumerCall(request.body)
-    await offsets.pause({ consumerId, topic }, isPaused)
-    const message = `Consumer ID ${consumerId} is ${isPaused ? '' : 'not '}paused`
-    return { status: 'success', consumer_id: consumerId, topic, paused: isPaused, message }
-  }
-  app.post('/consumer/pause', { schema: SCHEMAS.pauseConsumer }, pause(true))
-  app.post('/consumer/resume', { schema: SCHEMAS.resumeConsumer }, pause(false))
-
-  const consume = async (request: FastifyRequest, reply: FastifyReply): Promise<Buffer> => {
-    const call = parseConsumeRequest(inputOf(request))
-    const caller = callerOf(reply)
-    const delivery = await consumeService.consume({
-      ...call,
-      messagesMax: call.messagesMax ?? 1,
-      ...callFactsOf(request),
-      caller,
+  for (const operation of [API.pauseConsumer, API.resumeConsumer])
+    serve(app, operation, async ({ consumerId, topic }) => {
+      const isPaused = operation === API.pauseConsumer
+      await offsets.pause({ consumerId, topic }, isPaused)
+      const message = `Consumer ID ${consumerId} is ${isPaused ? '' : 'not '}paused`
+      return { consumer_id: consumerId, topic, paused: isPaused, message }
     })
-    if (caller.gone) consumeService.undelivered(delivery.receipt)
-    const body = consumeAnswer(call, delivery)
-    void reply.type('application/json; charset=utf-8')
-    return body
-  }
-  app.get('/consumer/consume', { schema: SCHEMAS.consumeByQuery }, consume)
-  app.post('/consumer/consume', { schema: SCHEMAS.consumeByBody }, consume)
+
+  for (const operation of [API.consumeByQuery, API.consumeByBody])
+    serve(app, operation, async (request, http, reply) => {
+      const caller = callerOf(reply)
+      const delivery = await consumeService.consume({
+        ...request,
+        messagesMax: request.messagesMax ?? 1,
+        ...callFactsOf(http),
+        caller,
+      })
+      if (caller.gone) consumeService.undelivered(delivery.receipt)
+      return consumeAnswer(request, delivery)
+    })
 }
 
-/** Failed messages are published to the dead-letter topic, which can be any topic. @throws BrokerError FORBIDDEN */
+/** A consumer can name any topic for its dead letters, so its key must allow publishing there. @throws BrokerError FORBIDDEN */
 function checkDeadLetterTopic(
   topic: string,
   { deadLetterTopic }: NamedSettings,
@@ -130,66 +105,65 @@ function checkDeadLetterTopic(
 /** @throws BrokerError FORBIDDEN */
 function checkScope(verb: 'publish' | 'consume', topic: string, caller: Caller | undefined): void {
   if (caller?.grants.allow(`${verb}:{topic}`, [topic]) !== false) return
-  const message = `${caller.name} does not allow this call, which takes ${verb}:${topic}`
+  const message = `${caller.name} does not allow this request, which needs the scope ${verb}:${topic}`
   throw new BrokerError('FORBIDDEN', message, { outcome: 'no' })
 }
 
 function addStreamRoute(app: FastifyInstance, { streams, guarded }: RouteParts): void {
-  app.get('/consumer/stream', { schema: SCHEMAS.stream }, async (request, reply) => {
-    const lastEventId = request.headers['last-event-id']?.toString()
-    const stream = await streams.open({
-      ...parseStreamRequest(request.query),
-      lastEventId,
-      requestId: request.id,
-    })
-    guarded.add(request.raw.socket, keyHolderOf(request))
-    const client = streamClientOf(reply)
-    await stream.run(client)
+  serve(app, API.stream, async (request, http, reply) => {
+    const lastEventId = http.headers['last-event-id']?.toString()
+    const stream = await streams.open({ ...request, lastEventId, requestId: http.id })
+    guarded.add(http.raw.socket, keyHolderOf(http))
+    await stream.run(streamClientOf(reply))
     reply.raw.end()
+    return undefined
   })
 }
 
 function addGroupRoutes(app: FastifyInstance, { groups }: RouteParts): void {
-  app.get('/groups', { schema: SCHEMAS.listGroups }, async () => {
+  serve(app, API.listGroups, async () => {
     const consumers = await groups.all()
     return {
-      status: 'success',
-      groups: consumers.map((consumer) => ({ group: consumer.groupName, ...consumerView(consumer) })),
+      groups: consumers.map((consumer) => ({ group: consumer.groupName!, ...consumerView(consumer) })),
       message: `${consumers.length} groups`,
     }
   })
 
-  app.get('/groups/:group', { schema: SCHEMAS.getGroup }, async (request) => {
-    const group = toConsumerGroupName((request.params as Record<string, unknown>)['group'])
+  serve(app, API.getGroup, async (group) => {
     const topics = (await groups.positions(group)).map(({ consumer, partitions, readers }) => ({
       ...consumerView(consumer),
       ...totalsOf(partitions),
       partitions,
-      ...(readers === undefined ? {} : readersView(consumer, readers)),
+      ...(readers === undefined ? {} : membersView(consumer, readers)),
     }))
-    return { status: 'success', group, topics, message: `Group ${group} reads ${topics.length} topics` }
+    return { group, topics, message: `Group ${group} consumes ${topics.length} topics` }
   })
 
-  app.patch('/groups/:group', { schema: SCHEMAS.alterGroup }, async (request) => {
-    const change = parseAlterGroup((request.params as Record<string, unknown>)['group'], request.body)
-    const caller = keyHolderOf(request)
+  serve(app, API.alterGroup, async (change, http) => {
+    const caller = keyHolderOf(http)
     const authorize = (topic: string): void => {
       checkScope('consume', topic, caller)
       checkDeadLetterTopic(topic, change.settings, caller)
     }
-    const topics = (await groups.alter(change, { by: askerOf(request), authorize })).map(consumerView)
+    const topics = (await groups.alter(change, { by: askerOf(http), authorize })).map(consumerView)
     const group = change.groupName
     const where = topics.length === 1 ? '1 topic' : `${topics.length} topics`
-    return { status: 'success', group, topics, message: `Changed group ${group} in ${where}` }
+    return { group, topics, message: `Changed group ${group} in ${where}` }
   })
 }
 
-function consumerView(consumer: ConsumerInfo): object {
-  const { id, topic, ack, isPaused = false } = consumer
-  return { topic, consumer_id: id, ack, paused: isPaused, settings: settingsOf(consumer) }
+type ConsumerView = ResponseOf<'alterGroup'>['topics'][number]
+
+function consumerView(consumer: ConsumerInfo): ConsumerView {
+  const { id, topic, ack, autoOffsetReset, isPaused = false } = consumer
+  const settings = { auto_offset_reset: autoOffsetReset, ...settingsOf(consumer) }
+  return { topic, consumer_id: id, ack, paused: isPaused, settings }
 }
 
-function readersView({ topic }: ConsumerInfo, { members, moves }: MembersAnswer): object {
+function membersView(
+  { topic }: ConsumerInfo,
+  { members, moves }: MembersAnswer,
+): Pick<ResponseOf<'getGroup'>['topics'][number], 'members' | 'moves'> {
   const nameOf = (partition: number): string => `${topic}.${partition}`
   return {
     members: members.map(({ member, partitions }) => ({ member, partitions: partitions.map(nameOf) })),
@@ -197,18 +171,15 @@ function readersView({ topic }: ConsumerInfo, { members, moves }: MembersAnswer)
   }
 }
 
-/** For people who look at a topic. */
+/** Routes that inspect a topic without a consumer. */
 function addBrowseRoutes(app: FastifyInstance, { browser }: RouteParts): void {
-  const topicOf = (request: FastifyRequest): unknown => (request.params as Record<string, unknown>)['topic']
+  serve(app, API.listPartitions, async ({ topic }) => ({
+    topic,
+    partitions: await browser.places(topic),
+  }))
 
-  app.get('/topics/:topic/partitions', { schema: SCHEMAS.listPartitions }, async (request) => {
-    const topic = toTopicName(topicOf(request), 'topic')
-    return { status: 'success', topic, partitions: await browser.places(topic) }
-  })
-
-  app.get('/topics/:topic/messages', { schema: SCHEMAS.browseMessages }, async (request, reply) => {
-    const { messages, partitions } = await browser.browse(parseBrowse(topicOf(request), request.query))
-    void reply.type('application/json; charset=utf-8')
+  serve(app, API.browseMessages, async (request) => {
+    const { messages, partitions } = await browser.browse(request)
     return Buffer.concat([
       Buffer.from('{"status":"success","messages":['),
       messages,
@@ -217,107 +188,81 @@ function addBrowseRoutes(app: FastifyInstance, { browser }: RouteParts): void {
   })
 }
 
-/** For consumers that acknowledge each message. */
+/** Routes for consumers with per-message acknowledgement. */
 function addLeaseRoutes(app: FastifyInstance, { settlement, members, directory }: RouteParts): void {
-  app.post('/consumer/leave', { schema: SCHEMAS.leave }, async (request) => {
-    const { member, ...call } = parseLeave(request.body)
-    await members.leave(await directory.consumer(call), member)
-    return { status: 'success', member, message: `The partitions of ${member} go to others` }
+  serve(app, API.leave, async ({ member, ...consumer }) => {
+    await members.leave(await directory.consumer(consumer), member)
+    return { member, message: `Member ${member} left, and its partitions are reassigned` }
   })
 
-  app.post('/consumer/nack', { schema: SCHEMAS.nack }, async (request) => {
-    const call = parseNack(request.body)
-    await settlement.nack(call)
-    const returned = call.messages.length
-    return { status: 'success', returned, message: `${returned} messages were nacked` }
+  serve(app, API.nack, async (request) => {
+    await settlement.nack(request)
+    const returned = request.messages.length
+    return { returned, message: `${returned} messages were nacked` }
   })
 
-  app.post('/consumer/release', { schema: SCHEMAS.release }, async (request) => {
-    const call = parseAckMessages(request.body)
-    await settlement.release(call)
-    const released = call.messages.length
-    return { status: 'success', released, message: `${released} messages were released` }
+  serve(app, API.release, async (request) => {
+    await settlement.release(request)
+    const released = request.messages.length
+    return { released, message: `${released} messages were released` }
   })
 
-  app.post('/consumer/extend', { schema: SCHEMAS.extend }, async (request) => {
-    const call = parseExtend(request.body)
-    await settlement.extend(call)
-    const extended = call.messages.length
-    return { status: 'success', extended, message: `There is more time for ${extended} messages` }
+  serve(app, API.extend, async (request) => {
+    await settlement.extend(request)
+    const extended = request.messages.length
+    return { extended, message: `${extended} leases were extended` }
   })
 }
 
 function addDeadLetterRoutes(app: FastifyInstance, { redrive }: RouteParts): void {
-  const checkOriginFor = (request: FastifyRequest) => (topic: string) =>
-    checkScope('publish', topic, keyHolderOf(request))
+  const checkOriginFor = (http: FastifyRequest) => (topic: string) =>
+    checkScope('publish', topic, keyHolderOf(http))
 
-  app.post<{ Params: { topic: string } }>(
-    '/topics/:topic/redrive',
-    { schema: SCHEMAS.redrive },
-    async (request) => {
-      const call = parseRedrive(request.params.topic, request.body)
-      const { skipReason, ...counts } = await redrive.redrive(call, checkOriginFor(request))
-      const { moved, republished, skipped, left } = counts
-      const message = [
-        `${call.isDryRun ? 'Would redrive' : 'Redrove'} ${moved} of the dead letters: ${moved - republished} to the group that failed, ${republished} to the whole topic.`,
-        `Left in ${call.topic}: ${left}.`,
-        ...(skipReason === undefined ? [] : [`Skipped: ${skipped}. The first reason: ${skipReason.message}`]),
-      ].join(' ')
-      return { status: 'success', topic: call.topic, dry_run: call.isDryRun, ...counts, message }
-    },
-  )
+  serve(app, API.redrive, async (request, http) => {
+    const { skipReason, ...counts } = await redrive.redrive(request, checkOriginFor(http))
+    const { moved, republished, skipped, left } = counts
+    const message = [
+      `${request.isDryRun ? 'Would redrive' : 'Redrove'} ${moved} of the dead letters: ${moved - republished} to the group that failed, ${republished} to the whole topic.`,
+      `Left in ${request.topic}: ${left}.`,
+      ...(skipReason === undefined ? [] : [`Skipped: ${skipped}. The first reason: ${skipReason.message}`]),
+    ].join(' ')
+    return { topic: request.topic, dry_run: request.isDryRun, ...counts, message }
+  })
 
-  app.post<{ Params: { topic: string } }>(
-    '/topics/:topic/discard',
-    { schema: SCHEMAS.discard },
-    async (request) => {
-      const call = parseDiscard(request.params.topic, request.body)
-      const { left } = await redrive.discard(call, checkOriginFor(request))
-      const { topic, offset } = call
-      return {
-        status: 'success',
-        topic,
-        left,
-        message: `Discarded the dead letter at offset ${offset}. Left in ${topic}: ${left}.`,
-      }
-    },
-  )
+  serve(app, API.discard, async (request, http) => {
+    const { left } = await redrive.discard(request, checkOriginFor(http))
+    const { topic, offset } = request
+    const message = `Discarded the dead letter at offset ${offset}. Left in ${topic}: ${left}.`
+    return { topic, left, message }
+  })
 }
 
 function addOffsetRoutes(app: FastifyInstance, { offsets, settlement }: RouteParts): void {
-  app.post('/consumer/ack', { schema: SCHEMAS.acknowledge }, async (request) => {
-    if (hasAckIds(request.body)) {
-      const call = parseAckMessages(request.body)
-      await settlement.ack(call)
-      const acknowledged = call.messages.length
-      return { status: 'success', acknowledged, message: `${acknowledged} messages are done` }
+  serve(app, API.acknowledge, async (request) => {
+    if ('messages' in request) {
+      await settlement.ack(request)
+      const acknowledged = request.messages.length
+      return { acknowledged, message: `${acknowledged} messages were acknowledged` }
     }
-    const call = parseAck(request.body)
-    const acknowledged = await offsets.acknowledge(call)
-    const message = `Consumer ID ${call.consumerId} acknowledged ${acknowledged.partition} up to ${call.offset}`
-    return { status: 'success', ...acknowledged, message }
+    const acknowledged = await offsets.acknowledge(request)
+    const message = `Consumer ID ${request.consumerId} acknowledged ${acknowledged.partition} up to ${request.offset}`
+    return { ...acknowledged, message }
   })
 
-  app.post('/consumer/seek', { schema: SCHEMAS.seek }, async (request) => {
-    const call = parseSeek(request.body)
-    const moved = await offsets.seek(call)
-    return { status: 'success', partitions: moved, message: `Consumer ID ${call.consumerId} moved` }
+  serve(app, API.seek, async (request) => {
+    const partitions = await offsets.seek(request)
+    return { partitions, message: `Consumer ID ${request.consumerId} moved to the new position` }
   })
 
-  app.get('/consumer/lag', { schema: SCHEMAS.lag }, async (request) => {
-    const partitions = await offsets.lag(parseConsumerCall(inputOf(request)))
-    return { status: 'success', ...totalsOf(partitions), partitions }
+  serve(app, API.lag, async (request) => {
+    const partitions = await offsets.lag(request)
+    return { ...totalsOf(partitions), partitions }
   })
 
-  app.get('/size', { schema: SCHEMAS.size }, async (request) => {
-    const call = parseConsumerCall(inputOf(request))
-    const size = totalsOf(await offsets.lag(call)).lag
-    const message = `${size} messages left in topic ${call.topic} for consumer ID ${call.consumerId}`
-    return { status: 'success', size, message }
+  serve(app, API.size, async (request) => {
+    const size = totalsOf(await offsets.lag(request)).lag
+    // Older clients match on this wording.
+    const message = `${size} messages left in topic ${request.topic} for consumer ID ${request.consumerId}`
+    return { size, message }
   })
-}
-
-function hasAckIds(body: unknown): boolean {
-  const { ack_ids: ids = null } = (body ?? {}) as Record<string, unknown>
-  return ids !== null
 }

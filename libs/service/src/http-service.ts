@@ -36,9 +36,8 @@ const REQUEST_TIMEOUT_MS = 300_000
 const PATH_PARAMETER_CHARACTERS_MAX = 1000
 
 /**
- * Route schemas only document the API. The parsers in `libs/contracts` validate requests, and name a field as the
- * client spelt it. Without these no-op compilers, Fastify would load its own, which the package omits
- * (`scripts/bundle.js`).
+ * Routes have no Fastify schemas, because the operations in `libs/contracts` validate requests. Without these no-op
+ * compilers, Fastify would still load its own, which the package omits (`scripts/bundle.js`).
  */
 const NO_COMPILERS = {
   buildValidator: () => () => () => true,

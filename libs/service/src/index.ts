@@ -15,6 +15,7 @@ export { runService } from './run-service.js'
 export { logStartFailure, type Service, type StartService } from './service.js'
 export { checkJsonStructure } from './json-structure.js'
 export { type Authorize, relayedCalls, type RelayedRoute, type RelayedSuccess } from './relayed-calls.js'
+export { serve } from './serve-operation.js'
 export { secureService } from './serve-tls.js'
 export { strangerLog } from './stranger-log.js'
 export {

@@ -61,7 +61,7 @@ describe('topics and producers', () => {
         code: 'MESSAGE_TOO_LARGE',
         field: 'messages[1].message',
         outcome: 'no',
-        message: 'messages[1].message has 11 bytes with key and headers; the limit is 10',
+        message: 'messages[1].message is 11 bytes including its key and headers; the limit is 10',
       },
     })
     expect((await alter(null)).body).not.toHaveProperty('message_bytes_max')

@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import { isNavigation, sourceOf } from './request-source.js'
 
-/** With every answer 401: how a client may say who it is. Browsers ask their user for a password. */
+/** The `WWW-Authenticate` header of every 401 response. The `Basic` scheme makes browsers prompt for a password. */
 export const CHALLENGE = 'Bearer realm="sluice", Basic realm="sluice"'
 
 /**
@@ -12,6 +12,6 @@ export function authorizationOf(headers: IncomingHttpHeaders): string | undefine
   const { authorization } = headers
   if (authorization === undefined || !/^basic\s/i.test(authorization)) return authorization
   const source = sourceOf(headers)
-  // An address that the user typed looks like this over plain HTTP. No other page can read the response.
+  // Over plain HTTP, a URL that the user typed is an `unknown` navigation. No other page can read its response.
   return source === 'own' || (source === 'unknown' && isNavigation(headers)) ? authorization : undefined
 }

@@ -1,24 +1,25 @@
 import { BrokerError } from '@sluice/domain'
+import { OPERATIONS } from '../api/index.js'
 import type { RelayedCall } from '../calls/relayed-call.js'
-import { OPERATIONS } from '../operations.js'
 import type { Need } from './scopes.js'
 
-/** Paths that need no key: probes, and what a process says about itself. */
+/** Paths that need no key: health probes and a process's description of itself. */
 export const OPEN_PATHS: ReadonlySet<string> = new Set(['/', '/access', '/health/live', '/health/ready'])
 /** Paths of managers that are not part of the API. Load balancers and Prometheus read them. */
 const VIEW_PATHS = ['/clock', '/broker-clocks', '/metrics']
 
 /** Required scopes by path, then by method. */
 const NEEDS = new Map<string, Map<string, readonly Need[]>>()
-for (const { method, path, needs } of [
+for (const { method, path, scopes } of [
   ...OPERATIONS,
-  ...[...OPEN_PATHS].map((open) => ({ method: 'GET', path: open, needs: [] })),
-  ...VIEW_PATHS.map((viewed) => ({ method: 'GET', path: viewed, needs: ['view'] as const })),
+  ...[...OPEN_PATHS].map((open) => ({ method: 'GET', path: open, scopes: [] })),
+  ...VIEW_PATHS.map((viewed) => ({ method: 'GET', path: viewed, scopes: ['view'] as const })),
 ])
-  NEEDS.set(path, (NEEDS.get(path) ?? new Map<string, readonly Need[]>()).set(method, needs))
+  NEEDS.set(path, (NEEDS.get(path) ?? new Map<string, readonly Need[]>()).set(method, scopes))
 
 /**
- * The scopes of which a request needs one under access control. The list is empty for a route that needs no key.
+ * Returns the scopes that allow a request under access control. One of them is enough. The list is empty for a route
+ * that needs no key.
  * @param path as in the OpenAPI document, such as `/topics/{topic}`
  * @throws BrokerError FORBIDDEN for a route without an access rule, which no key may use
  */

@@ -1,13 +1,13 @@
 import { BrokerError } from '@sluice/domain'
 import { shown } from '../request-fields.js'
 
-/** What a scope allows with its topics. `admin` includes the others. */
+/** The actions that a scope can allow on its topics. `admin` includes the other two. */
 const VERBS = ['publish', 'consume', 'admin'] as const
 type Verb = (typeof VERBS)[number]
 
 /**
- * What a call needs of its key: the role `view`, a verb for the topic that the call names, or `admin` for the whole cluster.
- * A scope has the same form, with a topic, or the start of its name and `*`, in place of `{topic}`.
+ * The scope that an operation requires: `view`, an action on the topic that the request names, or `admin` on the whole
+ * cluster. A key's scopes have the same form, with a topic name or a prefix followed by `*` in place of `{topic}`.
  */
 export type Need = 'view' | 'admin:*' | `${Verb}:{topic}`
 
@@ -18,12 +18,12 @@ export function toScope(value: unknown, field = 'scopes'): string {
   if (typeof value === 'string' && SCOPE.test(value)) return value
   throw new BrokerError(
     'INVALID_REQUEST',
-    `a scope is view, or a verb with a topic or the start of its name, such as publish:orders or consume:orders.*; the verbs are ${VERBS.join(', ')}; not ${shown(value)}`,
+    `${shown(value)} is not a valid scope; use view, or one of ${VERBS.join(', ')} with a topic name or prefix, such as publish:orders or consume:orders.*`,
     { field },
   )
 }
 
-/** Topics by their names, or by the start of them. */
+/** A set of topics, given by exact names and by prefixes. */
 class TopicSet {
   readonly #names = new Set<string>()
   readonly #starts: string[] = []
@@ -42,12 +42,12 @@ class TopicSet {
   }
 }
 
-/** Several scopes together, ready to be asked. */
+/** The parsed scopes of a key or token. */
 export class Grants {
   readonly #views: boolean
   readonly #topics = { publish: new TopicSet(), consume: new TopicSet(), admin: new TopicSet() }
 
-  /** @param scopes those of later versions, which this one does not know, allow nothing here */
+  /** @param scopes unknown scopes, such as those of a later version, allow nothing */
   constructor(scopes: readonly string[]) {
     for (const scope of scopes) {
       const [, verb, pattern] = SCOPE.exec(scope) ?? []
@@ -56,7 +56,7 @@ export class Grants {
     this.#views = scopes.includes('view') || this.#topics.admin.hasAll
   }
 
-  /** @param topics that the call names; it must be allowed for each of them, and name one if it is for one */
+  /** @param topics the topics that the request names. A topic scope needs at least one, and must allow all of them. */
   allow(need: Need, topics: readonly string[]): boolean {
     switch (need) {
       case 'view':

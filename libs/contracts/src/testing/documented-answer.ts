@@ -1,18 +1,17 @@
 import Value from 'typebox/value'
-import { ANSWERS } from '../answers.js'
-import { OPERATIONS } from '../operations.js'
+import { OPERATIONS } from '../api/index.js'
 
-/** In what an answer with success is not what the OpenAPI document says; undefined when it is, or for a path beside the API. */
+/** Describes how a successful response deviates from its schema. Returns `undefined` if it conforms, or if the path is not part of the API. */
 export function undocumented(method: string, url: string, answer: unknown): string | undefined {
   const path = url.split('?')[0]!
   const matching = OPERATIONS.filter((one) => one.method === method && isAt(path, one.path))
-  // A path without a parameter comes before one with it.
+  // A literal path takes precedence over a path with a parameter.
   const found = matching.find((one) => one.path === path) ?? matching[0]
   if (found === undefined) return undefined
-  const schema = ANSWERS[found.operation]
+  const schema = found.response
   if (Value.Check(schema, answer)) return undefined
   const errors = Value.Errors(schema, answer).map(({ instancePath, message }) => `${instancePath} ${message}`)
-  return `answers.ts and ${method} ${path} do not agree: ${errors.join('; ')}: ${JSON.stringify(answer)}`
+  return `The response schema of ${found.id} and the response of ${method} ${path} do not agree: ${errors.join('; ')}: ${JSON.stringify(answer)}`
 }
 
 function isAt(path: string, template: string): boolean {

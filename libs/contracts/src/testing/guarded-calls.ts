@@ -1,16 +1,19 @@
 import { openApiDocument } from '../openapi.js'
 import { TOPIC_SPELLINGS_ALL } from '../request-fields.js'
 
-/** One request for an operation of the OpenAPI document. Its ids name things that do not exist. */
+/** A request for one operation of the OpenAPI document. Its ids refer to resources that do not exist. */
 export interface GuardedCall {
   readonly method: 'GET' | 'POST' | 'PATCH' | 'DELETE'
-  /** As in the document. */
+  /** The path as the OpenAPI document writes it. */
   readonly template: string
   readonly url: string
   readonly body: object | undefined
   /** A scope that allows the request. */
   readonly scope: string
-  /** Scopes that do not allow it, even all together: every other verb and role, and every verb for other topics. */
+  /**
+   * Scopes that do not allow the request even in combination: every other action and role, and every action on other
+   * topics.
+   */
   readonly wrongScopes: readonly string[]
   /** The same operation with its fields passed in every way. None may succeed with `wrongScopes`. */
   readonly variants: readonly Variant[]
@@ -32,7 +35,7 @@ const PARAMETERS: Readonly<Record<string, string>> = { broker_id: '77', group: '
 /** A topic on which the wrong scopes allow everything. */
 const OWN_TOPIC = 'other.mine'
 
-/** Every operation of the document, as requests about `topic`. */
+/** Returns a request about `topic` for every operation of the OpenAPI document. */
 export function guardedCalls(topic: string): readonly GuardedCall[] {
   const paths = openApiDocument('0')['paths'] as Record<string, Record<string, Operation>>
   return Object.entries(paths).flatMap(([template, operations]) =>
@@ -40,7 +43,7 @@ export function guardedCalls(topic: string): readonly GuardedCall[] {
       const needs = security?.flatMap(({ key = [] }) => key) ?? []
       const scopes = needs.map((need) => need.replace('{topic}', topic))
       const [scope] = scopes
-      if (scope === undefined) throw new Error(`${method} ${template} does not say what it needs`)
+      if (scope === undefined) throw new Error(`${method} ${template} declares no scope`)
       const path = template.replaceAll(/\{(\w+)\}/g, (_, name: string) => PARAMETERS[name] ?? topic)
       const isForTopic = needs.some((need) => need.endsWith('{topic}'))
       const hasTopicField = isForTopic && !template.includes('{topic}')
@@ -69,7 +72,7 @@ function variantsOf(
   topic: string,
   { hasTopicField, hasBody }: { readonly hasTopicField: boolean; readonly hasBody: boolean },
 ): readonly Variant[] {
-  // The load balancer routes a path with a trailing slash or an escape by other code than the plain one.
+  // The load balancer uses a different code path for a URL with a trailing slash or a percent-escape.
   const escaped = `/%${path.charCodeAt(1).toString(16)}${path.slice(2)}`
   const named = [
     ...TOPIC_SPELLINGS_ALL.flatMap((field) => [
@@ -80,7 +83,7 @@ function variantsOf(
       { url: `${spelt}?topic=${topic}`, body: undefined },
       { url: spelt, body: { topic } },
     ]),
-    // A topic that the key allows must not cover for the other one.
+    // Naming a topic that the key allows must not authorise access to the other topic.
     { url: `${path}?topic=${OWN_TOPIC}`, body: { topic } },
     { url: `${path}?topic_name=${topic}&topic=${OWN_TOPIC}`, body: undefined },
     { url: path, body: { topic_name: OWN_TOPIC, topic } },

@@ -1,4 +1,4 @@
-import { errorBody, parseAck, parseAckMessages, parseExtend, parseNack } from '@sluice/contracts'
+import { API, errorBody, parseAck, parseAckMessages } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { checkJsonStructure } from '@sluice/service'
 import type { Logger } from 'pino'
@@ -60,10 +60,12 @@ export class StreamCommands {
     const { settlement, offsets } = this.#parts
     if (Array.isArray(ack)) await settlement.ack(parseAckMessages({ ...identity, ack_ids: ack }))
     else if (ack !== undefined) await offsets.acknowledge(parseAck({ ...positionOf(ack), ...identity }))
-    else if (nack !== undefined) await settlement.nack(parseNack({ ...more, ...identity, ack_ids: nack }))
+    else if (nack !== undefined)
+      await settlement.nack(API.nack.request.parse({ body: { ...more, ...identity, ack_ids: nack } }))
     else if (release !== undefined)
-      await settlement.release(parseAckMessages({ ...identity, ack_ids: release }))
-    else await settlement.extend(parseExtend({ ...more, ...identity, ack_ids: extend }))
+      await settlement.release(API.release.request.parse({ body: { ...identity, ack_ids: release } }))
+    else
+      await settlement.extend(API.extend.request.parse({ body: { ...more, ...identity, ack_ids: extend } }))
   }
 
   #internal(error: unknown, requestId: string): BrokerError {

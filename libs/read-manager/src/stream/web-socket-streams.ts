@@ -3,7 +3,7 @@ import type { IncomingMessage, Server } from 'node:http'
 import { Socket } from 'node:net'
 import { parse as parseQuery } from 'node:querystring'
 import { type AccessControl, type GuardedStreams } from '@sluice/access'
-import { authorizationOf, CHALLENGE, needsAt, parseStreamRequest, readCallFacts } from '@sluice/contracts'
+import { API, authorizationOf, CHALLENGE, readCallFacts } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { type BrowserGuard, failureAnswer, responseOn, wantsProblem } from '@sluice/service'
 import type { Logger } from 'pino'
@@ -21,7 +21,7 @@ interface WebSocketStreamsParts {
   readonly logger: Logger
 }
 
-const PATH = '/consumer/stream'
+const PATH = API.stream.path
 /** The size limit of a command. It fits more ack ids than a client can have unsettled messages. */
 const COMMAND_BYTES_MAX = 256 * 1024
 
@@ -86,8 +86,8 @@ export class WebSocketStreams {
       if (admission !== undefined) this.#limitHeaders.set(request, admission.headers)
       if (admission?.refusal !== undefined) throw admission.refusal
       const query = parseQuery(request.url?.split('?')[1] ?? '')
-      if (caller !== undefined) access.check(caller, needsAt('GET', PATH), [query])
-      const call = parseStreamRequest(query)
+      if (caller !== undefined) access.check(caller, API.stream.scopes, [query])
+      const call = API.stream.request.parse({ query })
       const lastEventId = request.headers['last-event-id']?.toString()
       const stream = await this.#parts.streams.open({ ...call, lastEventId, requestId })
       if (socket.destroyed) return

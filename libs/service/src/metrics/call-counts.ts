@@ -42,10 +42,9 @@ export class CallCounts {
   readonly #operations = new Map<string, OperationCalls>()
 
   constructor() {
-    for (const { method, path, operation } of OPERATIONS) {
-      const route = path.replace(/\{(\w+)\}/g, ':$1')
+    for (const { method, route, id } of OPERATIONS) {
       const methods = this.#names.get(route) ?? new Map<string, string>()
-      this.#names.set(route, methods.set(method, operation))
+      this.#names.set(route, methods.set(method, id))
     }
   }
 

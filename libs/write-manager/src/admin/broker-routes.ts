@@ -1,15 +1,9 @@
 import { askerOf } from '@sluice/access'
 import type { ClusterClient } from '@sluice/broker-client'
-import {
-  mergedFields,
-  parseAddBroker,
-  parseMaintenance,
-  parseRebalance,
-  parseRemoveBroker,
-  SCHEMAS,
-} from '@sluice/contracts'
+import { API } from '@sluice/contracts'
 import type { Clock } from '@sluice/foundation'
-import type { FastifyInstance, FastifyRequest } from 'fastify'
+import { serve } from '@sluice/service'
+import type { FastifyInstance } from 'fastify'
 import type { BrokerAdministration } from './broker-admin.js'
 import type { BrokerAdmission } from './broker-admission.js'
 import { brokerStatuses } from './broker-statuses.js'
@@ -26,70 +20,53 @@ export interface BrokerRouteParts {
 export function addBrokerRoutes(app: FastifyInstance, parts: BrokerRouteParts): void {
   const { admission, brokers, cluster, clock } = parts
 
-  app.post('/broker', { schema: SCHEMAS.addBroker }, async (request) => {
-    const brokerId = await admission.add(parseAddBroker(request.body), askerOf(request))
-    return {
-      status: 'success',
-      broker_id: brokerId,
-      message: `Broker ID ${brokerId} created successfully`,
-    }
+  serve(app, API.addBroker, async (request, http) => {
+    const brokerId = await admission.add(request, askerOf(http))
+    // Older clients match on this wording.
+    return { broker_id: brokerId, message: `Broker ID ${brokerId} created successfully` }
   })
 
-  app.get('/brokers', { schema: SCHEMAS.listBrokers }, async () => {
+  serve(app, API.listBrokers, async () => {
     const statuses = await brokerStatuses(cluster.metadata)
     const views = brokerViews(cluster.metadata.state, { statuses, now: clock.now() })
-    return { status: 'success', brokers: views, message: `${views.length} brokers` }
+    return { brokers: views, message: `${views.length} brokers` }
   })
 
-  const remove = async (call: FastifyRequest, fields: unknown): Promise<object> => {
-    const request = parseRemoveBroker(fields)
-    await brokers.remove(request, askerOf(call))
-    const { brokerId } = request
+  for (const operation of [API.removeBroker, API.removeBrokerByBody])
+    serve(app, operation, async (request, http) => {
+      await brokers.remove(request, askerOf(http))
+      const { brokerId } = request
+      const message = `Broker ID ${brokerId} will be removed once its replicas have moved to other brokers`
+      return { broker_id: brokerId, message }
+    })
+
+  serve(app, API.setMaintenance, async (request, http) => {
+    await brokers.setMaintenance(request, askerOf(http))
+    const { brokerId, enabled } = request
     return {
-      status: 'success',
-      broker_id: brokerId,
-      message: `Broker ID ${brokerId} gives its replicas away and is removed then`,
-    }
-  }
-
-  app.delete('/broker/remove', { schema: SCHEMAS.removeBrokerByBody }, (request) =>
-    remove(request, mergedFields(request.query, request.body)),
-  )
-
-  app.delete('/broker/:broker_id', { schema: SCHEMAS.removeBroker }, (request) =>
-    remove(request, mergedFields(request.body, request.query, request.params)),
-  )
-
-  app.post('/broker/:broker_id/maintenance', { schema: SCHEMAS.setMaintenance }, async (request) => {
-    const call = parseMaintenance(mergedFields(request.body, request.params))
-    await brokers.setMaintenance(call, askerOf(request))
-    const { brokerId, enabled } = call
-    return {
-      status: 'success',
       broker_id: brokerId,
       maintenance: enabled,
       message: enabled
-        ? `Broker ID ${brokerId} hands its leaderships over`
-        : `Broker ID ${brokerId} takes its leaderships again`,
+        ? `Broker ID ${brokerId} is in maintenance mode and is transferring its leaderships to other brokers`
+        : `Broker ID ${brokerId} has left maintenance mode and can lead partitions again`,
     }
   })
 
-  app.post('/rebalance', { schema: SCHEMAS.rebalance }, async (request) => {
-    const call = parseRebalance(mergedFields(request.query, request.body))
-    const plan = await brokers.rebalance(call, askerOf(request))
-    const message = `${plan.moves.length} moves ${call.dryRun ? 'would make' : 'make'} the cluster even`
-    return { status: 'success', ...proposedView(plan, cluster.metadata.state), message }
+  serve(app, API.rebalance, async (request, http) => {
+    const plan = await brokers.rebalance(request, askerOf(http))
+    const message = `${request.dryRun ? 'A rebalance would need' : 'Started a rebalance with'} ${plan.moves.length} moves`
+    return { ...proposedView(plan, cluster.metadata.state), message }
   })
 
-  app.get('/rebalance', { schema: SCHEMAS.getRebalance }, async () => {
+  serve(app, API.getRebalance, async () => {
     const plan = await brokers.plan()
     const message = `Rebalance ${plan.id}: ${plan.state}`
-    return { status: 'success', ...planView(plan, cluster.metadata.state), message }
+    return { ...planView(plan, cluster.metadata.state), message }
   })
 
-  app.delete('/rebalance', { schema: SCHEMAS.cancelRebalance }, async (request) => {
-    const plan = await brokers.cancel(askerOf(request))
-    const message = `Rebalance ${plan.id} is called off`
-    return { status: 'success', ...planView(plan, cluster.metadata.state), message }
+  serve(app, API.cancelRebalance, async (_request, http) => {
+    const plan = await brokers.cancel(askerOf(http))
+    const message = `Rebalance ${plan.id} is cancelled`
+    return { ...planView(plan, cluster.metadata.state), message }
   })
 }

@@ -1,13 +1,14 @@
 import { askerOf } from '@sluice/access'
-import { parseAuditQuery, parseHealthQuery, parseSettingsChange, SCHEMAS } from '@sluice/contracts'
+import { API, type ResponseOf } from '@sluice/contracts'
 import type { ClusterClient } from '@sluice/broker-client'
 import type { ClusterSettings } from '@sluice/metadata'
+import { serve } from '@sluice/service'
 import type { FastifyInstance } from 'fastify'
 import { brokerStatuses } from './broker-statuses.js'
 import { auditPage, healthPage, withFlushStalls } from './health-view.js'
 import type { Administration } from './topic-admin.js'
 
-/** Who is alive, what has changed and why, and after what silence an actor is dead. */
+/** Serves the health checks, the audit trail and the cluster settings. */
 export function addHealthRoutes(
   app: FastifyInstance,
   {
@@ -20,39 +21,37 @@ export function addHealthRoutes(
     readonly topicPartitionsMax: number
   },
 ): void {
-  app.get('/health-checks', { schema: SCHEMAS.listHealthChecks }, async (request) => {
-    const { rows, next } = healthPage(cluster.metadata.state, parseHealthQuery(request.query))
+  serve(app, API.listHealthChecks, async (query) => {
+    const { rows, next } = healthPage(cluster.metadata.state, query)
     const checks = await withFlushStalls(rows, () => brokerStatuses(cluster.metadata))
-    return { status: 'success', health_checks: checks, next_after: next, message: `${rows.length} actors` }
+    return { health_checks: checks, next_after: next, message: `${rows.length} health checks` }
   })
 
-  app.get('/audit-events', { schema: SCHEMAS.listAuditEvents }, (request) => {
-    const { rows, next } = auditPage(cluster.metadata.state, parseAuditQuery(request.query))
-    return { status: 'success', audit_events: rows, next_after: next, message: `${rows.length} events` }
+  serve(app, API.listAuditEvents, (query) => {
+    const { rows, next } = auditPage(cluster.metadata.state, query)
+    return { audit_events: rows, next_after: next, message: `${rows.length} events` }
   })
 
-  app.get('/settings', { schema: SCHEMAS.getSettings }, () => ({
-    status: 'success',
+  serve(app, API.getSettings, () => ({
     ...settingsView(cluster.metadata.state.settings, topicPartitionsMax),
     message: 'Settings of the cluster',
   }))
 
-  app.patch('/settings', { schema: SCHEMAS.changeSettings }, async (request) => ({
-    status: 'success',
-    ...settingsView(
-      await administration.changeSettings(parseSettingsChange(request.body), askerOf(request)),
-      topicPartitionsMax,
-    ),
+  serve(app, API.changeSettings, async (change, http) => ({
+    ...settingsView(await administration.changeSettings(change, askerOf(http)), topicPartitionsMax),
     message: 'Settings changed',
   }))
 }
 
-function settingsView(settings: ClusterSettings, topicPartitionsMax: number): Record<string, unknown> {
+function settingsView(
+  settings: ClusterSettings,
+  topicPartitionsMax: number,
+): Omit<ResponseOf<'getSettings'>, 'status' | 'message'> {
   return {
     dead_after_ms: settings.deadAfterMs,
     rebuild_after_ms: Math.max(settings.rebuildAfterMs ?? 0, settings.deadAfterMs.broker),
     replication_factor: settings.replicationFactor,
-    // The cluster has a limit, and so has this process: the lower one counts.
+    // The cluster and this process each have a limit. The lower one applies.
     partitions_per_topic_max: Math.min(settings.partitionsPerTopicMax, topicPartitionsMax),
     feature_level: settings.featureLevel,
   }

@@ -1,29 +1,36 @@
 import { askerOf } from '@sluice/access'
-import { parseCreateAccessKey, SCHEMAS, toAccessKeyId } from '@sluice/contracts'
+import { API, type ResponseOf } from '@sluice/contracts'
 import type { AccessKey } from '@sluice/metadata'
+import { serve } from '@sluice/service'
 import type { FastifyInstance } from 'fastify'
 import type { KeyAdministration } from './key-admin.js'
 
 export function addKeyRoutes(app: FastifyInstance, keys: KeyAdministration): void {
-  app.post('/access-keys', { schema: SCHEMAS.createAccessKey }, async (request) => {
-    const { key, stored } = await keys.create(parseCreateAccessKey(request.body), askerOf(request))
-    const message = `Access key ${stored.id} created: keep it, it is not shown again`
-    return { status: 'success', ...keyView(stored), key, message }
+  serve(app, API.createAccessKey, async (request, http) => {
+    const { key, stored } = await keys.create(request, askerOf(http))
+    const message = `Access key ${stored.id} created. Store it now, because it is not shown again`
+    return { ...keyView(stored), key, message }
   })
 
-  app.get('/access-keys', { schema: SCHEMAS.listAccessKeys }, async () => {
+  serve(app, API.listAccessKeys, async () => {
     const views = (await keys.all()).map(keyView)
-    return { status: 'success', access_keys: views, message: `${views.length} access keys` }
+    return { access_keys: views, message: `${views.length} access keys` }
   })
 
-  app.delete('/access-keys/:key_id', { schema: SCHEMAS.revokeAccessKey }, async (request) => {
-    const id = toAccessKeyId((request.params as Record<string, unknown>)['key_id'])
-    await keys.revoke(id, askerOf(request))
-    return { status: 'success', key_id: id, message: `Access key ${id} revoked` }
+  serve(app, API.revokeAccessKey, async (id, http) => {
+    await keys.revoke(id, askerOf(http))
+    return { key_id: id, message: `Access key ${id} revoked` }
   })
 }
 
-function keyView({ id, name, scopes, createdAt, expiresAt, limit }: AccessKey): object {
+function keyView({
+  id,
+  name,
+  scopes,
+  createdAt,
+  expiresAt,
+  limit,
+}: AccessKey): ResponseOf<'listAccessKeys'>['access_keys'][number] {
   return {
     key_id: id,
     name: name ?? null,

@@ -1,3 +1,4 @@
+import type { ResponseOf } from '@sluice/contracts'
 import type { BalancePlan, MetadataState, MoveOrder, PlannedMove } from '@sluice/metadata'
 import type { ProposedPlan } from './broker-admin.js'
 
@@ -16,7 +17,10 @@ interface MoveView {
 }
 
 /** Describes a plan that was just started, or would be started without the dry run. */
-export function proposedView({ moves, movesAtOnce, planId }: ProposedPlan, state: MetadataState): object {
+export function proposedView(
+  { moves, movesAtOnce, planId }: ProposedPlan,
+  state: MetadataState,
+): Omit<ResponseOf<'rebalance'>, 'status' | 'message'> {
   return {
     ...(planId === undefined ? {} : { rebalance_id: planId }),
     dry_run: planId === undefined,
@@ -28,7 +32,10 @@ export function proposedView({ moves, movesAtOnce, planId }: ProposedPlan, state
 }
 
 /** Describes the progress of a plan. */
-export function planView(plan: BalancePlan, state: MetadataState): object {
+export function planView(
+  plan: BalancePlan,
+  state: MetadataState,
+): Omit<ResponseOf<'getRebalance'>, 'status' | 'message'> {
   const counts: Record<PlannedMove['state'], number> = {
     waiting: 0,
     moving: 0,

@@ -1,31 +1,21 @@
 import type { ClusterClient } from '@sluice/broker-client'
-import {
-  decodeJson,
-  encodeJson,
-  mergedFields,
-  parseSqlRequest,
-  RpcMethod,
-  SCHEMAS,
-  type SqlAnswer,
-  type SqlCall,
-} from '@sluice/contracts'
+import { API, decodeJson, encodeJson, RpcMethod, type SqlAnswer, type SqlCall } from '@sluice/contracts'
+import { serve } from '@sluice/service'
 import type { FastifyInstance } from 'fastify'
 
-/** Longer than a broker lets a query run, shorter than load balancers wait. */
+/** Longer than the broker's query timeout, and shorter than the load balancer's request timeout. */
 const TIMEOUT_MS = 14_000
 
-/** Has a broker answer queries of users from its database. */
+/** Forwards a user's SQL query to a broker, which runs it on its database. */
 export function addSqlRoute(
   app: FastifyInstance,
   metadata: Pick<ClusterClient['metadata'], 'callBroker'>,
 ): void {
-  app.post('/broker/:broker_id/sql', { schema: SCHEMAS.querySql }, async (request) => {
-    const { brokerId, query, rowsMax } = parseSqlRequest(mergedFields(request.body, request.params))
+  serve(app, API.querySql, async ({ brokerId, query, rowsMax }) => {
     const call: SqlCall = { query, rowsMax }
-    const answer = await metadata.callBroker(brokerId, RpcMethod.SQL, encodeJson(call), TIMEOUT_MS)
-    const { columns, rows, isCut } = decodeJson(answer) as SqlAnswer
+    const response = await metadata.callBroker(brokerId, RpcMethod.SQL, encodeJson(call), TIMEOUT_MS)
+    const { columns, rows, isCut } = decodeJson(response) as SqlAnswer
     return {
-      status: 'success',
       columns,
       rows,
       more: isCut,

@@ -1,5 +1,5 @@
 import { type AccessControl, admitRelayedCall } from '@sluice/access'
-import { encodeJson, parseProduceRequest } from '@sluice/contracts'
+import { API, encodeJson, parseProduceRequest } from '@sluice/contracts'
 import { RelayServer, type RelayServerOptions } from '@sluice/relay'
 import { type HttpServiceOptions, relayedCalls, strangerLog } from '@sluice/service'
 import type { CallIdentity } from './call-identity.js'
@@ -37,7 +37,7 @@ export function relayedProduce(
   const handle = relayedCalls(
     new Map([
       [
-        '/producer/produce',
+        API.produce.path,
         async (body, { requestId, isClientsId, isRetry }) => {
           const identity = { requestId, isClients: isClientsId, isRetry: isRetry && !isClientsId }
           return { body: encodeJson(await produce(body, identity, parts)) }

@@ -1,0 +1,45 @@
+import Type from 'typebox'
+import { required } from '../definition/fields.js'
+import { defineOperation } from '../definition/operation.js'
+import { Count, PartitionName, Success } from '../definition/response.js'
+import { OFFSET, PARTITION } from '../definition/value-types.js'
+import { parseAck, parseAckMessages } from '../parsers/ack-request.js'
+import { Cursor } from './shared/consumer-lag.js'
+import { ackIdsField, consumerFields, EXAMPLE_CONSUMER, LEASE_ERRORS } from './shared/consumer.js'
+
+const position = {
+  ...consumerFields,
+  partition: required(PARTITION, 'The partition of the message.'),
+  offset: required(OFFSET, 'The offset of the last message that was processed.'),
+}
+
+export const acknowledge = defineOperation({
+  method: 'POST',
+  path: '/consumer/ack',
+  servedBy: 'read-manager',
+  scopes: ['consume:{topic}'],
+  retry: 'idempotent',
+  tag: 'Consumers',
+  summary: 'Acknowledge messages',
+  description:
+    'With `ack: manual`, acknowledges the message at an offset and all earlier messages of its partition, like committing an offset. With `ack: each`, acknowledges individual messages by their `ack_id`.',
+  request: {
+    bodies: [
+      { title: 'By offset', fields: position },
+      { title: 'By ack id', fields: { ...consumerFields, ack_ids: ackIdsField } },
+    ],
+    // Acknowledging is a hot path, and has hand-written parsers.
+    parse: ({ body }) => (hasAckIds(body) ? parseAckMessages(body) : parseAck(body)),
+  },
+  response: Type.Union([
+    Success({ partition: PartitionName, cursor: Cursor }, 'By offset'),
+    Success({ acknowledged: Count('Number of messages that were acknowledged.') }, 'By ack id'),
+  ]),
+  example: { body: { ...EXAMPLE_CONSUMER, partition: 'orders.1', offset: 17 } },
+  errors: [...LEASE_ERRORS, 'OFFSET_OUT_OF_RANGE'],
+})
+
+function hasAckIds(body: unknown): boolean {
+  const { ack_ids: ids = null } = (body ?? {}) as Record<string, unknown>
+  return ids !== null
+}

@@ -1,0 +1,55 @@
+import { BrokerError, type TopicName } from '@sluice/domain'
+import type { Field } from '../definition/fields.js'
+import { defineOperation } from '../definition/operation.js'
+import { validated } from '../definition/request.js'
+import { List, Strict, Success } from '../definition/response.js'
+import { TOPIC_SPELLINGS } from '../request-fields.js'
+import { consumerSettingFields, type NamedSettings, namedSettingsOf } from './shared/consumer-settings.js'
+import { groupInTopic, GroupName, groupParams } from './shared/group.js'
+import { topicNameField, type TopicRequest } from './shared/topic.js'
+
+export interface AlterGroupRequest {
+  readonly groupName: string
+  /** If absent, the change applies to every topic that the group consumes. */
+  readonly topic: TopicName | undefined
+  readonly settings: NamedSettings
+}
+
+const topicName = topicNameField()
+const optionalTopicName: Field<TopicRequest | undefined> = {
+  ...topicName,
+  description: 'The topic in which to change the group. The default is every topic that the group consumes.',
+  isRequired: false,
+  read: (input, name) =>
+    input.pick(TOPIC_SPELLINGS).value === undefined ? undefined : topicName.read(input, name),
+}
+
+export const alterGroup = defineOperation({
+  method: 'PATCH',
+  path: '/groups/{group}',
+  servedBy: 'read-manager',
+  scopes: ['consume:{topic}', 'admin:*'],
+  retry: 'idempotent',
+  tag: 'Consumer groups',
+  summary: 'Change a consumer group',
+  description:
+    'Changes the settings of a consumer group for all its members. Omitted settings keep their current values, and the group keeps its position.',
+  request: validated(
+    { params: groupParams, body: { topic_name: optionalTopicName, ...consumerSettingFields } },
+    (values): AlterGroupRequest => {
+      const settings = namedSettingsOf(values)
+      if (Object.values(settings).every((value) => value === undefined))
+        throw new BrokerError(
+          'INVALID_REQUEST',
+          `the request changes nothing; set one of ${Object.keys(consumerSettingFields).join(', ')}`,
+        )
+      return { groupName: values.group, topic: values.topic_name?.topic, settings }
+    },
+  ),
+  response: Success({
+    group: GroupName,
+    topics: List(Strict(groupInTopic), 'The new settings in each affected topic.'),
+  }),
+  example: { params: { group: 'billing' }, body: { topic_name: 'orders', max_deliveries: 10 } },
+  errors: ['GROUP_NOT_FOUND', 'GROUP_MISMATCH', 'CONSUMER_NOT_FOUND'],
+})

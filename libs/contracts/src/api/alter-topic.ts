@@ -1,0 +1,59 @@
+import { BrokerError, type TopicName } from '@sluice/domain'
+import { optional } from '../definition/fields.js'
+import { defineOperation } from '../definition/operation.js'
+import { validated } from '../definition/request.js'
+import { invalidField, TOPIC_SPELLINGS } from '../request-fields.js'
+import {
+  PARTITION_COUNT,
+  topicChangeOf,
+  type TopicChangeRequest,
+  topicSettingFields,
+} from './shared/topic-settings.js'
+import { GROWTH_ERRORS, topicParams, TopicResponse } from './shared/topic.js'
+
+export interface AlterTopicRequest {
+  readonly topic: TopicName
+  readonly change: TopicChangeRequest
+  /** The number of partitions that should accept messages. */
+  readonly partitions: number | undefined
+}
+
+const body = {
+  partitions: optional(
+    PARTITION_COUNT,
+    'The new number of open partitions. A higher number adds partitions. A lower number closes the newest ones, down to `key_partitions`.',
+  ),
+  ...topicSettingFields,
+}
+
+export const alterTopic = defineOperation({
+  method: 'PATCH',
+  path: '/topics/{topic}',
+  servedBy: 'write-manager',
+  scopes: ['admin:{topic}'],
+  retry: 'client-only',
+  tag: 'Topics',
+  summary: 'Change a topic',
+  description:
+    'Changes the settings of a topic or its number of partitions. Omitted fields keep their values. A topic cannot be renamed.',
+  request: validated(
+    { params: topicParams, body, tolerated: TOPIC_SPELLINGS },
+    (values, input): AlterTopicRequest => {
+      const { field, value: newName } = input.pick(TOPIC_SPELLINGS)
+      if (newName !== undefined)
+        throw invalidField(field, 'is not allowed in the body, because a topic cannot be renamed')
+      const { topic, partitions } = values
+      const change = topicChangeOf(values)
+      if (partitions === undefined && Object.keys(change).length === 0)
+        throw new BrokerError(
+          'INVALID_REQUEST',
+          `the request changes nothing; set one of ${Object.keys(body).join(', ')}`,
+          { field: 'partitions' },
+        )
+      return { topic, change, partitions }
+    },
+  ),
+  response: TopicResponse,
+  example: { params: { topic: 'orders' }, body: { retention_messages: 1_000_000 } },
+  errors: GROWTH_ERRORS,
+})

@@ -1,0 +1,92 @@
+import type { TopicName } from '@sluice/domain'
+import { optional, type ValuesOf, withDefault } from '../definition/fields.js'
+import { defineOperation } from '../definition/operation.js'
+import { validated } from '../definition/request.js'
+import { BareSuccess, Count, List, PartitionName, Strict } from '../definition/response.js'
+import { BASE64, integer, OFFSET, PARTITION, STRING, TIME } from '../definition/value-types.js'
+import { invalidField } from '../request-fields.js'
+import { deliveredMessage } from './shared/message.js'
+import { topicParams } from './shared/topic.js'
+
+/** Selects the messages from an offset or a time onwards, or the newest messages before an offset or the end. */
+export type BrowsePlace =
+  | { readonly kind: 'offset'; readonly offset: number }
+  | { readonly kind: 'time'; readonly ms: number }
+  | { readonly kind: 'before'; readonly offset: number }
+  | { readonly kind: 'newest' }
+
+export interface BrowseRequest {
+  readonly topic: TopicName
+  /** If absent, all partitions are read. */
+  readonly partition: number | undefined
+  readonly place: BrowsePlace
+  /** Only messages with this key are returned. */
+  readonly key: Uint8Array | undefined
+  readonly messagesMax: number
+}
+
+const query = {
+  partition: optional(PARTITION, 'The partition to read. By default all partitions are read.'),
+  offset: optional(OFFSET, 'Returns the messages from this offset onwards. Needs `partition`.'),
+  before: optional(OFFSET, 'Returns the newest messages before this offset. Needs `partition`.'),
+  time: optional(TIME, 'Returns the messages from this time onwards.'),
+  key: optional(STRING, 'Returns only messages with this key. A key search stops after five seconds.'),
+  key_base64: optional(BASE64, 'A binary key, instead of `key`.'),
+  max_messages: withDefault(integer({ min: 1, max: 1000 }), 100, 'Maximum number of messages to return.'),
+}
+
+export const browseMessages = defineOperation({
+  method: 'GET',
+  path: '/topics/{topic}/messages',
+  servedBy: 'read-manager',
+  scopes: ['consume:{topic}'],
+  retry: 'idempotent',
+  tag: 'Topics',
+  summary: 'Browse messages',
+  description:
+    'Returns messages of a topic in timestamp order without moving any consumer. Give at most one of `offset`, `before` and `time`. Without any of them, the newest messages are returned.',
+  request: validated(
+    { params: topicParams, query, input: (parts) => parts.query ?? {} },
+    (values): BrowseRequest => ({
+      topic: values.topic,
+      partition: values.partition?.numberIn(values.topic),
+      place: placeOf(values),
+      key: keyOf(values),
+      messagesMax: values.max_messages,
+    }),
+  ),
+  response: BareSuccess({
+    messages: List(Strict(deliveredMessage), 'The messages that were found.'),
+    partitions: List(
+      Strict({
+        partition: PartitionName,
+        start: Count('Offset of the oldest retained message.'),
+        from: Count('The first offset that was scanned. Pass it as `before` to get older messages.'),
+        to: Count(
+          'The offset after the last one that was scanned. Pass it as `offset` to get newer messages.',
+        ),
+        end: Count('The offset that the next published message will have.'),
+      }),
+      'The range that was scanned in each partition.',
+    ),
+  }),
+  example: { params: { topic: 'orders' }, query: { key: 'customer-7' } },
+  errors: ['TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND', 'OFFSET_OUT_OF_RANGE'],
+})
+
+function placeOf(values: ValuesOf<typeof query>): BrowsePlace {
+  const { partition, offset, before, time } = values
+  const [first, second] = (['offset', 'before', 'time'] as const).filter((name) => values[name] !== undefined)
+  if (first === undefined) return { kind: 'newest' }
+  if (second !== undefined) throw invalidField(second, `cannot be combined with ${first}`)
+  if (time !== undefined) return { kind: 'time', ms: time }
+  if (partition === undefined)
+    throw invalidField('partition', `is missing, but ${first} needs it because offsets are per partition`)
+  return offset === undefined ? { kind: 'before', offset: before! } : { kind: 'offset', offset }
+}
+
+function keyOf({ key, key_base64 }: ValuesOf<typeof query>): Uint8Array | undefined {
+  if (key === undefined) return key_base64
+  if (key_base64 !== undefined) throw invalidField('key_base64', 'cannot be combined with key')
+  return Buffer.from(key)
+}

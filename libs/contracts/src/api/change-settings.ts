@@ -1,0 +1,65 @@
+import { BrokerError } from '@sluice/domain'
+import { object, optional } from '../definition/fields.js'
+import { defineOperation } from '../definition/operation.js'
+import { validated } from '../definition/request.js'
+import { integer } from '../definition/value-types.js'
+import { SettingsResponse } from './shared/cluster-settings.js'
+import { ACTOR_TYPES, type ActorType } from './shared/health.js'
+
+export interface SettingsChange {
+  readonly featureLevel: number | undefined
+  readonly deadAfterMs: Partial<Record<ActorType, number>>
+  readonly rebuildAfterMs: number | undefined
+}
+
+const TIMEOUT = integer({ min: 1000, max: 86_400_000 })
+
+const body = {
+  dead_after_ms: optional(
+    object({
+      broker: optional(TIMEOUT, 'The timeout for brokers.'),
+      producer: optional(TIMEOUT, 'The timeout for producers.'),
+      consumer: optional(TIMEOUT, 'The timeout for consumers.'),
+    }),
+    'How long a broker, producer or consumer can be inactive before it is marked dead, in milliseconds.',
+  ),
+  feature_level: optional(
+    integer({ min: 1, max: 1_000_000 }),
+    'Raises the feature level after an upgrade. Every broker must support the new level. It can never be lowered.',
+  ),
+  rebuild_after_ms: optional(
+    TIMEOUT,
+    'How long a dead broker can be inactive before its replicas are rebuilt on other brokers, in milliseconds.',
+  ),
+}
+
+export const changeSettings = defineOperation({
+  method: 'PATCH',
+  path: '/settings',
+  servedBy: 'write-manager',
+  scopes: ['admin:*'],
+  retry: 'client-only',
+  tag: 'Cluster',
+  summary: 'Change cluster settings',
+  description: 'Changes settings that apply to the whole cluster. Omitted settings keep their values.',
+  request: validated({ body }, ({ dead_after_ms, feature_level, rebuild_after_ms }): SettingsChange => {
+    const deadAfterMs: SettingsChange['deadAfterMs'] = {}
+    for (const type of ACTOR_TYPES) {
+      const ms = dead_after_ms?.[type]
+      if (ms !== undefined) deadAfterMs[type] = ms
+    }
+    if (
+      Object.keys(deadAfterMs).length === 0 &&
+      rebuild_after_ms === undefined &&
+      feature_level === undefined
+    )
+      throw new BrokerError(
+        'INVALID_REQUEST',
+        `the request changes nothing; set one of ${Object.keys(body).join(', ')}`,
+        { field: 'dead_after_ms' },
+      )
+    return { deadAfterMs, rebuildAfterMs: rebuild_after_ms, featureLevel: feature_level }
+  }),
+  response: SettingsResponse,
+  example: { body: { dead_after_ms: { consumer: 120_000 } } },
+})

@@ -1,0 +1,47 @@
+import { optional, withDefault } from '../definition/fields.js'
+import { defineOperation } from '../definition/operation.js'
+import { validated } from '../definition/request.js'
+import { integer } from '../definition/value-types.js'
+import { TOPIC_SPELLINGS_ALL } from '../request-fields.js'
+import { topicChangeOf, type TopicChangeRequest, topicSettingFields } from './shared/topic-settings.js'
+import { topicNameField, type TopicRequest, TopicResponse } from './shared/topic.js'
+
+export interface CreateTopicRequest extends TopicRequest {
+  readonly partitions: number
+  readonly replicationFactor: number | undefined
+  readonly change: TopicChangeRequest
+}
+
+export const createTopic = defineOperation({
+  method: 'POST',
+  path: '/topics',
+  servedBy: 'write-manager',
+  scopes: ['admin:{topic}'],
+  retry: 'none',
+  tag: 'Topics',
+  summary: 'Create a topic',
+  description:
+    'Creates a topic and its partitions. Messages with a key are only spread over the partitions that the topic is created with.',
+  request: validated(
+    {
+      body: {
+        topic_name: topicNameField(TOPIC_SPELLINGS_ALL),
+        partitions: withDefault(integer({ min: 1, max: 64 }), 1, 'Number of partitions.'),
+        replication_factor: optional(
+          integer({ min: 1, max: 9 }),
+          'Number of replicas of each partition. The default is `replication_factor` in `GET /settings`.',
+        ),
+        ...topicSettingFields,
+      },
+    },
+    (values): CreateTopicRequest => ({
+      ...values.topic_name,
+      partitions: values.partitions,
+      replicationFactor: values.replication_factor,
+      change: topicChangeOf(values),
+    }),
+  ),
+  response: TopicResponse,
+  example: { body: { topic_name: 'orders', partitions: 3, retention_ms: 604_800_000 } },
+  errors: ['TOPIC_EXISTS', 'NOT_ENOUGH_BROKERS'],
+})

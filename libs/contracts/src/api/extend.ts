@@ -1,0 +1,55 @@
+import { optional } from '../definition/fields.js'
+import { defineOperation } from '../definition/operation.js'
+import { validated } from '../definition/request.js'
+import { Count, Success } from '../definition/response.js'
+import type { SettleMessagesRequest } from '../parsers/ack-request.js'
+import { LEASE_DURATION } from './shared/consumer-settings.js'
+import {
+  ackIdsField,
+  consumerFields,
+  consumerOf,
+  EXAMPLE_LEASES,
+  LEASE_ERRORS,
+  memberField,
+} from './shared/consumer.js'
+
+export interface ExtendRequest extends SettleMessagesRequest {
+  /** The new duration of the leases, counted from now. If absent, the consumer's setting applies. */
+  readonly leaseMs: number | undefined
+  /** The worker's name, in a group that assigns each partition to one member. */
+  readonly member: string | undefined
+}
+
+export const extend = defineOperation({
+  method: 'POST',
+  path: '/consumer/extend',
+  servedBy: 'read-manager',
+  scopes: ['consume:{topic}'],
+  retry: 'idempotent',
+  tag: 'Consumers',
+  summary: 'Extend leases',
+  description:
+    'With `ack: each`: extends the leases of messages that a worker is still processing, so that they are not redelivered.',
+  request: validated(
+    {
+      body: {
+        ...consumerFields,
+        ack_ids: ackIdsField,
+        lease_ms: optional(
+          LEASE_DURATION,
+          "The new duration of the leases in milliseconds, counted from now. The default is the consumer's `lease_ms`.",
+        ),
+        member: memberField,
+      },
+    },
+    (values): ExtendRequest => ({
+      ...consumerOf(values),
+      messages: values.ack_ids,
+      leaseMs: values.lease_ms,
+      member: values.member,
+    }),
+  ),
+  response: Success({ extended: Count('Number of leases that were extended.') }),
+  example: { body: { ...EXAMPLE_LEASES, lease_ms: 60_000 } },
+  errors: LEASE_ERRORS,
+})

@@ -1,0 +1,111 @@
+import type { Operation, ResponseBody } from '../definition/operation.js'
+import { acknowledge } from './acknowledge.js'
+import { addBroker } from './add-broker.js'
+import { addPartition } from './add-partition.js'
+import { alterGroup } from './alter-group.js'
+import { alterTopic } from './alter-topic.js'
+import { browseMessages } from './browse-messages.js'
+import { cancelRebalance } from './cancel-rebalance.js'
+import { changeSettings } from './change-settings.js'
+import { consumeByBody } from './consume-by-body.js'
+import { consumeByQuery } from './consume-by-query.js'
+import { createAccessKey } from './create-access-key.js'
+import { createTopic } from './create-topic.js'
+import { deleteTopic } from './delete-topic.js'
+import { deregisterConsumer } from './deregister-consumer.js'
+import { deregisterProducer } from './deregister-producer.js'
+import { discard } from './discard.js'
+import { extend } from './extend.js'
+import { getGroup } from './get-group.js'
+import { getRebalance } from './get-rebalance.js'
+import { getSettings } from './get-settings.js'
+import { getTopic } from './get-topic.js'
+import { lag } from './lag.js'
+import { leave } from './leave.js'
+import { listAccessKeys } from './list-access-keys.js'
+import { listAuditEvents } from './list-audit-events.js'
+import { listBrokers } from './list-brokers.js'
+import { listGroups } from './list-groups.js'
+import { listHealthChecks } from './list-health-checks.js'
+import { listPartitions } from './list-partitions.js'
+import { listTopics } from './list-topics.js'
+import { nack } from './nack.js'
+import { pauseConsumer } from './pause-consumer.js'
+import { produce } from './produce.js'
+import { querySql } from './query-sql.js'
+import { rebalance } from './rebalance.js'
+import { redrive } from './redrive.js'
+import { registerConsumer } from './register-consumer.js'
+import { registerProducer } from './register-producer.js'
+import { release } from './release.js'
+import { removeBroker } from './remove-broker.js'
+import { removeBrokerByBody } from './remove-broker-by-body.js'
+import { resumeConsumer } from './resume-consumer.js'
+import { revokeAccessKey } from './revoke-access-key.js'
+import { seek } from './seek.js'
+import { setMaintenance } from './set-maintenance.js'
+import { size } from './size.js'
+import { stream } from './stream.js'
+import { time } from './time.js'
+
+/**
+ * Every operation of the HTTP API by its id, in the order of the reference. Routing, access checks, validation, metrics and
+ * documentation derive from this list. An id is public: it is the OpenAPI `operationId` and a metric label.
+ */
+export const API = {
+  createTopic,
+  listTopics,
+  getTopic,
+  alterTopic,
+  deleteTopic,
+  addPartition,
+  listPartitions,
+  browseMessages,
+  registerProducer,
+  produce,
+  deregisterProducer,
+  registerConsumer,
+  consumeByBody,
+  consumeByQuery,
+  stream,
+  acknowledge,
+  nack,
+  release,
+  extend,
+  seek,
+  lag,
+  size,
+  pauseConsumer,
+  resumeConsumer,
+  deregisterConsumer,
+  listGroups,
+  getGroup,
+  alterGroup,
+  leave,
+  redrive,
+  discard,
+  listBrokers,
+  addBroker,
+  removeBroker,
+  removeBrokerByBody,
+  setMaintenance,
+  querySql,
+  rebalance,
+  getRebalance,
+  cancelRebalance,
+  listHealthChecks,
+  listAuditEvents,
+  time,
+  getSettings,
+  changeSettings,
+  createAccessKey,
+  listAccessKeys,
+  revokeAccessKey,
+}
+
+export const OPERATIONS: readonly (Operation & { readonly id: string })[] = Object.entries(API).map(
+  ([id, operation]) => ({ ...operation, id }),
+)
+
+/** The JSON of an operation's successful response. */
+export type ResponseOf<Id extends keyof typeof API> = ResponseBody<(typeof API)[Id]['response']>

@@ -1,0 +1,63 @@
+import Type from 'typebox'
+import { optional } from '../definition/fields.js'
+import { defineOperation } from '../definition/operation.js'
+import { validated } from '../definition/request.js'
+import { DateTime, List, Nullable, Positive, Strict, Success, Text } from '../definition/response.js'
+import { choice, converted, matching } from '../definition/value-types.js'
+import { FlushStall } from './shared/broker.js'
+import { ACTOR_STATUSES, ACTOR_TYPES, type ActorType, pageLimitField } from './shared/health.js'
+
+export interface HealthQuery {
+  readonly type: ActorType | undefined
+  readonly status: (typeof ACTOR_STATUSES)[number] | undefined
+  readonly limit: number
+  /** The last row of the previous page. */
+  readonly after: { readonly type: ActorType; readonly id: number } | undefined
+}
+
+const ROW = converted(
+  matching(/^(broker|producer|consumer)\/[1-9][0-9]{0,9}$/, 'a next_after value such as producer/7'),
+  (row) => {
+    const [type, number] = row.split('/')
+    return { type: type as ActorType, id: Number(number) }
+  },
+)
+
+export const listHealthChecks = defineOperation({
+  method: 'GET',
+  path: '/health-checks',
+  servedBy: 'write-manager',
+  scopes: ['view'],
+  retry: 'idempotent',
+  tag: 'Cluster',
+  summary: 'List health checks',
+  description:
+    'Returns whether each broker, producer and consumer is alive or dead, and when it was last active.',
+  request: validated(
+    {
+      query: {
+        type: optional(choice(ACTOR_TYPES), 'Returns only rows of this type.'),
+        status: optional(choice(ACTOR_STATUSES), 'Returns only rows with this status.'),
+        limit: pageLimitField,
+        after: optional(ROW, 'The `next_after` of the previous page, such as `producer/7`.'),
+      },
+    },
+    (query): HealthQuery => query,
+  ),
+  response: Success({
+    health_checks: List(
+      Strict({
+        type: Type.Enum(ACTOR_TYPES, { description: 'What the row is about.' }),
+        id: Positive('Id of the broker, producer or consumer.'),
+        last_seen_at: DateTime('When it was last active.'),
+        status: Type.Enum(ACTOR_STATUSES, { description: 'Its current status.' }),
+        since: DateTime('When the status last changed.'),
+        reason: Text('Why it has this status.'),
+        flush_stall: FlushStall,
+      }),
+      'One page of health checks.',
+    ),
+    next_after: Nullable(Text('Pass this as `after` to get the next page. It is `null` on the last page.')),
+  }),
+  example: { query: { type: 'consumer', status: 'dead' } },
+})

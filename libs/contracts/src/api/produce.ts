@@ -1,0 +1,115 @@
+import { DURABILITIES, OWN_HEADER_PREFIX } from '@sluice/domain'
+import Type from 'typebox'
+import { objectSchema, optional } from '../definition/fields.js'
+import { defineOperation } from '../definition/operation.js'
+import { Count, List, Marker, Strict, Success } from '../definition/response.js'
+import { BASE64, list, PARTITION, STRING, TIME } from '../definition/value-types.js'
+import {
+  ACKS,
+  CLOCK_OFFSET_MS_MAX,
+  HEADERS_MAX,
+  MESSAGE_ID,
+  MESSAGES_PER_CALL_MAX,
+} from '../parsers/produce-request.js'
+import { messagePosition } from './shared/message.js'
+import { EXAMPLE_PRODUCER, PRODUCER_ERRORS, producerFields } from './shared/producer.js'
+
+const messageFields = {
+  message: optional(STRING, 'The message value, as a string.'),
+  message_base64: optional(BASE64, 'A binary message value, instead of `message`.'),
+  key: optional(
+    STRING,
+    'The message key. Messages with the same key go to the same partition and keep their order.',
+  ),
+  key_base64: optional(BASE64, 'A binary key, instead of `key`.'),
+  headers: optional(
+    {
+      schema: {
+        type: 'object',
+        patternProperties: { '^.*$': { anyOf: [{ type: 'string' }, { type: 'null' }] } },
+      },
+      parse: unparsed,
+    },
+    `Up to ${HEADERS_MAX} headers with string values. Names that begin with \`${OWN_HEADER_PREFIX}\` are reserved.`,
+  ),
+  timestamp: optional(TIME, 'Timestamp of the message. The default is the current time.'),
+  partition: optional(
+    PARTITION,
+    'The partition to publish to. By default it is chosen by key, or round-robin.',
+  ),
+  message_id: optional(
+    MESSAGE_ID,
+    'An id for idempotent publishing. If the same producer sends the id again within the deduplication window, the message is not stored again.',
+  ),
+  dedup_key: optional(
+    MESSAGE_ID,
+    'A deduplication key. The topic stores one message with this key within its `dedup_window_ms`, whichever producer sends it.',
+  ),
+}
+
+const body = {
+  ...producerFields,
+  acks: optional(
+    ACKS,
+    "When the response is sent. `quorum`: once a majority of the replicas has the messages on disk. `leader`: once the partition's leader has them on disk, so they are lost if the leader fails before it replicates them. The default is the topic's `acks`.",
+  ),
+  clock_offset_ms: optional(
+    {
+      schema: { type: 'number', minimum: -CLOCK_OFFSET_MS_MAX, maximum: CLOCK_OFFSET_MS_MAX },
+      parse: unparsed,
+    },
+    "Milliseconds to add to the producer's clock to get the correct time. It is stored with the messages that have a `timestamp`.",
+  ),
+  ...messageFields,
+  messages: optional(
+    list(
+      { schema: { anyOf: [STRING.schema, objectSchema(messageFields)] }, parse: unparsed },
+      MESSAGES_PER_CALL_MAX,
+    ),
+    'A batch, instead of a single message. Each item is a string, or an object with the fields from `message` to `dedup_key`.',
+  ),
+}
+
+const storedMessage = {
+  ...messagePosition,
+  duplicate: Marker('An earlier request already stored the message, at this partition and offset.'),
+}
+
+const durability = Type.Enum(DURABILITIES, {
+  description:
+    "`quorum`: a majority of the replicas has every message on disk. `leader`: some messages may so far be only on their partition's leader.",
+})
+
+export const produce = defineOperation({
+  method: 'POST',
+  path: '/producer/produce',
+  servedBy: 'write-manager',
+  scopes: ['publish:{topic}'],
+  retry: 'deduplicated-publish',
+  transport: 'relay',
+  tag: 'Producers',
+  summary: 'Publish messages',
+  description:
+    'Publishes one message (`message` or `message_base64`) or a batch (`messages`), and responds when they are stored.',
+  // Publishing is a hot path. The write manager passes the body to the hand-written `parseProduceRequest`, with its size limit.
+  request: { bodies: [{ fields: body }], parse: (parts) => parts.body },
+  response: Type.Union([
+    Success({ ...storedMessage, durability }, 'One message'),
+    Success(
+      {
+        count: Count('Number of messages in the request.'),
+        durability,
+        messages: List(Strict(storedMessage), 'The position of each message, in request order.'),
+      },
+      'With messages',
+    ),
+  ]),
+  example: {
+    body: { ...EXAMPLE_PRODUCER, key: 'customer-7', message: 'one tea, please', headers: { source: 'shop' } },
+  },
+  errors: [...PRODUCER_ERRORS, 'PARTITION_NOT_FOUND', 'PARTITION_CLOSED', 'MESSAGE_TOO_LARGE'],
+})
+
+function unparsed(value: unknown): unknown {
+  return value
+}

@@ -1,0 +1,72 @@
+import Type from 'typebox'
+import { optional, withDefault } from '../definition/fields.js'
+import { defineOperation } from '../definition/operation.js'
+import { validated } from '../definition/request.js'
+import { Positive, Success, TopicName } from '../definition/response.js'
+import { choice, NAME } from '../definition/value-types.js'
+import {
+  checkSettings,
+  consumerSettingFields,
+  EffectiveSettings,
+  type NamedSettings,
+  namedSettingsOf,
+} from './shared/consumer-settings.js'
+import { type ConsumerStart, START } from './shared/consumer.js'
+import { GroupName } from './shared/group.js'
+import { topicNameField, type TopicRequest } from './shared/topic.js'
+
+export interface RegisterConsumerRequest extends TopicRequest {
+  readonly start: ConsumerStart
+  readonly ack: 'auto' | 'manual' | 'each'
+  readonly settings: NamedSettings
+  /** The group whose members share the consumer. If absent, the client gets a consumer of its own. */
+  readonly groupName: string | undefined
+}
+
+export const registerConsumer = defineOperation({
+  method: 'POST',
+  path: '/consumer/register',
+  servedBy: 'read-manager',
+  scopes: ['consume:{topic}'],
+  retry: 'registration',
+  tag: 'Consumers',
+  summary: 'Register a consumer',
+  description:
+    'Returns a consumer id for an existing topic. With `group`, the request joins a consumer group, and creates the group if it does not exist.',
+  request: validated(
+    {
+      body: {
+        topic_name: topicNameField(),
+        group: optional(
+          NAME,
+          'A consumer group. All clients that name the same group and topic share one consumer id. A client that joins changes the settings that it specifies, and inherits the others from the group.',
+        ),
+        start: withDefault(
+          START,
+          'earliest',
+          'Where a new consumer starts: at the oldest message, after the newest message, or at the first message with this timestamp or a later one.',
+        ),
+        ack: withDefault(
+          choice(['auto', 'manual', 'each']),
+          'auto',
+          'The acknowledgement mode. `auto`: delivering a message acknowledges it. `manual`: messages are redelivered, to every worker, until their offset is acknowledged. `each`: every message is leased to one worker at a time until it is acknowledged.',
+        ),
+        ...consumerSettingFields,
+      },
+    },
+    (values): RegisterConsumerRequest => {
+      const { topic_name, group, start, ack } = values
+      const settings = namedSettingsOf(values)
+      if (ack !== 'each') checkSettings(settings, { topic: topic_name.topic })
+      return { ...topic_name, start, ack, settings, groupName: group }
+    },
+  ),
+  response: Success({
+    consumer_id: Positive('The id to send with consume requests.'),
+    topic: TopicName,
+    group: Type.Optional(GroupName),
+    settings: Type.Optional(EffectiveSettings),
+  }),
+  example: { body: { topic_name: 'orders', group: 'billing', ack: 'each' } },
+  errors: ['TOPIC_NOT_FOUND', 'GROUP_MISMATCH'],
+})

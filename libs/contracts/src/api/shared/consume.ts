@@ -1,0 +1,78 @@
+import Type from 'typebox'
+import { optional, withDefault } from '../../definition/fields.js'
+import { bodyOrQuery, type RequestParts } from '../../definition/request.js'
+import { BareSuccess, Count, List, Marker, Positive, Strict } from '../../definition/response.js'
+import { BOOLEAN, integer } from '../../definition/value-types.js'
+import {
+  CONSUMED_MESSAGES_MAX,
+  type ConsumeRequest,
+  parseConsumeRequest,
+  WAIT_MS_MAX,
+} from '../../parsers/consume-request.js'
+import { CONSUMER_ERRORS, consumerFields, memberField } from './consumer.js'
+import { deliveredMessage } from './message.js'
+
+/** These fields only document the request: consuming is a hot path, and has a hand-written parser. */
+export const consumeFields = {
+  ...consumerFields,
+  max_messages: optional(
+    integer({ min: 1, max: CONSUMED_MESSAGES_MAX }),
+    'Maximum number of messages to return. With this field the response has a list, which can be empty. Without it the response is one message, or the error `NO_MESSAGES`.',
+  ),
+  wait_ms: withDefault(
+    integer({ min: 0, max: WAIT_MS_MAX }),
+    0,
+    'How long to wait for a message if none is available (long polling), in milliseconds.',
+  ),
+  has_others: withDefault(
+    BOOLEAN,
+    false,
+    'With `ack: each`: the worker is still processing other messages, so it must not receive the final attempt at a message.',
+  ),
+  defer_last_attempts: withDefault(
+    BOOLEAN,
+    false,
+    'Implies `has_others`, and lets later messages overtake a final attempt where the order allows it.',
+  ),
+  member: memberField,
+}
+
+export const parseConsume = (parts: RequestParts): ConsumeRequest => parseConsumeRequest(bodyOrQuery(parts))
+
+const deliveryFields = {
+  lease_ms: Type.Optional(Positive('With `ack: each`: duration of the leases, in milliseconds.')),
+  skipped: Type.Optional(
+    Type.Record(Type.String(), Type.Integer({ minimum: 1 }), {
+      description:
+        'The number of messages that were deleted before the consumer received them, by partition.',
+    }),
+  ),
+}
+
+/** What `GET` and `POST /consumer/consume` have in common. */
+export const consumeOperation = {
+  path: '/consumer/consume',
+  servedBy: 'read-manager',
+  scopes: ['consume:{topic}'],
+  retry: 'deduplicated-consume',
+  transport: 'relay',
+  isLongPoll: true,
+  tag: 'Consumers',
+  response: Type.Union([
+    BareSuccess({ ...deliveredMessage, ...deliveryFields }, 'One message'),
+    BareSuccess(
+      {
+        count: Count('Number of messages in the response.'),
+        messages: List(Strict(deliveredMessage), 'The delivered messages.'),
+        ...deliveryFields,
+        held: Marker('With `order: time`: messages are being held back until their reordering window ends.'),
+        last_attempt_waits: Marker(
+          'The final attempt at a message is waiting for a worker that holds no other message.',
+        ),
+        paused: Marker('The consumer is paused, and receives no new messages until it is resumed.'),
+      },
+      'With max_messages',
+    ),
+  ]),
+  errors: [...CONSUMER_ERRORS, 'NO_MESSAGES', 'OFFSET_OUT_OF_RANGE'],
+} as const

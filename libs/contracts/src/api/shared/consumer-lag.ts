@@ -1,0 +1,30 @@
+import Type from 'typebox'
+import { Count, List, PartitionName, Strict } from '../../definition/response.js'
+
+export const Cursor = Count('Offset of the next message that the consumer will receive.')
+
+const LeaseCount = (description: string) => Type.Optional(Count(`With \`ack: each\`: ${description}`))
+
+/** These counts are absent while a broker of version 0.3.0 leads a partition. */
+const leaseCounts = {
+  undelivered: LeaseCount('messages that no worker has attempted, including blocked ones.'),
+  leased: LeaseCount('messages that are leased to workers.'),
+  backing_off: LeaseCount('nacked messages that are waiting for a retry.'),
+  blocked: LeaseCount('messages that are waiting for an earlier message with the same key.'),
+  parked: LeaseCount('dead letters that block their key or partition.'),
+}
+
+export const consumerLag = {
+  lag: Count('The consumer lag in messages, summed over all partitions.'),
+  ...leaseCounts,
+  partitions: List(
+    Strict({
+      partition: PartitionName,
+      cursor: Cursor,
+      end: Count('The offset that the next message published to the partition will have.'),
+      lag: Count('The consumer lag in this partition, in messages.'),
+      ...leaseCounts,
+    }),
+    'The position and lag in each partition.',
+  ),
+}

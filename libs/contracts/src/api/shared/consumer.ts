@@ -1,0 +1,60 @@
+import { BrokerError, toConsumerId } from '@sluice/domain'
+import { optional, required, type ValuesOf } from '../../definition/fields.js'
+import { bodyOrQuery, validated } from '../../definition/request.js'
+import { Flag, Positive, Success, TopicName } from '../../definition/response.js'
+import { id, NAME, TIME, type ValueType } from '../../definition/value-types.js'
+import { ACK_IDS } from '../../parsers/ack-request.js'
+import type { ConsumerCall } from '../../parsers/consumer-call.js'
+import { shown } from '../../request-fields.js'
+import { topicNameField } from './topic.js'
+
+export const consumerFields = {
+  consumer_id: required(id(toConsumerId), 'The id that `POST /consumer/register` returned.'),
+  topic_name: topicNameField(),
+}
+
+export function consumerOf({ consumer_id, topic_name }: ValuesOf<typeof consumerFields>): ConsumerCall {
+  return { consumerId: consumer_id, ...topic_name }
+}
+
+/** A request that has only a consumer, in its body. */
+export const consumerInBody = validated({ body: consumerFields }, consumerOf)
+/** A GET that has only a consumer. */
+export const consumerInQuery = validated({ query: consumerFields, input: bodyOrQuery }, consumerOf)
+
+export const ackIdsField = required(ACK_IDS, 'The `ack_id` of each message.')
+
+export const memberField = optional(
+  NAME,
+  'With `order: partition`: a name for this worker. The partitions are divided among the workers that have a name.',
+)
+
+/** A position that applies to every partition. */
+export type ConsumerStart =
+  { readonly kind: 'earliest' } | { readonly kind: 'latest' } | { readonly kind: 'time'; readonly ms: number }
+
+export const START: ValueType<ConsumerStart> = {
+  schema: { anyOf: [{ type: 'string', enum: ['earliest', 'latest'] }, TIME.schema] },
+  parse(value, field) {
+    if (value === 'earliest' || value === 'latest') return { kind: value }
+    try {
+      return { kind: 'time', ms: TIME.parse(value, field) }
+    } catch (cause) {
+      const message = `${field} must be earliest, latest or a time, not ${shown(value)}`
+      throw new BrokerError('INVALID_REQUEST', message, { field, cause })
+    }
+  },
+}
+
+export const ConsumerId = Positive('Id of the consumer.')
+export const PauseResponse = Success({
+  consumer_id: ConsumerId,
+  topic: TopicName,
+  paused: Flag('Whether the consumer is now paused.'),
+})
+
+export const EXAMPLE_CONSUMER = { consumer_id: 1, topic_name: 'orders' }
+export const EXAMPLE_LEASES = { ...EXAMPLE_CONSUMER, ack_ids: ['1.17.1.-AaPAYpDMLGSNRpWAAABrA'] }
+
+export const CONSUMER_ERRORS = ['TOPIC_NOT_FOUND', 'CONSUMER_NOT_FOUND', 'CONSUMER_TOPIC_MISMATCH'] as const
+export const LEASE_ERRORS = [...CONSUMER_ERRORS, 'PARTITION_NOT_FOUND', 'LEASE_EXPIRED'] as const

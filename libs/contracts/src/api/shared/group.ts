@@ -1,0 +1,16 @@
+import { required } from '../../definition/fields.js'
+import { Flag, Positive, Text, TopicName } from '../../definition/response.js'
+import { NAME } from '../../definition/value-types.js'
+import { EffectiveSettings } from './consumer-settings.js'
+
+export const groupParams = { group: required(NAME, 'Name of the consumer group.') }
+export const GroupName = Text('Name of the consumer group.')
+
+/** Describes a group in one of the topics that it consumes. */
+export const groupInTopic = {
+  topic: TopicName,
+  consumer_id: Positive('The consumer id that all members of the group share in this topic.'),
+  ack: Text('The acknowledgement mode: `auto`, `manual` or `each`.'),
+  paused: Flag('Whether the consumer is paused.'),
+  settings: EffectiveSettings,
+}

@@ -1,0 +1,36 @@
+import Type from 'typebox'
+import { Count, Marker, PartitionName, Positive, Text } from '../../definition/response.js'
+
+const Base64 = (description: string) => Type.Optional(Type.String({ contentEncoding: 'base64', description }))
+
+export const messagePosition = {
+  partition: PartitionName,
+  offset: Count('Offset of the message in its partition.'),
+  timestamp: Type.Integer({ description: 'Timestamp of the message, in milliseconds since the epoch.' }),
+}
+
+export const deliveredMessage = {
+  ...messagePosition,
+  clock_offset_ms: Type.Optional(
+    Type.Number({
+      description:
+        'The clock offset that the producer reported. Add it to `timestamp` to get the corrected time.',
+    }),
+  ),
+  dedup_key: Type.Optional(Text('The deduplication key that the producer sent.')),
+  message: Type.Optional(Text('The message value, if it is valid UTF-8.')),
+  message_base64: Base64('The message value, if it is not valid UTF-8.'),
+  key: Type.Optional(Text('The message key, if it is valid UTF-8.')),
+  key_base64: Base64('The message key, if it is not valid UTF-8.'),
+  headers: Type.Optional(Type.Record(Type.String(), Type.String(), { description: 'The message headers.' })),
+  ack_id: Type.Optional(
+    Text('With `ack: each`: identifies this delivery in ack, nack, release and extend requests.'),
+  ),
+  late: Marker('With `order: time`: messages with later timestamps were already delivered.'),
+  delivery_count: Type.Optional(
+    Positive('With `ack: each`: how many times the message has been delivered, including this delivery.'),
+  ),
+  last_attempt: Marker(
+    'With `ack: each`: this is the final attempt at a message that has failed before. Process it separately from other messages.',
+  ),
+}

@@ -1,0 +1,108 @@
+import { DURABILITIES, type Durability } from '@sluice/domain'
+import { optional, resettable, type ValuesOf } from '../../definition/fields.js'
+import { renamed } from '../../definition/renamed-fields.js'
+import { BOOLEAN, choice, integer } from '../../definition/value-types.js'
+import { invalidField } from '../../request-fields.js'
+
+/** A change to a topic. An absent property stays as it is, and `null` restores the cluster default. */
+export interface TopicChangeRequest {
+  readonly growth?:
+    { readonly by: 'off' } | { readonly by: 'messages' | 'bytes' | 'rate'; readonly limit: number } | null
+  readonly growthMax?: number
+  readonly settings?: SettingsChange
+}
+
+/** `null` removes a limit or restores a default. */
+interface SettingsChange {
+  readonly retentionMs?: number | null
+  readonly retentionBytes?: number | null
+  readonly retentionMessages?: number | null
+  readonly retentionByKey?: true | null
+  /** Maximum size of a message in bytes, including its key and headers. */
+  readonly messageBytesMax?: number | null
+  readonly dedupWindowMs?: number | null
+  /** The durability of publish requests that do not specify `acks`. */
+  readonly acks?: Durability | null
+}
+
+export const PARTITION_COUNT = integer({ min: 1, max: 1000 })
+const LIMIT = integer({ min: 1, max: Number.MAX_SAFE_INTEGER })
+
+/** The settings that can be given when a topic is created, and changed later. */
+export const topicSettingFields = {
+  growth: optional(
+    choice(['off', 'messages', 'bytes', 'rate', 'default']),
+    'When a partition is added automatically. `messages` or `bytes`: when the partitions hold more than `growth_limit` on average. `rate`: when each receives more than `growth_limit` msg/s. `off`: never. `default`: as the cluster is configured.',
+  ),
+  growth_limit: optional(
+    LIMIT,
+    'The threshold per partition for `growth`, in messages, bytes or msg/s. Required if `growth` is `messages`, `bytes` or `rate`, and rejected otherwise.',
+  ),
+  partitions_max: optional(PARTITION_COUNT, 'The number of partitions at which automatic growth stops.'),
+  retention_ms: resettable(
+    LIMIT,
+    'How long a message is kept, in milliseconds. `null`, the default, means no time limit.',
+  ),
+  retention_bytes: resettable(
+    LIMIT,
+    'Bytes that each partition keeps before its oldest messages are deleted. `null`, the default, means no limit.',
+  ),
+  retention_messages: resettable(
+    LIMIT,
+    'Messages that each partition keeps before the oldest are deleted. `null`, the default, means no limit.',
+  ),
+  message_bytes_max: resettable(
+    LIMIT,
+    'Maximum size of a message in bytes, including its key and headers. It cannot exceed `SLUICE_MESSAGE_BYTES_MAX`, which is the default.',
+  ),
+  dedup_window_ms: resettable(
+    LIMIT,
+    'How long the topic remembers a `dedup_key`, in milliseconds. The default is 600,000 (ten minutes).',
+  ),
+  ...renamed(
+    'compacted',
+    resettable(
+      BOOLEAN,
+      'Enables compaction: each partition keeps the newest message of each key and eventually removes the earlier ones. The default is `false`.',
+    ),
+  ),
+  acks: resettable(
+    choice(DURABILITIES),
+    'The durability of publish requests that do not specify `acks`. The default is `quorum`.',
+  ),
+}
+
+type Values = ValuesOf<typeof topicSettingFields>
+
+/** @throws BrokerError INVALID_REQUEST */
+export function topicChangeOf(values: Values): TopicChangeRequest {
+  const settings = withoutUndefined<SettingsChange>({
+    retentionMs: values.retention_ms,
+    retentionBytes: values.retention_bytes,
+    retentionMessages: values.retention_messages,
+    messageBytesMax: values.message_bytes_max,
+    dedupWindowMs: values.dedup_window_ms,
+    retentionByKey: values.compacted === false ? null : values.compacted,
+    acks: values.acks,
+  })
+  return withoutUndefined<TopicChangeRequest>({
+    growth: growthOf(values),
+    growthMax: values.partitions_max,
+    settings: Object.keys(settings).length === 0 ? undefined : settings,
+  })
+}
+
+function growthOf({ growth: by, growth_limit: limit }: Values): TopicChangeRequest['growth'] {
+  if (by === 'messages' || by === 'bytes' || by === 'rate') {
+    if (limit === undefined) throw invalidField('growth_limit', `is required when growth is ${by}`)
+    return { by, limit }
+  }
+  if (limit !== undefined)
+    throw invalidField('growth_limit', 'is only valid when growth is messages, bytes or rate')
+  if (by === undefined) return undefined
+  return by === 'off' ? { by } : null
+}
+
+function withoutUndefined<T extends object>(values: { readonly [Key in keyof T]: T[Key] | undefined }): T {
+  return Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined)) as T
+}

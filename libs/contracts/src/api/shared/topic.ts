@@ -1,0 +1,80 @@
+import { DURABILITIES, type TopicName as Name } from '@sluice/domain'
+import Type from 'typebox'
+import { type Field, required } from '../../definition/fields.js'
+import { validated } from '../../definition/request.js'
+import { DateTime, List, Marker, Positive, Success, Text, TopicName } from '../../definition/response.js'
+import { NAME } from '../../definition/value-types.js'
+import { TOPIC_SPELLINGS } from '../../request-fields.js'
+
+export interface TopicRequest {
+  readonly topic: Name
+  /** The field in which the client named the topic. Errors name this field. */
+  readonly topicField: string
+}
+
+/** Declares `topic_name` with its aliases. If a request has several of them, the first of `spellings` counts. */
+export function topicNameField(spellings: readonly string[] = TOPIC_SPELLINGS): Field<TopicRequest> {
+  return {
+    ...required(NAME, 'Name of the topic.'),
+    aliases: spellings.slice(1),
+    read(input) {
+      const { field, value } = input.pick(spellings)
+      return { topic: NAME.parse(value, field), topicField: field }
+    },
+  }
+}
+
+export const topicParams = { topic: required(NAME, 'Name of the topic.') }
+
+/** A request that has only a topic, in its path. */
+export const topicInPath = validated({ params: topicParams }, ({ topic }): TopicRequest => ({
+  topic,
+  topicField: 'topic',
+}))
+
+/** A request that has only a topic, in its body. */
+export const topicInBody = validated(
+  { body: { topic_name: topicNameField() } },
+  ({ topic_name }) => topic_name,
+)
+
+const Limit = (description: string) => Type.Optional(Positive(description))
+
+export const topicDetails = {
+  name: TopicName,
+  partitions: List(Type.String(), 'Names of the partitions that accept messages.'),
+  closing: List(
+    Type.String(),
+    'Names of the partitions that no longer accept messages. Each is deleted once its messages are consumed or have expired.',
+  ),
+  key_partitions: Positive(
+    'Number of partitions that messages with a key are spread over. They are the first partitions of the topic.',
+  ),
+  growth: Type.Optional(
+    Text('When a partition is added automatically. Absent if the cluster default applies.'),
+  ),
+  growth_limit: Limit('The threshold per partition for `growth`.'),
+  partitions_max: Limit('The number of partitions at which automatic growth stops.'),
+  replication_factor: Positive('Number of replicas of each partition.'),
+  retention_ms: Limit('How long a message is kept, in milliseconds. Absent if there is no time limit.'),
+  retention_bytes: Limit('Bytes that each partition keeps. Absent if there is no size limit.'),
+  retention_messages: Limit('Messages that each partition keeps. Absent if there is no such limit.'),
+  retention_by_key: Marker('The topic is compacted. Requests set this with `compacted`.'),
+  dedup_window_ms: Limit(
+    'The deduplication window for `dedup_key`, in milliseconds. Absent if it is the default, 600,000.',
+  ),
+  message_bytes_max: Limit(
+    'Maximum size of a message, in bytes. Absent if the limit of the cluster applies.',
+  ),
+  acks: Type.Optional(
+    Type.Enum(DURABILITIES, {
+      description: 'The default `acks` of publish requests. Absent if it is `quorum`.',
+    }),
+  ),
+  created_at: DateTime('When the topic was created.'),
+}
+
+export const TopicResponse = Success({ topic: TopicName, ...topicDetails })
+
+/** The errors of a request that can add partitions to a topic. */
+export const GROWTH_ERRORS = ['TOPIC_NOT_FOUND', 'PARTITION_LIMIT', 'NOT_ENOUGH_BROKERS'] as const

@@ -1,0 +1,37 @@
+import { BrokerError } from '@sluice/domain'
+import { invalidField, shown } from '../request-fields.js'
+import type { Field } from './fields.js'
+
+/** The released names of request fields that now have a standard name. Responses and stored data keep the released name. */
+const FORMER_NAMES = { max_deliveries: 'deliveries_max', compacted: 'retention_by_key' } as const
+
+/** Declares a field that is also accepted under its former name. A request may have both if their values are equal. */
+export function renamed<Name extends keyof typeof FORMER_NAMES, T>(
+  name: Name,
+  field: Field<T>,
+): Record<Name, Field<T>> {
+  const formerName = FORMER_NAMES[name]
+  const read: Field<T>['read'] = (input) => {
+    const [value, former] = [field.read(input, name), field.read(input, formerName)]
+    if (value === undefined || value === null) return former === undefined ? value : former
+    if (former === undefined || former === null || former === value) return value
+    throw invalidField(
+      name,
+      `is ${shown(value)}, but its former name ${formerName} is ${shown(former)}; send only ${name}`,
+    )
+  }
+  const withAlias: Field<T> = { ...field, aliases: [formerName], read }
+  return { [name]: withAlias } as Record<Name, Field<T>>
+}
+
+/** Rewrites an error that names a field by its former name, if the request body used the standard name. */
+export function withClientSpelling(error: unknown, body: unknown): unknown {
+  if (!(error instanceof BrokerError)) return error
+  const names = Object.entries(FORMER_NAMES).find(([, former]) => former === error.field)
+  if (names === undefined) return error
+  const [name, formerName] = names
+  if (((body as Readonly<Record<string, unknown>> | null | undefined)?.[formerName] ?? null) !== null)
+    return error
+  const { code, message, component, outcome } = error
+  return new BrokerError(code, message.replace(formerName, name), { field: name, component, outcome })
+}

@@ -1,0 +1,70 @@
+import { RequestFields } from '../request-fields.js'
+import { type Fields, namesOf, readFields, type ValuesOf } from './fields.js'
+
+/** The parts of an HTTP request that carry fields. */
+export interface RequestParts {
+  readonly params?: unknown
+  readonly query?: unknown
+  readonly body?: unknown
+}
+
+/** The documented fields of a request, and the parser that turns a request into what its handler needs. */
+export interface RequestDefinition<Request> {
+  readonly params?: Fields
+  readonly query?: Fields
+  /** The forms that the body can have. Most operations have one. */
+  readonly bodies?: readonly { readonly title?: string; readonly fields: Fields }[]
+  readonly isBodyOptional?: boolean
+  /** @throws BrokerError INVALID_REQUEST */
+  readonly parse: (parts: RequestParts) => Request
+}
+
+/** For an operation without fields. Its query and body are ignored. */
+export const NO_FIELDS: RequestDefinition<undefined> = { parse: () => undefined }
+
+/** For a GET that also accepts its fields as a JSON body, as clients of the older systems send them. */
+export const bodyOrQuery = ({ body, query }: RequestParts): unknown => body ?? query
+
+interface Declaration<Params extends Fields, Others extends Fields> {
+  readonly params?: Params
+  /** An operation declares `query` or `body`, not both. */
+  readonly query?: Others
+  readonly body?: Others
+  /** Selects the object that the fields are read from. The default is the part that declares them. */
+  readonly input?: (parts: RequestParts) => unknown
+  /** Names that `input` may have, but that are neither documented nor parsed. */
+  readonly tolerated?: readonly string[]
+}
+
+/** The fields of a part that the operation does not declare. */
+type NoFields = Readonly<Record<never, never>>
+
+/**
+ * Derives the validation of a request from its fields.
+ * @param toRequest checks the rules that concern several fields, and builds the request for the handler
+ */
+export function validated<Request, Params extends Fields = NoFields, Others extends Fields = NoFields>(
+  { params, query, body, input, tolerated = [] }: Declaration<Params, Others>,
+  toRequest: (values: ValuesOf<Params> & ValuesOf<Others>, input: RequestFields) => Request,
+): RequestDefinition<Request> {
+  const fields: Fields = body ?? query ?? {}
+  const names = new Set([...namesOf(fields), ...tolerated])
+  const paramNames = new Set(namesOf(params ?? {}))
+  const inputOf =
+    input ??
+    ((parts: RequestParts) => (body !== undefined ? parts.body : query !== undefined ? parts.query : {}))
+  return {
+    ...(params === undefined ? {} : { params }),
+    ...(query === undefined ? {} : { query }),
+    ...(body === undefined ? {} : { bodies: [{ fields: body }] }),
+    isBodyOptional: inputOf({}) !== undefined && !Object.values(fields).some(({ isRequired }) => isRequired),
+    parse(parts) {
+      const given = new RequestFields(inputOf(parts), names)
+      const values = {
+        ...(params === undefined ? {} : readFields(params, new RequestFields(parts.params, paramNames))),
+        ...readFields(fields, given),
+      }
+      return toRequest(values as ValuesOf<Params> & ValuesOf<Others>, given)
+    },
+  }
+}

@@ -1,0 +1,44 @@
+import { toConsumerGroupName } from '@sluice/domain'
+import { RequestFields } from '../request-fields.js'
+import { CONSUMER_CALL_FIELDS, type ConsumerCall, consumerCallOf } from './consumer-call.js'
+
+export interface ConsumeRequest extends ConsumerCall {
+  /** If absent, the response is a single message instead of a list. */
+  readonly messagesMax: number | undefined
+  readonly waitMs: number
+  /** The worker holds other messages, so it must not receive a last attempt. */
+  readonly hasOthers?: true
+  /** The worker will not be idle soon, so later messages overtake a last attempt. It implies `hasOthers`. */
+  readonly defersLast?: true
+  /** The worker's name, in a group that assigns each partition to one member. */
+  readonly member: string | undefined
+}
+
+export const CONSUMED_MESSAGES_MAX = 10_000
+export const WAIT_MS_MAX = 30_000
+
+const FIELDS: ReadonlySet<string> = new Set([
+  ...CONSUMER_CALL_FIELDS,
+  'max_messages',
+  'wait_ms',
+  'has_others',
+  'defer_last_attempts',
+  'member',
+])
+
+/** @throws BrokerError INVALID_REQUEST */
+export function parseConsumeRequest(input: unknown): ConsumeRequest {
+  const fields = new RequestFields(input, FIELDS)
+  const { consumerId, topic, topicField } = consumerCallOf(fields)
+  const member = fields.value('member')
+  return {
+    consumerId,
+    topic,
+    topicField,
+    messagesMax: fields.integer('max_messages', { min: 1, max: CONSUMED_MESSAGES_MAX }),
+    waitMs: fields.integer('wait_ms', { min: 0, max: WAIT_MS_MAX }) ?? 0,
+    ...(fields.boolean('has_others') ? { hasOthers: true } : {}),
+    ...(fields.boolean('defer_last_attempts') ? { hasOthers: true, defersLast: true } : {}),
+    member: member === undefined ? undefined : toConsumerGroupName(member, 'member'),
+  }
+}

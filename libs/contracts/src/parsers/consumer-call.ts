@@ -1,0 +1,20 @@
+import { type ConsumerId, toConsumerId, type TopicName } from '@sluice/domain'
+import { type RequestFields, TOPIC_SPELLINGS } from '../request-fields.js'
+
+/** The consumer that a request is about. */
+export interface ConsumerCall {
+  readonly consumerId: ConsumerId
+  readonly topic: TopicName
+  /** The field in which the client named the topic. Errors name this field. */
+  readonly topicField: string
+}
+
+export const CONSUMER_CALL_FIELDS = ['consumer_id', ...TOPIC_SPELLINGS] as const
+
+export function consumerCallOf(fields: RequestFields): ConsumerCall {
+  return {
+    consumerId: toConsumerId(fields.value('consumer_id')),
+    topic: fields.topic(),
+    topicField: fields.pick(TOPIC_SPELLINGS).field,
+  }
+}

@@ -1,0 +1,256 @@
+import {
+  BrokerError,
+  DURABILITIES,
+  type Durability,
+  OWN_HEADER_PREFIX,
+  type ProducerId,
+  toProducerId,
+  type TopicName,
+} from '@sluice/domain'
+import { BASE64, choice, nonEmptyString, STRING, toPartitionNumber } from '../definition/value-types.js'
+import { invalidField, RequestFields, shown, TOPIC_SPELLINGS } from '../request-fields.js'
+import { toTimestamp } from '../timestamp.js'
+
+/** A message as the client sent it, before it is encoded as a record. */
+export interface MessageInput {
+  readonly value: string | Uint8Array
+  readonly key: string | Uint8Array | undefined
+  readonly headers: Readonly<Record<string, string>> | undefined
+  /** Milliseconds since the epoch. */
+  readonly timestamp: number | undefined
+  readonly partition: number | undefined
+  /** The producer's id for this message. A retry with the same id is not stored again. */
+  readonly messageId: string | undefined
+  /** The topic stores one message with this key within its window, whichever producer sends it. */
+  readonly dedupKey: string | undefined
+}
+
+export interface ProduceRequest {
+  readonly producerId: ProducerId
+  readonly topic: TopicName
+  /** The field in which the client named the topic. Errors name this field. */
+  readonly topicField: string
+  readonly messages: readonly MessageInput[]
+  /** The correction that the producer reported for its timestamps, in milliseconds. */
+  readonly clockOffsetMs: number | undefined
+  /** The durability that the response waits for. If absent, the topic's setting applies. */
+  readonly acks: Durability | undefined
+  /** The request has `message` instead of `messages`, so the response has one offset instead of a list. */
+  readonly single: boolean
+}
+
+export interface MessageLimits {
+  readonly messageBytesMax: number
+}
+
+export const MESSAGES_PER_CALL_MAX = 10_000
+export const HEADERS_MAX = 100
+export const CLOCK_OFFSET_MS_MAX = 86_400_000
+export const MESSAGE_ID = nonEmptyString(200)
+export const ACKS = choice(DURABILITIES)
+
+const MESSAGE_FIELDS = [
+  'message',
+  'message_base64',
+  'key',
+  'key_base64',
+  'headers',
+  'timestamp',
+  'partition',
+  'message_id',
+  'dedup_key',
+] as const
+const IN_LIST: ReadonlySet<string> = new Set(MESSAGE_FIELDS)
+const SINGLE: ReadonlySet<string> = new Set([
+  'producer_id',
+  'clock_offset_ms',
+  'acks',
+  'topic_name',
+  'topic',
+  'messages',
+  ...MESSAGE_FIELDS,
+])
+
+/** @throws BrokerError INVALID_REQUEST, MESSAGE_TOO_LARGE */
+export function parseProduceRequest(body: unknown, limits: MessageLimits): ProduceRequest {
+  const fields = new RequestFields(body, SINGLE)
+  const topic = fields.topic()
+  const producerId = toProducerId(fields.value('producer_id'))
+  const { field: topicField } = fields.pick(TOPIC_SPELLINGS)
+  const clockOffsetMs = parseClockOffset(fields.value('clock_offset_ms'))
+  const durability = fields.value('acks')
+  const acks = durability === undefined ? undefined : ACKS.parse(durability, 'acks')
+  const list = fields.value('messages')
+  const single = list === undefined
+  const messages = single ? [parseMessage(fields, topic, limits, '')] : parseList(fields, list, topic, limits)
+  return { producerId, topic, topicField, messages, clockOffsetMs, acks, single }
+}
+
+function parseList(
+  fields: RequestFields,
+  list: unknown,
+  topic: string,
+  limits: MessageLimits,
+): readonly MessageInput[] {
+  for (const field of MESSAGE_FIELDS)
+    if (fields.value(field) !== undefined)
+      throw invalidField(field, 'cannot be combined with messages; set it on each message in the array')
+  if (!Array.isArray(list) || list.length === 0 || list.length > MESSAGES_PER_CALL_MAX)
+    throw invalidField('messages', `must be an array of 1 to ${MESSAGES_PER_CALL_MAX} messages`)
+  return list.map((entry: unknown, i) => {
+    if (typeof entry === 'string') return parseText(entry, i, limits)
+    const path = `messages[${i}]`
+    return at(path, () => parseMessage(new RequestFields(entry, IN_LIST), topic, limits, `${path}.`))
+  })
+}
+
+/** Parses an item of `messages` that is a plain string. */
+function parseText(value: string, index: number, { messageBytesMax }: MessageLimits): MessageInput {
+  const message = {
+    value,
+    key: undefined,
+    headers: undefined,
+    timestamp: undefined,
+    partition: undefined,
+    messageId: undefined,
+    dedupKey: undefined,
+  }
+  // A UTF-16 code unit takes at most three bytes in UTF-8, so most strings need not be measured.
+  if (value.length * 3 <= messageBytesMax) return message
+  const refusal = refusalOf(message, messageBytesMax, `messages[${index}].`)
+  if (refusal !== undefined) throw refusal
+  return message
+}
+
+function parseClockOffset(value: unknown): number | undefined {
+  if (value === undefined) return undefined
+  if (typeof value !== 'number' || !(Math.abs(value) <= CLOCK_OFFSET_MS_MAX))
+    throw new BrokerError(
+      'INVALID_REQUEST',
+      `clock_offset_ms must be a number from ${-CLOCK_OFFSET_MS_MAX} to ${CLOCK_OFFSET_MS_MAX}, not ${shown(value)}`,
+      { field: 'clock_offset_ms' },
+    )
+  return value
+}
+
+/** Prefixes the field of an error with the message's position, such as `messages[3]`, unless it has that prefix. */
+function at<T>(path: string, parse: () => T): T {
+  try {
+    return parse()
+  } catch (error) {
+    if (!(error instanceof BrokerError) || error.field?.startsWith(path) === true) throw error
+    const field = error.field === undefined ? path : `${path}.${error.field}`
+    throw new BrokerError(error.code, `${path}: ${error.message}`, { field })
+  }
+}
+
+function parseMessage(
+  fields: RequestFields,
+  topic: string,
+  limits: MessageLimits,
+  path: string,
+): MessageInput {
+  const value = textOrBytes(fields, 'message', path)
+  if (value === undefined) throw invalidField(`${path}message`, 'is missing')
+  const key = textOrBytes(fields, 'key', path)
+  const headers = parseHeaders(fields.value('headers'), `${path}headers`)
+  const timestamp = fields.value('timestamp')
+  const partition = fields.value('partition')
+  const message: MessageInput = {
+    value,
+    key,
+    headers,
+    timestamp: timestamp === undefined ? undefined : toTimestamp(timestamp, `${path}timestamp`),
+    partition: partition === undefined ? undefined : toPartitionNumber(partition, topic, `${path}partition`),
+    messageId: parseMessageId(fields.value('message_id'), `${path}message_id`),
+    dedupKey: parseMessageId(fields.value('dedup_key'), `${path}dedup_key`),
+  }
+  const refusal = refusalOf(message, limits.messageBytesMax, path)
+  if (refusal !== undefined) throw refusal
+  return message
+}
+
+/**
+ * Returns the error for the first message that exceeds the size limit of its topic, if any. The limit of the cluster is
+ * checked during parsing.
+ */
+export function sizeRefusal(
+  { messages, single }: ProduceRequest,
+  messageBytesMax: number,
+): BrokerError | undefined {
+  for (const [i, message] of messages.entries()) {
+    const refusal = refusalOf(message, messageBytesMax, single ? '' : `messages[${i}].`)
+    if (refusal !== undefined) return refusal
+  }
+  return undefined
+}
+
+function refusalOf(
+  { value, key, headers }: MessageInput,
+  bytesMax: number,
+  path: string,
+): BrokerError | undefined {
+  const sizeBytes = sizeOf(value) + (key === undefined ? 0 : sizeOf(key)) + headersSize(headers)
+  if (sizeBytes <= bytesMax) return undefined
+  return new BrokerError(
+    'MESSAGE_TOO_LARGE',
+    `${path}message is ${sizeBytes} bytes including its key and headers; the limit is ${bytesMax}`,
+    { field: `${path}message` },
+  )
+}
+
+/** Reads a field that is sent either as a string or, under `<name>_base64`, as bytes. */
+function textOrBytes(fields: RequestFields, name: string, path: string): string | Uint8Array | undefined {
+  const text = fields.value(name)
+  const base64 = fields.value(`${name}_base64`)
+  if (base64 === undefined)
+    return text === undefined || typeof text === 'string' ? text : STRING.parse(text, `${path}${name}`)
+  if (text !== undefined)
+    throw invalidField(`${path}${name}_base64`, `cannot be combined with ${path}${name}`)
+  return BASE64.parse(base64, `${path}${name}_base64`)
+}
+
+function parseMessageId(value: unknown, field: string): string | undefined {
+  return value === undefined ? undefined : MESSAGE_ID.parse(value, field)
+}
+
+function parseHeaders(value: unknown, field: string): Readonly<Record<string, string>> | undefined {
+  if (value === undefined) return undefined
+  if (typeof value !== 'object' || value === null || Array.isArray(value))
+    throw new BrokerError(
+      'INVALID_REQUEST',
+      `${field} must be an object with string values, not ${shown(value)}`,
+      {
+        field,
+      },
+    )
+  const entries = Object.entries(value).filter(([, text]) => text !== null)
+  if (entries.length > HEADERS_MAX)
+    throw new BrokerError('INVALID_REQUEST', `${field} has more than ${HEADERS_MAX} entries`, { field })
+  for (const [name, text] of entries) {
+    if (name.startsWith(OWN_HEADER_PREFIX))
+      throw new BrokerError(
+        'INVALID_REQUEST',
+        `header names that begin with ${OWN_HEADER_PREFIX} are reserved for Sluice; rename ${shown(name)}`,
+        {
+          field: `${field}.${name}`,
+        },
+      )
+    if (typeof text !== 'string')
+      throw new BrokerError('INVALID_REQUEST', `${field}.${name} must be a string, not ${shown(text)}`, {
+        field: `${field}.${name}`,
+      })
+  }
+  return Object.fromEntries(entries)
+}
+
+function sizeOf(value: string | Uint8Array): number {
+  return typeof value === 'string' ? Buffer.byteLength(value) : value.length
+}
+
+function headersSize(headers: Readonly<Record<string, string>> | undefined): number {
+  if (headers === undefined) return 0
+  let size = 0
+  for (const name in headers) size += Buffer.byteLength(name) + Buffer.byteLength(headers[name]!)
+  return size
+}

@@ -1,0 +1,204 @@
+/** Generates the HTTP API reference, the list of error codes and the OpenAPI document from the operation definitions. */
+import { readFileSync } from 'node:fs'
+import { URLSearchParams } from 'node:url'
+import { openApiDocument, OPERATIONS, PROBLEMS, RETRY_RULES } from '../../libs/contracts/dist/index.js'
+import { ERROR_CODES } from '../../libs/domain/dist/index.js'
+
+export default async () => {
+  const { version } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8'))
+  const document = openApiDocument(version)
+  return {
+    'docs/reference/http-api.md': apiPage(document).join('\n\n'),
+    'docs/reference/error-codes.md': errorsPage(document).join('\n\n'),
+    'docs/openapi.json': `${JSON.stringify(document, undefined, 2)}\n`,
+  }
+}
+
+const INTRODUCTION = `# HTTP API reference
+
+Every operation of the HTTP API, with its fields and errors. [The HTTP guide](../guides/http.md) shows how to use the
+operations together. The same definitions are in [openapi.json](../openapi.json), which a cluster serves at \`/openapi.json\`.
+
+## Conventions
+
+- Send requests to the load balancer. Bodies are JSON in UTF-8, with \`Content-Type: application/json\`.
+- An unknown field is rejected with \`INVALID_REQUEST\`. A field that is \`null\` counts as absent, except that \`null\` resets a
+  topic's retention, size, deduplication, compaction and \`acks\` settings to their defaults.
+- An integer or a boolean can also be sent as a string, such as \`"7"\` or \`"true"\`.
+- A _time_ is a number of milliseconds since the epoch, or an ISO 8601 string with a time zone, such as \`2026-02-28T09:30:00Z\`.
+- A _partition_ is a number from 1, or a full name such as \`orders.1\`.
+- A _name_ has 1 to 200 letters, digits, dots, underscores or hyphens.
+- A successful response has HTTP status 200 and \`"status": "success"\`. Most also have a human-readable \`message\`, whose wording
+  can change. The tables below omit these two fields. Failures are described under [error codes](error-codes.md).
+- Scopes only apply if the cluster has [access control](../operating/security.md). A key needs one of the listed scopes.`
+
+function apiPage(document) {
+  const tags = [...new Set(OPERATIONS.map(({ tag }) => tag))]
+  return [
+    INTRODUCTION,
+    '## Retry rules',
+    'Each operation names one of these rules. Retry a failed request only if its error has `"retriable": true`, and back off ' +
+      'between attempts.',
+    table(
+      ['Rule', 'Meaning'],
+      Object.entries(RETRY_RULES).map(([name, { description }]) => [name, description]),
+    ),
+    ...tags.flatMap((tag) => {
+      const operations = OPERATIONS.filter((operation) => operation.tag === tag)
+      return [
+        `## ${tag}`,
+        table(
+          ['Operation', 'Request'],
+          operations.map((operation) => [link(operation), code(`${operation.method} ${operation.path}`)]),
+        ),
+        ...operations.flatMap((operation) => section(operation, document)),
+      ]
+    }),
+  ]
+}
+
+function section(operation, document) {
+  const { method, path, summary, description, scopes, retry, errors = [] } = operation
+  const { parameters } = document.paths[path][method.toLowerCase()]
+  const headers = parameters.filter((parameter) => parameter.in === 'header')
+  return [
+    `### ${summary}`,
+    code(`${method} ${path}`),
+    description,
+    [
+      `- Scope: ${scopes.map(code).join(' or ')}`,
+      `- Retry rule: [${retry}](#retry-rules)`,
+      ...(errors.length === 0 ? [] : [`- [Errors](error-codes.md): ${errors.map(code).join(', ')}`]),
+      ...headers.map((header) => `- Optional header ${code(header.name)}: ${header.description}`),
+    ].join('\n'),
+    `\`\`\`sh\n${curl(operation)}\n\`\`\``,
+    ...requestTables(operation.request),
+    ...responseTables(operation),
+  ]
+}
+
+function curl({ method, path, example = {} }) {
+  const query = example.query === undefined ? '' : `?${new URLSearchParams(example.query)}`
+  const url = `localhost:8080${path.replaceAll(/\{(\w+)\}/g, (_, name) => example.params[name])}${query}`
+  const command = `curl ${method === 'GET' ? '' : `-X ${method} `}'${url}'`
+  if (example.body === undefined) return command
+  return `${command} -H 'content-type: application/json' \\\n  -d '${JSON.stringify(example.body)}'`
+}
+
+function requestTables({ params, query, bodies = [] }) {
+  const places = [
+    ['Path parameter', params],
+    ['Query parameter', query],
+    ...bodies.map(({ title, fields }) => [titled('Body field', title), fields]),
+  ]
+  return places
+    .filter(([, fields]) => fields !== undefined)
+    .map(([heading, fields]) =>
+      table(
+        [heading, 'Type', 'Description'],
+        Object.entries(fields).flatMap(([name, field]) => [
+          [code(name), typeOf(field.schema), describe(field)],
+          ...rowsOf(field.schema, `${name}.`, { marksOptional: false }),
+        ]),
+      ),
+    )
+}
+
+function describe({ isRequired, description, default: value, aliases }) {
+  return [
+    ...(isRequired ? ['**Required.**'] : []),
+    description,
+    ...(value === undefined ? [] : [`The default is ${code(value)}.`]),
+    ...(aliases.length === 0 ? [] : [`Also accepted as ${aliases.map(code).join(' or ')}.`]),
+  ].join(' ')
+}
+
+function responseTables(operation) {
+  const { response } = operation
+  const first = OPERATIONS.find((other) => other.response === response)
+  if (first !== operation) return [`The response has the same fields as that of ${link(first)}.`]
+  if (response.type === 'string') return [response.description]
+  return (response.anyOf ?? [response]).map(({ title, required, properties }) => {
+    // A consumed message has an optional `message` field of its own, which holds its value.
+    const isEnvelope = (name) => name === 'status' || (name === 'message' && required.includes(name))
+    const own = Object.fromEntries(Object.entries(properties).filter(([name]) => !isEnvelope(name)))
+    return table(
+      [titled('Response field', title), 'Type', 'Description'],
+      rowsOf({ required, properties: own }, '', { marksOptional: true }),
+    )
+  })
+}
+
+/** Returns a table row for each property of an object schema, followed by the rows of the objects nested in the property. */
+function rowsOf({ properties = {}, required = [] }, prefix, options) {
+  return Object.entries(properties).flatMap(([name, property]) => {
+    const [main] = property.anyOf ?? [property]
+    const isOptional = options.marksOptional && !required.includes(name)
+    const isNullable = options.marksOptional && property.anyOf?.some(({ type }) => type === 'null')
+    const type = `${typeOf(property)}${isNullable ? ' or null' : ''}${isOptional ? ', optional' : ''}`
+    return [
+      [code(prefix + name), type, property.description ?? main.description],
+      ...rowsOf(main.items ?? main, `${prefix}${name}${main.items === undefined ? '' : '[]'}.`, options),
+    ]
+  })
+}
+
+/** Names the type of a schema. Omits `null`, and the string forms of integers and booleans, which the conventions cover. */
+function typeOf(schema) {
+  if (schema.anyOf !== undefined && schema.title === undefined) {
+    const [first] = schema.anyOf
+    const forms = ['integer', 'boolean'].includes(first.type) ? [first] : schema.anyOf
+    return forms
+      .filter(({ type }) => type !== 'null')
+      .map(typeOf)
+      .join(' or ')
+  }
+  if (schema.title !== undefined) return `_${schema.title}_`
+  if (schema.const !== undefined) return code(schema.const)
+  if (schema.enum !== undefined) return schema.enum.map(code).join(', ')
+  if (schema.contentEncoding !== undefined) return `${schema.contentEncoding} string`
+  if (schema.format === 'date-time') return 'ISO 8601 string'
+  if (schema.maxLength !== undefined) return `string, up to ${number(schema.maxLength)} characters`
+  if (schema.maxItems !== undefined) return `array, ${schema.minItems} to ${number(schema.maxItems)} items`
+  if (schema.type === 'array') return `array of ${schema.items.type}s`
+  if (schema.maximum === undefined) return schema.type
+  // The upper limits of ids and offsets are only those of their number format.
+  if (schema.maximum >= 2 ** 31 - 1) return `${schema.type}, from ${schema.minimum}`
+  return `${schema.type}, ${number(schema.minimum)} to ${number(schema.maximum)}`
+}
+
+function errorsPage(document) {
+  const codes = Object.entries(ERROR_CODES).sort(([one], [other]) => (one < other ? -1 : 1))
+  return [
+    '# Error codes',
+    'A failed request has an HTTP status of 400 or higher and a JSON body with a `code`. Codes are never renamed or reused. ' +
+      '[The HTTP API reference](http-api.md) lists the codes that are specific to each operation. Any operation can return ' +
+      'the others.',
+    '## The error response',
+    table(
+      ['Field', 'Type', 'Description'],
+      rowsOf(document.components.schemas.Failure, '', { marksOptional: true }),
+    ),
+    'With `Accept: application/problem+json`, the same information is returned as RFC 9457 problem details.',
+    '## Codes',
+    table(
+      ['Code', 'HTTP status', 'Retriable', 'Meaning'],
+      codes.map(([name, { retriable, summary }]) => [
+        code(name),
+        PROBLEMS[name].status,
+        retriable ? 'yes' : 'no',
+        sentence(summary),
+      ]),
+    ),
+  ]
+}
+
+const code = (text) => `\`${text}\``
+const number = (value) => value.toLocaleString('en-US')
+const titled = (heading, title) => (title === undefined ? heading : `${heading} (${title.toLowerCase()})`)
+const link = ({ summary }) => `[${summary}](#${summary.toLowerCase().replaceAll(' ', '-')})`
+const sentence = (text) => `${text[0].toUpperCase()}${text.slice(1).replace(/\.?$/, '.')}`
+
+function table(headings, rows) {
+  return [headings, headings.map(() => '---'), ...rows].map((cells) => `| ${cells.join(' | ')} |`).join('\n')
+}

@@ -1,21 +1,8 @@
 import type { Sluice } from '@sluice/client'
+import type { ResponseOf } from '@sluice/contracts'
 
 /** A broker, as the API returns it. Fields that only the broker knows are null while it is unreachable. */
-export interface BrokerView {
-  readonly broker_id: number
-  readonly host: string
-  readonly port: number
-  readonly rack: string
-  readonly status: 'alive' | 'dead'
-  readonly last_seen: string
-  readonly state: 'joining' | 'active' | 'maintenance' | 'removing' | 'evicted'
-  readonly replicas: number
-  readonly preferred: number
-  readonly leads: number | null
-  readonly lag: number
-  readonly version: string | null
-  readonly disk: { readonly free_bytes: number; readonly total_bytes: number } | null
-}
+export type BrokerView = ResponseOf<'listBrokers'>['brokers'][number]
 
 export async function listBrokers(sluice: Sluice): Promise<readonly BrokerView[]> {
   return (await sluice.request('GET', '/brokers'))['brokers'] as readonly BrokerView[]

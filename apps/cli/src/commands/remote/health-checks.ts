@@ -1,16 +1,8 @@
 import type { Sluice } from '@sluice/client'
+import type { ResponseOf } from '@sluice/contracts'
 
 /** A row of the health table, as the API returns it. */
-export interface HealthCheck {
-  readonly type: 'broker' | 'producer' | 'consumer'
-  readonly id: number
-  readonly last_seen_at: string
-  readonly status: 'alive' | 'dead'
-  readonly since: string
-  readonly reason: string
-  /** Present while a broker cannot write to its database. */
-  readonly flush_stall?: { readonly duration_ms: number; readonly reason: string }
-}
+export type HealthCheck = ResponseOf<'listHealthChecks'>['health_checks'][number]
 
 export interface HealthQuery {
   readonly type?: HealthCheck['type']

@@ -1,3 +1,4 @@
+import type { ResponseOf } from '@sluice/contracts'
 import type { Clock } from '@sluice/foundation'
 import type { Command } from 'commander'
 import type { Terminal } from '../../terminal/terminal.js'
@@ -5,14 +6,7 @@ import { parseDuration, parseWhole } from './quantity.js'
 import { printRows, remoteCommand, type RemoteContext } from './remote-command.js'
 
 /** An access key, as the API returns it. */
-interface AccessKey {
-  readonly key_id: string
-  readonly name: string | null
-  readonly scopes: readonly string[]
-  readonly created_at: string
-  readonly expires_at: string | null
-  readonly calls_per_second: number | null
-}
+type AccessKey = ResponseOf<'listAccessKeys'>['access_keys'][number]
 
 interface CreateFlags {
   readonly name?: string

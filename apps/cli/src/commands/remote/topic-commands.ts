@@ -1,21 +1,11 @@
+import type { ResponseOf } from '@sluice/contracts'
 import { type Command, Option } from 'commander'
 import { parseDuration, parseSize, parseWhole } from './quantity.js'
 import { addRedriveCommand } from './redrive-command.js'
 import { printRows, remoteCommand, type RemoteContext } from './remote-command.js'
 
 /** A topic, as the API returns it. */
-interface Topic {
-  readonly name: string
-  readonly partitions: readonly string[]
-  readonly closing: readonly string[]
-  readonly replication_factor: number
-  readonly retention_ms?: number
-  readonly retention_bytes?: number
-  readonly retention_messages?: number
-  readonly retention_by_key?: true
-  readonly message_bytes_max?: number
-  readonly created_at: string
-}
+type Topic = ResponseOf<'listTopics'>['details'][number]
 
 /** A limit, or `none` to remove it. It cannot be `null`, which Commander treats as a missing value. */
 type Limit = number | 'none'

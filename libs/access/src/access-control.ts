@@ -16,18 +16,18 @@ export interface AccessControlParts {
   readonly clock: Clock
 }
 
-/** Headers whose keys were compared, and need not be again. */
+/** Maximum number of cached `Authorization` headers. */
 const KNOWN_MAX = 10_000
 
 /**
- * Decides who may do what. It is on when this process knows the operator's key, or takes tokens, or when there is any key in the metadata; else
- * everybody may do everything.
+ * Authenticates and authorises requests. Access control is on if this process has an admin key or accepts tokens, or if
+ * the metadata has any access key. Otherwise every request is allowed.
  */
 export class AccessControl {
   readonly #parts: AccessControlParts
-  /** By the header `Authorization`. Only headers with a valid key come in here. */
+  /** Authenticated callers by their `Authorization` header. Only headers with a valid key are cached. */
   readonly #known = new Map<string, Caller>()
-  /** Of calls, by key. */
+  /** The rate limits of access keys. */
   readonly limits: CallLimits
 
   constructor(parts: AccessControlParts) {
@@ -39,20 +39,20 @@ export class AccessControl {
     return this.isOnBySettings || this.#parts.metadata.state.hasAccessKeys
   }
 
-  /** As `isOn`, but `undefined` while this process has no metadata to tell by. */
+  /** Like `isOn`, but `undefined` until this process has received the metadata. */
   get requiresKey(): boolean | undefined {
     if (this.isOn) return true
     return this.#parts.metadata.state.clusterId === '' ? undefined : false
   }
 
-  /** It stays on without any key in the metadata. */
+  /** True if an admin key or tokens are configured, so that access control stays on without any key in the metadata. */
   get isOnBySettings(): boolean {
     const { adminKeyHash, tokens } = this.#parts.settings
     return adminKeyHash !== undefined || tokens !== undefined
   }
 
   /**
-   * Who calls; `undefined` without access control. At once for a key that was used before.
+   * Authenticates a request. Returns `undefined` without access control, and returns synchronously for a cached key.
    * @throws BrokerError UNAUTHENTICATED
    */
   identify(authorization: string | undefined): Caller | undefined | Promise<Caller | undefined> {
@@ -62,53 +62,57 @@ export class AccessControl {
     return this.#identify(authorization)
   }
 
-  /** False once the caller's key has expired, or was revoked. */
+  /** Returns false once the caller's key has expired or has been revoked. */
   isValid({ key, expiresAt = Infinity }: Caller): boolean {
     const { metadata, clock } = this.#parts
     if (expiresAt <= clock.now()) return false
-    // Not the same object after a snapshot.
+    // Hashes are compared because restoring a snapshot replaces the key objects.
     return key === undefined || metadata.state.accessKey(key.id)?.hash === key.hash
   }
 
-  /** To be asked once for every call. `undefined`: its key has no limit. */
+  /** Applies the key's rate limit. Call it once per request. Returns `undefined` if the key has no limit. */
   admit({ key }: Caller): Admission | undefined {
     return key?.limit === undefined ? undefined : this.limits.admit(key, key.limit)
   }
 
   /**
-   * @param needs one of them is enough
-   * @param fields of the call, from all places where it may have them
-   * @throws BrokerError FORBIDDEN; INVALID_REQUEST when the call names no topic, and is for one
+   * Checks that the caller has one of the required scopes.
+   * @param fields every part of the request that can name a topic
+   * @throws BrokerError FORBIDDEN; INVALID_REQUEST if the scope depends on a topic and the request names none
    */
   check({ name, grants }: Caller, needs: readonly Need[], fields: readonly unknown[]): void {
     const topics = needs.some(isForTopic) ? topicsIn(fields) : []
     if (needs.length === 0 || needs.some((need) => grants.allow(need, topics))) return
-    // The same refusal as without access control.
+    // Throws the same error for a missing topic as without access control.
     if (topics.length === 0 && needs.some(isForTopic)) toTopicName(undefined)
     const wanted = needs.map((need) => need.replace('{topic}', topics.join(' and '))).join(' or ')
-    throw new BrokerError('FORBIDDEN', `${name} does not allow this call, which takes ${wanted}`, {
-      outcome: 'no',
-    })
+    throw new BrokerError(
+      'FORBIDDEN',
+      `${name} does not allow this request, which needs the scope ${wanted}`,
+      {
+        outcome: 'no',
+      },
+    )
   }
 
   async #identify(authorization: string | undefined): Promise<Caller | undefined> {
     const { metadata } = this.#parts
-    // Nobody knows yet which keys there are, or whether there is any.
+    // Without the metadata, this process cannot tell whether any access key exists.
     if (metadata.state.clusterId === '') await metadata.refresh()
     if (!this.isOn) return undefined
     const secret = authorization === undefined ? undefined : secretOf(authorization)
     if (authorization === undefined || secret === undefined)
       throw unauthenticated(
-        'this cluster has access control: send a key, as in Authorization: Bearer sluice_…',
+        'this cluster requires an access key; send the header Authorization: Bearer sluice_…',
       )
     let caller = this.#callerOf(secret)
     if (caller === undefined && idOfKey(secret) !== undefined) {
-      // It may have been made a moment ago.
+      // The key may be newer than this process's copy of the metadata.
       await metadata.refresh()
       caller = this.#callerOf(secret)
     }
     caller ??= await this.#parts.settings.tokens?.callerOf(secret, this.#parts.clock.now())
-    if (caller === undefined) throw unauthenticated('the key is not known here, or was revoked')
+    if (caller === undefined) throw unauthenticated('the access key or token is invalid, or has been revoked')
     if (!this.isValid(caller)) throw unauthenticated(`${caller.name} has expired`)
     if (this.#known.size >= KNOWN_MAX) this.#known.clear()
     this.#known.set(authorization, caller)
@@ -133,7 +137,10 @@ export function isForTopic(need: Need): boolean {
   return need.endsWith('{topic}')
 }
 
-/** Every topic that is named anywhere: whichever of them the call means, its key must be for it. */
+/**
+ * Returns every topic that any part of the request names. The key must allow all of them, whichever one the handler
+ * uses.
+ */
 function topicsIn(parts: readonly unknown[]): readonly string[] {
   const topics = new Set<string>()
   for (const part of parts)

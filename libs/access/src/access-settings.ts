@@ -4,11 +4,11 @@ import { hashOfKey } from './key-text.js'
 import { KeyFileError } from './token-keys.js'
 import { TokenVerifier } from './token-verifier.js'
 
-/** What a manager is told about access control. */
+/** The access control settings of a manager. */
 export interface AccessSettings {
-  /** Hash of the operator's key, which may do everything; absent: only keys of the metadata count. */
+  /** Hash of the admin key, which allows everything. Absent if no admin key is configured. */
   readonly adminKeyHash: string | undefined
-  /** Absent: no tokens are taken. */
+  /** Verifies JSON Web Tokens. Absent if tokens are not accepted. */
   readonly tokens: Pick<TokenVerifier, 'callerOf'> | undefined
 }
 
@@ -34,12 +34,12 @@ function tokenVerifierOf(reader: EnvReader): TokenVerifier | undefined {
   }
 }
 
-/** The key is in a setting, or in a file that a setting names. It appears in no message. */
+/** Reads the admin key from its setting or its file, and returns its hash. No error message contains the key. */
 function adminKeyHashOf(reader: EnvReader): string | undefined {
   const text = reader.string('SLUICE_ADMIN_KEY', { fallback: '' })
   const file = reader.string('SLUICE_ADMIN_KEY_FILE', { fallback: '' })
   if (text !== '' && file !== '')
-    reader.reject('SLUICE_ADMIN_KEY and SLUICE_ADMIN_KEY_FILE exclude each other')
+    reader.reject('SLUICE_ADMIN_KEY and SLUICE_ADMIN_KEY_FILE are both set; set only one of them')
   if (text !== '') return hashOf(text, 'SLUICE_ADMIN_KEY', reader)
   if (file === '') return undefined
   const path = reader.path('SLUICE_ADMIN_KEY_FILE')
@@ -56,7 +56,7 @@ function adminKeyHashOf(reader: EnvReader): string | undefined {
 function hashOf(key: string, where: string, reader: EnvReader): string {
   if (key.length < CHARACTERS_MIN || !/^[!-~]+$/.test(key))
     reader.reject(
-      `${where} must hold at least ${CHARACTERS_MIN} letters, digits and signs, such as \`openssl rand -hex 32\` prints`,
+      `${where} must hold at least ${CHARACTERS_MIN} printable ASCII characters without spaces; generate a key with \`openssl rand -hex 32\``,
     )
   return hashOfKey(key)
 }

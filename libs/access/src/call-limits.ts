@@ -2,28 +2,30 @@ import { BrokerError } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import type { AccessKey, CallLimit } from '@sluice/metadata'
 
-/** What the answer to a call says of the limit of its key, whatever becomes of the call. */
+/** The result of applying a key's rate limit to a request. */
 export interface Admission {
-  /** Names and values in turn, as draft-ietf-httpapi-ratelimit-headers-12 has them. */
+  /** Rate limit headers for the response (draft-ietf-httpapi-ratelimit-headers-12), as alternating names and values. */
   readonly headers: readonly string[]
-  /** RATE_LIMITED; absent when the call may go on. */
+  /** The RATE_LIMITED error, if the request is over the limit. */
   readonly refusal?: BrokerError
 }
 
-/** Calls of a key that may be made now. It fills by the second, up to the burst. */
+/** The token bucket of a key. It refills at the key's rate, up to its burst size. */
 interface Bucket {
   calls: number
-  /** Monotonic time for which `calls` holds, milliseconds. */
+  /** Monotonic time of the last refill, in milliseconds. */
   atMs: number
 }
 
-/** Buckets that were not asked for long are full, so that nothing is lost with them. */
+/**
+ * At this number of buckets, all are discarded. That loses little, because the bucket of an idle key is full anyway.
+ */
 const BUCKETS_MAX = 10_000
 
 /**
- * Counts the calls of keys that have a limit. Managers do not ask each other. Load balancers give them calls in turn, so each
- * manager lets its share through in the long run. A burst may be made at every manager: chance gives some of them more calls than
- * others for a moment, and a client that stays below its limit should not notice.
+ * Enforces the rate limits of access keys. Managers do not coordinate: load balancers distribute requests round-robin,
+ * so each manager allows its share of the sustained rate. Each manager allows the full burst, because the distribution
+ * is uneven over short periods and a client below its limit should not be rejected.
  */
 export class CallLimits {
   readonly #clock: Pick<Clock, 'monotonic'>
@@ -34,12 +36,12 @@ export class CallLimits {
     this.#clock = clock
   }
 
-  /** @param managerCount managers that are given the same kind of calls in turn, this one included */
+  /** @param managerCount the number of managers that share this kind of request, including this one */
   shareAmong(managerCount: number): void {
     this.#managerCount = Math.max(1, managerCount)
   }
 
-  /** Counts a call, unless it is refused. */
+  /** Takes a token for a request, or rejects the request if the bucket is empty. */
   admit({ id }: AccessKey, limit: CallLimit): Admission {
     const perSecond = limit.perSecond / this.#managerCount
     const bucket = this.#bucketOf(id, limit)
@@ -49,7 +51,7 @@ export class CallLimits {
     const isAllowed = bucket.calls >= 1
     if (isAllowed) bucket.calls -= 1
     const available = Math.floor(bucket.calls)
-    /** Until there is another one. */
+    /** Seconds until the bucket gains its next token. */
     const seconds = Math.max(1, Math.ceil((available + 1 - bucket.calls) / perSecond))
     const headers = [
       'ratelimit-policy',
@@ -60,7 +62,7 @@ export class CallLimits {
     if (isAllowed) return { headers }
     const refusal = new BrokerError(
       'RATE_LIMITED',
-      `key ${id} allows ${limit.perSecond} calls a second, and its clients make more`,
+      `key ${id} exceeded its rate limit of ${limit.perSecond} requests per second; retry after ${seconds} s`,
       { outcome: 'no' },
     )
     return { headers: [...headers, 'retry-after', String(seconds)], refusal }

@@ -1,18 +1,18 @@
 import { Grants } from '@sluice/contracts'
 import type { AccessKey } from '@sluice/metadata'
 
-/** Who makes a call, as its key says. */
+/** The authenticated identity of a request. */
 export interface Caller {
-  /** For the audit trail, such as `key 3fa9c1d20b7e`. */
+  /** The caller's name in the audit trail and in errors, such as `key 3fa9c1d20b7e`. */
   readonly name: string
   readonly grants: Grants
-  /** The key in the metadata; absent for a token, and for the operator's key of the settings. */
+  /** The access key in the metadata. Absent for a token and for the admin key. */
   readonly key?: AccessKey
-  /** Milliseconds since 1970; absent: never. */
+  /** Expiry time in milliseconds since the epoch. Absent if the credential does not expire. */
   readonly expiresAt?: number
 }
 
-/** May do everything, and cannot be revoked by a call. */
+/** The holder of the admin key, which allows everything and cannot be revoked through the API. */
 export const OPERATOR: Caller = { name: 'admin key', grants: new Grants(['admin:*']) }
 
 export function callerWith(key: AccessKey): Caller {

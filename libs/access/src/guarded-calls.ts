@@ -14,7 +14,7 @@ import type { Caller } from './caller.js'
 
 const callers = new WeakMap<object, Caller>()
 
-/** Who makes the call; `undefined` without access control. */
+/** Returns the authenticated caller of a request, or `undefined` without access control. */
 export function callerOf({ raw }: Pick<FastifyRequest, 'raw'>): Caller | undefined {
   return callers.get(raw)
 }
@@ -26,10 +26,13 @@ export function askerOf(request: Pick<FastifyRequest, 'headers' | 'raw'>): strin
   return caller === undefined ? call : `${caller.name}, ${call}`
 }
 
-/** Load balancers ask for these with the keys of their clients, to answer calls of their own. */
+/**
+ * These paths do not count towards rate limits. Load balancers request them with a client's key, for requests that they
+ * serve themselves.
+ */
 const UNCOUNTED: ReadonlySet<string | undefined> = new Set(['/clock', '/broker-clocks'])
 
-/** Asks every call over HTTP for a key before its body is read, and whether the key allows it before it is carried out. */
+/** Authenticates every HTTP request before its body is read, and checks its scopes before its handler runs. */
 export function guardHttp(app: FastifyInstance, access: AccessControl): void {
   app.addHook('onRequest', async (request, reply) => {
     const needs = needsOf(request)
@@ -44,7 +47,7 @@ export function guardHttp(app: FastifyInstance, access: AccessControl): void {
     const headers = admission?.headers ?? []
     for (let i = 0; i < headers.length; i += 2) void reply.header(headers[i]!, headers[i + 1]!)
     if (admission?.refusal !== undefined) throw admission.refusal
-    // Only the topic can be in the body. Any other scope is checked without reading it.
+    // Only a topic scope can depend on the body. Any other scope is checked before the body is read.
     if (!needs.some(isForTopic)) access.check(caller, needs, [])
   })
   app.addHook('preHandler', (request, _reply, done) => {
@@ -55,7 +58,7 @@ export function guardHttp(app: FastifyInstance, access: AccessControl): void {
   })
 }
 
-/** Nothing for a path that does not exist: everybody may know that. */
+/** Returns the scopes that a request needs. An unknown path needs none, so it gets a 404 without a key. */
 function needsOf({ method, routeOptions }: FastifyRequest): ReturnType<typeof needsAt> {
   const { url } = routeOptions
   return url === undefined ? [] : needsAt(method, url.replaceAll(/:([a-z_]+)/g, '{$1}'))
@@ -63,7 +66,8 @@ function needsOf({ method, routeOptions }: FastifyRequest): ReturnType<typeof ne
 
 /**
  * Authenticates a relayed request and applies the rate limit of its key, before its body is parsed.
- * @param answerHeaders receives the headers that the response has whatever its outcome; names and values in turn
+ * @param answerHeaders receives alternating names and values of headers to add to the response, whether it succeeds or
+ * fails
  * @returns the scope check, which needs the parsed fields
  */
 export function admitRelayedCall(

@@ -4,7 +4,7 @@ import type { Caller } from './caller.js'
 
 const LOOK_MS = 1000
 
-/** Cuts the connections off of streams whose key has expired, or was revoked. */
+/** Closes the connection of a stream when its key expires or is revoked. */
 export class GuardedStreams {
   readonly #access: Pick<AccessControl, 'isValid'>
   readonly #open = new Map<Socket, Caller>()

@@ -4,29 +4,29 @@ const ID_BYTES = 6
 const SECRET_BYTES = 24
 const KEY = /^sluice_([0-9a-z]{1,40})_[0-9a-z]{20,200}$/
 
-/** A new key, `sluice_<id>_<secret>`: its beginning lets scanners of secrets find it where it should not be. */
+/** Generates a key of the form `sluice_<id>_<secret>`. The prefix lets secret scanners detect leaked keys. */
 export function newKey(): { readonly id: string; readonly key: string } {
   const id = randomBytes(ID_BYTES).toString('hex')
   return { id, key: `sluice_${id}_${randomBytes(SECRET_BYTES).toString('hex')}` }
 }
 
-/** The part of a key that is no secret; `undefined` when the text is no key. */
+/** Returns the public id of a key, or `undefined` if the string is not an access key. */
 export function idOfKey(text: string): string | undefined {
   return KEY.exec(text)?.[1]
 }
 
-/** Keys are random and long, so that one round is enough: nobody can try them all. 64 hex digits. */
+/** Returns the SHA-256 of a key as 64 hex digits. Keys are long and random, so they need no slow password hash. */
 export function hashOfKey(text: string): string {
   return createHash('sha256').update(text).digest('hex')
 }
 
-/** In a time that tells nothing about where they differ. */
+/** Compares two hashes in constant time. */
 export function isSameHash(one: string, other: string): boolean {
   const [a, b] = [Buffer.from(one), Buffer.from(other)]
   return a.length === b.length && timingSafeEqual(a, b)
 }
 
-/** What a client proves with: the token of `Bearer`, or the password of `Basic`. */
+/** Extracts the credential from an `Authorization` header: the `Bearer` token or the `Basic` password. */
 export function secretOf(authorization: string): string | undefined {
   const [, scheme, value = ''] = /^(bearer|basic)\s+(\S+)\s*$/i.exec(authorization) ?? []
   if (scheme === undefined) return undefined

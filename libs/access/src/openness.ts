@@ -7,11 +7,13 @@ const RETRY_MS = 500
 interface OpennessParts {
   readonly access: Pick<AccessControl, 'isOn'>
   readonly metadata: { readonly ready: boolean }
-  /** Asks the brokers whether the cluster was made by a version without credentials. Rejects when the process stops. */
+  /**
+   * Asks the brokers whether the cluster was created by a version without credentials. Rejects when the process stops.
+   */
   readonly predatesCredentials: () => Promise<boolean>
 }
 
-/** Whether clients of the cluster need a key. Resolves once the cluster is known here. */
+/** Determines whether clients of the cluster need a key. Resolves once this process has the metadata. */
 export async function opennessOf({
   access,
   metadata,

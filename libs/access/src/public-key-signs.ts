@@ -1,6 +1,6 @@
 import { ECDH } from 'node:crypto'
 
-/** Text that only the formats of keys and certificates contain, and references to such files. */
+/** Patterns that only occur in key and certificate formats, or in references to such files. */
 const TEXT_SIGNS = [
   /-{2,} ?(BEGIN|END) [A-Z]|(BEGIN|END) [A-Z0-9 ]{0,30}(PUBLIC KEY|PRIVATE KEY|CERTIFICATE)/,
   /["']kty\\*["']|(^|[\s{,])kty\s*[:=]/,
@@ -36,7 +36,7 @@ export function hasSignsOfPublicKey(text: string): boolean {
   return isRsaModulus(text) || hasSigns(Buffer.from(text), ENCODINGS_MAX)
 }
 
-/** The same for binary content. */
+/** True if binary content looks like a DER-encoded key or an elliptic curve point. */
 export function hasSignsOfDer(bytes: Buffer): boolean {
   const hex = bytes.toString('hex')
   return DER_SIGNS.some((sign) => sign.test(hex)) || isCurvePoint(bytes)
@@ -48,7 +48,9 @@ function hasSigns(bytes: Buffer, encodings: number): boolean {
   return encodings > 0 && decodingsOf(text).some((decoded) => hasSigns(decoded, encodings - 1))
 }
 
-/** What the text may encode in base64 or hex, at every alignment, since a label or a quote may come first. */
+/**
+ * Decodes the text as base64 and as hex at every alignment, because a label or a quote may precede the encoded data.
+ */
 function decodingsOf(text: string): Buffer[] {
   const unescaped = text.replace(/\\[nr]/g, '')
   const base64 = unescaped.replace(/[^\w+/-]/g, '')
@@ -59,7 +61,7 @@ function decodingsOf(text: string): Buffer[] {
   ]
 }
 
-/** An uncompressed point. Random bytes are practically never on a curve. */
+/** True for an uncompressed elliptic curve point. Random bytes are practically never on a curve. */
 function isCurvePoint(bytes: Buffer): boolean {
   return (
     bytes[0] === 4 &&
@@ -74,7 +76,10 @@ function isCurvePoint(bytes: Buffer): boolean {
   )
 }
 
-/** The member `n` of a JWK by itself. A modulus has no small factor, whereas 19 of 20 random numbers have one. */
+/**
+ * True if the text looks like the bare member `n` of a JWK. An RSA modulus has no small factor, whereas 19 of 20 random
+ * numbers have one.
+ */
 function isRsaModulus(text: string): boolean {
   if (!MODULUS_CHARACTERS.has(text.length) || !/^[\w-]+$/.test(text) || !/[_-]/.test(text)) return false
   const bytes = Buffer.from(text, 'base64url')

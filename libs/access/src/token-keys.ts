@@ -9,7 +9,9 @@ import { decodeText, hasByteOrderMark } from '@sluice/foundation'
 import { createLocalJWKSet, type JSONWebKeySet, type JWTVerifyGetKey } from 'jose'
 import { hasSignsOfDer, hasSignsOfPublicKey } from './public-key-signs.js'
 
-/** What verifies tokens. Each kind of key has its own algorithms, so a public key is never the secret of HS256. */
+/**
+ * Keys that verify tokens. Each kind of key has its own algorithms, so a public key is never used as an HS256 secret.
+ */
 export interface TokenKeys {
   readonly getKey: JWTVerifyGetKey
   readonly algorithms: string[]
@@ -23,14 +25,15 @@ export class KeyFileError extends Error {
 const SECRET_LENGTH_MIN = 32
 const RSA_BITS_MIN = 2048
 const PEM_BLOCK = /-----BEGIN ([A-Z0-9 ]+)-----([\w+/=\s\\]+)-----END \1-----/g
-/** What a failed download leaves in a file. Anyone can know such a text. */
+/**
+ * Matches the error pages that a failed download leaves in a file. Such text is public, so it must not become a secret.
+ */
 const ERROR_PAGE =
   /<!doctype |<\?xml |<\/[a-z][a-z0-9]{2,}>|<a href=|^HTTP\/\d|\b(not found|moved permanently|redirecting to|bad (request|gateway)|(service|temporarily) unavailable|internal server error|access denied|gateway time-?out|upstream (connect|request)|no healthy upstream)\b/i
 
 /**
- * Parses a key file: a JWKS, a JWK, a public key or certificate (PEM, or DER as binary, base64 or hex), or a secret. Only content
- * without any sign of a public key is a secret.
- *
+ * Parses a key file: a JWKS, a JWK, a public key or certificate (PEM, or DER as binary, base64 or hex), or a secret.
+ * The content is only treated as a secret if nothing in it resembles a public key.
  * @throws KeyFileError
  */
 export function parseTokenKeys(file: Buffer): readonly TokenKeys[] {
@@ -53,7 +56,7 @@ export function parseTokenKeys(file: Buffer): readonly TokenKeys[] {
     throw new KeyFileError(
       'it looks like a public key, or a reference to one, in a form that is damaged or not supported. Save a public key as PEM or JWKS. If it is a secret, save it as {"kty":"oct","k":"<the secret in base64url>"}',
     )
-  // Line ends within a secret are part of it.
+  // Line breaks inside a secret are part of the secret.
   const secret = hasByteOrderMark(file) && file[0] !== 0xef ? text : file.toString('utf8').trim()
   return [secretKeys(Buffer.from(secret), secret.length)]
 }
@@ -98,7 +101,7 @@ function keyOfDer(key: Buffer): KeyObject | undefined {
   )
 }
 
-/** DER in base64, as Keycloak shows it, or in hex; or PEM in base64, as a Kubernetes secret holds it. */
+/** Parses DER in base64 (as Keycloak shows it) or in hex, or PEM in base64 (as a Kubernetes secret holds it). */
 function keyOfEncoded(text: string): KeyObject | undefined {
   const compact = text.replace(/[\s:"']/g, '')
   const bytes = Buffer.from(compact, /^[0-9a-f]+$/i.test(compact) ? 'hex' : 'base64')

@@ -5,7 +5,7 @@ import { parseTokenKeys, type TokenKeys } from './token-keys.js'
 
 const NAME_CHARACTERS_MAX = 100
 
-/** Takes JSON Web Tokens that somebody else has made for this cluster (RFC 7519). */
+/** Verifies JSON Web Tokens (RFC 7519) that an external issuer created for this cluster. */
 export class TokenVerifier {
   readonly #keys: readonly TokenKeys[]
   readonly #audience: string
@@ -19,7 +19,7 @@ export class TokenVerifier {
     this.#audience = audience
   }
 
-  /** Who calls, until the token expires; `undefined` for one that does not count here. */
+  /** Returns the caller that a token identifies, or `undefined` if the token is invalid or has expired. */
   async callerOf(token: string, now: number): Promise<Caller | undefined> {
     for (const keys of this.#keys) {
       const caller = await this.#verify(token, keys, now)

@@ -69,7 +69,7 @@ test('a key is taken as a token and as a password; one that was just made is nev
   expect(await access.identify(password(key))).toBeDefined()
   expect(await access.identify(bearer(ADMIN_KEY))).toMatchObject({ name: 'admin key' })
   expect(world.refreshes).toBe(1)
-  // Known by now, and so answered at once.
+  // Known by now, and so responded at once.
   expect(access.identify(bearer(key))).not.toBeInstanceOf(Promise)
 })
 

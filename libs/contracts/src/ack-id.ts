@@ -1,18 +1,18 @@
 import { BrokerError } from '@sluice/domain'
 
-/** One delivery of one message, as a consumer that acknowledges each message names it. */
+/** One delivery of one message, as identified by an `ack_id`. */
 export interface DeliveredMessage {
   /** Number of the partition. */
   readonly partition: number
   readonly offset: number
   readonly deliveries: number
-  /** 32 hex digits of the consume call that got it. */
+  /** Id of the consume request that received the message, as 32 hex digits. */
   readonly requestId: string
 }
 
 const FORM = /^([1-9][0-9]{0,9})\.([0-9]{1,16})\.([1-9][0-9]{0,9})\.([A-Za-z0-9_-]{22})$/
 
-/** The part of an `ack_id` that all messages of one consume call share. */
+/** Returns the part of an `ack_id` that all messages of one consume request share. */
 export function ackIdSuffix(requestId: string): string {
   return Buffer.from(requestId, 'hex').toString('base64url')
 }
@@ -21,7 +21,11 @@ export function ackIdSuffix(requestId: string): string {
 export function parseAckId(value: unknown, field: string): DeliveredMessage {
   const parts = typeof value === 'string' ? FORM.exec(value) : null
   if (parts === null)
-    throw new BrokerError('INVALID_REQUEST', `${field} must be as a message has it in ack_id`, { field })
+    throw new BrokerError(
+      'INVALID_REQUEST',
+      `${field} has a malformed ack id; send the ack_id of each message unchanged`,
+      { field },
+    )
   return {
     partition: Number(parts[1]),
     offset: Number(parts[2]),

@@ -1,88 +1,88 @@
 import { BrokerError, type Component, ERROR_CODES, type ErrorCode, isErrorCode } from '@sluice/domain'
 
-/** The HTTP answer of every code: a code without one does not compile. */
+/** The HTTP status and the problem title of every error code. The compiler rejects a missing code. */
 export const PROBLEMS = {
   INVALID_REQUEST: { status: 400, title: 'The request is not valid' },
   MALFORMED_JSON: { status: 400, title: 'The body is not JSON' },
-  UNSUPPORTED_MEDIA_TYPE: { status: 415, title: 'The content type is not taken' },
+  UNSUPPORTED_MEDIA_TYPE: { status: 415, title: 'The content type is not supported' },
   PAYLOAD_TOO_LARGE: { status: 413, title: 'The body is too large' },
   HEADERS_TOO_LARGE: { status: 431, title: 'The headers are too large' },
   REQUEST_TIMEOUT: { status: 408, title: 'The request did not arrive in time' },
   MESSAGE_TOO_LARGE: { status: 413, title: 'A message is too large' },
   ROUTE_NOT_FOUND: { status: 404, title: 'No such path' },
-  METHOD_NOT_ALLOWED: { status: 405, title: 'The path does not take this method' },
-  UNAUTHENTICATED: { status: 401, title: 'A valid key is needed' },
-  FORBIDDEN: { status: 403, title: 'The key does not allow this' },
-  ORIGIN_NOT_ALLOWED: { status: 403, title: 'Pages of this origin are not allowed' },
+  METHOD_NOT_ALLOWED: { status: 405, title: 'The method is not allowed for this path' },
+  UNAUTHENTICATED: { status: 401, title: 'A valid access key is required' },
+  FORBIDDEN: { status: 403, title: 'The access key does not allow this request' },
+  ORIGIN_NOT_ALLOWED: { status: 403, title: 'Requests from this origin are not allowed' },
   HOST_NOT_ALLOWED: { status: 403, title: 'This host name is not allowed' },
-  RATE_LIMITED: { status: 429, title: 'Too many calls with this key' },
-  ACCESS_CONTROL_OFF: { status: 409, title: 'There is no access control' },
+  RATE_LIMITED: { status: 429, title: 'The rate limit of the access key is exceeded' },
+  ACCESS_CONTROL_OFF: { status: 409, title: 'Access control is off' },
   ACCESS_KEY_NOT_FOUND: { status: 404, title: 'The access key does not exist' },
-  LAST_ACCESS_KEY: { status: 409, title: 'The last access key stays' },
+  LAST_ACCESS_KEY: { status: 409, title: 'The last access key cannot be revoked' },
   TOPIC_NOT_FOUND: { status: 404, title: 'The topic does not exist' },
-  TOPIC_EXISTS: { status: 409, title: 'The topic exists' },
+  TOPIC_EXISTS: { status: 409, title: 'The topic already exists' },
   PARTITION_NOT_FOUND: { status: 404, title: 'The partition does not exist' },
-  PARTITION_CLOSED: { status: 409, title: 'Partition is closed' },
-  PARTITION_LIMIT: { status: 409, title: 'The topic has all the partitions it may have' },
+  PARTITION_CLOSED: { status: 409, title: 'The partition is closed' },
+  PARTITION_LIMIT: { status: 409, title: 'The topic has reached its partition limit' },
   PRODUCER_NOT_FOUND: { status: 404, title: 'The producer does not exist' },
   PRODUCER_TOPIC_MISMATCH: { status: 403, title: 'The producer belongs to another topic' },
   CONSUMER_NOT_FOUND: { status: 404, title: 'The consumer does not exist' },
   CONSUMER_TOPIC_MISMATCH: { status: 403, title: 'The consumer belongs to another topic' },
   GROUP_NOT_FOUND: { status: 404, title: 'The consumer group does not exist' },
-  GROUP_MISMATCH: { status: 409, title: 'The consumer group has other settings' },
-  NO_MESSAGES: { status: 404, title: 'Nothing left to read' },
+  GROUP_MISMATCH: { status: 409, title: 'The request conflicts with the settings of the consumer group' },
+  NO_MESSAGES: { status: 404, title: 'No messages are available' },
   OFFSET_OUT_OF_RANGE: { status: 416, title: 'The offset is out of range' },
   BROKER_NOT_FOUND: { status: 404, title: 'The broker does not exist' },
-  BROKER_EXISTS: { status: 409, title: 'The broker is part of the cluster' },
+  BROKER_EXISTS: { status: 409, title: 'The broker is already a member of the cluster' },
   BROKER_UNREACHABLE: { status: 502, title: 'The broker cannot be reached' },
-  BROKER_FENCED: { status: 409, title: 'The broker was given up' },
+  BROKER_FENCED: { status: 409, title: 'The broker was removed by a forced recovery' },
   CLUSTER_SECRET_REQUIRED: {
     status: 401,
-    title: 'The caller does not prove that it knows the cluster secret',
+    title: 'Authentication with the cluster secret is required',
   },
-  RECOVERY_REFUSED: { status: 409, title: 'The recovery is not possible as it was planned' },
-  BROKER_REFUSED: { status: 409, title: 'The broker cannot join' },
-  NOT_ENOUGH_BROKERS: { status: 503, title: 'Too few brokers can take replicas' },
-  LAST_BROKER: { status: 409, title: 'The last broker stays' },
-  BROKER_IN_USE: { status: 409, title: 'The broker holds replicas' },
-  PLAN_RUNNING: { status: 409, title: 'Replicas are being moved' },
-  PLAN_NOT_FOUND: { status: 404, title: 'There is no such plan' },
-  MOVE_CONFLICT: { status: 409, title: 'The replicas are being changed' },
+  RECOVERY_REFUSED: { status: 409, title: 'The recovery plan cannot be applied' },
+  BROKER_REFUSED: { status: 409, title: 'The broker cannot join the cluster' },
+  NOT_ENOUGH_BROKERS: { status: 503, title: 'Too few brokers are available for the replicas' },
+  LAST_BROKER: { status: 409, title: 'The last broker cannot be removed' },
+  BROKER_IN_USE: { status: 409, title: 'The broker still holds replicas' },
+  PLAN_RUNNING: { status: 409, title: 'A rebalance is already in progress' },
+  PLAN_NOT_FOUND: { status: 404, title: 'The rebalance plan does not exist' },
+  MOVE_CONFLICT: { status: 409, title: 'Another replica move is in progress' },
   NOT_LEADER: { status: 421, title: 'Another broker leads this partition' },
-  NO_QUORUM: { status: 503, title: 'No majority of the replicas can be reached' },
-  OVERLOADED: { status: 503, title: 'Too much at once' },
-  TIMEOUT: { status: 504, title: 'No answer in time' },
+  NO_QUORUM: { status: 503, title: 'A quorum of the replicas cannot be reached' },
+  OVERLOADED: { status: 503, title: 'The component is overloaded' },
+  TIMEOUT: { status: 504, title: 'The request timed out' },
   SQL_ROLE_MISSING: { status: 409, title: 'PostgreSQL has no role for queries' },
-  STALE_SEQUENCE: { status: 409, title: 'A newer batch is stored already' },
+  STALE_SEQUENCE: { status: 409, title: 'A newer batch is already stored' },
   UNSUPPORTED_VERSION: { status: 501, title: 'Not supported by this version' },
-  CORRUPT_BATCH: { status: 400, title: 'The record batch is damaged' },
+  CORRUPT_BATCH: { status: 400, title: 'The record batch is corrupt' },
   MANAGER_UNAVAILABLE: { status: 503, title: 'No manager can be reached' },
-  CONNECTION_LOST: { status: 502, title: 'The connection broke' },
-  BAD_UPSTREAM_ANSWER: { status: 502, title: 'A component gave no proper answer' },
-  LEASE_EXPIRED: { status: 409, title: 'The time for a message is over' },
+  CONNECTION_LOST: { status: 502, title: 'The connection was lost' },
+  BAD_UPSTREAM_ANSWER: { status: 502, title: 'A component returned an invalid response' },
+  LEASE_EXPIRED: { status: 409, title: 'The lease of a message has expired' },
   NOT_READY: { status: 503, title: 'The component is not ready' },
   SHUTTING_DOWN: { status: 503, title: 'The component is stopping' },
   STORAGE_FAILED: { status: 503, title: 'The storage of a component failed' },
   INTERNAL: { status: 500, title: 'Internal error' },
 } as const satisfies Record<ErrorCode, { readonly status: number; readonly title: string }>
 
-/** What a failed call is answered with, and what an error frame between processes carries. */
+/** The body of an error response. RPC error frames carry the same JSON. */
 export interface FailureBody {
   readonly status: 'failure'
   readonly code: ErrorCode
   readonly message: string
   readonly component: Component
   readonly retriable: boolean
-  /** `unknown`: the call may have taken effect. */
+  /** `unknown` means that the request may have taken effect. */
   readonly outcome: 'no' | 'unknown'
   readonly field?: string
-  /** Of a request about single messages, those that were refused. The others took effect. */
+  /** The ack ids that were rejected. The request took effect for all other messages. */
   readonly ack_ids?: readonly string[]
   readonly skipped?: Readonly<Record<string, number>>
   readonly leaderId?: number
 }
 
-/** @param component who answers; an error that names its component keeps it */
+/** @param component the responding component, which is reported unless the error names another one */
 export function errorBody(error: BrokerError, component: Component): FailureBody {
   return {
     status: 'failure',
@@ -106,7 +106,7 @@ const COMPONENTS: ReadonlySet<unknown> = new Set([
   'client',
 ] satisfies Component[])
 
-/** The error in another process's answer. A code this version does not know becomes INTERNAL. */
+/** Parses the error in another process's response. A code that this version does not know becomes INTERNAL. */
 export function toBrokerError(json: unknown): BrokerError {
   const fields = (typeof json === 'object' && json !== null ? json : {}) as Record<string, unknown>
   const { code, message, component, field, leaderId, outcome } = fields
@@ -122,7 +122,7 @@ export function toBrokerError(json: unknown): BrokerError {
   )
 }
 
-/** The same failure as RFC 9457 problem details. */
+/** Converts an error body to RFC 9457 problem details. */
 export function problemDetails(body: FailureBody, instance: string): Record<string, unknown> {
   const { status, title } = PROBLEMS[body.code]
   return {

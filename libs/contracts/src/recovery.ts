@@ -1,13 +1,13 @@
 import { BrokerError } from '@sluice/domain'
 
 /**
- * What brokers and the operator's command say to each other when a majority is lost for good. Over the brokers'
- * own HTTP, which is not part of the public interface: `GET /recovery`, `POST /recovery/groups`,
- * `POST /recovery/record`.
+ * The format version of the forced recovery protocol, which the CLI uses after a quorum is permanently lost. The
+ * protocol runs over the brokers' internal HTTP endpoints: `GET /recovery`, `POST /recovery/groups` and `POST
+ * /recovery/record`.
  */
 export const RECOVERY_FORMAT = 1
 
-/** Groups in one call, and partitions in one command of the metadata. */
+/** Maximum number of Raft groups in one request, and of partitions in one metadata command. */
 export const RECOVERY_GROUPS_MAX = 100
 
 /** A replica of a Raft group, as its broker sees it. */
@@ -15,30 +15,33 @@ export interface GroupView {
   readonly group_id: number
   /** `metadata`, or the partition's name. */
   readonly name: string
-  /** The broker that leads it, as far as this one knows; 0: nobody. */
+  /** The id of the leader as far as this broker knows, or 0 if there is none. */
   readonly leader: number
-  /** Since when nobody leads it, milliseconds; 0 while somebody does. */
+  /** How long the Raft group has had no leader, in milliseconds. 0 while it has one. */
   readonly leaderless_ms: number
-  /** Why it cannot be relied on: what its disk or its database lost is not here again. */
+  /** Why the replica is unreliable, if its log or database lost data that has not been restored. */
   readonly unfit: string | null
-  /** What its broker still does before it can say what it has; null, or absent in versions before 0.2: nothing. */
+  /**
+   * The work that the broker must finish before it can report this replica's state. Null if there is none, and absent
+   * before version 0.2.
+   */
   readonly unsettled?: string | null
-  /** Its broker has it in its log, and has no metadata yet that name it. */
+  /** The Raft group is in the broker's log, but not yet in its copy of the metadata. */
   readonly is_unnamed?: boolean
   readonly term: number
-  /** Known to be committed here. */
+  /** The highest log index that this replica knows to be committed. */
   readonly commit: number
   readonly last_index: number
-  /** Terms from `commit` on. */
+  /** The terms of the log entries from `commit` onwards. */
   readonly tail: readonly (readonly [from: number, term: number])[]
   readonly voters: readonly number[]
   readonly voters_outgoing: readonly number[]
   readonly learners: readonly number[]
-  /** Of the change of replicas that the configuration belongs to. */
+  /** Id of the replica move that the configuration belongs to. */
   readonly move_id: number
-  /** Offset behind the last message that is known to be committed here; null for the metadata. */
+  /** The offset after the last message that this replica knows to be committed. Null for the metadata. */
   readonly end: number | null
-  /** Timestamp of the newest message here, milliseconds since 1970; null when there is none. */
+  /** Timestamp of the replica's newest message in milliseconds since the epoch, or null if it has none. */
   readonly newest_at: number | null
 }
 
@@ -55,9 +58,14 @@ export interface RecoveryView {
   readonly cluster_id: string
   readonly broker_id: number
   readonly node_uuid: string
-  /** How long a group must have been without a leader, and a lost broker silent, milliseconds. */
+  /**
+   * How long a Raft group must be leaderless, and a lost broker silent, before a recovery is allowed. In milliseconds.
+   */
   readonly quiet_ms: number
-  /** As the metadata says; `silent_ms` since it was connected to this one, 0 while it is. */
+  /**
+   * The brokers in the metadata. `silent_ms` is the time since a broker was last connected to this one, or 0 while it
+   * is connected.
+   */
   readonly brokers: readonly {
     readonly broker_id: number
     readonly host: string
@@ -67,11 +75,11 @@ export interface RecoveryView {
   }[]
   readonly partitions: readonly PartitionPlace[]
   readonly groups: readonly GroupView[]
-  /** Ids of plans that have begun. */
+  /** Ids of the recovery plans that have started. */
   readonly recoveries: readonly string[]
 }
 
-/** What is to become of one group. The broker it is sent to is the one whose log the others take. */
+/** The forced configuration of one Raft group. It is sent to the broker whose log the other replicas will adopt. */
 export interface GroupOrder {
   readonly group_id: number
   readonly name: string
@@ -86,14 +94,17 @@ export interface GroupOrder {
 export interface ForceRequest {
   readonly format: number
   readonly plan_id: string
-  /** The id of the plan once more, as the operator typed it. */
+  /** The plan id as the operator typed it to confirm the recovery. */
   readonly confirm: string
   readonly cluster_id: string
   readonly lost: readonly number[]
   readonly groups: readonly GroupOrder[]
 }
 
-/** `done`: by this call or an earlier one. `wait`: the metadata has not said so here yet. */
+/**
+ * `done`: this request or an earlier one applied the order. `wait`: the broker's copy of the metadata does not reflect
+ * it yet.
+ */
 export type ForceOutcome = 'done' | 'wait' | 'refused'
 
 export interface ForceAnswer {
@@ -198,16 +209,20 @@ function stepOf(step: Record<string, unknown>): RecordRequest['step'] {
 function requestOf(body: unknown): Record<string, unknown> {
   const fields = record(body, 'body')
   if (fields['format'] !== RECOVERY_FORMAT)
-    throw new BrokerError('UNSUPPORTED_VERSION', `this version recovers in format ${RECOVERY_FORMAT}`, {
-      field: 'format',
-      outcome: 'no',
-    })
+    throw new BrokerError(
+      'UNSUPPORTED_VERSION',
+      `this broker only supports recovery format ${RECOVERY_FORMAT}; use a CLI of the same version`,
+      {
+        field: 'format',
+        outcome: 'no',
+      },
+    )
   return fields
 }
 
 function few(value: unknown, field: string): readonly unknown[] {
   if (!Array.isArray(value) || value.length > RECOVERY_GROUPS_MAX)
-    throw invalid(field, `a list of at most ${RECOVERY_GROUPS_MAX}`)
+    throw invalid(field, `a list of at most ${RECOVERY_GROUPS_MAX} items`)
   return value
 }
 
@@ -225,13 +240,14 @@ function record(value: unknown, field: string): Record<string, unknown> {
 }
 
 function text(value: unknown, field: string): string {
-  if (typeof value !== 'string' || value === '' || value.length > 1000) throw invalid(field, 'text')
+  if (typeof value !== 'string' || value === '' || value.length > 1000)
+    throw invalid(field, 'a string of 1 to 1000 characters')
   return value
 }
 
 function natural(value: unknown, field: string): number {
   if (typeof value !== 'number' || !Number.isSafeInteger(value) || value < 0)
-    throw invalid(field, 'a natural number')
+    throw invalid(field, 'a non-negative integer')
   return value
 }
 

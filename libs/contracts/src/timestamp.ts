@@ -5,13 +5,13 @@ import { shown } from './request-fields.js'
 export const TIMESTAMP_MAX = 253_402_300_799_999
 
 /**
- * ISO 8601 with a zone, as programs write it: seconds and minutes of the zone may be absent, a space may stand for the `T`, and for
- * the `+` of the zone, which it is in a query that was not escaped.
+ * Matches ISO 8601 with a time zone. The seconds, and the minutes of the zone, are optional. A space may replace the
+ * `T`, or the `+` of the zone, because an unescaped `+` in a query decodes to a space.
  */
 const TIME = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?)(?:(Z)|([+ -])(\d\d)(?::?(\d\d))?)$/i
 
 /**
- * Milliseconds since 1970, or text that says a time with its zone (ISO 8601).
+ * Parses milliseconds since the epoch, or an ISO 8601 string with a time zone.
  * @throws BrokerError INVALID_REQUEST naming `field`
  */
 export function toTimestamp(value: unknown, field: string): number {
@@ -19,13 +19,13 @@ export function toTimestamp(value: unknown, field: string): number {
   if (typeof ms !== 'number' || !Number.isSafeInteger(ms) || ms < 0 || ms > TIMESTAMP_MAX)
     throw new BrokerError(
       'INVALID_REQUEST',
-      `${field} must be milliseconds since 1970 or ISO 8601 text with a zone, not ${shown(value)}`,
+      `${field} must be milliseconds since the epoch or an ISO 8601 string with a time zone, not ${shown(value)}`,
       { field },
     )
   return ms
 }
 
-/** NaN when the text is no time. */
+/** Returns NaN if the string is not a valid time. */
 function parsed(text: string): number {
   if (/^\d{1,15}$/.test(text)) return Number(text)
   const match = TIME.exec(text)
@@ -35,7 +35,7 @@ function parsed(text: string): number {
   return Date.parse(`${day}T${time}${zone}`)
 }
 
-/** `Date.parse` takes the 31st of February for the 3rd of March. */
+/** Checks that a date exists. `Date.parse` alone would turn 31 February into 3 March. */
 function isDay(text: string): boolean {
   const ms = Date.parse(`${text}T00:00Z`)
   return !Number.isNaN(ms) && new Date(ms).toISOString().startsWith(text)

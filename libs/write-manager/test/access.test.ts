@@ -166,7 +166,7 @@ test.each([
   [{ SLUICE_JWT_KEY_FILE: '/nowhere' }, /SLUICE_JWT_AUDIENCE is not set/],
   [{ SLUICE_ADMIN_KEY: 'short-secret' }, /SLUICE_ADMIN_KEY must hold at least 32/],
   [{ SLUICE_ADMIN_KEY_FILE: '/nowhere/key' }, /SLUICE_ADMIN_KEY_FILE cannot be read: ENOENT/],
-  [{ SLUICE_ADMIN_KEY: ADMIN_KEY, SLUICE_ADMIN_KEY_FILE: '/a' }, /exclude each other/],
+  [{ SLUICE_ADMIN_KEY: ADMIN_KEY, SLUICE_ADMIN_KEY_FILE: '/a' }, /are both set/],
 ])('a manager does not start with a key that is none, and does not repeat it: %j', async (env, message) => {
   running = await runWriteManager()
   const failed = (await runWriteManager(env, running.cluster).catch((error: unknown) => error)) as Error

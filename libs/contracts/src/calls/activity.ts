@@ -1,11 +1,11 @@
 import { BrokerError } from '@sluice/domain'
 
-/** Id of a producer, consumer or broker, and when it was last seen: milliseconds since 1970. */
+/** The id of a producer, consumer or broker, and the time of its last activity in milliseconds since the epoch. */
 type SeenPair = readonly [id: number, at: number]
 
-/** Tells the leader of the metadata which producers, consumers and brokers were active. */
+/** Tells the metadata leader which producers, consumers and brokers were active. */
 export interface ActivityReport {
-  /** When the report was sent, by the sender's clock. The receiver's own may tell another time. */
+  /** The sender's time when it sent the report. The receiver's clock may differ. */
   readonly now: number
   readonly producers: readonly SeenPair[]
   readonly consumers: readonly SeenPair[]
@@ -27,7 +27,8 @@ export function parseActivityReport(json: unknown): Omit<ActivityReport, 'now'> 
 function pairs(fields: Record<string, unknown>, name: string): readonly SeenPair[] {
   const list = fields[name] ?? []
   if (!Array.isArray(list)) throw new BrokerError('INVALID_REQUEST', `${name} must be a list`)
-  if (!list.every(isPair)) throw new BrokerError('INVALID_REQUEST', `${name} must hold pairs of id and time`)
+  if (!list.every(isPair))
+    throw new BrokerError('INVALID_REQUEST', `${name} must contain [id, timestamp] pairs`)
   return list
 }
 

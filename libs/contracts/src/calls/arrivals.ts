@@ -1,19 +1,24 @@
 import { BinaryReader, BinaryWriter } from './binary.js'
 
-/** Asks when messages came that a consumer was not given yet. What an earlier try of the call was given is taken back first. */
+/**
+ * Requests the arrival times of a consumer's undelivered messages. Messages leased to an earlier attempt of the request
+ * are released first.
+ */
 export interface ArrivalsRequest {
   readonly consumerId: number
   /** 32 hex digits. */
   readonly requestId: string
-  /** The try of the call; of two tries the later one has the larger number. */
+  /** The attempt number of the request. A later attempt has a higher number. */
   readonly holder: number
-  /** An earlier try may still be under way: it is given nothing from now on. */
+  /** An earlier attempt may still be in flight. It must receive no messages from now on. */
   readonly isRetry: boolean
-  /** How many messages the call takes at most. */
+  /** Maximum number of messages that the consume request accepts. */
   readonly messagesMax: number
-  /** Messages that came within this time are put in order. Milliseconds. */
+  /** The reordering window in milliseconds. Messages that arrive within it are sorted by timestamp. */
   readonly windowMs: number
-  /** Steps over messages that were deleted before the consumer read them; else that is OFFSET_OUT_OF_RANGE. */
+  /**
+   * Skips messages that were deleted before the consumer received them, instead of failing with OFFSET_OUT_OF_RANGE.
+   */
   readonly skipDeleted: boolean
 }
 
@@ -21,28 +26,31 @@ export interface ArrivalsCall extends ArrivalsRequest {
   readonly groupId: number
 }
 
-/** A message that the consumer can be given. Times are milliseconds since 1970. */
+/** A message that is available to the consumer. Times are in milliseconds since the epoch. */
 export interface Arrival {
   readonly offset: number
   readonly appendedAt: number
-  /** Its timestamp, corrected by what its producer said of its clock. */
+  /** The message's timestamp, corrected by the clock offset that its producer reported. */
   readonly time: number
-  /** How often it was delivered. */
+  /** Number of deliveries so far. */
   readonly deliveries: number
-  /** About, bytes. */
+  /** Approximate size in bytes. */
   readonly size: number
 }
 
 export interface ArrivalsAnswer {
-  /** In the order of their offsets, in which they were appended. */
+  /** The available messages in offset order. */
   readonly arrivals: readonly Arrival[]
-  /** No other message that the consumer can be given was appended before this time, or will be. */
+  /** The watermark: no other available message has, or will have, an append time before this time. */
   readonly completeTo: number
-  /** The latest time of a message that the consumer was given; 0 when there is none. */
+  /** The latest timestamp of any message that was delivered to the consumer, or 0 if there is none. */
   readonly newest: number
-  /** The leader's clock, by which it appends. */
+  /** Current time on the leader, whose clock sets the append times. */
   readonly now: number
-  /** Retention deleted messages that the consumer was not told of. LEASE_CHOSEN without ranges reports them. Feature level 5. */
+  /**
+   * Retention deleted messages, and the consumer has not been told yet. A LEASE_CHOSEN request without ranges reports
+   * them. Needs feature level 5.
+   */
   readonly hasSkipped?: true
 }
 

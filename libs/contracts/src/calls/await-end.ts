@@ -1,9 +1,9 @@
 import { BinaryReader, BinaryWriter } from './binary.js'
 
-/** Waits for a partition to grow. */
+/** A long poll for new messages in a partition. */
 export interface AwaitCall {
   readonly groupId: number
-  /** The broker answers when the partition's end is past this offset, or after `waitMs`. */
+  /** The broker responds when the partition's end offset exceeds this offset, or after `waitMs`. */
   readonly offset: number
   readonly waitMs: number
 }

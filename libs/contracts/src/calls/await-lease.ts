@@ -1,11 +1,11 @@
 import { BinaryReader, BinaryWriter } from './binary.js'
 
-/** Asks to be told when the consumer can be given a message. */
+/** A long poll that returns when a message can be leased to the consumer. */
 export interface AwaitLeaseCall {
   readonly groupId: number
   readonly consumerId: number
   readonly waitMs: number
-  /** Not while the consumer has other messages of the partition. */
+  /** The consumer keeps partition order, so nothing is available while it holds other messages of the partition. */
   readonly isOrdered: boolean
 }
 

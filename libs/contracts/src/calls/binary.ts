@@ -1,7 +1,7 @@
 import { BrokerError } from '@sluice/domain'
 import { asBuffer } from '@sluice/foundation'
 
-/** Reads fields in order, little endian; whatever does not fit is INVALID_REQUEST. */
+/** Reads little-endian fields in sequence. Throws INVALID_REQUEST if the bytes do not match the fields. */
 export class BinaryReader {
   readonly #bytes: Uint8Array
   readonly #buffer: Buffer
@@ -24,14 +24,14 @@ export class BinaryReader {
     return this.#buffer.readUInt32LE(this.#move(4))
   }
 
-  /** A non-negative safe integer, carried as f64: offsets, positions, milliseconds. */
+  /** Reads a non-negative safe integer that is encoded as an f64, such as an offset or a time. */
   natural(): number {
     const value = this.#buffer.readDoubleLE(this.#move(8))
-    if (!Number.isSafeInteger(value) || value < 0) throw malformed(`${value} is no position`)
+    if (!Number.isSafeInteger(value) || value < 0) throw malformed(`${value} is not a non-negative integer`)
     return value
   }
 
-  /** A view, not a copy. */
+  /** Returns a view of the next bytes without copying them. */
   bytes(length: number): Uint8Array {
     const at = this.#move(length)
     return this.#bytes.subarray(at, at + length)
@@ -41,22 +41,22 @@ export class BinaryReader {
     return this.bytes(this.remaining)
   }
 
-  /** 16 bytes as 32 hex digits. */
+  /** Reads 16 bytes as 32 hex digits. */
   requestId(): string {
     return this.#buffer.toString('hex', this.#move(16), this.#at)
   }
 
-  /** UTF-8 behind its length, a u32. */
+  /** Reads a UTF-8 string that is prefixed with its length as a u32. */
   text(): string {
     return this.#buffer.toString('utf8', this.#move(this.u32()), this.#at)
   }
 
   end(): void {
-    if (this.remaining > 0) throw malformed(`${this.remaining} bytes too many`)
+    if (this.remaining > 0) throw malformed(`it has ${this.remaining} trailing bytes`)
   }
 
   #move(length: number): number {
-    if (length > this.remaining) throw malformed('the call ends too early')
+    if (length > this.remaining) throw malformed('it is truncated')
     const at = this.#at
     this.#at += length
     return at
@@ -88,7 +88,7 @@ export class BinaryWriter {
     return this
   }
 
-  /** UTF-8 behind its length, a u32. */
+  /** Writes a UTF-8 string, prefixed with its length as a u32. */
   text(value: string): this {
     const length = value === '' ? 0 : this.bytes.write(value, this.#at + 4)
     this.u32(length)
@@ -102,18 +102,18 @@ export class BinaryWriter {
     return this
   }
 
-  /** 32 hex digits as 16 bytes. */
+  /** Writes 32 hex digits as 16 bytes. */
   requestId(hex: string): this {
-    // What is not a hex digit ends the bytes.
+    // `write` stops at the first character that is not a hex digit.
     if (hex.length !== 32 || this.bytes.write(hex, this.#at, 'hex') !== 16)
-      throw malformed('a request id is 32 hex digits')
+      throw malformed('a request id must be 32 hex digits')
     this.#at += 16
     return this
   }
 }
 
 function malformed(why: string): BrokerError {
-  return new BrokerError('INVALID_REQUEST', `a call between processes is malformed: ${why}`)
+  return new BrokerError('INVALID_REQUEST', `an RPC message is malformed: ${why}`)
 }
 
 export function encodeJson(value: unknown): Uint8Array {

@@ -9,16 +9,16 @@ export interface FlushStall {
   readonly partitions: readonly string[]
 }
 
-/** What a broker says of itself, for operators and for plans. */
+/** The status that a broker reports for operators and for rebalance planning. */
 export interface BrokerStatus {
   readonly version: string
-  /** Of the file system with the log. */
+  /** The file system that holds the write-ahead log. */
   readonly disk: { readonly freeBytes: number; readonly totalBytes: number }
-  /** Groups that it leads: id, and about how many bytes the partition takes in the database. */
+  /** The Raft groups that the broker leads, each with the approximate size of its partition in the database. */
   readonly led: readonly (readonly [groupId: number, bytes: number])[]
-  /** Messages that the partitions which it leads have ever taken; version 0.2.0 does not say. */
+  /** Total number of messages ever appended to the partitions that the broker leads. Absent from version 0.2.0. */
   readonly appended?: number
-  /** By broker: entries of groups led here that the broker does not have yet. */
+  /** The replication lag of each follower broker in log entries, summed over the Raft groups that this broker leads. */
   readonly behind: readonly (readonly [brokerId: number, entries: number])[]
   /** Absent while flushes succeed, and before version 0.4.0. */
   readonly flushStall?: FlushStall
@@ -39,7 +39,7 @@ export function parseBrokerStatus(value: unknown): BrokerStatus {
   }
 }
 
-/** About how many bytes each partition has, by group. */
+/** Returns the approximate size of each partition in bytes, by Raft group id. */
 export function partitionSizes(statuses: Iterable<BrokerStatus>): ReadonlyMap<number, number> {
   return new Map(Array.from(statuses).flatMap(({ led }) => led))
 }
@@ -69,5 +69,7 @@ function natural(value: unknown): number {
 }
 
 function malformed(): BrokerError {
-  return new BrokerError('BAD_UPSTREAM_ANSWER', 'the status of a broker is none', { component: 'broker' })
+  return new BrokerError('BAD_UPSTREAM_ANSWER', 'a broker returned a malformed status', {
+    component: 'broker',
+  })
 }

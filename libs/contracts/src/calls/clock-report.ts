@@ -1,25 +1,28 @@
 import { BrokerError } from '@sluice/domain'
 
-/** What a process says of its clock. Times are milliseconds since 1970. */
+/** The state of a process's clock. Times are in milliseconds since the epoch. */
 export interface ClockReport {
-  /** By its corrected clock. */
+  /** Current time on the corrected clock. */
   readonly now: number
-  /** False: it knows no NTP server. */
+  /** False if the process has no NTP server configured. */
   readonly isCompared: boolean
-  /** What is to be added to the clock of its machine. `null`, as below: it was not compared yet. */
+  /**
+   * The correction to add to the system clock. This field and the next three are `null` before the first NTP
+   * measurement.
+   */
   readonly offsetMs: number | null
   readonly roundTripMs: number | null
   readonly server: string | null
   readonly lastSuccess: number | null
-  /** Why the newest comparison failed. */
+  /** Why the most recent NTP measurement failed. */
   readonly failure: string | null
-  /** Of a read manager: messages that it delivered late to consumers that want the order of time. */
+  /** Read managers only: the number of messages that were delivered late to consumers with `order: time`. */
   readonly lateMessages?: number
 }
 
-/** A clock beside that of the process that asked. */
+/** A clock report, with the skew relative to the process that requested it. */
 export interface ComparedClock extends ClockReport {
-  /** How far it is ahead, milliseconds. */
+  /** How far the reported clock is ahead, in milliseconds. */
   readonly skewMs: number
 }
 
@@ -29,7 +32,7 @@ export function parseClockReport(value: unknown): ClockReport {
     typeof value === 'object' && value !== null ? value : {}
   ) as Partial<Record<keyof ClockReport, unknown>>
   if (typeof now !== 'number' || typeof isCompared !== 'boolean')
-    throw new BrokerError('BAD_UPSTREAM_ANSWER', 'the answer says nothing of a clock')
+    throw new BrokerError('BAD_UPSTREAM_ANSWER', 'the response is not a valid clock report')
   return {
     now,
     isCompared,

@@ -1,7 +1,9 @@
 import { BrokerError } from '@sluice/domain'
 import { BinaryReader, BinaryWriter } from './binary.js'
 
-/** A consumer that has messages in a partition whose attempts are used up. The response of FIND_DEAD is a JSON list of these. */
+/**
+ * A consumer and a partition with messages that have exhausted their attempts. FIND_DEAD returns a JSON array of these.
+ */
 export interface DeadBacklog {
   readonly groupId: number
   readonly consumerId: number
@@ -9,10 +11,13 @@ export interface DeadBacklog {
 
 const ACTIONS = ['redrive', 'discard'] as const
 
-/** Tells the partition that dead letters came from what an operator decided about them. */
+/** Applies an operator's redrive or discard to the partition in which the dead letters originated. */
 export interface ResolveDeadRequest {
   readonly consumerId: number
-  /** `redrive`: this consumer alone receives the messages again, with all its attempts. `discard`: parked ones are dropped. */
+  /**
+   * `redrive` redelivers the messages to this consumer only, with a fresh set of attempts. `discard` drops parked
+   * messages.
+   */
   readonly action: (typeof ACTIONS)[number]
   readonly offsets: readonly number[]
 }
@@ -27,7 +32,7 @@ export interface ResolveDeadCall extends ResolveDeadRequest {
  */
 export type ResolveDeadOutcome = 'done' | 'deleted' | 'full'
 
-/** Offsets in one request. */
+/** Maximum number of offsets in one request. */
 export const RESOLVED_DEAD_MAX = 1000
 
 export function encodeResolveDeadCall({ groupId, consumerId, action, offsets }: ResolveDeadCall): Uint8Array {

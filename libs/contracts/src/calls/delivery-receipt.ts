@@ -1,11 +1,14 @@
 import { BinaryReader, BinaryWriter } from './binary.js'
 
-/** Names what a consume call was given, so that it can be given back when the client did not get the answer. */
+/**
+ * Identifies the messages that a consume request received, so that they can be requeued if the response does not reach
+ * the client.
+ */
 export interface DeliveryReceipt {
   readonly consumerId: number
   readonly requestId: string
   readonly tryNumber: number
-  /** The partitions that gave messages. */
+  /** The Raft groups of the partitions that delivered messages. */
   readonly groupIds: readonly number[]
 }
 

@@ -4,17 +4,19 @@ import { BinaryReader, BinaryWriter } from './binary.js'
 /** Asks the leader of a partition for a consumer's next messages. */
 export interface FetchRequest {
   readonly consumerId: number
-  /** 32 hex digits; the same request again gets the same messages. */
+  /** 32 hex digits. A retry with the same id receives the same messages. */
   readonly requestId: string
   readonly messagesMax: number
   readonly bytesMax: number
-  /** The try of the call that will have the messages; of two tries the later one has the larger number. */
+  /** The attempt number of the request that will receive the messages. A later attempt has a higher number. */
   readonly holder: number
-  /** Advances the cursor past what is delivered. */
+  /** Advances the cursor past the delivered messages. */
   readonly autoAck: boolean
-  /** Answers only what this request was granted before. */
+  /** Returns only the messages that were already delivered to this request id. */
   readonly lookupOnly: boolean
-  /** Steps over messages that were deleted before the consumer read them; else that is OFFSET_OUT_OF_RANGE. */
+  /**
+   * Skips messages that were deleted before the consumer received them, instead of failing with OFFSET_OUT_OF_RANGE.
+   */
   readonly skipDeleted: boolean
 }
 
@@ -23,18 +25,18 @@ export interface FetchCall extends FetchRequest {
 }
 
 export interface FetchAnswer {
-  /** The messages are [from, to). */
+  /** The delivered messages have the offsets [from, to). */
   readonly from: number
   readonly to: number
-  /** The consumer's next unread message after this call. */
+  /** Offset of the consumer's next unread message after this request. */
   readonly cursor: number
   readonly end: number
   readonly logStart: number
   /** True when the cursor was advanced for this request, now or earlier. */
   readonly granted: boolean
-  /** Messages before `from` that were deleted before the consumer read them. */
+  /** Number of messages before `from` that were deleted before the consumer received them. */
   readonly skipped: number
-  /** The batches that hold the messages, and perhaps others before and behind them. */
+  /** The batches that contain the messages. They may also contain messages outside [from, to). */
   readonly batches: readonly Uint8Array[]
 }
 
@@ -106,7 +108,7 @@ export function decodeFetchAnswer(bytes: Uint8Array): FetchAnswer {
   const granted = reader.u8() === 1
   const skipped = reader.natural()
   const count = reader.u32()
-  if (count * 4 > reader.remaining) throw new BrokerError('INVALID_REQUEST', 'a fetch answer ends too early')
+  if (count * 4 > reader.remaining) throw new BrokerError('INVALID_REQUEST', 'a fetch response is truncated')
   const batches: Uint8Array[] = []
   for (let i = 0; i < count; i++) batches.push(reader.bytes(reader.u32()))
   reader.end()

@@ -1,18 +1,21 @@
 import { BinaryReader, BinaryWriter } from './binary.js'
 
-/** A member of a group shows itself, or leaves. The leader of the topic's first partition tells it which ones it reads. */
+/**
+ * The heartbeat or departure of a group member. The leader of the topic's first partition responds with the member's
+ * partitions.
+ */
 export interface MemberCall {
-  /** Of the topic's first partition. */
+  /** The Raft group of the topic's first partition. */
   readonly groupId: number
   readonly consumerId: number
   readonly member: string
-  /** Numbers of the partitions that it read when it was last told. */
+  /** Numbers of the partitions that were last assigned to the member. */
   readonly had: readonly number[]
-  /** How long it may be silent, milliseconds; 0: it leaves. */
+  /** The member's session timeout in milliseconds. 0 means that the member leaves. */
   readonly silenceMs: number
 }
 
-/** Who reads which partition, and why that changed lately. */
+/** The partition assignment of a consumer group, and its recent changes. */
 export interface MembersAnswer {
   readonly members: readonly { readonly member: string; readonly partitions: readonly number[] }[]
   readonly moves: readonly {

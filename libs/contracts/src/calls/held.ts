@@ -1,14 +1,17 @@
 import { BinaryReader, BinaryWriter } from './binary.js'
 import type { LeasedRange } from './settle.js'
 
-/** Asks which messages some calls of a consumer have that acknowledges each one. */
+/** Asks which messages are still leased to the given consume requests. */
 export interface HeldRequest {
   readonly consumerId: number
-  /** 32 hex digits each. */
+  /** The ids of the consume requests, 32 hex digits each. */
   readonly requestIds: readonly string[]
-  /** The answer waits while the calls have at least so many messages, and the time for none of them is over. */
+  /**
+   * The broker delays its response while the requests hold at least this many messages and none of their leases has
+   * expired.
+   */
   readonly whileCount: number
-  /** At the longest; 0 does not wait. Milliseconds. */
+  /** Maximum time to wait, in milliseconds. With 0 the broker responds immediately. */
   readonly waitMs: number
 }
 
@@ -16,9 +19,9 @@ export interface HeldCall extends HeldRequest {
   readonly groupId: number
 }
 
-/** Messages that a call has: not settled, and not given to another call. */
+/** Messages that a consume request still holds: they are neither settled nor redelivered to another request. */
 export interface HeldRange extends LeasedRange {
-  /** How long nobody else is given them; 0 when that time is over. Milliseconds. */
+  /** Remaining duration of the lease in milliseconds, or 0 if it has expired. */
   readonly leftMs: number
 }
 

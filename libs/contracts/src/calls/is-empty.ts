@@ -1,11 +1,14 @@
 import { BinaryReader, BinaryWriter } from './binary.js'
 
-/** Asks whether FETCH or LEASE would give the consumer nothing now. Nothing is taken. */
+/** Asks whether FETCH or LEASE would return nothing to the consumer now. It delivers no messages. */
 export interface IsEmptyRequest {
   readonly consumerId: number
-  /** The consumer acknowledges each message. */
+  /** The consumer uses per-message acknowledgement. */
   readonly isLeased: boolean
-  /** Else messages that were deleted before the consumer read them are something to tell it. */
+  /**
+   * If false, messages that were deleted unread make the partition non-empty, because the consumer must be told about
+   * them.
+   */
   readonly skipDeleted: boolean
 }
 
@@ -14,9 +17,11 @@ export interface IsEmptyCall extends IsEmptyRequest {
 }
 
 export interface IsEmptyAnswer {
-  /** True is as certain as an empty answer of FETCH or LEASE. False promises nothing. */
+  /** True is as reliable as an empty response to FETCH or LEASE. False does not guarantee that there is a message. */
   readonly isEmpty: boolean
-  /** Of the partition. Where it is empty, the consumer's next new message will have this offset. */
+  /**
+   * The partition's end offset. If the partition is empty for the consumer, its next new message will have this offset.
+   */
   readonly end: number
 }
 

@@ -1,28 +1,29 @@
 import { BinaryReader, BinaryWriter } from './binary.js'
 
-/** Messages in a row: [from, to). */
+/** A range of consecutive offsets, [from, to). */
 export interface ChosenRange {
   readonly from: number
   readonly to: number
 }
 
 /**
- * Asks for certain messages, which nobody else is given until they are acknowledged or their lease ends. The answer, a
- * `LeaseAnswer`, lacks those that others have by now, or have had for the last time but one.
+ * Leases specific messages. The response, a `LeaseAnswer`, omits messages that were leased to another worker in the
+ * meantime, and messages that are due for their final attempt unless `isAlone` is set.
  */
 export interface LeaseChosenRequest {
   readonly consumerId: number
-  /** 32 hex digits. What an earlier try of the call was given is taken back first. */
+  /** 32 hex digits. Messages leased to an earlier attempt of the request are released first. */
   readonly requestId: string
   readonly holder: number
-  /** Milliseconds. */
   readonly leaseMs: number
   readonly deliveriesMax: number
-  /** One message was chosen, of all partitions: only then it is given when it is delivered for the last time. */
+  /**
+   * The request chose only one message across all partitions. A message's final attempt is only leased in that case.
+   */
   readonly isAlone: boolean
-  /** The latest time of a message that the consumer is given by this call. Milliseconds since 1970. */
+  /** The latest timestamp among the messages that this request delivers, in milliseconds since the epoch. */
   readonly newest: number
-  /** In order. */
+  /** The messages to lease, in offset order. */
   readonly ranges: readonly ChosenRange[]
 }
 

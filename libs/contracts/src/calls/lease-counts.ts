@@ -6,7 +6,7 @@ export interface LeaseCounts {
   readonly leased: number
   /** Nacked and not redelivered yet. */
   readonly backingOff: number
-  /** Waiting for an earlier message of their key. */
+  /** Waiting for an earlier message with the same key. */
   readonly blocked: number
   /** Dead letters that block their key or partition until they are redriven or discarded. */
   readonly parked: number

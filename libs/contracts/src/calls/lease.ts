@@ -1,25 +1,29 @@
 import { BrokerError, type LeaseOrder } from '@sluice/domain'
 import { BinaryReader, BinaryWriter } from './binary.js'
 
-/** Asks for messages that nobody else is given until they are acknowledged or their lease ends. */
+/** Leases messages to one worker. No other worker receives them before they are settled or their lease expires. */
 export interface LeaseRequest {
   readonly consumerId: number
-  /** 32 hex digits. What an earlier try of the call was given is taken back first. */
+  /** 32 hex digits. Messages leased to an earlier attempt of the request are released first. */
   readonly requestId: string
-  /** The try of the call that will have the messages; of two tries the later one has the larger number. */
+  /** The attempt number of the request that will receive the messages. A later attempt has a higher number. */
   readonly holder: number
   readonly messagesMax: number
   readonly bytesMax: number
-  /** Milliseconds. */
   readonly leaseMs: number
   readonly deliveriesMax: number
-  /** The reader has messages of other partitions, so it gets none that is delivered for the last time. */
+  /** The worker holds other messages, so it must not receive the final attempt at a message. */
   readonly hasOthers: boolean
-  /** With `hasOthers`: later messages overtake one that waits for its last attempt, where the order allows it. */
+  /**
+   * With `hasOthers`: later messages overtake a message that is waiting for its final attempt, where the order allows
+   * it.
+   */
   readonly defersLast?: boolean
-  /** Only takes back what an earlier try was given. */
+  /** Only releases the messages that were leased to an earlier attempt of the request. */
   readonly lookupOnly: boolean
-  /** Steps over messages that were deleted before the consumer read them; else that is OFFSET_OUT_OF_RANGE. */
+  /**
+   * Skips messages that were deleted before the consumer received them, instead of failing with OFFSET_OUT_OF_RANGE.
+   */
   readonly skipDeleted: boolean
   readonly order: LeaseOrder
   /** A dead letter blocks its key or partition, so no later message of the partition is leased together with it. */
@@ -32,16 +36,16 @@ export interface LeaseCall extends LeaseRequest {
   readonly isLegacy?: boolean
 }
 
-/** How messages were delivered, this time included. */
+/** The delivery history of messages, including the current delivery. */
 export interface DeliveryHistory {
   readonly deliveries: number
-  /** When, oldest first; the newest ones only. Milliseconds since 1970. */
+  /** The times of the most recent deliveries, oldest first, in milliseconds since the epoch. */
   readonly deliveredAt: readonly number[]
-  /** What the last reader that gave them back said about it; empty when nobody did. */
+  /** The error that the last nack reported, or an empty string. */
   readonly error: string
 }
 
-/** Messages in a row that have the same history: [from, to). */
+/** Consecutive messages [from, to) that have the same delivery history. */
 export interface LeasedPart extends DeliveryHistory {
   readonly from: number
   readonly to: number
@@ -54,13 +58,13 @@ export interface LeasedPart extends DeliveryHistory {
 
 export interface LeaseAnswer {
   readonly parts: readonly LeasedPart[]
-  /** Messages that were deleted before the consumer was given them. */
+  /** Number of messages that were deleted before the consumer received them. */
   readonly skipped: number
-  /** The next message is delivered for the last time, and waits for a reader that has no others. */
+  /** The next message is due for its final attempt, and is waiting for a worker that holds no other messages. */
   readonly lastWaits: boolean
-  /** The broker stopped at its work limit while it stepped over blocked messages, so the partition may not be empty. */
+  /** The broker reached its work limit while skipping blocked messages, so the partition may not be empty. */
   readonly hasMore?: boolean
-  /** The batches that hold the messages, in order, each of them once. */
+  /** The batches that contain the messages, in order and without duplicates. */
   readonly batches: readonly Uint8Array[]
 }
 
@@ -125,7 +129,7 @@ export function decodeLeaseCall(bytes: Uint8Array): LeaseCall {
   }
 }
 
-/** @param isLegacy leaves out the details, which follow the batches */
+/** @param isLegacy omits `hasMore` and `death`, which are encoded after the batches */
 export function encodeLeaseAnswer(answer: LeaseAnswer, isLegacy = false): Uint8Array {
   const { parts, skipped, lastWaits, hasMore = false, batches } = answer
   const deaths = parts.flatMap(({ death }, part) => (death === undefined ? [] : [{ part, ...death }]))

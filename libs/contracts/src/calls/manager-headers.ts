@@ -1,31 +1,33 @@
 import type { IncomingHttpHeaders } from 'node:http'
 
 /**
- * Headers that load balancers add to their calls to managers, beside `x-request-id`, and managers to their answers. Load balancers
- * pass on none that a client sends under these names.
+ * Internal headers between load balancers and managers, in addition to `x-request-id`. Load balancers never forward a
+ * client's header with one of these names.
  */
 export const ManagerHeader = {
-  /** Number of the try: later tries have larger numbers. */
+  /** The attempt number. A later attempt has a higher number. */
   TRY: 'x-sluice-try',
-  /** `1`: another manager may have carried out the call. */
+  /** `1` if another manager may already have executed the request. */
   RETRY: 'x-sluice-retry',
-  /** `client`: the client chose the request id, and may send the call again under it. */
+  /** `client` if the client chose the request id and may retry with it. */
   ID_ORIGIN: 'x-sluice-id-origin',
-  /** The id by which logs name the call, where that is not its request id. */
+  /** The id of the request in logs, if that differs from its request id. */
   LOG_ID: 'x-sluice-log-id',
-  /** A write manager that is asked with it is ready only when messages can be published. */
+  /** Makes a write manager's readiness check succeed only if messages can be published. */
   PUBLISH_CHECK: 'x-sluice-publish-check',
-  /** `on`: says a manager that is ready when there is access control. */
+  /**
+   * A response header that is `on` if the manager has access control. Load balancers read it in the readiness response.
+   */
   ACCESS_CONTROL: 'x-sluice-access-control',
 } as const
 
-/** What the headers say of a call. A relayed call has the same facts as fields. */
+/** The request metadata that the internal headers carry. A relayed request has the same data as fields. */
 export interface CallFacts {
-  /** `undefined` when the call has none, or when it is not 32 hex digits. */
+  /** `undefined` if the request has no id, or if the id is not 32 hex digits. */
   readonly requestId: string | undefined
-  /** The id by which logs name the call; `undefined` as above. */
+  /** The id of the request in logs. It defaults to `requestId`. */
   readonly logId: string | undefined
-  /** `undefined` when the caller counts no tries. */
+  /** `undefined` if the sender does not number its attempts. */
   readonly tryNumber: number | undefined
   readonly isRetry: boolean
   readonly isClientsId: boolean

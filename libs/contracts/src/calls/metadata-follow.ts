@@ -1,12 +1,15 @@
 import { BrokerError } from '@sluice/domain'
 
-/** Asks a broker for the changes of the metadata. The answer is in `@sluice/broker-client`, which knows what changes are. */
+/**
+ * A long poll for metadata changes. The response is decoded in `@sluice/broker-client`, which can import the type of a
+ * change.
+ */
 export interface MetadataFollowCall {
-  /** The follower has everything up to here. */
+  /** The metadata version that the follower already has. */
   readonly from: number
-  /** How long the broker may wait for a change when there is none. Milliseconds. */
+  /** How long the broker may wait for a first change, in milliseconds. */
   readonly waitMs: number
-  /** How long it may wait for more changes after the first one. Milliseconds. */
+  /** How long the broker may wait for further changes after the first one, in milliseconds. */
   readonly gatherMs: number
 }
 
@@ -15,7 +18,10 @@ export function parseMetadataFollowCall(json: unknown): MetadataFollowCall {
   // Version 0.1.0 sends no `gatherMs`.
   const { from, waitMs, gatherMs = 0 } = (json ?? {}) as Record<string, unknown>
   if (!isNatural(from) || !Number.isSafeInteger(from) || !isNatural(waitMs) || !isNatural(gatherMs))
-    throw new BrokerError('INVALID_REQUEST', 'a follower says from where it follows and how long it waits')
+    throw new BrokerError(
+      'INVALID_REQUEST',
+      'from, waitMs and gatherMs of a metadata request must be non-negative numbers',
+    )
   return { from, waitMs, gatherMs }
 }
 

@@ -1,24 +1,26 @@
-/** What a broker process says about itself, to administrators and to other brokers. */
+/** The identity and state of a broker process, as reported to administrators and to other brokers. */
 export interface NodeInfoAnswer {
-  /** Empty: the broker belongs to no cluster and waits to be added to one. */
+  /** Empty if the broker belongs to no cluster and is waiting to be added to one. */
   readonly clusterId: string
   /** Identifies the data directory. */
   readonly nodeUuid: string
   readonly brokerId: number | null
-  /** False until the first brokers of a new cluster have agreed on each other. Absent before version 0.2.0. */
+  /**
+   * False until the bootstrap members of a new cluster have agreed on their membership. Absent before version 0.2.0.
+   */
   readonly isPlaced: boolean
-  /** The first brokers of the cluster, with their data directories, as far as this broker knows them. */
+  /** The bootstrap members of the cluster that this broker knows, with the ids of their data directories. */
   readonly founders: readonly { readonly id: number; readonly uuid: string }[]
   readonly state: 'waiting' | 'serving'
   /** See `CLUSTER_PROTOCOL`. */
   readonly protocol: number
-  /** How many partitions it has a replica of. */
+  /** Number of partitions of which the broker holds a replica. */
   readonly groups: number
-  /** Feature levels that this build can run in. Absent in version 0.1.0. */
+  /** The range of feature levels that this build supports. Absent in version 0.1.0. */
   readonly features: { readonly min: number; readonly max: number }
   readonly version: string
-  /** The version that made the data directory; empty or absent for one before 0.3.0. */
+  /** The version that created the data directory. Empty or absent if that was before 0.3.0. */
   readonly since: string
-  /** The cluster's feature level, as far as it is on the broker's disk. */
+  /** The cluster's feature level, as stored on the broker's disk. */
   readonly featureLevel: number
 }

@@ -1,4 +1,4 @@
-/** Gives a waiting broker its place in a cluster. The answer is empty. */
+/** Assigns a cluster and a broker id to a broker that is waiting to join. The response is empty. */
 export interface NodeJoinCall {
   readonly clusterId: string
   readonly brokerId: number

@@ -1,9 +1,9 @@
 import { BinaryReader, BinaryWriter } from './binary.js'
 
-/** Asks for the ends of a partition, and for a consumer's cursor in it. POSITION asks the same question. */
+/** Requests the start and end offsets of a partition, and a consumer's cursor in it. POSITION uses the same request. */
 export interface OffsetsCall {
   readonly groupId: number
-  /** 0: no consumer is asked about. */
+  /** 0 if no cursor is needed. */
   readonly consumerId: number
 }
 

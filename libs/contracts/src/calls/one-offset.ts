@@ -1,6 +1,6 @@
 import { BinaryReader, BinaryWriter } from './binary.js'
 
-/** The answer of SEEK (the cursor) and AWAIT (the end). */
+/** Encodes the response to SEEK (the cursor) or to AWAIT (the end offset). */
 export function encodePosition(position: number): Uint8Array {
   return new BinaryWriter(8).natural(position).bytes
 }

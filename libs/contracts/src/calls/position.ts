@@ -1,11 +1,11 @@
 import { BinaryReader, BinaryWriter } from './binary.js'
 import type { OffsetsAnswer } from './offsets.js'
 
-/** Where a consumer is in a partition. */
+/** The position of a consumer in a partition. */
 export interface PositionAnswer extends OffsetsAnswer {
-  /** Messages that the consumer was not given yet, or that came back because no client got them. */
+  /** Number of messages that are undelivered, or were requeued because their response reached no client. */
   readonly unread: number
-  /** False while the partition's leader refuses every message, because its disk is full for example. */
+  /** False while the partition's leader rejects all publishing, for example because its disk is full. */
   readonly takesMessages: boolean
 }
 

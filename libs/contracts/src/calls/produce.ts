@@ -3,25 +3,25 @@ import { invariant } from '@sluice/foundation'
 import { BinaryReader, BinaryWriter } from './binary.js'
 import { KEY_OUTCOME_BYTES, readKeyOutcome, writeKeyOutcome } from './key-outcome.js'
 
-/** Stores a record batch. */
+/** Appends a record batch to a partition. */
 export interface ProduceCall {
   readonly groupId: number
-  /** One record batch; a view of the received memory when decoded. */
+  /** One record batch. After decoding, it is a view of the received buffer. */
   readonly batch: Uint8Array
 }
 
 export interface ProduceAnswer {
   readonly baseOffset: number
   readonly endOffset: number
-  /** The batch was stored by an earlier call. */
+  /** An earlier request already stored the batch. */
   readonly duplicate: boolean
-  /** `leader`: the batch is not committed yet, and may be lost with the leader. */
+  /** `leader` means that the batch is not committed yet, and is lost if the leader fails before replicating it. */
   readonly durability: Durability
 }
 
-/** Nothing of the batch was stored, because some of its messages were sent before. */
+/** The response when the whole batch was rejected because some of its messages had been sent before. */
 export interface RepeatedAnswer {
-  /** What became of them, by the place of their idempotency key in the batch. */
+  /** The outcome of each earlier send, by the index of its idempotency key in the batch. */
   readonly repeated: ReadonlyMap<number, KeyOutcome>
 }
 
@@ -36,7 +36,7 @@ export function decodeProduceCall(bytes: Uint8Array): ProduceCall {
 
 const DUPLICATE = 1
 const REPEATED = 2
-/** Only in answers to PRODUCE_TO_LEADER. */
+/** Only occurs in responses to PRODUCE_TO_LEADER. */
 const LEADER_ONLY = 3
 
 export function encodeProduceAnswer(answer: ProduceAnswer | RepeatedAnswer): Uint8Array {
@@ -47,7 +47,10 @@ export function encodeProduceAnswer(answer: ProduceAnswer | RepeatedAnswer): Uin
     return writer.bytes
   }
   const { baseOffset, endOffset, duplicate, durability } = answer
-  invariant(!duplicate || durability === 'quorum', 'what is stored already is answered once it is committed')
+  invariant(
+    !duplicate || durability === 'quorum',
+    'a duplicate is only acknowledged once the original is committed',
+  )
   const flags = duplicate ? DUPLICATE : durability === 'leader' ? LEADER_ONLY : 0
   return new BinaryWriter(17).natural(baseOffset).natural(endOffset).u8(flags).bytes
 }

@@ -1,14 +1,16 @@
 import { BinaryReader, BinaryWriter } from './binary.js'
 
-/** Which messages of a partition are wanted, whoever reads them. */
+/** Selects messages of a partition by offset, independently of any consumer. */
 export interface ReadRequest {
-  /** Of the first one. */
+  /** Offset of the first message. */
   readonly offset: number
   readonly messagesMax: number
   readonly bytesMax: number
 }
 
-/** Asks the leader of a partition for messages, and moves no consumer. The answer is that of a fetch. */
+/**
+ * Reads messages from a partition's leader without moving a cursor. The response has the format of a fetch response.
+ */
 export interface ReadCall extends ReadRequest {
   readonly groupId: number
 }

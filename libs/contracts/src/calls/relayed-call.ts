@@ -1,54 +1,60 @@
 import { BinaryReader, BinaryWriter } from './binary.js'
 
-/** A client's call on its way from a load balancer to a manager: what is left of the HTTP request. */
+/** The parts of a client's HTTP request that a load balancer relays to a manager. */
 export interface RelayedCall {
   /** The public path, such as `/consumer/consume`. */
   readonly path: string
-  /** 32 hex digits; the same when the call is sent again. */
+  /** 32 hex digits. Retries of the request keep this id. */
   readonly requestId: string
-  /** The id by which logs and the client's answer name the call: another one where the client chose `requestId`. */
+  /**
+   * The id of the request in logs and in the response to the client. It can differ from a `requestId` that the client
+   * chose.
+   */
   readonly logId: string
-  /** Which try of the call this is, as load balancers count: later ones have larger numbers. */
+  /** The attempt number that the load balancer assigned. A later attempt has a higher number. */
   readonly tryNumber: number
-  /** Another manager may have carried out the call. */
+  /** Another manager may already have executed the request. */
   readonly isRetry: boolean
-  /** The client chose the id, and may send the call again under it. */
+  /** The client chose the request id and may retry with it. */
   readonly isClientsId: boolean
-  /** The client wants failures as problem details. */
+  /** The client accepts errors as RFC 9457 problem details. */
   readonly wantsProblem: boolean
-  /** `body` is the query of the address, not a JSON text. */
+  /** `body` holds the query string of the URL instead of JSON. */
   readonly isQuery: boolean
-  /** As the client sent it; empty when it did not. */
+  /** The client's `Content-Type` header, or an empty string. */
   readonly contentType: string
   /** The W3C `traceparent` of the load balancer's span. Absent if the request is not traced. */
   readonly traceparent?: string | undefined
-  /** The header of the same name; empty when the client sent none. */
+  /** The client's `Authorization` header, or an empty string. */
   readonly authorization: string
-  /** A view of the received memory when decoded. */
+  /** After decoding, this is a view of the received buffer. */
   readonly body: Uint8Array
 }
 
-/** A manager's answer to a relayed call. */
+/** A manager's response to a relayed request. */
 export interface RelayedAnswer {
   /** HTTP status. */
   readonly status: number
-  /** The body is problem details; else plain JSON. */
+  /** The body is RFC 9457 problem details instead of plain JSON. */
   readonly isProblem: boolean
-  /** Headers beside those that every answer has, names and values in turn. */
+  /** Additional response headers, as alternating names and values. */
   readonly headers: readonly string[]
-  /** For the manager, should the client not get the answer; empty when that changes nothing. */
+  /**
+   * The load balancer returns this to a manager if the response does not reach the client. Empty if there is nothing to
+   * requeue.
+   */
   readonly receipt: Uint8Array
-  /** JSON. A view of the received memory when decoded. */
+  /** The JSON body. After decoding, it is a view of the received buffer. */
   readonly body: Uint8Array
 }
 
-/** Flags of a call. */
+/** Request flags. */
 const RETRY = 1
 const CLIENTS_ID = 2
 const WANTS_PROBLEM = 4
 const QUERY = 8
 const OWN_LOG_ID = 16
-/** Flags of an answer. */
+/** Response flags. */
 const PROBLEM = 1
 const HEADERS = 2
 const NO_HEADERS: readonly string[] = []
@@ -107,7 +113,7 @@ export function decodeRelayedCall(bytes: Uint8Array): RelayedCall {
 
 export function encodeRelayedAnswer(answer: RelayedAnswer): Uint8Array {
   const { status, isProblem, receipt, body } = answer
-  // Most answers have none. No header has a line break in it.
+  // Most responses have no additional headers. A header never contains a line break.
   const headers = answer.headers.length === 0 ? undefined : Buffer.from(answer.headers.join('\n'))
   const headersBytes = headers === undefined ? 0 : 4 + headers.length
   const writer = new BinaryWriter(4 + 1 + headersBytes + 4 + receipt.length + body.length)

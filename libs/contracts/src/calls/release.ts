@@ -1,13 +1,16 @@
 import { BinaryReader, BinaryWriter } from './binary.js'
 
-/** Gives back what a request was given and its client did not receive, unless a later try of the request has it. */
+/**
+ * Requeues messages that were delivered to a request but did not reach its client, unless a later attempt of the
+ * request holds them.
+ */
 export interface ReleaseRequest {
   readonly consumerId: number
   readonly requestId: string
-  /** Messages before it were delivered. */
+  /** Messages before this offset did reach the client. */
   readonly from: number
   readonly holder: number
-  /** Also what an earlier try of the request has. */
+  /** Also requeues the messages that an earlier attempt of the request holds. */
   readonly orEarlier: boolean
 }
 

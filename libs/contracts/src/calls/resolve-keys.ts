@@ -2,10 +2,12 @@ import type { KeyOutcome } from '@sluice/domain'
 import { BinaryReader, BinaryWriter } from './binary.js'
 import { KEY_OUTCOME_BYTES, readKeyOutcome, writeKeyOutcome } from './key-outcome.js'
 
-/** Asks what became of messages that may have been sent under these ids. What is not stored by now never will be. */
+/**
+ * Asks whether messages with these idempotency keys were stored. Keys that were not are fenced, so they never will be.
+ */
 export interface ResolveKeysCall {
   readonly groupId: number
-  /** 32 hex digits each. */
+  /** The idempotency keys, 32 hex digits each. */
   readonly ids: readonly string[]
 }
 
@@ -24,7 +26,7 @@ export function decodeResolveKeysCall(bytes: Uint8Array): ResolveKeysCall {
   return { groupId, ids }
 }
 
-/** In the order of the ids. */
+/** Encodes one outcome for each key, in request order. */
 export function encodeResolveKeysAnswer(outcomes: readonly KeyOutcome[]): Uint8Array {
   const writer = new BinaryWriter(4 + outcomes.length * KEY_OUTCOME_BYTES).u32(outcomes.length)
   for (const outcome of outcomes) writeKeyOutcome(writer, outcome)

@@ -1,7 +1,7 @@
 /**
- * Calls between managers and brokers; numbers are on the wire and never change their meaning. This folder has a file for
- * each call that managers make. Those whose answers are changes of the metadata are read in `@sluice/broker-client`, and those
- * that only brokers make to each other are in the broker's `copying/` and `metadata/`.
+ * The RPC methods that brokers serve. Their numbers are part of the wire format and are never reassigned. This folder
+ * has a file for each method that managers call. Responses with metadata changes are decoded in
+ * `@sluice/broker-client`, and methods between brokers are defined in the broker's `copying/` and `metadata/` folders.
  */
 export const RpcMethod = {
   PRODUCE: 1,
@@ -11,9 +11,9 @@ export const RpcMethod = {
   AWAIT: 5,
   RELEASE: 6,
   RESOLVE_KEYS: 7,
-  /** OFFSETS, and how many messages the consumer has not been given. */
+  /** Like OFFSETS, and also returns the number of undelivered messages. */
   POSITION: 8,
-  /** For consumers that acknowledge each message: gives some to one reader, until it has settled them. */
+  /** Leases messages to one worker of a consumer with per-message acknowledgement. */
   LEASE: 9,
   META_PROPOSE: 10,
   META_FOLLOW: 11,
@@ -22,44 +22,44 @@ export const RpcMethod = {
   AWAIT_LEASE: 14,
   /** Deletes the messages of a partition before an offset. */
   TRIM: 15,
-  /** Messages from an offset on, for whoever reads them. */
+  /** Reads messages from an offset, independently of any consumer. */
   READ: 16,
-  /** A member of a group shows itself, and is told which partitions it reads. */
+  /** The heartbeat of a group member. It returns the member's partitions. */
   MEMBER: 17,
   MEMBERS: 18,
-  /** Whether FETCH or LEASE would give a consumer nothing; it takes nothing. */
+  /** Checks whether FETCH or LEASE would return nothing, without delivering a message. */
   IS_EMPTY: 19,
   NODE_INFO: 20,
   NODE_JOIN: 21,
   ACTIVITY: 22,
   BROKER_STATUS: 23,
-  /** A broker copies a partition out of another's database, or the metadata, when its own has lost it. */
+  /** A broker whose database has lost a partition or the metadata copies it from another broker's database. */
   COPY_OPEN: 24,
   COPY_READ: 25,
   META_COPY: 26,
-  /** Replicas compare what their databases have of a range of a partition, and take it from each other. */
+  /** Replicas compare an offset range of a partition in their databases, and repair it from each other. */
   RANGE_DIGEST: 27,
   RANGE_READ: 28,
   RANGE_REPAIR: 29,
-  /** A one-way message between brokers; its content is Raft's. */
+  /** A one-way Raft message between brokers. */
   RAFT: 30,
-  /** What a broker says of its clock. */
+  /** Returns the broker's clock report. */
   CLOCK: 31,
-  /** For consumers that are given messages in the order of time: when those came that it can be given. */
+  /** Returns the arrival times of the messages that are available to a consumer with `order: time`. */
   ARRIVALS: 32,
-  /** LEASE of certain messages. */
+  /** Like LEASE, but for specific offsets. */
   LEASE_CHOSEN: 33,
-  /** PRODUCE that may be answered as soon as the leader has the batch on its own disk. */
+  /** Like PRODUCE, but the leader may respond as soon as the batch is on its own disk. */
   PRODUCE_TO_LEADER: 34,
-  /** Which messages some calls have; it may wait until they have fewer. */
+  /** Returns the messages that are still leased to the given requests. It can wait until they hold fewer. */
   HELD: 35,
-  /** Where the first message of a time or later is. */
+  /** Returns the offset of the first message at or after a time. */
   TIME_OFFSET: 36,
-  /** A query of a user for the database of the broker. */
+  /** Runs a user's SQL query on the broker's database. */
   SQL: 37,
-  /** The next batch has messages that are traced; nothing is stored by it. */
+  /** Announces that the next batch contains traced messages. It stores nothing. */
   TRACED_BATCH: 40,
-  /** LEASE of only those messages whose attempts are used up. */
+  /** Like LEASE, but only for messages that have exhausted their attempts. */
   LEASE_DEAD: 41,
   /** Asks one broker for the partitions that it leads in which LEASE_DEAD would return messages. */
   FIND_DEAD: 42,
@@ -72,5 +72,5 @@ export const RpcMethod = {
 } as const
 export type RpcMethod = (typeof RpcMethod)[keyof typeof RpcMethod]
 
-/** Of the calls and of the metadata's commands: a broker of another one cannot be added. */
+/** The version of the RPC methods and metadata commands. A broker with another version cannot join the cluster. */
 export const CLUSTER_PROTOCOL = 1

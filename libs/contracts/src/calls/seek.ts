@@ -1,7 +1,7 @@
 import { BrokerError } from '@sluice/domain'
 import { BinaryReader, BinaryWriter } from './binary.js'
 
-/** Where a cursor is to go. `acknowledge` never moves it back. */
+/** The new position of a cursor. `acknowledge` never moves the cursor backwards. */
 export type SeekTarget =
   | { readonly kind: 'offset'; readonly offset: number }
   | { readonly kind: 'earliest' }
@@ -51,6 +51,6 @@ export function decodeSeekCall(bytes: Uint8Array): SeekCall {
     case 'latest':
       return { ...ids, target: { kind: mode } }
     default:
-      throw new BrokerError('INVALID_REQUEST', 'a seek of an unknown kind')
+      throw new BrokerError('INVALID_REQUEST', 'a seek request has an unknown kind of target')
   }
 }

@@ -1,27 +1,36 @@
 import { BrokerError } from '@sluice/domain'
 import { BinaryReader, BinaryWriter } from './binary.js'
 
-/** Messages of one partition that a call was given: [from, to). */
+/** The messages [from, to) of one partition that were leased to a consume request. */
 export interface LeasedRange {
-  /** 32 hex digits of the call. */
+  /** Id of the consume request, as 32 hex digits. */
   readonly requestId: string
   readonly from: number
   readonly to: number
 }
 
-/** What becomes of messages under lease. */
+/** The action to apply to leased messages. */
 export type Settlement =
-  /** Nobody is given them again. */
+  /** An ack: the messages are never redelivered. */
   | { readonly kind: 'acknowledge' }
-  /** Their reader has them for this long from now on. Milliseconds. */
+  /** The leases now expire `forMs` milliseconds from now. */
   | { readonly kind: 'extend'; readonly forMs: number }
-  /** Others are given them after this time. Milliseconds. */
+  /** A nack: the messages are redelivered after `afterMs` milliseconds. */
   | { readonly kind: 'return'; readonly afterMs: number; readonly error: string }
-  /** No user code saw them: they are free at once, and this delivery does not count. Needs `DELIVERY_STATES_LEVEL`. */
+  /**
+   * No user code saw the messages. They are available immediately, and this delivery does not count. Needs
+   * `DELIVERY_STATES_LEVEL`.
+   */
   | { readonly kind: 'release' }
-  /** They failed and get no further attempt: LEASE_DEAD returns them at once. Needs `DELIVERY_STATES_LEVEL`. */
+  /**
+   * The messages failed and get no further attempt, so LEASE_DEAD returns them immediately. Needs
+   * `DELIVERY_STATES_LEVEL`.
+   */
   | { readonly kind: 'reject'; readonly error: string; readonly stack: string }
-  /** They are in the dead-letter topic, and block their key or partition until RESOLVE_DEAD. Needs `DELIVERY_STATES_LEVEL`. */
+  /**
+   * The messages are in the dead-letter topic, and block their key or partition until RESOLVE_DEAD. Needs
+   * `DELIVERY_STATES_LEVEL`.
+   */
   | { readonly kind: 'park' }
 
 export interface SettleRequest {
@@ -77,11 +86,11 @@ export function decodeSettleCall(bytes: Uint8Array): SettleCall {
     case 'park':
       return { ...ids, messages, settlement: { kind } }
     default:
-      throw new BrokerError('INVALID_REQUEST', 'leases are settled in an unknown way')
+      throw new BrokerError('INVALID_REQUEST', 'a settle request has an unknown action')
   }
 }
 
-/** The answer of SETTLE: messages that the calls do not have under lease any more, and that are not done. */
+/** Encodes the response to SETTLE: the unfinished messages that are no longer leased to the given requests. */
 export function encodeRanges(messages: readonly LeasedRange[]): Uint8Array {
   const writer = new BinaryWriter(rangesBytes(messages))
   writeRanges(writer, messages)

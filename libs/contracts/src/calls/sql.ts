@@ -1,6 +1,6 @@
 import { BrokerError } from '@sluice/domain'
 
-/** A query of a user for the database of a broker. */
+/** A user's SQL query for the database of a broker. */
 export interface SqlCall {
   readonly query: string
   readonly rowsMax: number
@@ -16,13 +16,15 @@ export function parseSqlCall(value: unknown): SqlCall {
     rowsMax > 0
   )
     return { query, rowsMax }
-  throw new BrokerError('INVALID_REQUEST', 'this is no query for a database', { outcome: 'no' })
+  throw new BrokerError('INVALID_REQUEST', 'a SQL request needs a query string and a positive rowsMax', {
+    outcome: 'no',
+  })
 }
 
-/** The rows that came first. */
+/** The first rows of a query's result. */
 export interface SqlAnswer {
   readonly columns: readonly string[]
   readonly rows: readonly (readonly (string | null)[])[]
-  /** There are more rows. */
+  /** The result has more rows than were returned. */
   readonly isCut: boolean
 }

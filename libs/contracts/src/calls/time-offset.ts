@@ -1,9 +1,12 @@
 import { BinaryReader, BinaryWriter } from './binary.js'
 
-/** Asks where the first message of a time or later is. The answer is an offset: the end when there is none. */
+/**
+ * Requests the offset of the first message at or after a time. If there is no such message, the response is the end
+ * offset.
+ */
 export interface TimeOffsetCall {
   readonly groupId: number
-  /** Milliseconds since 1970. */
+  /** Milliseconds since the epoch. */
   readonly ms: number
 }
 

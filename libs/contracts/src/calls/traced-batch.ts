@@ -1,10 +1,10 @@
 import { decodeJson, encodeJson } from './binary.js'
 
-/** Announces to the leader of a partition that the next batch has messages of calls that are traced. */
+/** Tells a partition's leader that the next batch contains messages of traced requests. */
 export interface TracedBatch {
-  /** Such as orders.1. */
+  /** Name of the partition, such as `orders.1`. */
   readonly partition: string
-  /** By the ids of the messages, as the batch has them: what traces their calls (W3C Trace Context). */
+  /** The W3C `traceparent` of each traced request, by the idempotency key that its messages have in the batch. */
   readonly traces: Readonly<Record<string, string>>
 }
 

@@ -1,6 +1,6 @@
 import { BinaryReader, BinaryWriter } from './binary.js'
 
-/** Deletes the messages of a partition before `logStart`. The answer is empty. */
+/** Deletes the messages of a partition before `logStart`. The response is empty. */
 export interface TrimCall {
   readonly groupId: number
   readonly logStart: number

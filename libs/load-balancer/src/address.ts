@@ -1,14 +1,14 @@
-/** Where a manager listens, as `http://host:port` with nothing after it. */
+/** The address that a manager listens on. `origin` is `http://host:port`, without a path. */
 export interface ManagerAddress {
   readonly origin: string
-  /** `host:port`, as messages and logs name it. */
+  /** The `host:port` that identifies the manager in error messages and logs. */
   readonly label: string
 }
 
 /**
- * Reads `http://127.0.0.1:7101` or `127.0.0.1:7101`.
+ * Parses a manager address such as `http://127.0.0.1:7101` or `127.0.0.1:7101`.
  *
- * @throws Error with a sentence when the text is no such address
+ * @throws Error if the string is not a valid manager address
  */
 export function parseManagerAddress(text: string): ManagerAddress {
   const spelt = /^[a-z][a-z0-9+.-]*:\/\//i.test(text) ? text : `http://${text}`

@@ -2,7 +2,7 @@ import type { IncomingMessage } from 'node:http'
 import { gzip } from 'node:zlib'
 import type { Answer } from './answer.js'
 
-/** Gives an answer the form in which it goes to its client. Calls `done` once, perhaps before it returns. */
+/** Applies a content encoding to a response for its client. Calls `done` once, possibly synchronously. */
 export type AnswerEncoding = (
   answer: Answer,
   request: Pick<IncomingMessage, 'headers'>,
@@ -11,12 +11,12 @@ export type AnswerEncoding = (
 
 export const identity: AnswerEncoding = (answer, _request, done) => done(answer)
 
-/** A smaller answer takes one packet, compressed or not. */
+/** Smaller responses are not compressed, because they already fit in one network packet. */
 const GZIP_BYTES_MIN = 1024
-/** Higher levels make JSON smaller by a few percent only. */
+/** The fastest gzip level. Higher levels shrink JSON by only a few percent more. */
 const GZIP_LEVEL = 1
 
-/** Compresses answers for clients that take gzip, outside the event loop. */
+/** Compresses a response, off the event loop, if the client accepts gzip. */
 export const gzipWhereTaken: AnswerEncoding = (answer, { headers }, done) => {
   if (answer.body.length < GZIP_BYTES_MIN) {
     done(answer)

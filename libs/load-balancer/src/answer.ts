@@ -1,17 +1,22 @@
 import type { IncomingHttpHeaders } from 'node:http'
 
-/** A manager's whole answer, as it is passed on. */
+/** A manager's complete response, ready to be forwarded to the client. */
 export interface Answer {
   readonly status: number
-  /** Names and values in turn, without those that concern one connection only. */
+  /** Alternating header names and values, without hop-by-hop headers. */
   readonly headers: readonly string[]
-  /** Owned by the answer. */
+  /** The response body. The response owns this buffer. */
   readonly body: Buffer
-  /** For the manager, should the client not get the answer. Absent or empty: that changes nothing. */
+  /**
+   * Identifies the messages in this response, so that a read manager can requeue them if the client does not receive
+   * it. Absent or empty if there is nothing to requeue.
+   */
   readonly receipt?: Uint8Array
 }
 
-/** Headers that belong to one hop (RFC 9110 §7.6.1), or that this process writes itself. */
+/**
+ * Headers that are not forwarded: hop-by-hop headers (RFC 9110 §7.6.1), and headers that the load balancer sets itself.
+ */
 const ownHop = new Set([
   'connection',
   'keep-alive',
@@ -26,7 +31,7 @@ const ownHop = new Set([
   'x-request-id',
 ])
 
-/** The headers to pass on, names and values in turn. */
+/** Returns the response headers to forward to the client, as alternating names and values. */
 export function passedOnHeaders(headers: IncomingHttpHeaders): string[] {
   const kept: string[] = []
   for (const name in headers) {
@@ -39,8 +44,8 @@ export function passedOnHeaders(headers: IncomingHttpHeaders): string[] {
 }
 
 /**
- * Why bytes cannot be an answer of a manager, which is always a JSON object; undefined when they can.
- * Looks at the two ends only: whoever reads the answer parses it.
+ * Returns the reason why a manager's response is malformed, or `undefined` if the body looks like a JSON object. Checks
+ * only the content type and the first and last byte; parsing is left to the client.
  */
 export function defectOf(contentType: string | string[] | undefined, body: Buffer): string | undefined {
   if (body.length === 0) return 'responded with an empty body (empty response)'
@@ -51,8 +56,8 @@ export function defectOf(contentType: string | string[] | undefined, body: Buffe
 }
 
 /**
- * True when the manager did nothing with the call because it is stopping: it says so itself, or its HTTP
- * server does, in words of its own, before the call reaches it.
+ * Returns true if the manager rejected the request without processing it, because it is shutting down. The 503 response
+ * comes either from the manager's own code or, in a different format, from its HTTP framework.
  */
 export function isRefusal(status: number, body: Buffer): boolean {
   if (status !== 503 || body.length > 4096) return false

@@ -3,25 +3,28 @@ import type { Dispatcher } from 'undici'
 import { type Answer, defectOf, isRefusal, passedOnHeaders } from './answer.js'
 import { classify, type UpstreamFailure } from './upstream-failure.js'
 
-/** Told once how an attempt ended, and never after it was abandoned. */
+/** Receives the result of an attempt exactly once, unless the attempt is abandoned first. */
 export interface AttemptListener {
   answered(answer: Answer): void
   failed(failure: UpstreamFailure): void
 }
 
-/** One try of one call at one manager, however it gets there. */
+/** One attempt to send a request to one manager, over either HTTP or a relay connection. */
 export interface Try {
   /** True once the request may have reached the manager. */
   readonly sent: boolean
-  /** Ends the try without telling the listener. */
+  /** Cancels the attempt without notifying the listener. */
   abandon(reason: Error): void
-  /** Ends the try and tells the listener: the manager does not react any more, though its connection holds. */
+  /**
+   * Fails the attempt and notifies the listener. Used when the manager is unresponsive but its connection is still
+   * open.
+   */
   lose(reason: string): void
 }
 
 /**
- * One try of one call at one manager: gathers the whole answer, so that half of one never reaches the
- * caller, and tells how the try ended. The answer is not parsed.
+ * One attempt to send a request to one manager over HTTP. Buffers the complete response without parsing it, so that the
+ * client never receives a partial response, and reports the result to the listener.
  */
 export class Attempt implements Try, Dispatcher.DispatchHandler {
   readonly #address: string
@@ -42,19 +45,17 @@ export class Attempt implements Try, Dispatcher.DispatchHandler {
     this.#listener = listener
   }
 
-  /** True once the request may have reached the manager. */
   get sent(): boolean {
     return this.#sent
   }
 
-  /** Ends the try without telling the listener; a request on the wire is cut off. */
+  /** Cancels the attempt without notifying the listener, and aborts the HTTP request if it is in flight. */
   abandon(reason: Error): void {
     if (this.#ended) return
     this.#ended = true
     this.#controller?.abort(reason)
   }
 
-  /** Ends the try and tells the listener: the manager does not react any more, though its connection holds. */
   lose(reason: string): void {
     const kind = this.#sent ? 'lost' : 'refused'
     this.#fail({ kind, address: this.#address, reason })

@@ -1,6 +1,6 @@
 import { BrokerError } from '@sluice/domain'
 
-/** How many bytes the bodies of open calls may take in memory, all together. */
+/** Limits the total memory used by the bodies of in-flight requests. */
 export class BodyBudget {
   readonly #bytesMax: number
   #usedBytes = 0
@@ -9,7 +9,7 @@ export class BodyBudget {
     this.#bytesMax = bytesMax
   }
 
-  /** Why there is no room for so many bytes more; undefined when there is. */
+  /** Returns an OVERLOADED error if `sizeBytes` more bytes would exceed the limit, and `undefined` otherwise. */
   refusal(sizeBytes: number): BrokerError | undefined {
     if (this.#usedBytes + sizeBytes <= this.#bytesMax) return undefined
     return new BrokerError(

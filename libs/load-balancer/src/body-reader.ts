@@ -21,8 +21,8 @@ interface BodyReaderParts {
 }
 
 /**
- * Reads request bodies whole, and decompresses them. A body counts against the budget with the bytes that have arrived, not with
- * those that its client announces. A body that is compressed or may be large is read only after its client is authenticated.
+ * Buffers and decompresses request bodies. The memory budget counts the bytes received, not the declared
+ * `Content-Length`. A body that is compressed or may be large is read only after the client is authenticated.
  */
 export class BodyReader {
   readonly #bodyBytesMax: number
@@ -74,7 +74,7 @@ export class BodyReader {
     }).start()
   }
 
-  /** Why a body is refused before it is read. */
+  /** Returns an error if the headers alone are reason to reject the request, before its body is read. */
   #refusal(announcedBytes: number, encoding: string): BrokerError | undefined {
     if (encoding !== 'identity' && !UNPACKERS.has(encoding))
       return new BrokerError(

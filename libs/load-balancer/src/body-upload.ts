@@ -3,24 +3,30 @@ import type { Readable } from 'node:stream'
 import { BrokerError } from '@sluice/domain'
 import type { BodyBudget } from './body-budget.js'
 
-/** Told once, unless the client leaves first: the whole body, `null` when there is none, or why it is refused. */
+/**
+ * Receives the complete request body (`null` if there is none), or the error that rejects the request. Called once,
+ * unless the client disconnects first.
+ */
 export type BodyDone = (error: BrokerError | undefined, body: Buffer | null) => void
 
 export interface BodyUploadParts {
   readonly request: IncomingMessage
-  /** The body counts until this is closed. */
+  /** The request body counts against the memory budget until this response closes. */
   readonly response: ServerResponse
-  /** The bytes of the body: the request, or what unpacks it. */
+  /** The stream that yields the body: the request itself, or its decompressor. */
   readonly source: Readable
   readonly bodyBytesMax: number
   readonly budget: BodyBudget
   readonly done: BodyDone
 }
 
-/** Bodies up to this size are not counted: the number of open calls bounds them. Bytes. */
+/**
+ * Bodies up to this size do not count against the memory budget, because the limit on in-flight requests already bounds
+ * their total size.
+ */
 export const SMALL_BODY_BYTES = 64 * 1024
 
-/** One body while it arrives. */
+/** Buffers one request body as it arrives, and enforces the size limit and the memory budget. */
 export class BodyUpload {
   readonly #parts: BodyUploadParts
   #chunks: Buffer[] = []
@@ -36,7 +42,7 @@ export class BodyUpload {
     const { request, source } = this.#parts
     source.on('data', (chunk: Buffer) => this.#add(chunk))
     source.on('end', () => this.#end())
-    // A request that breaks off has nobody left to be answered.
+    // Only decompression errors need a response. An error on the request stream means that the client has disconnected.
     if (source !== request)
       source.on('error', ({ message }: Error) =>
         this.#refuse(
@@ -46,7 +52,7 @@ export class BodyUpload {
           ),
         ),
       )
-    // Nothing has moved on the connection for a while, and the body is not complete.
+    // Fires when the connection has been idle for too long, for example because the upload has stalled.
     request.on('timeout', () => {
       if (this.#isOver) request.destroy()
       else
@@ -70,7 +76,10 @@ export class BodyUpload {
     this.#parts.done(undefined, isWhole ? first : Buffer.concat(this.#chunks, this.#sizeBytes))
   }
 
-  /** What the client goes on sending is read and dropped: else it would never come to read the answer. */
+  /**
+   * Rejects the request, and reads and discards the rest of its body. Otherwise the client could block on sending and
+   * never read the error response.
+   */
   #refuse(error: BrokerError): void {
     if (this.#isOver) return
     this.#isOver = true

@@ -6,23 +6,26 @@ import type { RouteRule } from './routes.js'
 
 const KEY_CHARACTERS_MAX = 200
 
-/** By what managers know a call when it comes again. */
+/** The ID by which managers recognise a retry of a request. */
 export interface CallIdentity {
   /** 32 hex digits. */
   readonly id: string
-  /** The client may send the call again at any time, here or elsewhere; else only this process does. */
+  /**
+   * True if the client chose the ID, and so may retry the request at any time through any load balancer. If false, only
+   * this load balancer retries it.
+   */
   readonly isClients: boolean
 }
 
 export interface CallIdentitiesOptions {
   readonly requestIds: RequestIds
-  /** `x-request-id` means what it meant in version 0.2.0: the same id again is the same call again. */
+  /** Treats `x-request-id` as an idempotency key, as version 0.2.0 did: a request with the same ID is a retry. */
   readonly requestIdRepeats: boolean
 }
 
 /**
- * Tells a call that its client repeats from a new one. Only `idempotency-key` says so: proxies and web frameworks pass
- * one `x-request-id` on to every call that they make for a request, however different.
+ * Distinguishes a client's retry from a new request. By default only `idempotency-key` marks a retry, because proxies
+ * and web frameworks copy one `x-request-id` to all the different requests that they send for one incoming request.
  */
 export class CallIdentities {
   readonly #options: CallIdentitiesOptions
@@ -31,7 +34,7 @@ export class CallIdentities {
     this.#options = options
   }
 
-  /** @throws BrokerError INVALID_REQUEST when the key is none */
+  /** @throws BrokerError INVALID_REQUEST if the idempotency key is empty or too long */
   of(rule: RouteRule, { request: { headers }, id }: Pick<Exchange, 'request' | 'id'>): CallIdentity {
     if (!rule.takesIdempotencyKey) return { id: id, isClients: false }
     const key = idOfKey(headers['idempotency-key'])
@@ -42,7 +45,10 @@ export class CallIdentities {
   }
 }
 
-/** The same at every load balancer. 32 hex digits stay as they are: version 0.2.0 knows them as an `x-request-id`. */
+/**
+ * Derives a request ID from an idempotency key, with the same result on every load balancer. A key of 32 hex digits is
+ * not hashed, so that it matches the same value sent to version 0.2.0 as `x-request-id`.
+ */
 function idOfKey(header: string | string[] | undefined): string | undefined {
   if (header === undefined) return undefined
   const key = String(header)

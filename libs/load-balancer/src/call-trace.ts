@@ -3,9 +3,10 @@ import type { Exchange } from './exchange.js'
 import type { RouteRule } from './routes.js'
 
 /**
- * Begins to record a call. It belongs to the trace that its headers name, or else to that of its first message: client
- * libraries send messages of many traces in one call.
- * @returns undefined for a call that is not recorded
+ * Starts a tracing span for a request. The parent is the `traceparent` header or, without one, the trace of the first
+ * traced message in the body. The other messages' traces are linked, because client libraries batch messages from many
+ * traces in one request.
+ * @returns `undefined` if the request is not traced
  */
 export function beginTrace(
   tracing: Tracing,

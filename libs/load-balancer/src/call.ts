@@ -10,30 +10,36 @@ import type { Undelivered } from './undelivered.js'
 import { FAILURES, type UpstreamFailure } from './upstream-failure.js'
 
 export interface CallOptions {
-  /** Tells it from every other call that is open. */
+  /** A number that is unique among the in-flight requests. */
   readonly number: number
   readonly group: ManagerGroup
   readonly request: UpstreamRequest
-  /** A second try cannot do harm: the managers know the call by its request id, or it changes nothing. */
+  /** True if a retry is safe: managers deduplicate the request by its ID, or the request changes nothing. */
   readonly repeatable: boolean
-  /** The caller must know whether it took effect: asking again, otherwise than by the same id, does it twice. */
+  /**
+   * True if errors must warn the client of an unknown outcome, because a retry with a different ID could apply the
+   * request twice.
+   */
   readonly leavesDoubt: boolean
-  /** Monotonic time at which the caller is told that nobody answered, milliseconds. */
+  /** The monotonic time at which the request times out, in milliseconds. */
   readonly deadlineMs: number
-  /** How long that was when the call came in, milliseconds. */
+  /** The time from the start of the request to its deadline, in milliseconds. */
   readonly timeoutMs: number
   readonly answerBytesMax: number
   readonly undelivered: Undelivered
-  /** Number of its first try, larger than those of every call before; those behind it are its next ones. */
+  /**
+   * The number of the request's first attempt, higher than the attempt numbers of all earlier requests. Retries use the
+   * following numbers.
+   */
   readonly firstTry: number
 }
 
-/** Told once: the answer, or the error to send instead. */
+/** Called once, with either the manager's response or the error to send to the client. */
 export type CallDone = (answer: Answer | undefined, error: BrokerError | undefined) => void
 
 /**
- * One call of a client, from its first try to its answer. Every end goes through `#finish`, so that
- * exactly one answer comes: from a manager, or after a failure, the deadline or a stop.
+ * Forwards one client request, and retries it on other managers. Every result passes through `#finish`, so the client
+ * receives exactly one response: the manager's, or an error after a failure, a timeout or a shutdown.
  */
 export class Call implements AttemptListener, Waiting {
   readonly #options: CallOptions
@@ -57,7 +63,7 @@ export class Call implements AttemptListener, Waiting {
     return this.#options.deadlineMs
   }
 
-  /** Does nothing when its client has left. */
+  /** Starts the first attempt, unless the request has already ended, for example because the client disconnected. */
   start(): void {
     if (!this.#finished) this.#try()
   }
@@ -80,13 +86,13 @@ export class Call implements AttemptListener, Waiting {
     else this.#finish(undefined, this.#errorOf(failure))
   }
 
-  /** A manager that hangs keeps its connections: the call goes to another one, if that can do no harm. */
+  /** Fails over from a manager that hangs with its connections open, if a retry is safe and another manager is up. */
   stalled(reason: string): void {
     const { repeatable, group } = this.#options
     if (repeatable && group.hasOther(this.#tried)) this.#attempt?.lose(reason)
   }
 
-  /** The deadline passed. */
+  /** Fails the request because its deadline has passed. */
   expire(): void {
     const address = this.#tried[this.#tried.length - 1]?.address.label ?? ''
     const sent = this.#everSent || this.#attempt?.sent === true
@@ -97,7 +103,7 @@ export class Call implements AttemptListener, Waiting {
     this.#finish(undefined, this.#errorOf(this.#failures[this.#failures.length - 1]!))
   }
 
-  /** The client went away: nobody waits for the answer, so the manager need not work on it. */
+  /** Cancels the request after the client has disconnected, so that the manager can stop working on it. */
   cancel(): void {
     if (this.#finished) return
     this.#finished = true
@@ -105,7 +111,7 @@ export class Call implements AttemptListener, Waiting {
     this.#attempt?.abandon(new Error('the client closed the connection'))
   }
 
-  /** This process stops and cannot wait any longer. */
+  /** Fails the request with SHUTTING_DOWN, because the load balancer cannot delay its shutdown any longer. */
   stop(): void {
     const outcome = this.#everSent || this.#attempt?.sent === true ? 'unknown' : 'no'
     this.#finish(
@@ -156,7 +162,7 @@ export class Call implements AttemptListener, Waiting {
         authorization: call.authorization,
         body: call.body,
       },
-      // The call's own deadline comes first.
+      // Longer than the request's timeout, so that the request's own deadline expires first.
       timeoutMs: timeoutMs * 2,
     })
   }
@@ -175,7 +181,7 @@ export class Call implements AttemptListener, Waiting {
     return attempt
   }
 
-  /** Every manager was tried: the failure that leaves most in doubt is the one to tell. */
+  /** Returns the error to report when no manager is left to try. A failure with an unknown outcome takes precedence. */
   #exhausted(): BrokerError {
     const doubtful = this.#failures.find((failure) => FAILURES[failure.kind].outcome === 'unknown')
     const failure = doubtful ?? this.#failures[this.#failures.length - 1]

@@ -4,25 +4,26 @@ import type { Manager } from './manager.js'
 
 type KeyChecker = Pick<Manager, 'up' | 'hasAccessControl' | 'ask'>
 
-/** Bound of each cache of `Authorization` headers. */
+/** The maximum number of entries in each cache of `Authorization` headers. */
 const CACHED_MAX = 10_000
-/** A header that is still in use is checked again after this time, in the background. Milliseconds. */
+/** A cached `Authorization` header that is still in use is revalidated in the background after this time. */
 const RECHECK_MS = 5000
-/** A manager may have to fetch a new key from the brokers first. Milliseconds. */
+/** The timeout for validating an access key. A manager may first have to fetch a new key from the brokers. */
 const AUTHENTICATE_TIMEOUT_MS = 5000
 
 /**
- * Access checks for the work that the load balancer does itself. Only managers know the keys, so it requests a manager's `/clock`
- * with the client's header: 401 means that the key is not valid, and 403 that it is valid but lacks `view`.
+ * Checks access for the work that the load balancer does itself. Only managers know the access keys, so each check
+ * requests a manager's `/clock` with the client's `Authorization` header: 401 means that the key is invalid, and 403
+ * that it is valid but lacks the `view` permission.
  */
 export class ClientAccess {
   readonly #managers: readonly KeyChecker[]
   readonly #clock: Pick<Clock, 'monotonic'>
-  /** Headers that had `view` when they were last checked. */
+  /** `Authorization` headers that had the `view` permission when they were last checked. */
   readonly #viewers = new Set<string | undefined>()
-  /** Headers with a valid key, and the monotonic time of their last check. */
+  /** `Authorization` headers with a valid access key, and the monotonic time of their last check. */
   readonly #authenticated = new Map<string | undefined, number>()
-  /** Checks in flight, which concurrent requests with the same header share. */
+  /** Access key checks in flight. Concurrent requests with the same `Authorization` header share one check. */
   readonly #authenticating = new Map<string | undefined, Promise<void>>()
 
   constructor(managers: readonly KeyChecker[], clock: Pick<Clock, 'monotonic'>) {
@@ -30,7 +31,7 @@ export class ClientAccess {
     this.#clock = clock
   }
 
-  /** Whether clients need a key; `undefined` until a manager has been reached. */
+  /** Whether clients need an access key; `undefined` until a manager has passed a health check. */
   get requiresKey(): boolean | undefined {
     let requiresKey: boolean | undefined
     for (const { hasAccessControl } of this.#managers) {
@@ -41,21 +42,25 @@ export class ClientAccess {
   }
 
   /**
-   * Decides whether the body of a request is worth reading. The manager that serves the request checks the key again, so a cached
-   * result grants nothing else.
-   * @returns `undefined` if the request may continue at once, else a promise that rejects with UNAUTHENTICATED or MANAGER_UNAVAILABLE
+   * Authenticates a client before its request body is read. The manager that serves the request checks the access key
+   * again, so a cached result allows only the upload.
+   * @returns `undefined` if the request may continue immediately; otherwise a promise that may reject with
+   * UNAUTHENTICATED or MANAGER_UNAVAILABLE
    */
   authenticate(authorization: string | undefined): Promise<void> | undefined {
     if (this.requiresKey === false) return undefined
     const checkedMs = this.#authenticated.get(authorization)
     if (checkedMs === undefined) return this.#sharedCheck(authorization)
-    // A key that fails leaves the cache, and its next request is rejected.
+    // If revalidation rejects the access key, the key is evicted from the cache and its next request is rejected.
     if (this.#clock.monotonic() - checkedMs > RECHECK_MS)
       this.#sharedCheck(authorization).catch(() => undefined)
     return undefined
   }
 
-  /** @throws BrokerError UNAUTHENTICATED, FORBIDDEN; MANAGER_UNAVAILABLE when no manager can check the key */
+  /**
+   * Checks that the client has the `view` permission.
+   * @throws BrokerError UNAUTHENTICATED or FORBIDDEN; MANAGER_UNAVAILABLE if no manager can check the access key
+   */
   async checkView(authorization: string | undefined): Promise<void> {
     if (this.requiresKey === false) return
     const rejection = await rejectionBy(this.#guarded({ up: true }), authorization)
@@ -68,8 +73,9 @@ export class ClientAccess {
   }
 
   /**
-   * Metrics matter most during an outage, so a key that had `view` keeps it while no manager can check it.
-   * @throws BrokerError as `checkView`
+   * Checks that the client may read metrics. Metrics matter most during an outage, so an access key that had the `view`
+   * permission keeps it while no manager is available.
+   * @throws BrokerError in the same cases as `checkView`
    */
   async checkMetrics(authorization: string | undefined): Promise<void> {
     try {
@@ -98,7 +104,7 @@ export class ClientAccess {
   }
 
   async #check(authorization: string | undefined): Promise<void> {
-    // A manager that counts as down may be back, and the request itself would be sent to it.
+    // Also tries managers that are marked down: they may have recovered, and forwarding falls back to them too.
     const managers = [...this.#guarded({ up: true }), ...this.#guarded({ up: false })]
     const rejection = await rejectionBy(managers, authorization, AUTHENTICATE_TIMEOUT_MS)
     if (rejection !== undefined && rejection.code !== 'FORBIDDEN') {
@@ -115,8 +121,9 @@ export class ClientAccess {
 }
 
 /**
- * Why the first manager that responds denies `view` to the header; `undefined` if it grants it.
- * @throws BrokerError MANAGER_UNAVAILABLE
+ * Checks an `Authorization` header for the `view` permission, using the first manager that responds.
+ * @returns the manager's rejection, or `undefined` if the header has the permission
+ * @throws BrokerError MANAGER_UNAVAILABLE if no manager responds
  */
 async function rejectionBy(
   managers: readonly KeyChecker[],
@@ -129,7 +136,7 @@ async function rejectionBy(
       return undefined
     } catch (error) {
       if (error instanceof BrokerError) return error
-      // The next manager may respond.
+      // Try the next manager.
     }
   throw new BrokerError('MANAGER_UNAVAILABLE', 'no manager is available to check access; retry the request', {
     outcome: 'no',

@@ -4,7 +4,7 @@ import { compareClocks } from '@sluice/service'
 import type { Manager } from './manager.js'
 import type { ManagerGroup } from './manager-group.js'
 
-/** The clock of one process, as clients see it. */
+/** The clock status of one process, as reported by `GET /time`. */
 interface ClockView {
   readonly process: string
   readonly offset_ms: number | null
@@ -17,15 +17,15 @@ interface ClockView {
 
 export interface ClockParts {
   readonly clock: Clock
-  /** Of this process. */
+  /** Returns the clock status of this load balancer. */
   readonly report: () => ClockReport
   readonly writeManagers: ManagerGroup
   readonly readManagers: ManagerGroup
-  /** Of the client that wants to know. */
+  /** The `Authorization` header of the client that sent the request. */
   readonly authorization: string | undefined
 }
 
-/** The clocks of this process, of all managers, and of the brokers that a write manager reaches. */
+/** Reports the clock status of this load balancer, all managers, and the brokers that a write manager can reach. */
 export async function describeClocks({
   clock,
   report,
@@ -67,12 +67,15 @@ async function managerClock(
       parseClockReport(await manager.ask('/clock', authorization)),
     )
   } catch {
-    // Down, or of a version that does not know the path.
+    // The manager is down, or runs a version without the `/clock` route.
     return null
   }
 }
 
-/** Through the first write manager that answers; their skew is to that one. */
+/**
+ * Fetches the brokers' clock status through the first write manager that responds. That manager measures skew against
+ * its own clock, so the manager's skew is added.
+ */
 async function brokerViews(
   writeManagers: readonly { readonly manager: Manager; readonly compared: ComparedClock | null }[],
   authorization: string | undefined,
@@ -91,7 +94,7 @@ async function brokerViews(
         ),
       )
     } catch {
-      // The next one may reach them.
+      // Try the next write manager.
     }
   }
   return []

@@ -17,39 +17,44 @@ import type { ManagerLimits } from './manager.js'
 
 export interface LoadBalancerConfig {
   readonly host: string
-  /** The address at which others reach this process, where that is not `host`: in a container. Empty: it is. */
+  /**
+   * The address at which clients reach the load balancer, if it differs from `host`, as in a container. Otherwise
+   * empty.
+   */
   readonly publishedHost: string
-  /** 0 lets the system choose. */
+  /** The port to listen on. With 0, the operating system chooses a free port. */
   readonly port: number
-  /** At least one of each. */
+  /** There is at least one write manager and one read manager. */
   readonly writeManagers: readonly ManagerAddress[]
   readonly readManagers: readonly ManagerAddress[]
-  /** Largest body of a call, bytes. A batch of messages is one body. */
+  /** The maximum size of a request body, in bytes. A batch of messages is one body. */
   readonly bodyBytesMax: number
-  /** Bodies kept in memory at once, all calls together, bytes; more are refused with OVERLOADED. */
+  /**
+   * The maximum total size of buffered request bodies, in bytes. Requests that exceed it are rejected with OVERLOADED.
+   */
   readonly bodiesBytesMax: number
   /**
-   * A connection on which nothing moves for so long is closed, milliseconds: an upload that stopped, an answer that is
-   * not read. Longer than any call waits for its answer.
+   * Closes a client connection after this many milliseconds without traffic, for example when an upload stalls or the
+   * client does not read its response. Longer than every request timeout.
    */
   readonly idleTimeoutMs: number
   /**
-   * `x-request-id` repeats a call, as in version 0.2.0: for programs that cannot send `idempotency-key`, where no proxy
-   * or web framework passes ids of its own on.
+   * Treats `x-request-id` as an idempotency key, as version 0.2.0 did. For clients that cannot send `idempotency-key`;
+   * safe only if no proxy or web framework propagates its own request IDs.
    */
   readonly requestIdRepeats: boolean
   /**
-   * Answers are compressed for clients that take gzip. Most HTTP libraries say by themselves that they do. In a fast network
-   * they read large answers more slowly then, through a slow one faster.
+   * Compresses responses for clients that accept gzip, which most HTTP libraries do by default. Compression slows large
+   * responses down on a fast network, and speeds them up on a slow one.
    */
   readonly gzip: boolean
   readonly calls: ForwarderLimits
   readonly managers: ManagerLimits
-  /** How long a stop waits for the calls that are open, milliseconds. */
+  /** How long a shutdown waits for in-flight requests, in milliseconds. */
   readonly drainMs: number
   readonly time: TimeSettings
   readonly credentials: Credentials
-  /** Shown to clients; `undefined`: no TLS. */
+  /** The TLS certificates presented to clients, or `undefined` for plain HTTP. */
   readonly certificates: Certificates | undefined
   readonly access: PublicAccess
 }
@@ -58,14 +63,14 @@ const KIB = 1024
 const MIB = 1024 * KIB
 const MINUTE_MS = 60_000
 
-/** What a manager may need on top of its own time-out until its answer is here, milliseconds. */
+/** Time added to a manager's own timeout, so that the manager's response can still reach the load balancer. */
 const MARGIN_MS = 5000
 
 /**
- * Time-outs and sizes follow those of the managers, so that a manager's own answer arrives before it is
- * given up, and a body that a manager takes is not refused here.
+ * Reads the load balancer's settings from the environment. Default timeouts and size limits are derived from the
+ * managers' settings, so that a manager times out first, and the load balancer accepts every body that a manager would.
  *
- * @throws ConfigError with every setting that is wrong
+ * @throws ConfigError that lists every invalid setting
  */
 export function readLoadBalancerConfig(env: NodeJS.ProcessEnv): LoadBalancerConfig {
   const reader = new EnvReader(env)
@@ -99,7 +104,7 @@ export function readLoadBalancerConfig(env: NodeJS.ProcessEnv): LoadBalancerConf
       parseManagers,
       parseManagers('http://127.0.0.1:7201'),
     ),
-    // A byte of a message takes up to six in JSON (\u0000).
+    // One byte of a message can take up to six bytes in JSON (\u0000).
     bodyBytesMax: bytes('SLUICE_BODY_BYTES_MAX', KIB, Math.max(16 * MIB, messageBytesMax * 6 + 64 * KIB)),
     bodiesBytesMax: bytes('LOAD_BALANCER_BODIES_BYTES_MAX', MIB, 256 * MIB),
     idleTimeoutMs: Math.max(callTimeoutMs, waitTimeoutMs) + MARGIN_MS,

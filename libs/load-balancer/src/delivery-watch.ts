@@ -3,26 +3,32 @@ import type { Socket } from 'node:net'
 import type { Clock } from '@sluice/foundation'
 import type { Undelivered } from './undelivered.js'
 
-/** A connection, with the receipt of the last answer on it that gave messages, until that has surely arrived. */
+/**
+ * The state of a client connection: the receipt of its last response with messages, kept until that response is known
+ * to have arrived.
+ */
 interface Watched {
   receipt: Uint8Array | undefined
-  /** Until when a reset of the connection says that the client has not read the answer. */
+  /** The monotonic time until which a connection reset means that the client did not read the response. */
   resetsUntilMs: number
 }
 
 const NOTHING = Buffer.from('\r\n')
 /**
- * A client that closes a connection with an answer still unread in its buffers resets it. So do some proxies with
- * connections that they have not used for seconds, and with those that they asked to be closed behind the answer.
+ * How long after a response a connection reset counts as a failed delivery. A client that closes its socket with unread
+ * data resets the connection. But some proxies also reset connections that have been idle for seconds, or that they
+ * marked with `Connection: close`, so those resets are ignored.
  */
 const RESET_MS = 1000
 
 /**
- * Notices clients that left before they got their messages, also when their leaving and the answer crossed. A client
- * that had closed its connection refuses the answer's bytes, which the next write to the connection learns as EPIPE; a
- * client that got the answer and closed then refuses nothing. So when the end of a connection is read right behind an
- * answer, an empty line is written to it, which nobody reads. And a client that closes with the answer unread in its
- * buffers resets the connection.
+ * Detects clients that disconnected before they received their messages, even if the disconnect raced with the
+ * response.
+ *
+ * If the client had already closed its socket, its TCP stack rejects the response, and the next write fails with EPIPE.
+ * If the client closed after reading the response, that write succeeds. So when a connection ends right after a
+ * response, an empty line is written as a probe. A client that closes with the response unread in its buffer is
+ * detected by ECONNRESET.
  */
 export class DeliveryWatch {
   readonly #undelivered: Undelivered
@@ -34,20 +40,20 @@ export class DeliveryWatch {
     this.#clock = clock
   }
 
-  /** Another request came on the connection, so the client has read the answers before it. */
+  /** Records a new request on the connection, which shows that the client has read the earlier responses. */
   requested(socket: Socket): void {
     const watched = this.#watched.get(socket)
     if (watched !== undefined) watched.receipt = undefined
   }
 
-  /** An answer with messages is about to be written. */
+  /** Starts tracking a response that contains messages. Call this before writing the response. */
   answering(socket: Socket, response: ServerResponse, receipt: Uint8Array): void {
     const watched = this.#watched.get(socket) ?? this.#watch(socket)
     watched.receipt = receipt
     watched.resetsUntilMs = response.shouldKeepAlive ? this.#clock.monotonic() + RESET_MS : 0
   }
 
-  /** The connection closed while part of the answer was still here: the client cannot have it whole. */
+  /** Reports the response as undelivered, because the connection closed before it was completely written. */
   cutOff(socket: Socket): void {
     const watched = this.#watched.get(socket)
     if (watched !== undefined) this.#lost(watched)
@@ -56,7 +62,7 @@ export class DeliveryWatch {
   #watch(socket: Socket): Watched {
     const watched: Watched = { receipt: undefined, resetsUntilMs: 0 }
     this.#watched.set(socket, watched)
-    // Ahead of the HTTP server, which ends the connection then.
+    // Must run before the HTTP server's own listener, which closes the connection.
     socket.prependListener('end', () => {
       if (watched.receipt !== undefined) socket.write(NOTHING)
     })

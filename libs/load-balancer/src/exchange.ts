@@ -3,17 +3,17 @@ import { CHALLENGE } from '@sluice/contracts'
 import type { BrokerError } from '@sluice/domain'
 import { failureAnswer, wantsProblem } from '@sluice/service'
 
-/** A client's request that has arrived whole, and the response that waits for an answer. */
+/** A fully received client request and its pending response. */
 export interface Exchange {
   readonly request: IncomingMessage
   readonly response: ServerResponse
-  /** For the answer's `x-request-id`. */
+  /** The request ID, returned in the `x-request-id` response header. */
   readonly id: string
-  /** `null` when the request has none. */
+  /** The request body, or `null` if there is none. */
   readonly body: Buffer | null
 }
 
-/** Answers a call that no manager answers. */
+/** Sends an error response that comes from the load balancer instead of a manager. */
 export function answerFailure(
   { request, response, id }: Omit<Exchange, 'body'>,
   error: BrokerError,
@@ -34,7 +34,7 @@ export function answerFailure(
   response.end(body)
 }
 
-/** Its end of the connection is closed, though the connection may not be yet. */
+/** Returns true if the client has closed its side of the connection, even if the socket is still half open. */
 export function hasLeft({ request: { socket } }: Pick<Exchange, 'request'>): boolean {
   return socket.destroyed || socket.readableEnded
 }

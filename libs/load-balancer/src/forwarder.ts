@@ -18,20 +18,26 @@ import { TryNumbers } from './try-numbers.js'
 import type { Undelivered } from './undelivered.js'
 
 export interface ForwarderLimits {
-  /** How long a call may take, milliseconds. */
+  /** The request timeout, in milliseconds. */
   readonly callTimeoutMs: number
-  /** The same for a consume call that asks to wait for messages, milliseconds. */
+  /** The timeout for a long-polling consume request, in milliseconds. */
   readonly waitTimeoutMs: number
-  /** Calls that may wait for an answer at once; more are refused with OVERLOADED. */
+  /** The maximum number of in-flight requests. Further requests are rejected with OVERLOADED. */
   readonly callsMax: number
-  /** An answer is kept whole before it is passed on, so that half of one never is; its bound, bytes. */
+  /**
+   * The maximum size of a manager's response, in bytes. Responses are buffered, so that a partial response is never
+   * forwarded.
+   */
   readonly answerBytesMax: number
 }
 
-/** Request headers that mean something to a manager. Others stay here, above all those of `ManagerHeader`. */
+/**
+ * Request headers that are copied to the manager unchanged. The list must never include a `ManagerHeader`, which
+ * clients may not set.
+ */
 const passedOn = ['content-type', 'accept', 'user-agent', 'traceparent'] as const
 
-/** Passes calls on to managers, and their answers back. */
+/** Forwards client requests to managers, and the managers' responses to the clients. */
 export class Forwarder {
   readonly #limits: ForwarderLimits
   readonly #clock: Clock
@@ -80,23 +86,29 @@ export class Forwarder {
     return this.#open.count
   }
 
-  /** To be called for every request, whoever answers it: its client has read the answers before it. */
+  /**
+   * Records that the client has read the earlier responses on this connection. Call this for every request, including
+   * requests that are not forwarded.
+   */
   requested(socket: Socket): void {
     this.#deliveries.requested(socket)
   }
 
-  /** Answers from now on ask their clients to close the connection. */
+  /** Adds `Connection: close` to all responses forwarded from now on. */
   beginStop(): void {
     this.#stopping = true
   }
 
-  /** Calls that are still open are answered with SHUTTING_DOWN. */
+  /** Fails all in-flight requests with SHUTTING_DOWN. */
   close(): void {
     this.#open.stopAll()
     this.#open.close()
   }
 
-  /** @throws BrokerError OVERLOADED when too many calls are open, INVALID_REQUEST */
+  /**
+   * @throws BrokerError OVERLOADED if too many requests are in flight; INVALID_REQUEST if the idempotency key is
+   * invalid
+   */
   forward(rule: RouteRule, group: ManagerGroup, exchange: Exchange): void {
     if (this.#open.count >= this.#limits.callsMax) {
       throw new BrokerError(
@@ -132,7 +144,7 @@ export class Forwarder {
       },
       (answer, error) => {
         if (answer !== undefined) {
-          // The call stays open meanwhile: a stop waits for it.
+          // The request counts as in flight while its response is compressed, so that a shutdown waits for it.
           this.#encode(answer, request, (encoded) => {
             this.#open.delete(call)
             this.#passOn(encoded, exchange)
@@ -155,7 +167,7 @@ export class Forwarder {
       step?.end(response.writableFinished ? response.statusCode : undefined)
       if (rule.waits && !response.writableFinished) this.#deliveries.cutOff(socket)
     })
-    // Messages are not taken for a client that has left, and perhaps has them from elsewhere by now.
+    // Do not fetch messages for a client that has disconnected: it may already have retried on another connection.
     if (rule.waits) void arrivalsSeen().then(() => (hasLeft(exchange) ? call.cancel() : call.start()))
     else call.start()
   }
@@ -182,12 +194,12 @@ export class Forwarder {
   }
 }
 
-/** V8 holds whole numbers below this without an object for each. */
+/** Request numbers wrap at this value, because V8 stores smaller integers without a heap allocation. */
 const CALL_NUMBERS = 2 ** 30
 const NO_RECEIPT = new Uint8Array(0)
-/** A larger body shares no connection with small ones. */
+/** Bodies above this size use the bulk relay connection, so that they do not delay small requests. */
 const BULK_BYTES = 16 * 1024
-/** A body that is larger goes over HTTP, which takes it in pieces. */
+/** Bodies above this size are forwarded over HTTP, which streams them, instead of as one relay frame. */
 const RELAYED_BYTES_MAX = 32 * 1024 * 1024
 
 function upstreamRequest(
@@ -243,7 +255,7 @@ function upstreamHeaders(
 ): string[] {
   const headers = ['x-request-id', id]
   if (logId !== id) headers.push(ManagerHeader.LOG_ID, logId)
-  // An id that is the client's own may be that of an earlier call: it is to get what that one got.
+  // An ID chosen by the client may belong to an earlier request, in which case the manager must return the same result.
   if (isClients) headers.push(ManagerHeader.RETRY, '1', ManagerHeader.ID_ORIGIN, 'client')
   const authorization = authorizationOf(given)
   if (authorization !== undefined) headers.push('authorization', authorization)

@@ -25,7 +25,7 @@ export interface HttpParts {
   readonly streams: StreamForwarder
   readonly writeManagers: ManagerGroup
   readonly readManagers: ManagerGroup
-  /** The answer of GET /time. */
+  /** Builds the response to `GET /time`. */
   readonly clocks: (authorization: string | undefined) => Promise<ResponseOf<'time'>>
   readonly access: ClientAccess
   readonly browsers: BrowserGuard
@@ -33,11 +33,11 @@ export interface HttpParts {
   readonly bodyBytesMax: number
   readonly bodiesBytesMax: number
   readonly idleTimeoutMs: number
-  /** True once this process is told to stop. */
+  /** Returns true once the load balancer has started to shut down. */
   readonly stopping: () => boolean
 }
 
-/** The public server. A call to a manager's path is passed on as bytes: no body is parsed here. */
+/** Creates the public HTTP server. Requests for managers are forwarded as raw bytes, without parsing their bodies. */
 export function buildHttp(parts: HttpParts): FastifyInstance {
   const { logger, metrics, requestIds, bodyBytesMax } = parts
   const app = createHttpService({
@@ -48,10 +48,10 @@ export function buildHttp(parts: HttpParts): FastifyInstance {
     ready: (request) => readiness(parts, request),
   })
   app.removeAllContentTypeParsers()
-  // The routes that take bodies read them themselves.
+  // Disables Fastify's body parsing: the route handlers read request bodies themselves.
   app.addContentTypeParser('*', (_request, _body, done) => done(null))
   app.setGenReqId((request) => givenRequestId(request.headers['x-request-id']) ?? requestIds.next())
-  // A logger of its own for each call is the dearest part of a call that logs nothing.
+  // Share one logger: creating a child logger is the most expensive step of a request that logs nothing.
   app.setChildLoggerFactory((own) => own)
   app.server.setTimeout(parts.idleTimeoutMs)
   parts.browsers.attach(app)
@@ -105,7 +105,7 @@ function addRoutes(
   })
 }
 
-/** Reads the body of a call and has it forwarded. */
+/** Returns a handler that reads a request's body and forwards the request to a manager. */
 function answering(parts: HttpParts): (rule: RouteRule, exchange: Omit<Exchange, 'body'>) => void {
   const { forwarder, streams, writeManagers, readManagers, logger, metrics } = parts
   const bodies = new BodyReader(parts)
@@ -127,13 +127,13 @@ function answering(parts: HttpParts): (rule: RouteRule, exchange: Omit<Exchange,
         const counts = metrics.calls.of(call.request.method ?? '', rule.path)
         counts.answered(PROBLEMS[failure.code].status, 0)
         counts.failedWith(failure.code)
-        // A client that has stopped sending keeps its connection no longer.
+        // Close the connection if the client's upload has stalled.
         answerFailure(call, failure, { closes: failure.code === 'REQUEST_TIMEOUT' })
       }
     })
 }
 
-/** The calls that come by the thousand go past the framework, whose part in them is to find their route. */
+/** Bypasses Fastify for the high-volume (relayed) operations, which need only its routing. */
 function serveDirectly(
   app: FastifyInstance,
   answer: (rule: RouteRule, exchange: Omit<Exchange, 'body'>) => void,
@@ -160,12 +160,15 @@ function serveDirectly(
   })
 }
 
-/** Streams may come over a WebSocket; every other protocol that a request offers is declined, and the request is served. */
+/**
+ * Accepts WebSocket upgrades on the stream routes. Any other upgrade is ignored, and the request is served as plain
+ * HTTP.
+ */
 function serveWebSockets(app: FastifyInstance, parts: HttpParts): void {
   const { streams, readManagers, browsers, requestIds, stopping } = parts
   const paths = new Set(ROUTES.filter(({ isStream }) => isStream).map(({ path }) => path))
   app.server.on('upgrade', (request, socket, head) => {
-    // What a TCP server hands out is a TCP socket; the type allows for others.
+    // A TCP server always passes a `Socket`, but the declared type allows other streams.
     if (!(socket instanceof Socket)) {
       socket.destroy()
       return
@@ -190,7 +193,7 @@ function serveWebSockets(app: FastifyInstance, parts: HttpParts): void {
   })
 }
 
-/** Metrics name managers and say how much is published. */
+/** Requires the `view` permission for metrics, because they reveal manager addresses and publish rates. */
 function guardMetrics(app: FastifyInstance, access: ClientAccess): void {
   app.addHook('onRequest', (request, _reply, done) => {
     if (request.routeOptions.url?.startsWith('/metrics') !== true) {
@@ -201,7 +204,7 @@ function guardMetrics(app: FastifyInstance, access: ClientAccess): void {
   })
 }
 
-/** Before the body of a call is read. */
+/** Rejects requests other than health checks during shutdown, before their bodies are read. */
 function refuseWhileStopping(app: FastifyInstance, stopping: () => boolean): void {
   app.addHook('onRequest', (request, reply, done) => {
     if (stopping()) {
@@ -213,7 +216,10 @@ function refuseWhileStopping(app: FastifyInstance, stopping: () => boolean): voi
   })
 }
 
-/** Ready is what can take a message; `?publish=false` leaves that question out. */
+/**
+ * Returns true if a write manager and a read manager are up and messages can be published, or else the reason why not.
+ * `?publish=false` skips the publish check.
+ */
 async function readiness(
   { stopping, writeManagers, readManagers }: HttpParts,
   request: FastifyRequest,
@@ -228,7 +234,7 @@ async function readiness(
   return publishes === true || `messages cannot be published: ${publishes}`
 }
 
-/** @param mayView who may not is not told where the managers are */
+/** Builds the response to `GET /`. Manager addresses are included only if `mayView` is true. */
 function describe({ writeManagers, readManagers }: HttpParts, mayView: boolean): object {
   const managers = [writeManagers, readManagers].flatMap(({ component, managers: all }) =>
     all.map(({ address, up, reason }) => ({

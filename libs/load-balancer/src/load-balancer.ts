@@ -28,13 +28,15 @@ import { StreamForwarder } from './stream-forwarder.js'
 import { Undelivered } from './undelivered.js'
 
 export interface LoadBalancer extends Service {
-  /** The port it listens on. */
+  /** The port that the load balancer listens on. */
   readonly port: number
 }
 
 const drainPollMs = 20
 
-/** Listens, and watches the managers. A start that fails leaves nothing open. */
+/**
+ * Starts the HTTP server and the health checks of the managers. If startup fails, everything already opened is closed.
+ */
 export async function startLoadBalancer(
   config: LoadBalancerConfig,
   logger: Logger,

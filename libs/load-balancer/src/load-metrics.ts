@@ -3,7 +3,7 @@ import type { Forwarder } from './forwarder.js'
 import type { ManagerGroup } from './manager-group.js'
 import type { StreamForwarder } from './stream-forwarder.js'
 
-/** What a load balancer has to do, and which managers it can use. */
+/** Registers the gauges for in-flight requests, open streams and manager health. */
 export function describeLoad(
   metrics: Metrics,
   {

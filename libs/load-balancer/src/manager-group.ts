@@ -5,7 +5,7 @@ import type { Manager } from './manager.js'
 
 const AGE_RETRY_MS = 500
 
-/** The managers that can serve the same calls, used in turn. */
+/** A set of interchangeable managers, used in round-robin order. */
 export class ManagerGroup {
   readonly component: Component
   readonly managers: readonly Manager[]
@@ -20,7 +20,7 @@ export class ManagerGroup {
     return this.managers.some((manager) => manager.up)
   }
 
-  /** True when messages can be published through one of the managers that are up, else why not. */
+  /** Returns true if a healthy manager can publish messages, or else the reason why none can. */
   async publishes(): Promise<true | string> {
     const answers = await Promise.all(
       this.managers.filter((manager) => manager.up).map((manager) => manager.publishes()),
@@ -29,8 +29,8 @@ export class ManagerGroup {
   }
 
   /**
-   * Asks managers, until one answers, whether clients of the cluster need keys.
-   * @throws the reason of `signal`
+   * Finds out whether the cluster requires access keys, retrying until a manager responds.
+   * @throws the abort reason of `signal`
    */
   async openness(signal: AbortSignal): Promise<Openness> {
     for (;;) {
@@ -43,14 +43,14 @@ export class ManagerGroup {
     }
   }
 
-  /** True when a manager is up that is not one of these. */
+  /** Returns true if a manager that is not in `tried` is up. */
   hasOther(tried: readonly Manager[]): boolean {
     return this.managers.some((manager) => manager.up && !tried.includes(manager))
   }
 
   /**
-   * The next manager that is up and was not tried by this call. When none is up, one that is down: it
-   * may have come back since it was checked, and asking costs no more than refusing.
+   * Returns the next healthy manager that is not in `tried`. If there is none, falls back to a manager that is marked
+   * down: it may have recovered since its last health check, and trying it costs no more than rejecting the request.
    */
   next(tried: readonly Manager[]): Manager | undefined {
     const count = this.managers.length

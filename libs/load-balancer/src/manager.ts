@@ -10,41 +10,44 @@ import { requestUpgrade, type UpgradeAnswer } from './upgrade.js'
 
 type ClusterTls = NonNullable<RelayLinkOptions['credentials']>['tls']
 
-/** What an attempt puts on the wire. */
+/** A request to forward to a manager. */
 export interface UpstreamRequest {
   readonly method: HttpMethod
-  /** Path and query. */
+  /** The URL path, including the query string. */
   readonly path: string
-  /** Names and values in turn. Asked only of calls that go over HTTP. */
+  /** Returns alternating header names and values. Called only if the request is sent over HTTP. */
   readonly headers: () => readonly string[]
-  /** Not changed while the call lives, since it may be sent again. */
+  /** The request body. It must not be modified while the request is in flight, because a retry sends it again. */
   readonly body: Buffer | null
-  /** The same call for a manager that takes relayed ones. `undefined`: it always goes over HTTP. */
+  /** The same request in relay format, or `undefined` if it must be sent over HTTP. */
   readonly relayed: RelayedRequest | undefined
 }
 
 export interface RelayedRequest {
   readonly call: Omit<RelayedCall, 'tryNumber' | 'isRetry'>
-  /** It is large, or its answer may be. */
+  /** True if the request is large or its response may be large. */
   readonly isBulk: boolean
 }
 
 export interface ManagerLimits {
-  /** Connections to one manager; calls beyond them wait for one, within their time-out. */
+  /**
+   * The maximum number of HTTP connections to one manager. Further requests wait for a free connection until they time
+   * out.
+   */
   readonly connectionsMax: number
   readonly connectTimeoutMs: number
-  /** Time between two health checks of a manager, milliseconds. */
+  /** The interval between health checks of a manager, in milliseconds. */
   readonly healthIntervalMs: number
-  /** How long a health check may take, milliseconds. */
+  /** The timeout of a health check, in milliseconds. */
   readonly healthTimeoutMs: number
 }
 
-/** An answer that goes on. */
+/** A manager's streaming response. */
 export type StreamedAnswer = Pick<Dispatcher.ResponseData, 'statusCode' | 'headers' | 'body'>
 
-/** Told when a manager that it waits for does not react any more. */
+/** An in-flight request that is notified if its manager becomes unresponsive. */
 export interface Waiting {
-  /** No other that waits has it. */
+  /** A number that is unique among the in-flight requests. */
   readonly number: number
   stalled(reason: string): void
 }
@@ -53,38 +56,44 @@ export type ManagerChange = { readonly up: true } | { readonly up: false; readon
 
 const READY = { method: 'GET', path: '/health/ready' } as const
 
-/** A slow check may be a stall of this machine; two in a row are a manager that does not answer. */
+/**
+ * A manager is marked down after this many consecutive health check timeouts. A single timeout may be a stall of the
+ * local machine.
+ */
 const slowChecksMax = 2
-/** How many health checks come in quick succession while a manager has never been ready. */
+/** The maximum number of health checks at a shortened interval, for a manager that has never been ready. */
 const STARTING_CHECKS_MAX = 200
-/** A manager that did not begin a stream by then is given up. Milliseconds. */
+/** How long to wait for the response headers of a stream from a manager. */
 const STREAM_BEGINS_MS = 15_000
-/** Far longer than a manager lets a stream be silent. Milliseconds. */
+/** The idle timeout of a stream, far longer than the interval between a manager's heartbeats. */
 const STREAM_SILENT_MS = 60_000
-/** The write manager itself takes up to two seconds to say no. Milliseconds. */
+/**
+ * The timeout of the publish check. The write manager itself takes up to two seconds to report that it cannot publish.
+ */
 const PUBLISH_CHECK_MS = 4000
 /**
- * Calls have so much longer to connect with TLS. A burst of them opens many connections, whose handshakes the manager does
- * one after the other. Health checks find a manager that is gone as soon as without TLS. Milliseconds.
+ * Extra connect timeout for forwarded requests over TLS. A burst of requests opens many connections, and the manager
+ * performs their handshakes sequentially. Health checks get no extra time, so they detect a dead manager as quickly as
+ * without TLS.
  */
 const HANDSHAKE_MS = 4000
 
 /**
- * One manager: its connections, and whether it is believed to serve. Belief comes from a health check
- * (GET /health/ready) twice a second and, at once, from connections that fail.
+ * The connections to one manager, and its health status. The status is updated by a periodic health check (`GET
+ * /health/ready`, twice a second by default), and immediately when a connection fails.
  */
 export class Manager {
   readonly address: ManagerAddress
-  /** `http://host:port`, or `https:` where processes use TLS between each other. */
+  /** `http://host:port`, or `https://host:port` if the cluster uses TLS between its processes. */
   readonly #origin: string
   readonly #limits: ManagerLimits
   readonly #tls: ClusterTls
   readonly #pool: Pool
-  /** For questions of the load balancer's own. */
+  /** The connection pool for the load balancer's own requests, such as health checks. */
   readonly #questions: Pool
-  /** Of streams, which keep their connections. */
+  /** The connection pool for streams, each of which occupies a connection until it ends. */
   readonly #streams: Pool
-  /** For large calls, which hold up no others here. */
+  /** A separate relay connection for large requests and responses, so that they do not delay small ones. */
   readonly #bulk: RelayLink
   readonly #single: RelayLink
   readonly #onChange: (manager: Manager, change: ManagerChange) => void
@@ -128,7 +137,7 @@ export class Manager {
       connectTimeout: limits.connectTimeoutMs,
       ...secure,
       keepAliveTimeout: 30_000,
-      // A call has one deadline, which its owner keeps; the client's own, coarser ones are off.
+      // `Call` enforces one deadline for the whole request, so the HTTP client's coarser timeouts are disabled.
       headersTimeout: 0,
       bodyTimeout: 0,
     })
@@ -140,7 +149,10 @@ export class Manager {
     })
   }
 
-  /** Asks for a WebSocket. @throws Error when it does not answer */
+  /**
+   * Sends a WebSocket upgrade request to the manager.
+   * @throws Error if the manager does not respond
+   */
   upgrade(
     path: string,
     headers: Readonly<Record<string, string>>,
@@ -149,7 +161,10 @@ export class Manager {
     return requestUpgrade(new URL(path, this.address.origin), headers, signal, secureContextOf(this.#tls))
   }
 
-  /** @throws Error when it does not answer */
+  /**
+   * Opens a streaming response from the manager.
+   * @throws Error if the manager does not respond
+   */
   stream(path: string, headers: string[], signal: AbortSignal): Promise<StreamedAnswer> {
     return this.#streams.request({ method: 'GET', path, headers, signal })
   }
@@ -158,17 +173,20 @@ export class Manager {
     return this.#up
   }
 
-  /** What the manager reported when it was last ready; `undefined` if it has never been ready. */
+  /**
+   * Whether the manager had access control on at its last successful health check; `undefined` if it has never been
+   * ready.
+   */
   get hasAccessControl(): boolean | undefined {
     return this.#hasAccessControl
   }
 
-  /** Why it is not up; the empty string when it is. */
+  /** The reason why the manager is down, or an empty string if it is up. */
   get reason(): string {
     return this.#up ? '' : this.#reason
   }
 
-  /** @param waiting told should the manager stall, until `settled` is called for it */
+  /** Registers an in-flight request, which is notified if the manager stalls before `settled` is called. */
   awaited(waiting: Waiting): void {
     this.#waiting.set(waiting.number, waiting)
   }
@@ -177,7 +195,10 @@ export class Manager {
     this.#pool.dispatch({ method, path, body, headers, reset: false }, attempt)
   }
 
-  /** The connection for a relayed call; `undefined` while there is none, as with version 0.2.0. */
+  /**
+   * Returns the relay connection for a request, or `undefined` if it is not connected. Managers of version 0.2.0 never
+   * have one.
+   */
   relay({ isBulk }: Pick<RelayedRequest, 'isBulk'>): RelayLink | undefined {
     const link = isBulk ? this.#bulk : this.#single
     return link.connected ? link : undefined
@@ -187,13 +208,13 @@ export class Manager {
     this.#waiting.delete(waiting.number)
   }
 
-  /** A call found the manager gone: skipped from now on, and checked at once. */
+  /** Marks the manager down after a request to it has failed, and triggers an immediate health check. */
   suspect(reason: string): void {
     this.#set({ up: false, reason })
     this.#wake.abort()
   }
 
-  /** Asks a write manager whether messages can be published; resolves with the reason when they cannot. */
+  /** Checks whether this write manager can publish messages. Resolves with true, or with the reason why it cannot. */
   async publishes(): Promise<true | string> {
     const signal = AbortSignal.timeout(PUBLISH_CHECK_MS)
     try {
@@ -210,9 +231,10 @@ export class Manager {
   }
 
   /**
-   * What the manager answers at a path of its own.
-   * @param authorization of the client that wants to know
-   * @throws BrokerError when it refuses the client; Error when it does not answer, or with a failure
+   * Sends a GET request to the manager and returns the parsed JSON response.
+   * @param authorization the `Authorization` header of the client on whose behalf the request is sent
+   * @throws BrokerError if the manager responds with 401 or 403; Error if it does not respond, or responds with another
+   * error
    */
   async ask(
     path: string,
@@ -232,12 +254,15 @@ export class Manager {
     return answer
   }
 
-  /** Whether clients of the cluster need keys. @throws Error when it does not answer */
+  /**
+   * Asks the manager whether the cluster requires access keys.
+   * @throws Error if the manager does not return a valid response
+   */
   async openness(): Promise<Openness> {
     const signal = AbortSignal.timeout(this.#limits.healthTimeoutMs)
     const { statusCode, body } = await this.#questions.request({ method: 'GET', path: '/access', signal })
     const { openness } = (await body.json()) as { readonly openness?: unknown }
-    // A manager of such a version itself.
+    // The manager itself runs an older version, which has no `/access` route.
     if (statusCode === 404) return 'older'
     const known = OPENNESS.find((one) => one === openness)
     if (known === undefined) throw new Error(`HTTP error ${statusCode}`)
@@ -245,8 +270,9 @@ export class Manager {
   }
 
   /**
-   * Begins the health checks; the first takes place at once.
-   * @param managerCount how many managers are given the same calls in turn, which each of them is told
+   * Starts the periodic health checks. The first check runs immediately.
+   * @param managerCount returns how many managers share the requests in round-robin order; the count is sent to the
+   * manager after each successful check
    */
   watch(managerCount: () => number): void {
     this.#managerCount = managerCount
@@ -270,21 +296,21 @@ export class Manager {
     for (let checks = 1; !this.#closing.signal.aborted; checks++) {
       this.#wake = new AbortController()
       await this.#check()
-      // A suspicion that came up during the check wants a check of its own, a moment later. So does a manager that is
-      // starting along with this process.
+      // Check again soon if a request failed during this health check, or if the manager may still be starting up along
+      // with the load balancer.
       const isStarting = this.#hasAccessControl === undefined && checks < STARTING_CHECKS_MAX
       const pauseMs =
         this.#wake.signal.aborted || isStarting
           ? Math.min(50, this.#limits.healthIntervalMs)
           : this.#limits.healthIntervalMs
-      // Closing aborts both.
+      // `close()` aborts both signals, so either one ends the pause on shutdown.
       const pause = this.#wake.signal.aborted ? this.#closing.signal : this.#wake.signal
       await delay(pauseMs, pause).catch(() => undefined)
     }
   }
 
   async #check(): Promise<void> {
-    // Not AbortSignal.any(): every signal made from one that lives as long as the process stays in its memory.
+    // Avoids AbortSignal.any(), which leaks memory: a long-lived signal retains every signal derived from it.
     const check = new AbortController()
     const abort = (): void => check.abort()
     const timer = setTimeout(abort, this.#limits.healthTimeoutMs)
@@ -326,7 +352,9 @@ function secureContextOf(tls: ClusterTls): SecureContext | undefined {
   return tls?.isMutual === true ? tls.context : undefined
 }
 
-/** With the certificate as it is when a connection is made. `undefined`: no TLS. */
+/**
+ * Returns a TLS connector that uses the current certificate for each new connection, or `undefined` without mutual TLS.
+ */
 function secureConnector(
   tls: ClusterTls,
   timeout: number,

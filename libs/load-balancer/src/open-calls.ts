@@ -1,10 +1,10 @@
 import { type Clock, TurnoverMap } from '@sluice/foundation'
 import type { Call } from './call.js'
 
-/** How often deadlines are looked at: a time-out is late by at most this, milliseconds. */
+/** The interval between deadline checks, and therefore the most by which a timeout fires late. */
 const sweepIntervalMs = 50
 
-/** The calls that wait for an answer. One timer watches all their deadlines, instead of one each. */
+/** Tracks in-flight requests. One shared timer checks all their deadlines, instead of one timer per request. */
 export class OpenCalls {
   readonly #clock: Clock
   readonly #calls = new TurnoverMap<number, Call>()
@@ -27,7 +27,7 @@ export class OpenCalls {
     this.#calls.delete(call.number)
   }
 
-  /** Answers every call that is open: this process stops. */
+  /** Fails every in-flight request with SHUTTING_DOWN. */
   stopAll(): void {
     for (const call of [...this.#calls.values()]) call.stop()
   }

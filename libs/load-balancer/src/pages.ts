@@ -4,10 +4,10 @@ import { BrokerError } from '@sluice/domain'
 import { BUILD_VERSION } from '@sluice/foundation'
 import type { FastifyInstance } from 'fastify'
 
-/** The pages and what they are made of. There is nothing else to be had, so no path can lead out of here. */
+/** The web pages and their files. Only the listed files are served, which rules out path traversal. */
 const PAGES = {
   console: { files: ['index.html', 'console.js', 'console.css'], styles: "'self'" },
-  // The library that shows the document writes styles into it.
+  // Swagger UI injects inline styles into the page.
   docs: {
     files: ['index.html', 'docs.js', 'swagger-ui-bundle.js', 'swagger-ui.css'],
     styles: "'self' 'unsafe-inline'",
@@ -20,20 +20,20 @@ const TYPES: Readonly<Record<string, string>> = {
   css: 'text/css; charset=utf-8',
 }
 
-/** Serves the console, the description of the API, and a page that shows it. */
+/** Serves the web console, the OpenAPI document and Swagger UI. */
 export function servePages(app: FastifyInstance): void {
   app.get('/openapi.json', () => openApiDocument(BUILD_VERSION, '.'))
   for (const [page, { files, styles }] of Object.entries(PAGES)) {
     const headers = {
       'content-security-policy': policy(styles),
       'cache-control': 'no-cache',
-      // Over plain HTTP, only `Referer` shows that a GET comes from one of these pages.
+      // Over plain HTTP, only the `Referer` header shows that a GET request comes from one of these pages.
       'referrer-policy': 'same-origin',
       'x-content-type-options': 'nosniff',
     }
     for (const file of files)
       app.get(`/${page}/${file === 'index.html' ? '' : file}`, async ({ url }, reply) => {
-        // Its files are looked for beside it.
+        // The page loads its files by relative URL, so its own URL needs a trailing slash.
         if (file === 'index.html' && !url.split('?')[0]!.endsWith('/')) return reply.redirect(`${page}/`, 308)
         const bytes = await readPage(`${page}/${file}`)
         return reply.headers(headers).type(TYPES[file.split('.').at(-1)!]!).send(bytes)

@@ -5,7 +5,7 @@ import { isRefusal } from './answer.js'
 import type { AttemptListener, Try } from './attempt.js'
 import type { Undelivered } from './undelivered.js'
 
-/** One try of one call at one manager, over a connection that many calls share. */
+/** One attempt to send a request to one manager over a multiplexed relay connection. */
 export class RelayedAttempt implements Try {
   readonly sent = true
   readonly #address: string
@@ -50,7 +50,7 @@ export class RelayedAttempt implements Try {
 
   #answered({ status, isProblem, headers: more, receipt, body }: RelayedAnswer): void {
     if (this.#ended) {
-      // The manager had answered before it heard that nobody waits any more.
+      // The manager responded before it learned that the attempt was cancelled, so any messages must be requeued.
       this.#undelivered.add(receipt)
       return
     }

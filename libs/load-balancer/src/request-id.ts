@@ -3,8 +3,8 @@ import { randomBytes } from 'node:crypto'
 const valid = /^[0-9a-f]{32}$/i
 
 /**
- * Names calls: 32 hex digits, of which 16 are drawn when the process starts and 16 count up. A call is
- * told apart from every other call of this and of other load balancers without drawing per call.
+ * Generates request IDs of 32 hex digits: a random 16-digit prefix chosen at startup, and a 16-digit counter. IDs are
+ * unique across load balancers without generating random bytes for each request.
  */
 export class RequestIds {
   readonly #prefix: string
@@ -27,7 +27,7 @@ export class RequestIds {
   }
 }
 
-/** The caller's own id when it is 32 hex digits, in lower case. */
+/** Returns the client's request ID in lower case, or `undefined` if the header is not 32 hex digits. */
 export function givenRequestId(header: string | string[] | undefined): string | undefined {
   return typeof header === 'string' && valid.test(header) ? header.toLowerCase() : undefined
 }

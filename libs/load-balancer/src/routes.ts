@@ -3,14 +3,14 @@ import { type HttpMethod, type Operation, OPERATIONS, RETRY_RULES, type RetryRul
 /** How the load balancer forwards the requests of one operation. */
 export interface RouteRule extends Omit<RetryRule, 'description'> {
   readonly method: HttpMethod
-  /** The path as Fastify writes it, such as `/topics/:topic`. */
+  /** The route in Fastify syntax, such as `/topics/:topic`. */
   readonly path: string
   readonly managers: 'write' | 'read'
-  /** Requests are multiplexed on shared connections to the managers that support it. Other managers get them over HTTP. */
+  /** True if requests are multiplexed over relay connections. Managers without relay support receive them over HTTP. */
   readonly relayed: boolean
-  /** The response continues until the client disconnects. */
+  /** True if the response is a stream that continues until the client disconnects. */
   readonly isStream: boolean
-  /** A request can ask to wait for messages (`wait_ms`), so a late response is not a fault. */
+  /** True if a request can long-poll for messages (`wait_ms`), so that a slow response is not a failure. */
   readonly waits: boolean
 }
 

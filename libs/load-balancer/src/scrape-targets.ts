@@ -3,13 +3,14 @@ import { authorizationOf } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import type { ManagerGroup } from './manager-group.js'
 
-/** Processes to ask for their metrics, as Prometheus wants to be told (`http_sd_configs`). */
+/** A list of scrape targets in the format of Prometheus HTTP service discovery (`http_sd_configs`). */
 export type ScrapeTargets = readonly { readonly targets: readonly string[] }[]
 
 /**
- * Every process of the cluster that this load balancer knows of, those that are down included.
- * @param headers of the call: how this process was reached, and the key of who asks
- * @throws BrokerError MANAGER_UNAVAILABLE when nobody tells where the brokers are: Prometheus then keeps what it knows
+ * Lists every cluster process that this load balancer knows of as a scrape target, including processes that are down.
+ * @param headers the request headers, which supply this load balancer's address (`Host`) and the client's access key
+ * @throws BrokerError MANAGER_UNAVAILABLE if no write manager returns the broker addresses; Prometheus then keeps its
+ * previous targets
  */
 export async function scrapeTargets(
   headers: IncomingHttpHeaders,
@@ -35,7 +36,7 @@ async function brokerAddresses(
       }
       return brokers.map(({ host, port }) => (host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`))
     } catch {
-      // The next one may know.
+      // Try the next write manager.
     }
   throw new BrokerError('MANAGER_UNAVAILABLE', `no ${component} returned the addresses of the brokers`, {
     component,

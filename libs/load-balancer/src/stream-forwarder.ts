@@ -9,16 +9,18 @@ import type { ManagerGroup } from './manager-group.js'
 import type { Manager } from './manager.js'
 import { headOf } from './upgrade.js'
 
-/** Streams that are open at once; more are refused with OVERLOADED. Each takes two connections. */
+/**
+ * The maximum number of open streams, each of which uses two connections. Further streams are rejected with OVERLOADED.
+ */
 const STREAMS_MAX = 10_000
 const PASSED_ON = ['accept', 'last-event-id', 'traceparent', 'user-agent'] as const
 const WEB_SOCKET_HEADERS = ['sec-websocket-key', 'sec-websocket-version', 'sec-websocket-protocol'] as const
-/** A WebSocket over which a manager has sent nothing for so long is dead. Milliseconds. */
+/** A WebSocket connection to a manager is closed after it has been idle for this long. */
 const SILENT_MS = 60_000
 
 /**
- * Passes answers on that have no end, as they come. When a manager dies, its streams end, and the clients connect again: what
- * they last got tells another manager where to go on.
+ * Forwards streaming responses (Server-Sent Events and WebSocket) as the data arrives. If a manager crashes, its
+ * streams end, and each client reconnects and resumes on another manager after the last event that it received.
  */
 export class StreamForwarder {
   readonly #open = new Set<AbortController>()
@@ -27,28 +29,31 @@ export class StreamForwarder {
     return this.#open.size
   }
 
-  /** @throws BrokerError OVERLOADED */
+  /**
+   * Forwards a Server-Sent Events stream from a manager to the client.
+   * @throws BrokerError OVERLOADED if too many streams are open
+   */
   forward(group: ManagerGroup, exchange: Exchange): void {
     void this.#pass(group, exchange, this.#begin(exchange.response))
   }
 
   /**
-   * Joins a client with a manager over a WebSocket.
-   * @param head what the client has sent behind its request
-   * @throws BrokerError OVERLOADED
+   * Proxies a WebSocket connection between a client and a manager.
+   * @param head the bytes that the client sent after its upgrade request
+   * @throws BrokerError OVERLOADED if too many streams are open
    */
   connect(group: ManagerGroup, exchange: Exchange, head: Buffer): void {
     void this.#join(group, exchange, head, this.#begin(exchange.request.socket))
   }
 
-  /** Ends all streams: their clients find another load balancer, or this one when it is back. */
+  /** Ends all streams. Their clients reconnect to another load balancer, or to this one after it restarts. */
   close(): void {
     for (const ending of this.#open) ending.abort()
   }
 
   /**
-   * @param client closes when the stream is over
-   * @returns aborted when the stream is to end, or its client has left
+   * Registers a new stream, which counts as open until `client` closes.
+   * @returns a signal that is aborted when the load balancer shuts down or the client disconnects
    */
   #begin(client: ServerResponse | Socket): AbortSignal {
     if (this.#open.size >= STREAMS_MAX)
@@ -75,7 +80,8 @@ export class StreamForwarder {
     )
     if (answer === undefined) return
     const { response, id } = exchange
-    // The end of the connection is the end of the stream: chunks would cost three writes each in place of one.
+    // Closing the connection marks the end of the stream. Chunked encoding would cost three writes per chunk instead of
+    // one.
     response.removeHeader('transfer-encoding')
     response.writeHead(answer.statusCode, [
       ...passedOnHeaders(answer.headers),
@@ -84,9 +90,9 @@ export class StreamForwarder {
       'x-request-id',
       id,
     ])
-    // The client learns that the stream is open before there is a message.
+    // Send the headers now, so that the client knows the stream is open before the first message arrives.
     response.flushHeaders()
-    // Either end may break off; the other is closed then, and nobody is left to be told.
+    // If either side disconnects, the pipeline closes the other, so there is no client left to report the error to.
     await pipeline(answer.body, response).catch(() => undefined)
   }
 
@@ -116,16 +122,19 @@ export class StreamForwarder {
     client.write(found.head)
     found.socket.write(head)
     client.setTimeout(0)
-    // A manager sends pings more often.
+    // A healthy manager sends pings more often than this timeout.
     found.socket.setTimeout(SILENT_MS, () => found.socket.destroy())
     signal.addEventListener('abort', () => client.destroy())
-    // Either end may break off; the other is closed then.
+    // If either side disconnects, the other side is closed too.
     await pipeline(client, found.socket, client).catch(() => undefined)
     client.destroy()
     found.socket.destroy()
   }
 
-  /** The answer of the first manager that gives one. */
+  /**
+   * Tries each manager in turn and returns the first response. Returns `undefined` if the stream is aborted, or if no
+   * manager responds, in which case the client receives MANAGER_UNAVAILABLE.
+   */
   async #ask<T>(
     group: ManagerGroup,
     exchange: Exchange,
@@ -140,7 +149,7 @@ export class StreamForwarder {
       try {
         return await ask(manager)
       } catch {
-        // Its health checks notice what is wrong with it.
+        // The manager is not marked down here: its health checks detect the failure.
         if (!signal.aborted) continue
         exchange.response.destroy()
         return undefined
@@ -155,7 +164,7 @@ export class StreamForwarder {
   }
 }
 
-/** Those headers of the client that are named, and its key, names and values in turn. */
+/** Returns the named request headers and the client's `Authorization` header, as alternating names and values. */
 function givenHeaders({ request: { headers } }: Exchange, names: readonly string[]): string[] {
   const authorization = authorizationOf(headers)
   const given = names.flatMap((name) => {

@@ -1,13 +1,15 @@
 import { type Clock, entropy, type Random } from '@sluice/foundation'
 
-/** Tries of one call at most, however many managers there are: each has a number of its own. */
+/**
+ * The maximum number of attempts per request, regardless of the number of managers. Each request reserves this many
+ * attempt numbers.
+ */
 export const TRIES_PER_CALL = 64
 const CALLS_PER_MS = 16
 
 /**
- * Numbers for the tries of calls. Of two tries of what a client means as one call, the one that was begun later
- * has the larger number, also when another load balancer began it: as far as their clocks agree, which is to
- * within the time that a client waits before it tries again. All are below 2^53.
+ * Generates time-based attempt numbers, all below 2^53. A later attempt of the same client request has a higher number.
+ * This also holds across load balancers, provided that their clock skew is smaller than the client's retry delay.
  */
 export class TryNumbers {
   readonly #clock: Clock
@@ -18,7 +20,7 @@ export class TryNumbers {
     this.#clock = clock
   }
 
-  /** Of the first try of a call that begins now. */
+  /** Returns the number for the first attempt of a new request. */
   next(): number {
     const now = this.#clock.now() * CALLS_PER_MS + this.#random.below(CALLS_PER_MS)
     this.#last = Math.max(this.#last + 1, now)

@@ -5,12 +5,15 @@ import type { Logger } from 'pino'
 
 const OPEN_MAX = 10_000
 const RETRY_MS = 100
-/** A delivery that no read manager hears of for so long stays with the client that did not get it. */
+/**
+ * How long to retry reporting an undelivered response to the read managers. After that, its messages are not requeued
+ * and still count as delivered.
+ */
 const GIVE_UP_MS = 60_000
 
 /**
- * Tells read managers of answers that their clients did not get, so that the next reader is given the messages. Any
- * read manager will do; it goes on until one has heard it.
+ * Reports responses that did not reach their clients to a read manager, which requeues the messages for the next
+ * consumer. Any read manager can do this. A report is retried until one accepts it or `GIVE_UP_MS` has passed.
  */
 export class Undelivered {
   readonly #links: () => readonly RelayLink[]
@@ -23,7 +26,7 @@ export class Undelivered {
     this.#logger = logger
   }
 
-  /** @param receipt of the answer; nothing happens when it is empty */
+  /** Reports the undelivered response that `receipt` identifies. Does nothing if the receipt is empty. */
   add(receipt: Uint8Array): void {
     if (receipt.length === 0) return
     if (this.#open.size >= OPEN_MAX) {
@@ -37,7 +40,7 @@ export class Undelivered {
     this.#open.add(telling)
   }
 
-  /** Waits for what is under way. */
+  /** Stops retrying, and waits for the reports in flight. */
   async close(): Promise<void> {
     this.#closing.abort()
     await Promise.all(this.#open)
@@ -51,7 +54,7 @@ export class Undelivered {
           await link.undelivered(receipt)
           return
         } catch {
-          // The next one may hear it; told twice, the messages are given back once.
+          // Try the next read manager. A duplicate report is safe: the messages are requeued only once.
         }
       }
       if (this.#closing.signal.aborted) break

@@ -2,7 +2,7 @@ import { type IncomingMessage, request as sendRequest, type Server } from 'node:
 import type { Socket } from 'node:net'
 import { connect as connectSecurely, type SecureContext } from 'node:tls'
 
-/** How a manager answers a request for a WebSocket. */
+/** A manager's response to a WebSocket upgrade request. */
 export type UpgradeAnswer =
   | {
       readonly kind: 'upgraded'
@@ -12,12 +12,13 @@ export type UpgradeAnswer =
     }
   | { readonly kind: 'refused'; readonly answer: IncomingMessage }
 
-/** A manager that did not answer by then is given up. Milliseconds. */
+/** How long to wait for a manager's response to a WebSocket upgrade request. */
 const UPGRADE_MS = 15_000
 
 /**
- * @param secureContext where the manager speaks TLS
- * @throws Error when nothing answers at the address
+ * Sends a WebSocket upgrade request to a manager.
+ * @param secureContext the TLS context, or `undefined` if the manager uses plain HTTP
+ * @throws Error if the manager cannot be reached or does not respond in time
  */
 export function requestUpgrade(
   url: URL,
@@ -54,7 +55,10 @@ export function requestUpgrade(
   })
 }
 
-/** The first lines of a request or an answer, as they travel. @param headers names and values in turn */
+/**
+ * Serialises the start line and headers of an HTTP request or response.
+ * @param headers alternating names and values
+ */
 export function headOf(firstLine: string, headers: readonly string[]): string {
   const lines = [firstLine]
   for (let i = 0; i < headers.length; i += 2) lines.push(`${headers[i]!}: ${headers[i + 1]!}`)
@@ -62,9 +66,9 @@ export function headOf(firstLine: string, headers: readonly string[]): string {
 }
 
 /**
- * Has a request served that offers a protocol which the server does not speak, such as `h2c`: it counts as one that offers
- * none (RFC 9110 §7.8).
- * @param head bytes that came behind the headers
+ * Serves a request that offers an unsupported protocol upgrade, such as `h2c`, as if it had no `Upgrade` header (RFC
+ * 9110 §7.8).
+ * @param head the bytes received after the request headers
  */
 export function serveWithoutUpgrade(
   server: Server,
@@ -81,7 +85,7 @@ export function serveWithoutUpgrade(
     if (name !== 'connection' || value !== '') kept.push(rawHeaders[i]!, value)
   }
   const text = headOf(`${method ?? 'GET'} ${url ?? '/'} HTTP/${httpVersion}`, kept)
-  // Headers come as Latin-1.
+  // Node.js decodes headers as Latin-1, so the same encoding restores the original bytes.
   socket.unshift(Buffer.concat([Buffer.from(text, 'latin1'), head]))
   server.emit('connection', socket)
 }

@@ -3,28 +3,31 @@ import { messageOf } from '@sluice/foundation'
 import { errors } from 'undici'
 
 /**
- * How a manager failed to answer:
+ * The ways in which a request to a manager can fail:
  *
- * - `refused`: the call was never sent, or the manager said that it did nothing; another may be asked
- * - `lost`: the connection broke after the call was sent
- * - `empty`: the manager closed the connection, or ended its answer, without a word
- * - `broken`: half an answer, or bytes that are not one
- * - `too-large`: more than this process keeps in memory for one answer
- * - `time-out`: no whole answer in time
- * - `unsendable`: the call cannot be put on the wire; nobody could take it
+ * - `refused`: the request was not sent, or the manager did not process it; a retry is always safe
+ * - `lost`: the connection failed after the request was sent
+ * - `empty`: the manager closed the connection without responding, or sent an empty body
+ * - `broken`: the response was truncated or malformed
+ * - `too-large`: the response exceeded the load balancer's size limit
+ * - `time-out`: the complete response did not arrive in time
+ * - `unsendable`: the request is not valid HTTP, so it cannot be sent to any manager
  */
 export type UpstreamFailureKind =
   'refused' | 'lost' | 'empty' | 'broken' | 'too-large' | 'time-out' | 'unsendable'
 
 export interface UpstreamFailure {
   readonly kind: UpstreamFailureKind
-  /** `host:port` of the manager. */
+  /** The manager's `host:port`. */
   readonly address: string
-  /** What happened, to end the sentence "write-manager at host:port …". */
+  /** Describes the failure, worded to complete the sentence "write-manager at host:port …". */
   readonly reason: string
 }
 
-/** What the caller is told about each kind; only a call that was not sent is certain to have done nothing. */
+/**
+ * The error code and outcome that the client receives for each kind of failure. The outcome is `no` only if the manager
+ * certainly did not process the request.
+ */
 export const FAILURES = {
   refused: { code: 'MANAGER_UNAVAILABLE', outcome: 'no' },
   lost: { code: 'CONNECTION_LOST', outcome: 'unknown' },
@@ -35,15 +38,15 @@ export const FAILURES = {
   unsendable: { code: 'INVALID_REQUEST', outcome: 'no' },
 } as const satisfies Record<UpstreamFailureKind, { code: ErrorCode; outcome: 'no' | 'unknown' }>
 
-/** How far an attempt had come when it failed. */
+/** How far an attempt had progressed when it failed. */
 export interface AttemptProgress {
-  /** The request may have reached the manager. */
+  /** True if the request may have reached the manager. */
   readonly sent: boolean
-  /** The head of an answer arrived. */
+  /** True if the response headers have arrived. */
   readonly answered: boolean
 }
 
-/** Says what an error of the HTTP client means for the call. */
+/** Converts an error from the HTTP client into an `UpstreamFailure`. */
 export function classify(error: unknown, address: string, progress: AttemptProgress): UpstreamFailure {
   const message = messageOf(error)
   if (error instanceof errors.InvalidArgumentError || error instanceof errors.NotSupportedError) {

@@ -31,11 +31,11 @@ test('what the load balancer answers by itself is for those whom a manager lets 
   expect(open).toMatchObject({ status: 200, body: { service: 'sluice' } })
   expect(open.body).not.toHaveProperty('managers')
   expect((await read('/', { authorization: KEY })).body).toHaveProperty('managers')
-  // Nobody can check the key, and so nobody is told.
+  // With no manager to check the access key, the load balancer withholds the protected information.
   await write!.stop()
   await eventually(async () => expect((await read('/time', { authorization: KEY })).status).toBe(503))
   expect((await read('/')).body).not.toHaveProperty('managers')
-  // Metrics are looked at most when something is wrong.
+  // Metrics stay available, because they matter most during an outage.
   expect((await world.get('/metrics', { headers: { authorization: KEY } })).status).toBe(200)
   expect((await world.get('/metrics')).status).toBe(503)
 })

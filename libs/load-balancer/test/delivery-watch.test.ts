@@ -8,7 +8,7 @@ import { ManualClock } from '@sluice/foundation/testing'
 import { DeliveryWatch } from '../src/delivery-watch.js'
 import type { Undelivered } from '../src/undelivered.js'
 
-/** A client in a thread of its own, which leaves while this one stands still. */
+/** A client that runs in a worker thread, so that it can disconnect while the main thread is blocked. */
 const CLIENT = `
   const { connect } = require('node:net')
   const { parentPort, workerData } = require('node:worker_threads')
@@ -39,7 +39,10 @@ interface Visit {
   readonly lost: readonly string[]
 }
 
-/** One client, answered with `size` bytes; it leaves before the answer is written when `leaves`. */
+/**
+ * Sends one client a response of `size` bytes. If `leaves` is true, the client disconnects before the response is
+ * written.
+ */
 async function visit({ leaves, size }: { readonly leaves: boolean; readonly size: number }): Promise<Visit> {
   const lost: string[] = []
   const undelivered = { add: (receipt: Uint8Array) => lost.push(Buffer.from(receipt).toString()) }
@@ -52,7 +55,7 @@ async function visit({ leaves, size }: { readonly leaves: boolean; readonly size
       response.once('close', () => {
         if (!response.writableFinished) watch.cutOff(socket)
       })
-      // This thread reads nothing of the client's leaving before it has written the answer.
+      // Block this thread, so that it writes the response before it can notice the disconnect.
       if (leaves) Atomics.wait(new Int32Array(left), 0, 0, 10_000)
       watch.answering(socket, response, Buffer.from('receipt'))
       response.end(`${'x'.repeat(size)}the end`)

@@ -16,7 +16,7 @@ export type Behaviour =
   | 'framework-stopping' // the 503 of a Fastify server that closes
   | 'silence'
   | 'reset'
-  | 'close' // ends the connection without an answer
+  | 'close' // closes the connection without responding
   | 'half' // promises more than it sends
   | 'garbage' // not HTTP
   | 'empty' // 200 with an empty body
@@ -31,21 +31,21 @@ export interface ReceivedCall {
   readonly body: string
 }
 
-/** A manager on a real port that answers as it is told, and remembers what it was asked. */
+/** A fake manager on a real port, which responds as configured and records the requests that it receives. */
 export class FakeManager {
   readonly name: string
   readonly calls: ReceivedCall[] = []
   behaviour: Behaviour = 'answer'
   ready = true
-  /** The header `authorization` that it asks for, where it has access control. */
+  /** The `authorization` header that the manager requires, or `undefined` without access control. */
   accessKey: string | undefined
-  /** Its health is asked, and there is no answer. */
+  /** If true, the manager does not respond to health checks. */
   hangs = false
-  /** Calls whose connection was closed by the other side before they were answered. */
+  /** The number of requests whose connection the load balancer closed before the response was sent. */
   abandoned = 0
-  /** Health checks that came in. */
+  /** The number of health checks received. */
   checks = 0
-  /** What it answers at paths that are not forwarded calls, made anew each time. */
+  /** Builds the response for each path that the load balancer requests itself. Called for every request. */
   readonly answers = new Map<string, () => object>()
   #server: Server | undefined
   #port = 0

@@ -42,7 +42,7 @@ describe('when every write manager fails a produce call, the caller is told how 
     expect(failure.message).toMatch(sentence)
     expect(failure.message).toMatch(/^write-manager at 127\.0\.0\.1:\d+ /)
     expect(failure.message).toContain('the request may or may not have taken effect')
-    // Nobody is asked again after the time is up.
+    // The request is not retried after its deadline.
     const calls = world.write.flatMap((manager) => manager.calls)
     expect(calls).toHaveLength(behaviour === 'silence' ? 1 : 2)
     for (const { headers } of calls)

@@ -12,7 +12,7 @@ beforeEach(async () => {
 
 afterEach(() => world.stop())
 
-/** GET with a body, which fetch refuses. */
+/** Sends a GET request with a body, which `fetch` does not allow. */
 function getWithBody(path: string, body: string): Promise<number> {
   return new Promise((resolve, reject) => {
     const headers = { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body) }
@@ -215,7 +215,7 @@ describe('limits', () => {
   })
 })
 
-/** Two calls race to be the open one: asks until one is refused. */
+/** Sends pairs of concurrent requests, which compete for the only in-flight slot, until one is rejected. */
 async function untilOverloaded(ask: () => Promise<Response>): Promise<Response> {
   for (;;) {
     const response = await Promise.race([ask(), ask()])

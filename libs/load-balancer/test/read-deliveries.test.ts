@@ -64,6 +64,6 @@ test.each([
   }
   client.end()
   await ended
-  // Only where the last answer had messages is it looked whether they arrived.
+  // The load balancer probes the connection only if the last response contained messages.
   expect(read.endsWith('}\r\n')).toBe(isProbed)
 })

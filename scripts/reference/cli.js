@@ -61,9 +61,7 @@ function sentence(text) {
     /`[^`]*`|(?<![\w-])--[a-z][a-z-]*|\b[A-Z]+(?:_[A-Z]+)+\b|[^\s(]*<[\w-]+>[^\s,;)]*/g,
     (word) => (word.startsWith('`') ? word : code(word)),
   )
-  return marked
-    .replace(/^[a-z]+(?![\w,:=])/, (word) => word[0].toUpperCase() + word.slice(1))
-    .replace(/\.?$/, '.')
+  return marked.replace(/^[a-z]+/, (word) => word[0].toUpperCase() + word.slice(1)).replace(/\.?$/, '.')
 }
 
 function code(text) {

@@ -45,6 +45,8 @@ export function createProgram(context = createCommandContext()): Command {
   const program = new Command('sluice')
     .description('Run and manage Sluice, a pub/sub message broker.')
     .version(BUILD_VERSION, '-v, --version')
+    // Keeps the help wrapped at 80 columns even next to a flag with two long names.
+    .configureHelp({ minWidthToWrap: 30 })
 
   addStartCommand(program, context)
   addStopCommand(program, context)

@@ -244,7 +244,7 @@ describe('there is no plan', () => {
     const unsettled = 'it has applied 3 of 18 entries'
     expect(() => planOf(view(1, 3, everything({ unsettled })))).toThrow(/of p1 yet: it has applied 3 of 18/)
     const metadata = everything().map((its) => (its.name === 'metadata' ? { ...its, unsettled } : its))
-    expect(() => planOf(view(1, 3, metadata))).toThrow(/of metadata: it has applied 3 of 18/)
+    expect(() => planOf(view(1, 3, metadata))).toThrow(/of metadata yet: it has applied 3 of 18/)
     // One that has its majority is none of the plan's business.
     const five = [1, 2, 3, 4, 5]
     const led = group('p1', ALL, { leader: 2, leaderless_ms: 0, unsettled })

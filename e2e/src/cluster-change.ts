@@ -1,8 +1,9 @@
 import { parseArgs } from 'node:util'
+import { until } from '@sluice/foundation/testing'
 import { Api } from './api.js'
 import { BackgroundLoad, readAll } from './background-load.js'
 import { ExtraBroker } from './extra-broker.js'
-import { LocalCluster, until } from './local-cluster.js'
+import { LocalCluster } from './local-cluster.js'
 
 export interface ClusterChangeOptions {
   readonly partitions: number

@@ -1,5 +1,6 @@
+import { until } from '@sluice/foundation/testing'
 import { databaseUrl, inDatabase } from './in-database.js'
-import { type LocalCluster, until } from './local-cluster.js'
+import type { LocalCluster } from './local-cluster.js'
 
 /** Waits until every broker's `messages` view has `expected` rows, and returns the counts. Throws on timeout. */
 export async function acknowledgedInEachDatabase(

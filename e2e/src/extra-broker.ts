@@ -1,9 +1,10 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
+import { until, WaitAbortedError } from '@sluice/foundation/testing'
 import { Api } from './api.js'
 import { freePort } from './free-port.js'
-import { Ended, type LocalCluster, until } from './local-cluster.js'
+import type { LocalCluster } from './local-cluster.js'
 import { CLI } from './cli-program.js'
 
 const START_LIMIT_MS = 60_000
@@ -47,7 +48,8 @@ export class ExtraBroker {
     try {
       await until(
         async () => {
-          if (supervisor.exitCode !== null) throw new Ended(`the broker exited:\n${broker.#output}`)
+          if (supervisor.exitCode !== null)
+            throw new WaitAbortedError(`the broker exited:\n${broker.#output}`)
           return (await api.get('/health/live')).status === 200
         },
         START_LIMIT_MS,

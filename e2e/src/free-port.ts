@@ -2,14 +2,14 @@ import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { SeededRandom } from '@sluice/foundation'
 
-/** Below what systems give to outgoing connections: those would take a port before its server listens. */
+/** The range lies below the ephemeral ports, which an outgoing connection could take before a slow cluster listens. */
 const FIRST = 10_000
 const LAST = 32_000
 const TRIES_MAX = 1000
 
 const random = new SeededRandom(Date.now() ^ (process.pid << 16))
 
-/** The first of so many ports in a row that nobody uses now. */
+/** Returns the first of `count` consecutive free ports outside the ephemeral range. */
 export async function freePort(count = 1): Promise<number> {
   for (let tries = 0; tries < TRIES_MAX; tries++) {
     const first = FIRST + random.below(LAST - FIRST - count)
@@ -17,7 +17,7 @@ export async function freePort(count = 1): Promise<number> {
     const areFree = await Promise.all(ports.map(isFree))
     if (areFree.every(Boolean)) return first
   }
-  throw new Error(`no ${count} ports in a row are free between ${FIRST} and ${LAST}`)
+  throw new Error(`no ${count} consecutive ports are free between ${FIRST} and ${LAST}`)
 }
 
 async function isFree(port: number): Promise<boolean> {

@@ -1,5 +1,6 @@
+export { until } from '@sluice/foundation/testing'
 export { openBrowser } from './browser.js'
 export { type CertificateFiles, makeCertificate } from './certificate-files.js'
 export { freePort } from './free-port.js'
-export { type ClusterProcess, LocalCluster, until } from './local-cluster.js'
+export { type ClusterProcess, LocalCluster } from './local-cluster.js'
 export { faultsOf, runRealInput, TOPICS } from './real-input.js'

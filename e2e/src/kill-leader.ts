@@ -1,4 +1,5 @@
 import { parseArgs } from 'node:util'
+import { median } from '@sluice/foundation'
 import { acknowledgedInEachDatabase } from './databases.js'
 import { LocalCluster } from './local-cluster.js'
 import { faultsOf, MESSAGES_TOTAL, type RunResult, runRealInput, TOPICS } from './real-input.js'
@@ -52,9 +53,8 @@ async function main(): Promise<void> {
       `run ${run}/${runs}: longest gap ${Math.round(result.longestGapMs)} ms, ${result.refused} requests rejected, ${verdict}`,
     )
   }
-  gaps.sort((a, b) => a - b)
   console.log(
-    `${runs - failed} of ${runs} runs without a fault; longest gap median ${Math.round(gaps[runs >> 1]!)} ms, at most ${Math.round(gaps.at(-1)!)} ms`,
+    `${runs - failed} of ${runs} runs without a fault; longest gap median ${Math.round(median(gaps))} ms, at most ${Math.round(Math.max(...gaps))} ms`,
   )
   if (failed > 0) process.exitCode = 1
 }

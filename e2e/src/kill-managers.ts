@@ -1,8 +1,9 @@
 import { randomBytes } from 'node:crypto'
 import { parseArgs } from 'node:util'
 import { delay, messageOf } from '@sluice/foundation'
+import { until } from '@sluice/foundation/testing'
 import { type Answer, Api, repeatableAs } from './api.js'
-import { type ClusterProcess, LocalCluster, until } from './local-cluster.js'
+import { type ClusterProcess, LocalCluster } from './local-cluster.js'
 
 export interface KillManagersOptions {
   /** The number of rounds. Each round kills one write manager and one load balancer. */

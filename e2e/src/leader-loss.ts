@@ -1,6 +1,7 @@
 import { parseArgs } from 'node:util'
+import { until } from '@sluice/foundation/testing'
 import { BackgroundLoad, readAll } from './background-load.js'
-import { LocalCluster, until } from './local-cluster.js'
+import { LocalCluster } from './local-cluster.js'
 
 /** The fate of the messages that were acknowledged while leaders were being killed. */
 export interface LossRun {

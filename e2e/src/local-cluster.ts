@@ -4,6 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import os from 'node:os'
 import path from 'node:path'
 import { processState } from '@sluice/foundation'
+import { until, WaitAbortedError } from '@sluice/foundation/testing'
 import { Api } from './api.js'
 import { CLI, COMPILED_CLI } from './cli-program.js'
 import { freePort } from './free-port.js'
@@ -110,7 +111,8 @@ export class LocalCluster {
     child.stderr.on('data', collect)
     await until(
       async () => {
-        if (child.exitCode !== null) throw new Ended(`the cluster exited:\n${this.#output.slice(-4000)}`)
+        if (child.exitCode !== null)
+          throw new WaitAbortedError(`the cluster exited:\n${this.#output.slice(-4000)}`)
         // The load balancer can be ready before the supervisor is. Until the supervisor is ready, killing a process
         // aborts the startup.
         return this.#output.includes(READY_LINE) && (await this.api.get('/health/ready')).status === 200
@@ -234,29 +236,5 @@ export class LocalCluster {
 
   #file(): ClusterFile {
     return JSON.parse(readFileSync(path.join(this.dataDirectory, 'cluster.json'), 'utf8')) as ClusterFile
-  }
-}
-
-/** What is awaited cannot come any more. */
-export class Ended extends Error {}
-
-/** Awaits a condition with a limit; a failing probe counts as "not yet" unless the process has ended. */
-export async function until(
-  probe: () => boolean | Promise<boolean>,
-  limitMs: number,
-  explain: () => string,
-): Promise<void> {
-  const end = performance.now() + limitMs
-  for (;;) {
-    const probedAt = performance.now()
-    try {
-      if (await probe()) return
-    } catch (error) {
-      if (error instanceof Ended) throw error
-    }
-    if (performance.now() > end) throw new Error(explain())
-    // An expensive probe is repeated less often, so that it leaves the CPU to what it waits for.
-    const pauseMs = Math.min(Math.max(25, 3 * (performance.now() - probedAt)), 200)
-    await new Promise((resolve) => setTimeout(resolve, pauseMs))
   }
 }

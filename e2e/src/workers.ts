@@ -1,7 +1,8 @@
 import { parseArgs } from 'node:util'
 import { delay, messageOf } from '@sluice/foundation'
+import { until } from '@sluice/foundation/testing'
 import type { Answer, Api } from './api.js'
-import { LocalCluster, until } from './local-cluster.js'
+import { LocalCluster } from './local-cluster.js'
 
 export interface WorkersOptions {
   readonly messages: number

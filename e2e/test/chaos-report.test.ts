@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals'
-import { longestGapMs, longestLaneGapMs, median } from '../src/chaos/produce-gap.js'
+import { longestGapMs, longestLaneGapMs } from '../src/chaos/produce-gap.js'
 import { replayCommand, type RunResult, table, writeReport } from '../src/chaos/report.js'
 import { drawTimeline } from '../src/chaos/timeline.js'
 import { sent } from './chaos-messages.js'
@@ -40,12 +40,6 @@ describe('gaps', () => {
     const waiting = [1100, 3900, 4200].map((atMs) => ({ lane: 'waiting', atMs, count: 1 }))
     expect(longestLaneGapMs(SPAN, [...busy, ...waiting])).toBe(2800)
   })
-
-  test('the median', () => {
-    expect(median([])).toBe(0)
-    expect(median([3, 1, 2])).toBe(2)
-    expect(median([4, 1, 2, 3])).toBe(2.5)
-  })
 })
 
 describe('the report', () => {
@@ -56,7 +50,7 @@ describe('the report', () => {
     expect(text).toContain('| messages acknowledged | 12, 1/s |')
     expect(text).toContain('| messages never acknowledged | 1 |')
     expect(text).toContain('| 1.0 | kill-one 2 | 2.0 | 1.0 | 1.50 | 1.50 |')
-    expect(text).toContain('| kill-one | 2 | 1.80 | 2.10 |')
+    expect(text).toContain('| kill-one | 2 | 1.50 | 2.10 |')
     expect(text).toContain('](run.svg)')
     expect(text).toContain('- broker 2 refuses its log')
   })

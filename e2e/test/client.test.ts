@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { type Message, Sluice } from '@sluice/client'
-import { LocalCluster, until } from '../src/local-cluster.js'
+import { until } from '@sluice/foundation/testing'
+import { LocalCluster } from '../src/local-cluster.js'
 
 let cluster: LocalCluster
 let sluice: Sluice

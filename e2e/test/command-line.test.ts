@@ -4,8 +4,9 @@ import os from 'node:os'
 import path from 'node:path'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { BUILD_VERSION } from '@sluice/foundation'
+import { until } from '@sluice/foundation/testing'
 import { CLI } from '../src/cli-program.js'
-import { LocalCluster, until } from '../src/local-cluster.js'
+import { LocalCluster } from '../src/local-cluster.js'
 import { ROOT } from './documented-code.js'
 
 let cluster: LocalCluster

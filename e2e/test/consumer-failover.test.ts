@@ -1,7 +1,8 @@
 import { randomBytes } from 'node:crypto'
 import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals'
 import { type Message, Sluice } from '@sluice/client'
-import { LocalCluster, until } from '../src/local-cluster.js'
+import { until } from '@sluice/foundation/testing'
+import { LocalCluster } from '../src/local-cluster.js'
 
 let cluster: LocalCluster
 let url: string

@@ -1,7 +1,8 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { until } from '@sluice/foundation/testing'
 import type { Answer } from '../src/api.js'
 import { sluice } from '../src/command.js'
-import { LocalCluster, until } from '../src/local-cluster.js'
+import { LocalCluster } from '../src/local-cluster.js'
 
 type Fields = Record<string, unknown>
 

@@ -1,8 +1,9 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { type Message, type Published, type PublishOptions, Sluice } from '@sluice/client'
+import { until } from '@sluice/foundation/testing'
 import { acknowledgedInEachDatabase } from '../src/databases.js'
 import { FAULT_SETTINGS } from '../src/fault-settings.js'
-import { LocalCluster, until } from '../src/local-cluster.js'
+import { LocalCluster } from '../src/local-cluster.js'
 
 let cluster: LocalCluster
 let sluice: Sluice

@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { until } from '@sluice/foundation/testing'
 import { databaseUrl, inDatabase } from '../src/in-database.js'
-import { LocalCluster, until } from '../src/local-cluster.js'
+import { LocalCluster } from '../src/local-cluster.js'
 
 let cluster: LocalCluster
 beforeAll(async () => {

@@ -26,7 +26,7 @@ function documentedLabels(): ReadonlyMap<string, readonly string[]> {
 }
 
 /** Scrapes the brokers until the samples satisfy the condition. */
-async function eventually(isSo: (samples: readonly Sample[]) => boolean): Promise<void> {
+async function untilScraped(isSo: (samples: readonly Sample[]) => boolean): Promise<void> {
   let samples: readonly Sample[] = []
   await until(
     async () => isSo((samples = await scrape(cluster, 'broker'))),
@@ -101,7 +101,7 @@ describe('the steps from a new cluster to one that has lost two brokers', () => 
     expect(undocumented).toEqual([])
 
     const left = { topic: 'orders', group: 'billing' }
-    await eventually(
+    await untilScraped(
       (now) =>
         total(now, 'sluice_consumer_lag_messages', left) === 29 &&
         total(now, 'sluice_consumer_leased_messages', left) === 3 &&
@@ -110,12 +110,12 @@ describe('the steps from a new cluster to one that has lost two brokers', () => 
     )
     const [one, other] = cluster.processes().filter(({ kind }) => kind === 'broker')
     cluster.kill(one!)
-    await eventually(
+    await untilScraped(
       (now) =>
         total(now, 'sluice_partitions', { role: 'leader' }) === 3 &&
         total(now, 'sluice_under_replicated_partitions') === 3,
     )
     cluster.kill(other!)
-    await eventually((now) => total(now, 'sluice_partitions', { role: 'leaderless' }) === 3)
+    await untilScraped((now) => total(now, 'sluice_partitions', { role: 'leaderless' }) === 3)
   })
 })

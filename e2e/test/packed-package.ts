@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 
 import path from 'node:path'
 import { promisify } from 'node:util'
 import { BUILD_VERSION, messageOf } from '@sluice/foundation'
-import { until } from '../src/local-cluster.js'
+import { until } from '@sluice/foundation/testing'
 import { ROOT } from './documented-code.js'
 
 /** Outside the repository, so that no import resolves to its `node_modules`. Jest removes it after the run. */

@@ -5,10 +5,10 @@ import path from 'node:path'
 import { promisify } from 'node:util'
 import { expect } from '@jest/globals'
 import { messageOf } from '@sluice/foundation'
+import { until } from '@sluice/foundation/testing'
 import { CLI } from '../src/cli-program.js'
 import { databaseUrl, inDatabase } from '../src/in-database.js'
 import { freePort, LocalCluster } from '../src/index.js'
-import { until } from '../src/local-cluster.js'
 import { ROOT } from './documented-code.js'
 
 type Running = PromiseWithChild<{ readonly stdout: string }>

@@ -2,8 +2,9 @@ import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { Sluice } from '@sluice/client'
+import { until } from '@sluice/foundation/testing'
 import { sluice } from '../src/command.js'
-import { LocalCluster, until } from '../src/local-cluster.js'
+import { LocalCluster } from '../src/local-cluster.js'
 
 type Fields = Record<string, unknown>
 

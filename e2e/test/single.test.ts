@@ -5,9 +5,10 @@ import { afterEach, expect, test } from '@jest/globals'
 import { Sluice } from '@sluice/client'
 import type { GroupView, RecoveryView } from '@sluice/contracts'
 import { delay, SeededRandom } from '@sluice/foundation'
+import { until } from '@sluice/foundation/testing'
 import { BackgroundLoad, readAll } from '../src/background-load.js'
 import { sluice } from '../src/command.js'
-import { LocalCluster, until } from '../src/local-cluster.js'
+import { LocalCluster } from '../src/local-cluster.js'
 
 const KILLS = 20
 

@@ -1,8 +1,8 @@
 import { setMaxListeners } from 'node:events'
 import { delay } from '@sluice/foundation'
-import { EventStream } from '@sluice/foundation/testing'
+import { EventStream, until } from '@sluice/foundation/testing'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
-import { LocalCluster, until } from '../src/local-cluster.js'
+import { LocalCluster } from '../src/local-cluster.js'
 import { StreamReaders } from '../src/stream-readers.js'
 
 let cluster: LocalCluster

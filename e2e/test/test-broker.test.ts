@@ -14,7 +14,7 @@ import path from 'node:path'
 import { createInterface } from 'node:readline'
 import { afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals'
 import { processState } from '@sluice/foundation'
-import { until } from '../src/local-cluster.js'
+import { until } from '@sluice/foundation/testing'
 import { examplesOf, ROOT } from './documented-code.js'
 import { projectWithPackage, run } from './packed-package.js'
 

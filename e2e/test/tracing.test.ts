@@ -1,6 +1,7 @@
 import { afterEach, expect, test } from '@jest/globals'
 import { Sluice } from '@sluice/client'
-import { type ClusterOptions, LocalCluster, until } from '../src/local-cluster.js'
+import { until } from '@sluice/foundation/testing'
+import { type ClusterOptions, LocalCluster } from '../src/local-cluster.js'
 import { TraceCollector } from '../src/trace-collector.js'
 
 const closers: (() => void | Promise<void>)[] = []

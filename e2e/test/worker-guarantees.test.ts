@@ -5,8 +5,8 @@ import { pathToFileURL } from 'node:url'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { type Message, Sluice, type SubscribeOptions, UnrecoverableError } from '@sluice/client'
 import { deferred } from '@sluice/foundation'
-import { eventually } from '@sluice/foundation/testing'
-import { LocalCluster, until } from '../src/local-cluster.js'
+import { eventually, until } from '@sluice/foundation/testing'
+import { LocalCluster } from '../src/local-cluster.js'
 import { ROOT } from './documented-code.js'
 
 let cluster: LocalCluster

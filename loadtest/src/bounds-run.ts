@@ -1,7 +1,7 @@
+import { median } from '@sluice/foundation'
 import { addTopicScenario, registerConsumerScenario, registerProducerScenario } from './admin-scenarios.js'
 import { Api } from './api.js'
 import { processorMs } from './cpu-meter.js'
-import { median } from './statistics.js'
 
 interface MeasuredCluster {
   readonly url: string

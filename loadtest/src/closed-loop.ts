@@ -1,5 +1,4 @@
-import { messageOf } from '@sluice/foundation'
-import { percentile } from './load-run.js'
+import { messageOf, quantile } from '@sluice/foundation'
 
 export interface LoopResult {
   /** The number of successful calls. */
@@ -37,12 +36,11 @@ export async function closedLoop(
     } while (calledAt < endsAt)
   }
   await Promise.all(Array.from({ length: inFlight }, (_, caller) => callAgain(caller)))
-  const sorted = Float64Array.from(latencies).sort()
   return {
-    calls: sorted.length,
+    calls: latencies.length,
     seconds: (performance.now() - beganAt) / 1000,
-    p50Ms: percentile(sorted, 0.5),
-    p99Ms: percentile(sorted, 0.99),
+    p50Ms: quantile(latencies, 0.5),
+    p99Ms: quantile(latencies, 0.99),
     failures,
   }
 }

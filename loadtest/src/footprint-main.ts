@@ -7,8 +7,7 @@ import path from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { freePort } from '@sluice/e2e'
-import { delay } from '@sluice/foundation'
-import { median } from './statistics.js'
+import { delay, median } from '@sluice/foundation'
 import { tableLines } from './table.js'
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))

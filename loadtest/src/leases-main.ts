@@ -2,8 +2,7 @@
 import { parseArgs } from 'node:util'
 import { Sluice } from '@sluice/client'
 import { LocalCluster } from '@sluice/e2e'
-import { delay } from '@sluice/foundation'
-import { median } from './statistics.js'
+import { delay, median, quantile } from '@sluice/foundation'
 
 const { values } = parseArgs({
   options: {
@@ -37,7 +36,7 @@ async function publishP99(): Promise<number> {
     await sluice.publish('other', VALUE)
     latencies.push(performance.now() - started)
   }
-  return latencies.sort((a, b) => a - b)[Math.floor(latencies.length * 0.99)]!
+  return quantile(latencies, 0.99)
 }
 
 async function measureKeys(count: number): Promise<void> {

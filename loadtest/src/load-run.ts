@@ -1,3 +1,4 @@
+import { quantile } from '@sluice/foundation'
 import { autocannon } from './autocannon.js'
 import { type Bucket, histogramOf } from './histogram.js'
 import { type Progress, ProgressCounter } from './progress.js'
@@ -79,26 +80,20 @@ export async function fire(load: Load): Promise<LoadResult> {
     }
   })
   const result = await instance
-  const sorted = Float64Array.from(latenciesMs).sort()
   return {
-    acknowledged: sorted.length,
+    acknowledged: latenciesMs.length,
     statuses,
     errors: result.errors - result.timeouts,
     timeouts: result.timeouts,
     unanswered: Math.max(0, result.requests.sent - answers),
     durationSeconds: result.duration,
-    requestsPerSecond: result.duration > 0 ? sorted.length / result.duration : 0,
-    p50Ms: percentile(sorted, 0.5),
-    p90Ms: percentile(sorted, 0.9),
-    p99Ms: percentile(sorted, 0.99),
-    maxMs: sorted[sorted.length - 1] ?? 0,
-    histogram: histogramOf(sorted),
+    requestsPerSecond: result.duration > 0 ? latenciesMs.length / result.duration : 0,
+    p50Ms: quantile(latenciesMs, 0.5),
+    p90Ms: quantile(latenciesMs, 0.9),
+    p99Ms: quantile(latenciesMs, 0.99),
+    maxMs: quantile(latenciesMs, 1),
+    histogram: histogramOf(latenciesMs),
     progress: progress.result(result.duration),
     endedEarly,
   }
-}
-
-/** The smallest value that is not below `share` of the values; 0 when there are none. */
-export function percentile(sorted: Float64Array, share: number): number {
-  return sorted[Math.max(0, Math.ceil(sorted.length * share) - 1)] ?? 0
 }

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals'
-import { percentile, type LoadResult } from '../src/load-run.js'
+import type { LoadResult } from '../src/load-run.js'
 import { parseConnections, parseLoopbackUrl, parseScenarios, parseSeconds } from '../src/options.js'
 import { describeReport, toRow } from '../src/report.js'
 import { faultsOf } from '../src/scenario.js'
@@ -61,13 +61,6 @@ describe('a load', () => {
       '1 requests timed out',
       'no request succeeded',
     ])
-  })
-
-  test('has percentiles that are values which occurred', () => {
-    const sorted = Float64Array.from([1, 2, 3, 4])
-    expect([percentile(sorted, 0.5), percentile(sorted, 0.99), percentile(new Float64Array(0), 0.5)]).toEqual(
-      [2, 4, 0],
-    )
   })
 })
 

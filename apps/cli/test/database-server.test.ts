@@ -1,11 +1,12 @@
 import { describe, expect, test } from '@jest/globals'
 import pg from 'pg'
+import { until } from '@sluice/foundation/testing'
 import { ensureDatabase, ExistingServers } from '../src/supervisor/database-server.js'
 import { EmbeddedPostgres } from '../src/supervisor/embedded-postgres.js'
 import { isAlive, signalProcess } from '../src/supervisor/signal-process.js'
 import { systemClock } from '@sluice/foundation'
 import { join } from 'node:path'
-import { until, World } from './world.js'
+import { World } from './world.js'
 
 const server = process.env['SLUICE_TEST_POSTGRES_URL'] ?? ''
 const name = (what: string): string => `cli_${what}_${process.pid}`

@@ -1,12 +1,13 @@
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import { systemClock } from '@sluice/foundation'
+import { until } from '@sluice/foundation/testing'
 import { freePort } from './free-port.js'
 import { type ExtraBrokerParts, runExtraBroker } from '../src/commands/broker-command.js'
 import { newClusterId, writeClusterFile } from '../src/data-directory/cluster-file.js'
 import { DataLock } from '../src/data-directory/data-lock.js'
 import { describeStatus } from '../src/commands/status-command.js'
-import { fixtureScripts, shortTimes, until, World } from './world.js'
+import { fixtureScripts, shortTimes, World } from './world.js'
 
 let world: World
 let stop: AbortController

@@ -1,10 +1,11 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import { systemClock } from '@sluice/foundation'
+import { until } from '@sluice/foundation/testing'
 import { freePort } from './free-port.js'
 import { ManagedProcess, type ProcessListener, ProcessStartError } from '../src/supervisor/managed-process.js'
 import type { ProcessPlan } from '../src/supervisor/process-plan.js'
 import { isAlive } from '../src/supervisor/signal-process.js'
-import { fixtureScripts, shortTimes, TestClock, until, World } from './world.js'
+import { fixtureScripts, shortTimes, TestClock, World } from './world.js'
 
 let world: World
 let started: ManagedProcess[]

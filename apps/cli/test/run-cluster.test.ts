@@ -5,13 +5,14 @@ import { createServer, type Server } from 'node:net'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import { deferred, systemClock } from '@sluice/foundation'
+import { until } from '@sluice/foundation/testing'
 import { freePort } from './free-port.js'
 import { readClusterFile, writeClusterFile } from '../src/data-directory/cluster-file.js'
 import type { DatabaseServer } from '../src/supervisor/database-server.js'
 import { isAlive } from '../src/supervisor/signal-process.js'
 import { runCluster, type StartParts } from '../src/commands/start-command.js'
 import { describeStatus } from '../src/commands/status-command.js'
-import { fixtureScripts, shortTimes, TestClock, until, World } from './world.js'
+import { fixtureScripts, shortTimes, TestClock, World } from './world.js'
 
 let world: World
 let stop: AbortController

@@ -4,7 +4,6 @@ import { join } from 'node:path'
 import { Writable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { type Clock, systemClock } from '@sluice/foundation'
-import { eventually } from '@sluice/foundation/testing'
 import type { ProcessScripts } from '../src/supervisor/cluster-plan.js'
 import type { DatabaseServer } from '../src/supervisor/database-server.js'
 import type { ProcessTimes } from '../src/supervisor/managed-process.js'
@@ -21,13 +20,6 @@ export const fixtureScripts: ProcessScripts = {
 }
 
 export const shortTimes: ProcessTimes = { startTimeoutMs: 10_000, stopTimeoutMs: 2000, restartDelayMs: 20 }
-
-/** Awaits a condition, at most `limitMs`. */
-export async function until(condition: () => boolean, limitMs: number): Promise<void> {
-  await eventually(() => {
-    if (!condition()) throw new Error('the condition does not hold')
-  }, limitMs)
-}
 
 /** A clock that a test sets forward, and that counts how often it was read. */
 export class TestClock implements Clock {

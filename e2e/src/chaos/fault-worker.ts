@@ -1,5 +1,5 @@
 import { delay, messageOf, SeededRandom } from '@sluice/foundation'
-import { until } from '../local-cluster.js'
+import { until } from '@sluice/foundation/testing'
 import { type ChaosCluster, COPIES, FRONT_KINDS, MANAGERS } from './chaos-cluster.js'
 import type { Fault } from './fault.js'
 import type { LinkState } from './link-proxy.js'

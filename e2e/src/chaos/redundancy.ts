@@ -1,5 +1,5 @@
 import type { RecoveryView } from '@sluice/contracts'
-import { until } from '../local-cluster.js'
+import { until } from '@sluice/foundation/testing'
 import type { ChaosCluster } from './chaos-cluster.js'
 import type { Violation } from './history.js'
 

@@ -1,6 +1,7 @@
+import { median } from '@sluice/foundation'
 import { groupBy } from './grouping.js'
 import type { Acknowledgement, History, LeasedDelivery, Violation } from './history.js'
-import { type FaultSpan, longestGapMs, longestLaneGapMs, median } from './produce-gap.js'
+import { type FaultSpan, longestGapMs, longestLaneGapMs } from './produce-gap.js'
 
 export interface RunSettings {
   readonly minutes: number

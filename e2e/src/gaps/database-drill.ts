@@ -1,4 +1,4 @@
-import { delay } from '@sluice/foundation'
+import { delay, quantile } from '@sluice/foundation'
 import { Api } from '../api.js'
 import type { ChaosCluster } from '../chaos/chaos-cluster.js'
 import { table } from '../chaos/report.js'
@@ -94,7 +94,12 @@ function tell(calls: readonly TimedCall[], { fromMs, toMs }: Span): string {
     String(some.length),
     String(some.filter(({ failedAttempts }) => failedAttempts > 0).length),
     String(some.reduce((sum, { failedAttempts }) => sum + failedAttempts, 0)),
-    ...[0.5, 0.99, 1].map((share) => quantile(some, share).toFixed(0)),
+    ...[0.5, 0.99, 1].map((share) =>
+      quantile(
+        some.map(({ latencyMs }) => latencyMs),
+        share,
+      ).toFixed(0),
+    ),
   ]
   return table(
     ['phase', 'requests', 'failed requests', 'failed attempts', 'p50 ms', 'p99 ms', 'max ms'],
@@ -113,10 +118,4 @@ function tell(calls: readonly TimedCall[], { fromMs, toMs }: Span): string {
       ),
     ],
   )
-}
-
-/** The nearest rank; 0 of nothing. */
-export function quantile(calls: readonly Pick<TimedCall, 'latencyMs'>[], share: number): number {
-  const sorted = calls.map(({ latencyMs }) => latencyMs).sort((a, b) => a - b)
-  return sorted[Math.max(0, Math.ceil(share * sorted.length) - 1)] ?? 0
 }

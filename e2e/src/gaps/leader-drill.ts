@@ -1,11 +1,11 @@
-import { delay } from '@sluice/foundation'
+import { delay, median } from '@sluice/foundation'
+import { until } from '@sluice/foundation/testing'
 import { Api } from '../api.js'
 import type { ChaosCluster } from '../chaos/chaos-cluster.js'
 import type { Acknowledgement, WrongAnswer } from '../chaos/history.js'
-import { type FaultSpan, longestLaneGapMs, median } from '../chaos/produce-gap.js'
+import { type FaultSpan, longestLaneGapMs } from '../chaos/produce-gap.js'
 import { ProducerLane } from '../chaos/producer-lane.js'
 import { table } from '../chaos/report.js'
-import { until } from '../local-cluster.js'
 import { type DrillContext, type DrillResult, judgeMessages, withDrillCluster } from './drill.js'
 
 /** The fault that is applied to the leader. */

@@ -1,6 +1,6 @@
 import type { Message, Sluice, SubscribeOptions } from '@sluice/client'
 import { delay } from '@sluice/foundation'
-import { until } from '../local-cluster.js'
+import { until } from '@sluice/foundation/testing'
 import type { History, StoredMessage, Violation } from './history.js'
 import { LEASE_MS, type Plan, type PlannedMessage } from './plan.js'
 import { GROUP } from './worker.js'

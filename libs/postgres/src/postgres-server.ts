@@ -1,6 +1,6 @@
 import { mkdirSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
-import { delay, messageOf, processState } from '@sluice/foundation'
+import { delay, freePort, messageOf, processState } from '@sluice/foundation'
 import pg from 'pg'
 import { PASSWORD_FILE, setSuperuserPassword, SUPERUSER, writeAuthenticationFiles } from './authentication.js'
 import { findBinaries } from './binaries.js'
@@ -10,7 +10,6 @@ import { fillFromTemplate, type PostgresTemplate } from './from-template.js'
 import { directoryHolder, removeStalePidFile } from './pid-file.js'
 import { tokenIsAlive } from './process-token.js'
 import {
-  freePort,
   HOST,
   type Launch,
   launchServer,

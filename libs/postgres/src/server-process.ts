@@ -1,5 +1,4 @@
 import type { ChildProcess } from 'node:child_process'
-import { createServer } from 'node:net'
 import { delay } from '@sluice/foundation'
 import pg from 'pg'
 import { type ServerSetup, SUPERUSER } from './authentication.js'
@@ -82,22 +81,6 @@ export async function launchServer(launched: Launch): Promise<RunningServer | Fa
   } finally {
     log.close()
   }
-}
-
-/** A port that nobody has now; somebody may have it in a moment. */
-export function freePort(): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const server = createServer()
-    server.once('error', reject)
-    server.listen(0, HOST, () => {
-      const address = server.address()
-      server.close(() =>
-        address !== null && typeof address === 'object'
-          ? resolve(address.port)
-          : reject(new Error('no free port')),
-      )
-    })
-  })
 }
 
 /** A login counts as accepted only if the server on the port is this one, and not another that took the port first. */

@@ -1,9 +1,9 @@
-import { type Deferred, deferred, delay, invariant, SeededRandom } from '@sluice/foundation'
+import { type Deferred, deferred, delay, invariant, median, SeededRandom } from '@sluice/foundation'
+import { until } from '@sluice/foundation/testing'
 import type { DiskReading } from './disk-meter.js'
 import type { MemberEvent } from './member-calls.js'
 import { MEMBER_IDS, type MemberId, RaftCluster } from './raft-cluster.js'
 import { type BenchContext, diskColumns, type Measurement, type Row } from './row.js'
-import { until } from './until.js'
 
 const MEDIAN_MS_MAX = 1500
 const MAX_MS_MAX = 3000
@@ -13,6 +13,7 @@ const IN_FLIGHT = 16
 const QUIET_MS_MIN = 300
 const QUIET_MS_RANDOM = 900
 const FAILOVER_MS_MAX = 60_000
+const CATCH_UP_MS_MAX = 60_000
 
 interface Blow {
   readonly what: string
@@ -138,7 +139,8 @@ class FailoverTest {
       const { applied } = await this.#cluster.member(this.#leader).call('state')
       await until(
         async () => (await this.#cluster.member(id).call('state')).applied >= applied,
-        `node ${id} catches up`,
+        CATCH_UP_MS_MAX,
+        () => `node ${id} did not catch up`,
       )
     }
     await this.#serve(id)
@@ -154,7 +156,7 @@ class FailoverTest {
 /** @param disk of the last leader */
 function lineOf(blow: Blow, timesMs: readonly number[], disk: DiskReading): Measurement {
   const sorted = [...timesMs].sort((a, b) => a - b)
-  const medianMs = (sorted[Math.floor((sorted.length - 1) / 2)]! + sorted[Math.floor(sorted.length / 2)]!) / 2
+  const medianMs = median(sorted)
   const minMs = sorted[0]!
   const maxMs = sorted.at(-1)!
   return {

@@ -1,3 +1,4 @@
+import { quantile } from '@sluice/foundation'
 import { BatchSizes } from './batch-sizes.js'
 import type { LoadShape } from './closed-loop.js'
 import { Latencies } from './latencies.js'
@@ -99,10 +100,7 @@ async function compare(
   const base = merged(reports.model)
   const mine = merged(reports.ours)
   const ratio = quantilesOf(mine.latencies).p50Ms / quantilesOf(base.latencies).p50Ms
-  ratios.sort((a, b) => a - b)
-  const [low, middle, high] = [0.1, 0.5, 0.9].map((share) =>
-    ratios[Math.floor(share * (ratios.length - 1))]!.toFixed(2),
-  )
+  const [low, middle, high] = [0.1, 0.5, 0.9].map((share) => quantile(ratios, share).toFixed(2))
   const spread = `median ${middle}, 80 % of them ${low} to ${high}, in ${rounds} rounds of ${ROUND_MS} ms in turn`
   const line = lineOf(mine, { row: 'b', what: 'ours', inFlight: '1', messages: 1 })
   return [

@@ -1,4 +1,5 @@
 import { invariant, SeededRandom } from '@sluice/foundation'
+import { until } from '@sluice/foundation/testing'
 import {
   type FramePriority,
   type NodeId,
@@ -20,7 +21,6 @@ import type {
   MemberSettings,
   MemberUsage,
 } from './member-calls.js'
-import { until } from './until.js'
 
 const LOCALHOST = '127.0.0.1'
 const CLUSTER_ID = new Uint8Array(16).fill(0xbe)
@@ -30,6 +30,7 @@ const CAMPAIGNS_AT_ONCE = 500
 /** Between two chunks of a file that is filled there is less. */
 const UNFILLED_MS = 500
 const FIRST = 1 as RaftGroupId
+const WAIT_MS_MAX = 60_000
 
 /** One node: a log on disk, a transport by TCP, a host, and groups whose machines only count. */
 export class Member implements MemberCalls {
@@ -90,7 +91,11 @@ export class Member implements MemberCalls {
     const transport = this.#transport!
     for (const { id, port } of peers)
       transport.addPeer({ id: id as NodeId, address: { host: LOCALHOST, port } })
-    await until(() => transport.status().every(({ connected }) => connected), 'every peer is connected')
+    await until(
+      () => transport.status().every(({ connected }) => connected),
+      WAIT_MS_MAX,
+      () => 'not all peers connected',
+    )
   }
 
   openGroups(count: number): void {
@@ -111,7 +116,11 @@ export class Member implements MemberCalls {
   }
 
   async settle(): Promise<void> {
-    await until(() => this.#meter.unfilledMs > UNFILLED_MS, 'no file of the log is filled any more')
+    await until(
+      () => this.#meter.unfilledMs > UNFILLED_MS,
+      WAIT_MS_MAX,
+      () => 'the log did not finish preallocating its files',
+    )
   }
 
   tick(): void {
@@ -124,12 +133,20 @@ export class Member implements MemberCalls {
         .slice(from, from + CAMPAIGNS_AT_ONCE)
         .map((id) => this.#host!.group(id as RaftGroupId)!)
       for (const group of some) group.campaign()
-      await until(() => some.every((group) => group.isLeader), 'this node leads')
+      await until(
+        () => some.every((group) => group.isLeader),
+        WAIT_MS_MAX,
+        () => 'this node did not become the leader',
+      )
     }
   }
 
   async quiesce(): Promise<void> {
-    await until(() => this.#host!.awakeCount === 0, 'all groups are quiesced')
+    await until(
+      () => this.#host!.awakeCount === 0,
+      WAIT_MS_MAX,
+      () => 'not all groups quiesced',
+    )
   }
 
   async load(shape: LoadShape): Promise<MemberLoadReport> {

@@ -1,12 +1,13 @@
 import { mkdir } from 'node:fs/promises'
 import { deferred, invariant } from '@sluice/foundation'
+import { until } from '@sluice/foundation/testing'
 import { type Entry, EntryKind, openWal, type RaftGroupId, type Wal } from '@sluice/raft'
 import { type DiskReading, DiskMeter, FULL_SIZE_SEGMENTS } from './disk-meter.js'
 import { nodeFiles } from './internals.js'
-import { until } from './until.js'
 import { Latencies, type PackedLatencies } from './latencies.js'
 
 const GROUP = 1 as RaftGroupId
+const WAIT_MS_MAX = 60_000
 const COMPACT_ABOVE_ENTRIES = 65_536
 
 export interface WalShape {
@@ -48,7 +49,11 @@ export class WalProbe {
         throw error
       },
     })
-    await until(() => meter.unfilledMs > 500, 'no file of the log is filled any more')
+    await until(
+      () => meter.unfilledMs > 500,
+      WAIT_MS_MAX,
+      () => 'the log did not finish preallocating its files',
+    )
     wal.createGroup(GROUP, new Uint8Array(16).fill(1), 'probe')
     return new WalProbe(wal, meter)
   }

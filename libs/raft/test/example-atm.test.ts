@@ -1,11 +1,11 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { SeededRandom } from '@sluice/foundation'
+import { freePorts, SeededRandom } from '@sluice/foundation'
 import { afterEach, expect, test } from '@jest/globals'
 import { AtmNetwork } from '../examples/atm.js'
 import { type Replicated, ReplicatedMachine, SyncObject } from '../src/index.js'
-import { FAST, freePorts } from './node-tcp-cluster.js'
+import { FAST } from './node-tcp-cluster.js'
 
 interface Machine {
   readonly sync: SyncObject

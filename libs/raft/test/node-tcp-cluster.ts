@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises'
-import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { freePorts } from '@sluice/foundation'
 import { SYNC_GROUP_ID } from '../src/node/data-directory.js'
 import type { HostedGroup } from '../src/node/hosted-group.js'
 import type { NodeEvent } from '../src/node/node-event.js'
@@ -29,23 +29,6 @@ export interface Member {
   readonly events: readonly NodeEvent[]
   /** Resolves when the address is bound. */
   readonly started: Promise<void>
-}
-
-/** Ports that were free a moment ago, each once. */
-export async function freePorts(count: number, host = '127.0.0.1'): Promise<number[]> {
-  const servers = await Promise.all(
-    Array.from({ length: count }, async () => {
-      const server = createServer()
-      await new Promise<void>((resolve, reject) => {
-        server.once('error', reject)
-        server.listen(0, host, resolve)
-      })
-      return server
-    }),
-  )
-  const ports = servers.map((server) => (server.address() as { port: number }).port)
-  await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))))
-  return ports
 }
 
 /** Nodes over TCP on this machine, each with a data directory of its own. */

@@ -2,13 +2,14 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
+import { freePorts } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { SyncObject } from '../src/node/sync-object.js'
 import { ReplicatedCounter } from '../src/objects/collections/counter.js'
 import { ReplicatedDict } from '../src/objects/collections/dict.js'
 import type { Replicated } from '../src/objects/handle.js'
 import { ReplicatedMachine } from '../src/objects/replicated-machine.js'
-import { FAST, freePorts } from './node-tcp-cluster.js'
+import { FAST } from './node-tcp-cluster.js'
 
 interface Member {
   readonly sync: SyncObject

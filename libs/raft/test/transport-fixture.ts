@@ -193,14 +193,6 @@ export function failureOf(promise: Promise<unknown>): Promise<unknown> {
   )
 }
 
-/** A port on which nothing listens, for the moment. */
-export async function freePort(): Promise<number> {
-  const server = net.createServer()
-  const port = await listenAnywhere(server)
-  await new Promise((resolve) => server.close(resolve))
-  return port
-}
-
 function join(from: net.Socket, to: net.Socket, change: (chunk: Buffer) => Buffer | undefined): void {
   from.on('data', (chunk: Buffer) => {
     const changed = change(chunk)

@@ -1,19 +1,11 @@
 import net from 'node:net'
 import { afterEach, describe, expect, test } from '@jest/globals'
+import { freePort } from '@sluice/foundation'
 import { eventually, ManualClock } from '@sluice/foundation/testing'
 import { type AddressFamily, type LookupFunction, NameCache } from '../src/transport/name-cache.js'
 import { PeerDialer } from '../src/transport/peer-dialer.js'
 import { DEFAULT_TRANSPORT_TIMINGS } from '../src/transport/transport-options.js'
-import {
-  bytesOf,
-  failureOf,
-  freePort,
-  introduce,
-  LOCALHOST,
-  nodeId,
-  QUICK,
-  TestNetwork,
-} from './transport-fixture.js'
+import { bytesOf, failureOf, introduce, LOCALHOST, nodeId, QUICK, TestNetwork } from './transport-fixture.js'
 
 const network = new TestNetwork()
 afterEach(() => network.close())

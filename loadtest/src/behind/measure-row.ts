@@ -1,5 +1,5 @@
+import { median } from '@sluice/foundation'
 import { Api } from '../api.js'
-import { median } from '../statistics.js'
 import type { RunningCluster } from '../storage/cluster.js'
 import { withBrokerMemory } from './broker-memory.js'
 import { checkConsumers } from './consumer-check.js'

@@ -1,5 +1,4 @@
-import { messageOf } from '@sluice/foundation'
-import { percentile } from '../load-run.js'
+import { messageOf, quantile } from '@sluice/foundation'
 import { visitPlaces } from './answer-places.js'
 import { Received } from './received.js'
 
@@ -115,14 +114,13 @@ export class Reading {
 
   figures(): ReadingFigures {
     const hasStopped = this.groups.every(({ consumer }) => consumer === undefined)
-    const latenciesMs = Float64Array.from(this.#latenciesMs).sort()
     return {
       messages: this.#messages,
       calls: this.#calls,
       seconds: hasStopped ? (this.#lastAt - this.#beganAt) / 1000 : this.seconds,
-      longestMs: latenciesMs.at(-1) ?? 0,
-      p50Ms: percentile(latenciesMs, 0.5),
-      p99Ms: percentile(latenciesMs, 0.99),
+      longestMs: quantile(this.#latenciesMs, 1),
+      p50Ms: quantile(this.#latenciesMs, 0.5),
+      p99Ms: quantile(this.#latenciesMs, 0.99),
       failures: this.#failures,
     }
   }

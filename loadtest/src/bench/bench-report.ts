@@ -1,5 +1,5 @@
+import { median } from '@sluice/foundation'
 import { tableLines } from '../table.js'
-import { median } from '../statistics.js'
 import type { BenchRow } from './bench-row.js'
 
 const HEADINGS = ['workload', 'req/s', 'msg/s', 'vs bare', 'p50 ms', 'p99 ms', 'CPU ms/request']

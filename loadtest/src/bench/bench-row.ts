@@ -1,4 +1,4 @@
-import { median } from '../statistics.js'
+import { median } from '@sluice/foundation'
 import type { Sample } from './sample.js'
 import type { Work } from './work.js'
 

@@ -1,4 +1,4 @@
-import { type Closers, delay } from '@sluice/foundation'
+import { type Closers, delay, median } from '@sluice/foundation'
 import { Api } from '../api.js'
 import { fillTopic } from '../behind/filled-topic.js'
 import { consumeWork } from '../bench/consume-work.js'
@@ -6,7 +6,6 @@ import { type MeasuredCluster, startMeasuredCluster } from '../bench/measured-cl
 import { produceWork } from '../bench/produce-work.js'
 import type { Work } from '../bench/work.js'
 import { processorMs } from '../cpu-meter.js'
-import { median } from '../statistics.js'
 import { residentMb } from '../storage/cluster.js'
 
 export interface GrowthOptions {

@@ -19,8 +19,8 @@ export const nats: System = {
   checkInstalled: () => void programFile(),
   async start(closers: Closers, signal: AbortSignal): Promise<RunningSystem> {
     const folder = await temporaryFolder('nats', closers)
-    const ports = await Promise.all(NODES.map(freePort))
-    const routePorts = await Promise.all(NODES.map(freePort))
+    const ports = await Promise.all(NODES.map(() => freePort()))
+    const routePorts = await Promise.all(NODES.map(() => freePort()))
     const routes = routePorts.map((port) => `nats://127.0.0.1:${port}`).join(', ')
     const servers = await Promise.all(
       NODES.map(async (node) => {

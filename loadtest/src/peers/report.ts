@@ -1,4 +1,4 @@
-import { median } from '../statistics.js'
+import { median } from '@sluice/foundation'
 import { tableLines } from '../table.js'
 import type { PeerSample } from './measure.js'
 

@@ -1,8 +1,7 @@
-import { delay } from '@sluice/foundation'
+import { delay, quantile } from '@sluice/foundation'
 import { Pool } from 'undici'
 import { Api } from '../api.js'
 import { closedLoop } from '../closed-loop.js'
-import { percentile } from '../load-run.js'
 import { MessageTally } from './message-tally.js'
 
 /** A topic with its clients. */
@@ -86,11 +85,10 @@ export class SteadyLoad {
         faults.push(
           `${name}: ${tally.unread} messages are missing, ${tally.unexpected} were duplicated or never published`,
         )
-    const sorted = Float64Array.from(latencies).sort()
     return {
       publishedPerSecond: published.calls / published.seconds,
-      p50Ms: percentile(sorted, 0.5),
-      p99Ms: percentile(sorted, 0.99),
+      p50Ms: quantile(latencies, 0.5),
+      p99Ms: quantile(latencies, 0.99),
       faults,
     }
   }

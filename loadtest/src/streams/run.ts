@@ -1,7 +1,6 @@
 import { LocalCluster } from '@sluice/e2e'
-import { type Clock, delay } from '@sluice/foundation'
+import { type Clock, delay, quantile } from '@sluice/foundation'
 import { Api } from '../api.js'
-import { percentile } from '../load-run.js'
 import { openStream, type StreamReader } from './open-stream.js'
 
 export interface StreamsOptions {
@@ -75,13 +74,12 @@ export async function runStreams({ streams, rate, seconds, clock }: StreamsOptio
     const countIncomplete = (): number => readers.filter((reader) => reader.count() !== sent).length
     const limitMs = clock.monotonic() + LAST_MESSAGES_MS
     while (countIncomplete() > 0 && clock.monotonic() < limitMs) await delay(100)
-    const sorted = Float64Array.from(latencies).sort()
     return {
       sent,
       incomplete: countIncomplete(),
-      p50Ms: percentile(sorted, 0.5),
-      p99Ms: percentile(sorted, 0.99),
-      maxMs: sorted.at(-1) ?? 0,
+      p50Ms: quantile(latencies, 0.5),
+      p99Ms: quantile(latencies, 0.99),
+      maxMs: quantile(latencies, 1),
     }
   } finally {
     for (const reader of readers) reader.close()

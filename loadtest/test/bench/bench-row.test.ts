@@ -2,7 +2,6 @@ import { describe, expect, test } from '@jest/globals'
 import { describeBench } from '../../src/bench/bench-report.js'
 import { benchRow } from '../../src/bench/bench-row.js'
 import type { Sample } from '../../src/bench/sample.js'
-import { median } from '../../src/statistics.js'
 
 function sample(callsPerSecond: number, more: Partial<Sample> = {}): Sample {
   return {
@@ -18,12 +17,6 @@ function sample(callsPerSecond: number, more: Partial<Sample> = {}): Sample {
 }
 
 const bare = [sample(1000), sample(100), sample(2000)]
-
-test('the median is the middle value, whatever the order', () => {
-  expect(median([30, 1, 2])).toBe(2)
-  expect(median([10, 9, 100, 1])).toBe(10)
-  expect(median([])).toBeNaN()
-})
 
 describe('a row', () => {
   const work = { name: 'produce', title: 'produce something' }

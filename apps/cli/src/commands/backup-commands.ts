@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
+import { freePort } from '@sluice/foundation'
 import type { BrokerFetch } from './broker-fetch.js'
 import { dataDirOption } from './data-dir-option.js'
-import { freePort } from '../supervisor/ports.js'
 import type { ClusterSettings, SettingsFlags } from '../settings/settings.js'
 import type { StartParts } from './start-command.js'
 

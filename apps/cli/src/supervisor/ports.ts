@@ -1,4 +1,4 @@
-import { type AddressInfo, createServer, type Server } from 'node:net'
+import { createServer, type Server } from 'node:net'
 import type { PortClaims } from './port-claims.js'
 import { StartRefusedError } from './start-refused.js'
 
@@ -35,14 +35,6 @@ export async function listenRefusal(host: string, port: number): Promise<string 
   return undefined
 }
 
-/** Returns a free loopback port. */
-export async function freePort(): Promise<number> {
-  const probe = await firstFree('127.0.0.1', { name: 'any', preferred: [] }, { claim: () => true })
-  const { port } = probe.address() as AddressInfo
-  await closed(probe)
-  return port
-}
-
 /**
  * Chooses and reserves a distinct port for each process, so that clusters that start concurrently do not collide. Each
  * port stays bound until all have been chosen.
@@ -68,7 +60,7 @@ export async function choosePorts(
   }
 }
 
-async function firstFree(host: string, wish: PortWish, claims: Pick<PortClaims, 'claim'>): Promise<Server> {
+async function firstFree(host: string, wish: PortWish, claims: PortClaims): Promise<Server> {
   for (const port of candidates(wish)) {
     const probe = await tryListen(host, port)
     if (probe === 'EADDRINUSE' || probe === 'EACCES') continue

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { entropy, messageOf } from '@sluice/foundation'
+import { entropy, median, messageOf } from '@sluice/foundation'
 import { NODES_MAX } from '../arguments.js'
 import { LogClient } from './log-client.js'
 import { type Scenario, SCENARIOS } from './scenario.js'
@@ -60,12 +60,11 @@ async function runOnce(
         return { name: `server ${port}`, lines, crashedAtMs: report.crashedAtMs[i] }
       }),
     )
-    const sorted = report.answerMs.toSorted((a, b) => a - b)
     return {
       ...judge(report.logged, logs),
       sentCount: report.logged.length + report.refusedCount,
       loggedCount: report.logged.length,
-      medianMs: sorted[sorted.length >> 1] ?? 0,
+      medianMs: median(report.answerMs),
     }
   } finally {
     servers.kill()

@@ -1,5 +1,5 @@
 import { type ChildProcess, spawn } from 'node:child_process'
-import { createServer } from 'node:net'
+import { freePorts } from '@sluice/foundation'
 
 const START_MS_MAX = 20_000
 
@@ -73,22 +73,4 @@ function listening(child: ChildProcess): Promise<void> {
       reject(new Error(`a server exited with code ${String(code)}: ${said}`))
     })
   })
-}
-
-/** Ports that nobody listens on, found together so that they differ. */
-async function freePorts(count: number): Promise<number[]> {
-  const servers = Array.from({ length: count }, () => createServer())
-  const ports: number[] = []
-  for (const server of servers)
-    ports.push(
-      await new Promise<number>((resolve, reject) => {
-        server.once('error', reject)
-        server.listen(0, '127.0.0.1', () => {
-          const address = server.address()
-          resolve(typeof address === 'object' && address !== null ? address.port : 0)
-        })
-      }),
-    )
-  await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))))
-  return ports
 }

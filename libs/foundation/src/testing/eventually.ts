@@ -1,15 +1,45 @@
 import { messageOf } from '../errors.js'
 
-/** Polls `probe` until it returns without throwing, and returns its value. Throws after `limitMs`. */
+const PAUSE_MS_MIN = 15
+const PAUSE_MS_MAX = 200
+
+/** A probe throws this to stop `eventually` or `until` immediately, because the condition can no longer come true. */
+export class WaitAbortedError extends Error {
+  override readonly name = 'WaitAbortedError'
+}
+
+/** Calls `probe` until it returns without throwing, and returns its result. Throws after `limitMs`. */
 export async function eventually<T>(probe: () => T | Promise<T>, limitMs = 10_000): Promise<T> {
   const end = performance.now() + limitMs
   for (;;) {
+    const probedAt = performance.now()
     try {
       return await probe()
     } catch (error) {
+      if (error instanceof WaitAbortedError) throw error
       if (performance.now() > end)
         throw new Error(`still failing after ${limitMs} ms: ${messageOf(error)}`, { cause: error })
     }
-    await new Promise((resolve) => setTimeout(resolve, 15))
+    // An expensive probe runs less often, to leave CPU time to the work that it is waiting for.
+    const pauseMs = Math.min(Math.max(PAUSE_MS_MIN, 3 * (performance.now() - probedAt)), PAUSE_MS_MAX)
+    await new Promise((resolve) => setTimeout(resolve, pauseMs))
+  }
+}
+
+/**
+ * Calls `probe` until it returns true. A probe that throws counts as false.
+ * @param explain returns the error message for a timeout
+ */
+export async function until(
+  probe: () => boolean | Promise<boolean>,
+  limitMs: number,
+  explain = (): string => `the condition is still false after ${limitMs} ms`,
+): Promise<void> {
+  try {
+    await eventually(async () => {
+      if (!(await probe())) throw new Error('the condition is false')
+    }, limitMs)
+  } catch (error) {
+    throw error instanceof WaitAbortedError ? error : new Error(explain(), { cause: error })
   }
 }

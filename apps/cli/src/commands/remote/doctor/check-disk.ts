@@ -1,4 +1,4 @@
-import { messageOf } from '@sluice/foundation'
+import { median, messageOf } from '@sluice/foundation'
 import { bytesText } from '../../../terminal/amount-text.js'
 import type { BrokerReport } from './broker-report.js'
 import type { DiskProbe } from './disk-probe.js'
@@ -76,8 +76,4 @@ function unusableDisk(directory: string, reason: string): Finding {
     problem: `Cannot write to ${directory}: ${reason}.`,
     remedy: 'Give the user that runs the cluster write access, or choose another directory with --data-dir.',
   }
-}
-
-function median(values: readonly number[]): number {
-  return values.toSorted((a, b) => a - b)[Math.floor(values.length / 2)] ?? 0
 }

@@ -31,8 +31,8 @@ describe('the command line', () => {
   })
 
   test.each<[string, readonly string[], RegExp]>([
-    ['nothing', [], /are needed, not 0 arguments/],
-    ['no list', ['run', 'localhost:5001'], /are needed, not 2 arguments/],
+    ['nothing', [], /list of nodes, but got 0 arguments/],
+    ['no list', ['run', 'localhost:5001'], /list of nodes, but got 2 arguments/],
     ['an output id with a slash', ['a/b', 'localhost:5001', 'localhost:5001'], /output id "a\/b"/],
     ['an empty output id', ['', 'localhost:5001', 'localhost:5001'], /output id ""/],
     [

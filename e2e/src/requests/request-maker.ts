@@ -25,7 +25,14 @@ export interface RequestMakerParts extends FieldMakerParts {
 }
 
 /** Operations that are chosen more often, because other operations need their results. */
-const FREQUENT = ['registerConsumer', 'produce', 'produce', 'consumeByBody', 'consumeByBody']
+const FREQUENT = [
+  'registerProducer',
+  'registerConsumer',
+  'produce',
+  'produce',
+  'consumeByBody',
+  'consumeByBody',
+]
 const METHODS = ['GET', 'POST', 'PUT', 'PATCH', 'DELETE', 'OPTIONS', 'HEAD']
 const JSON_TYPES = ['application/json', 'application/json; charset=utf-8', 'Application/JSON']
 const OTHER_TYPES = [

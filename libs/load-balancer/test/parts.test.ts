@@ -49,7 +49,7 @@ describe('the address of a manager', () => {
   })
 
   test.each(['', 'http://', 'http://a/path', 'http://u:p@a', 'https://a', 'a b'])('refuses "%s"', (text) => {
-    expect(() => parseManagerAddress(text)).toThrow('is not an address')
+    expect(() => parseManagerAddress(text)).toThrow('is not a valid manager address')
   })
 })
 

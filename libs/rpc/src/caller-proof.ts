@@ -11,9 +11,9 @@ import {
 
 const NOTHING = Buffer.alloc(0)
 
-/** The caller's part in proving, for one attempt to connect, that both sides know the cluster secret. */
+/** The caller's side of the mutual proof of the cluster secret, for one connection attempt. */
 export class CallerProof {
-  /** Empty when the caller has no secret. */
+  /** Empty if the caller has no secret. */
   readonly nonce: string
   readonly #identity: RpcIdentity
   readonly #secrets: ClusterSecrets
@@ -25,9 +25,9 @@ export class CallerProof {
   }
 
   /**
-   * Checks the callee's proof.
-   * @returns what to send before the first frame; empty when no side asks for a proof; `undefined` when the callee does
-   *   not know the secret
+   * Verifies the callee's proof.
+   * @returns the caller's proof, to be sent before the first frame. It is empty if no proof is needed, and `undefined`
+   * if the callee does not know the secret.
    */
   answer(headers: IncomingHttpHeaders, callee: RpcPeer): Uint8Array | undefined {
     if (!this.#secrets.isSet) return NOTHING
@@ -42,7 +42,7 @@ export class CallerProof {
     return this.#secrets.find(helloStatement('callee', facts), proof)?.prove(helloStatement('caller', facts))
   }
 
-  /** True when a refusal comes from a process of the cluster, as far as that can be told. */
+  /** Returns true if a rejection is proven to come from this cluster, or if this process requires no proof. */
   believes(headers: IncomingHttpHeaders, body: string): boolean {
     if (this.#secrets.acceptsNone) return true
     const { proof } = helloProofOf(headers)

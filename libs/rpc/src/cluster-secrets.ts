@@ -1,12 +1,12 @@
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
 
-/** Shorter ones could be guessed from a proof that somebody overheard. */
+/** A shorter secret could be brute-forced from an intercepted proof. */
 const SECRET_CHARACTERS_MIN = 16
 const SECRETS_MAX = 8
-/** In the place of a secret: processes that know none are taken as well. */
+/** A list item that also admits processes without a secret. */
 const NO_SECRET = 'none'
 
-/** A secret of the cluster. It makes and checks proofs, and cannot be read back, so no log or error shows it. */
+/** A cluster secret. It creates and verifies proofs, and cannot be read back, so it never appears in logs or errors. */
 export class ClusterSecret {
   readonly #text: string
 
@@ -14,7 +14,7 @@ export class ClusterSecret {
     this.#text = text
   }
 
-  /** Shows that the speaker knows the secret, for this statement only. 32 bytes. */
+  /** Returns a 32-byte proof of knowing the secret, which is valid only for this statement. */
   prove(statement: string): Buffer {
     return createHmac('sha256', this.#text).update(statement).digest()
   }
@@ -28,15 +28,15 @@ export class ClusterSecret {
 export const PROOF_BYTES = 32
 
 /**
- * What the processes of a cluster know of each other: one secret, or several while one takes the place of another. Two
- * processes understand each other when they have one in common.
+ * The secrets with which the processes of a cluster authenticate each other. There are several during a rotation. Two
+ * processes can connect if they have one secret in common.
  */
 export class ClusterSecrets {
-  /** No secret: every process is taken. */
+  /** No secret: every process is admitted. */
   static readonly NONE = new ClusterSecrets([], true)
 
   readonly #secrets: readonly ClusterSecret[]
-  /** Processes that show no proof are taken too. */
+  /** True if processes without a proof are admitted too. */
   readonly acceptsNone: boolean
 
   private constructor(secrets: readonly ClusterSecret[], acceptsNone: boolean) {
@@ -45,17 +45,17 @@ export class ClusterSecrets {
   }
 
   /**
-   * @param text secrets between commas or white space; `none` among them takes processes without a secret as well
-   * @throws Error that does not repeat the text
+   * @param text secrets separated by commas or white space. The item `none` also admits processes without a secret.
+   * @throws Error, whose message never contains the text
    */
   static parse(text: string): ClusterSecrets {
     const parts = text.split(/[\s,]+/).filter((part) => part !== '')
     const secrets = parts.filter((part) => part !== NO_SECRET)
-    if (parts.length === 0) throw new Error('holds no secret')
-    if (secrets.length > SECRETS_MAX) throw new Error(`holds more than ${SECRETS_MAX} secrets`)
+    if (parts.length === 0) throw new Error('contains no secret')
+    if (secrets.length > SECRETS_MAX) throw new Error(`contains more than ${SECRETS_MAX} secrets`)
     if (secrets.some((secret) => secret.length < SECRET_CHARACTERS_MIN))
       throw new Error(
-        `a secret has at least ${SECRET_CHARACTERS_MIN} characters, without white space or commas, such as those of: openssl rand -hex 32`,
+        `each secret must have at least ${SECRET_CHARACTERS_MIN} characters, without white space or commas; generate one with: openssl rand -hex 32`,
       )
     return new ClusterSecrets(
       secrets.map((secret) => new ClusterSecret(secret)),
@@ -63,29 +63,29 @@ export class ClusterSecrets {
     )
   }
 
-  /** False: this process can prove nothing. */
+  /** True if this process has at least one secret. */
   get isSet(): boolean {
     return this.#secrets.length > 0
   }
 
-  /** A proof of each secret, as text, for a reader who may know only one of them. */
+  /** Returns one proof per secret as comma-separated hex, because the peer may know only one of the secrets. */
   prove(statement: string): string {
     return this.#secrets.map((secret) => secret.prove(statement).toString('hex')).join(',')
   }
 
-  /** The first secret that one of the proofs shows; `undefined`: the two sides have none in common. */
+  /** Returns the first secret that matches one of the proofs, or `undefined` if the two sides have none in common. */
   find(statement: string, proofs: string): ClusterSecret | undefined {
     const shown = proofs.split(',', SECRETS_MAX).map((proof) => Buffer.from(proof.trim(), 'hex'))
     return this.#secrets.find((secret) => shown.some((proof) => secret.accepts(statement, proof)))
   }
 
-  /** True when the bytes prove one of the secrets. */
+  /** Returns true if the proof matches one of the secrets. */
   accepts(statement: string, proof: Uint8Array): boolean {
     return this.#secrets.some((secret) => secret.accepts(statement, proof))
   }
 }
 
-/** A number that nobody used before: a proof that holds it cannot be shown again. */
+/** Returns a random nonce, which prevents a proof from being replayed. */
 export function freshNonce(): string {
   return randomBytes(16).toString('hex')
 }

@@ -3,10 +3,13 @@ import { EMPTY, type Frame, FrameKind, FrameParser, frameSizeBytes, packFrames }
 import type { RpcLimits } from './limits.js'
 import { RpcError } from './rpc-error.js'
 
-/** A peer that does not end its side is cut off so long after this side has ended. */
+/** After this side ends a connection, the socket is destroyed if the peer does not close it within this time. */
 const END_GRACE_MS = 1000
 
-/** One established connection: frames in, frames of a turn out in one write, and a watch over silence. */
+/**
+ * An established connection. It parses incoming frames, batches the outgoing frames of one event loop turn into one
+ * write, and closes when the peer is silent for too long.
+ */
 export class Connection {
   readonly #socket: Duplex
   readonly #limits: RpcLimits
@@ -23,11 +26,11 @@ export class Connection {
   constructor(parts: {
     readonly socket: Duplex
     readonly limits: RpcLimits
-    /** Of the frames, as both sides agreed. */
+    /** The negotiated protocol version. */
     readonly version: number
-    /** Everything but pings and pongs. What it throws closes the connection. */
+    /** Called for every frame except pings and pongs. An exception closes the connection. */
     readonly onFrame: (frame: Frame) => void
-    /** Called once, whoever closed. */
+    /** Called once, whichever side closed the connection. */
     readonly onClose: (error: Error) => void
   }) {
     this.#socket = parts.socket
@@ -35,7 +38,7 @@ export class Connection {
     this.#version = parts.version
     this.#onClose = parts.onClose
     const parser = new FrameParser(parts.limits.frameBytesMax, parts.version, (frame) => {
-      // A frame of the same chunk may have closed the connection.
+      // An earlier frame in the same chunk may have closed the connection.
       if (this.#closed) return
       if (frame.kind === FrameKind.PING) this.send({ ...frame, kind: FrameKind.PONG })
       else if (frame.kind !== FrameKind.PONG) parts.onFrame(frame)
@@ -56,12 +59,15 @@ export class Connection {
     this.#timer.unref()
   }
 
-  /** Bytes that wait for the network. */
+  /** Bytes that are waiting to be sent. */
   get bufferedBytes(): number {
     return this.#queuedBytes + this.#socket.writableLength
   }
 
-  /** False: too much waits already, and nothing was queued. The payload must not change until it is sent. */
+  /**
+   * Queues a frame, whose payload must not be modified until it is sent. Returns false if the buffer is full or the
+   * connection is closed.
+   */
   send(frame: Frame): boolean {
     const size = frameSizeBytes(frame.payload)
     if (this.#closed || this.bufferedBytes + size > this.#limits.writeBufferBytesMax) return false
@@ -71,14 +77,16 @@ export class Connection {
     return true
   }
 
-  /** Sends what is queued without waiting for the end of the event loop's turn. */
+  /** Sends the queued frames now, instead of at the end of the event loop turn. */
   flush(): void {
     if (this.#flushing === undefined) return
     clearImmediate(this.#flushing)
     this.#flush()
   }
 
-  /** Sends what is queued, then ends; a peer that does not end in turn is cut off. */
+  /**
+   * Sends the queued frames, and ends the connection. The socket is destroyed if the peer does not close it in time.
+   */
   end(error: Error): void {
     if (this.#closed) return
     this.#flush()
@@ -108,7 +116,7 @@ export class Connection {
       this.#socket.write(chunks[0])
       return
     }
-    // One write to the network, whatever it is made of.
+    // Combine the chunks into one network write.
     this.#socket.cork()
     for (const chunk of chunks) this.#socket.write(chunk)
     this.#socket.uncork()
@@ -116,13 +124,13 @@ export class Connection {
 
   #watch(): void {
     const now = performance.now()
-    // While this process stood still it could not hear anything: that says nothing about the peer.
+    // If this process was stalled, it could not receive anything, so the silence does not count against the peer.
     if (now - this.#lastWatched > this.#limits.silentMs / 2) this.#lastHeard = now
     this.#lastWatched = now
     const silentMs = now - this.#lastHeard
     if (silentMs > this.#limits.silentMs) {
       this.close(
-        new RpcError('CONNECTION_LOST', `nothing was heard for ${Math.round(silentMs)} ms`, {
+        new RpcError('CONNECTION_LOST', `received nothing from the peer for ${Math.round(silentMs)} ms`, {
           outcome: 'unknown',
         }),
       )
@@ -132,7 +140,7 @@ export class Connection {
   }
 }
 
-/** Destroys a socket that is not closed in time, so that a peer that hangs keeps nothing open here. */
+/** Destroys a socket if it has not closed within `graceMs`, so that a hung peer cannot keep it open. */
 export function endWithin(socket: Duplex, graceMs: number): void {
   const timer = setTimeout(() => socket.destroy(), graceMs)
   socket.once('close', () => clearTimeout(timer))

@@ -7,7 +7,7 @@ import { RpcError } from './rpc-error.js'
  *
  *   length u32 (bytes after it) | kind u8 | version u8 | method u16 | id u32 | payload
  *
- * The version is that of the connection's protocol; version 1 wrote 0 there and did not look at it.
+ * The version is the connection's protocol version. Version 1 writes 0 there, and ignores the field.
  */
 export const FrameKind = { REQUEST: 1, RESPONSE: 2, ERROR: 3, MESSAGE: 4, PING: 5, PONG: 6 } as const
 export type FrameKind = (typeof FrameKind)[keyof typeof FrameKind]
@@ -19,28 +19,28 @@ const KIND_MAX = FrameKind.PONG
 export interface Frame {
   readonly kind: FrameKind
   readonly method: number
-  /** Tells which request a response answers; 0 where there is none. */
+  /** Matches a response to its request. It is 0 in other frames. */
   readonly id: number
-  /** A view of received memory that is never written again. */
+  /** In a received frame, a view of memory that is never reused. */
   readonly payload: Uint8Array
 }
 
 export const EMPTY = new Uint8Array(0)
 
-/** Bytes that a frame with this payload takes on the wire. */
+/** Returns the size on the wire of a frame with this payload. */
 export function frameSizeBytes(payload: Uint8Array): number {
   return LENGTH_BYTES + HEADER_BYTES + payload.length
 }
 
-/** The longest payload that a receiver with this bound takes. */
+/** Returns the largest payload that a receiver with this frame size limit accepts. */
 export function payloadBytesMax(frameBytesMax: number): number {
   return frameBytesMax - HEADER_BYTES
 }
 
-/** A payload of this size or more is sent from where it is; copying smaller ones together costs less. */
+/** Payloads of at least this size are sent without copying. Smaller ones are cheaper to copy into one buffer. */
 const COPIED_BELOW_BYTES = 16 * 1024
 
-/** The frames as they go over the network, in as few chunks as their large payloads allow. */
+/** Encodes frames into as few chunks as possible without copying large payloads. */
 export function packFrames(frames: readonly Frame[], version: number): readonly Uint8Array[] {
   let copiedBytes = 0
   for (const { payload } of frames) copiedBytes += frameSizeBytes(isCopied(payload) ? payload : EMPTY)
@@ -62,7 +62,7 @@ function isCopied(payload: Uint8Array): boolean {
   return payload.length < COPIED_BELOW_BYTES
 }
 
-/** Writes a frame at `at`, a large payload excepted; returns the position behind it. */
+/** Writes a frame at `at`, omitting a large payload, and returns the next position. */
 function writeFrame(into: Buffer, at: number, frame: Frame, version: number): number {
   into.writeUInt32LE(HEADER_BYTES + frame.payload.length, at)
   into[at + 4] = frame.kind
@@ -74,7 +74,7 @@ function writeFrame(into: Buffer, at: number, frame: Frame, version: number): nu
   return at + frameSizeBytes(frame.payload)
 }
 
-/** Making a DataView would take longer than reading a whole header. */
+/** Reads a u32 without a DataView, which would take longer to create than reading the whole header. */
 function u32At(bytes: Uint8Array, at: number): number {
   return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0
 }
@@ -83,29 +83,29 @@ function versionByte(version: number): number {
   return version === 1 ? 0 : version
 }
 
-/** Cuts a stream into frames, wherever the chunks begin and end. Holds at most one frame that is not whole. */
+/** Splits a byte stream into frames, regardless of chunk boundaries. It buffers at most one incomplete frame. */
 export class FrameParser {
   readonly #frameBytesMax: number
   readonly #version: number
   readonly #onFrame: (frame: Frame) => void
-  /** Bytes of a frame whose end has not arrived; grown once to the frame's size. */
+  /** Buffer for the incomplete frame. It is grown once, to the frame's size. */
   #partial: Uint8Array = EMPTY
   #filled = 0
 
-  /** @param version that was agreed on for the stream */
+  /** @param version the negotiated protocol version */
   constructor(frameBytesMax: number, version: number, onFrame: (frame: Frame) => void) {
     this.#frameBytesMax = frameBytesMax
     this.#version = version
     this.#onFrame = onFrame
   }
 
-  /** @throws RpcError PROTOCOL; the stream is lost then */
+  /** @throws RpcError PROTOCOL, after which the stream is unusable */
   push(chunk: Uint8Array): void {
     let at = 0
     while (at < chunk.length) at = this.#filled > 0 ? this.#continue(chunk, at) : this.#begin(chunk, at)
   }
 
-  /** At the start of a frame: hands out every frame that is whole in the chunk, keeps the rest. */
+  /** Emits every complete frame in the chunk, starting at a frame boundary, and buffers the rest. */
   #begin(chunk: Uint8Array, start: number): number {
     let at = start
     while (chunk.length - at >= LENGTH_BYTES) {
@@ -127,7 +127,7 @@ export class FrameParser {
     this.#filled = rest
   }
 
-  /** Inside a frame: fills it up; returns how far the chunk is used. */
+  /** Continues the buffered frame, and returns the new position in the chunk. */
   #continue(chunk: Uint8Array, at: number): number {
     const taken = Math.min(this.#partial.length - this.#filled, chunk.length - at)
     this.#partial.set(chunk.subarray(at, at + taken), this.#filled)
@@ -151,7 +151,7 @@ export class FrameParser {
     if (length < HEADER_BYTES || length > this.#frameBytesMax)
       throw new RpcError(
         'PROTOCOL',
-        `a frame of ${length} bytes is not taken; the limit is ${this.#frameBytesMax}`,
+        `invalid frame size of ${length} bytes: the limit is ${this.#frameBytesMax}`,
         {
           outcome: 'unknown',
         },
@@ -163,7 +163,7 @@ export class FrameParser {
     if (this.#version === 1 || byte === this.#version) return
     throw new RpcError(
       'UNSUPPORTED_VERSION',
-      `a frame of version ${byte} on a connection of ${protocolName(this.#version)}`,
+      `received a frame of version ${byte} on a ${protocolName(this.#version)} connection`,
       { outcome: 'unknown' },
     )
   }
@@ -172,7 +172,7 @@ export class FrameParser {
     this.#checkVersion(bytes[start + 5]!)
     const kind = bytes[start + 4]!
     if (kind < 1 || kind > KIND_MAX)
-      throw new RpcError('PROTOCOL', `a frame of unknown kind ${kind}`, { outcome: 'unknown' })
+      throw new RpcError('PROTOCOL', `unknown frame kind ${kind}`, { outcome: 'unknown' })
     this.#onFrame({
       kind: kind as FrameKind,
       method: bytes[start + 6]! | (bytes[start + 7]! << 8),

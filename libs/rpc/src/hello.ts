@@ -3,45 +3,47 @@ import type { SecureContext } from 'node:tls'
 import { BUILD_VERSION } from '@sluice/foundation'
 import type { ClusterSecrets } from './cluster-secrets.js'
 
-/** Who speaks on a connection. */
+/** The identity that this process presents on a connection. */
 export interface RpcIdentity {
-  /** Empty for an administrator, for a broker that belongs to no cluster yet, and between load balancers and managers. */
+  /**
+   * Empty for an administrator, for a broker that has not joined a cluster, and between load balancers and managers.
+   */
   readonly clusterId: string
   readonly nodeId: string
   readonly role: 'broker' | 'manager' | 'load-balancer' | 'admin'
-  /** Absent: this side proves nothing, and takes everyone. */
+  /** If absent, this side sends no proof and admits every peer. */
   readonly credentials?: RpcCredentials | undefined
 }
 
-/** By what the processes of a cluster know each other. */
+/** The credentials with which the processes of a cluster authenticate each other. */
 export interface RpcCredentials {
   readonly secrets: ClusterSecrets
-  /** Absent: connections are not encrypted. */
+  /** If absent, connections are not encrypted. */
   readonly tls?: RpcTls | undefined
 }
 
 export interface RpcTls {
-  /** Connections between processes use TLS, and both sides show a certificate. */
+  /** True if connections between processes use mutual TLS. */
   readonly isMutual: boolean
-  /** Callers without TLS are taken as well, while a cluster changes over. */
+  /** True if callers without TLS are admitted too, while a cluster migrates to TLS. */
   readonly takesPlain: boolean
-  /** The certificate as it is now, and who may certify others. */
+  /** The current certificate and the trusted certificate authorities. */
   readonly context: SecureContext
 }
 
-/** Who is at the other end, as far as it says. */
+/** The identity that the other end of a connection claims. */
 export interface RpcPeer {
   readonly clusterId: string
   readonly nodeId: string
   readonly role: string
   readonly remoteAddress: string
-  /** Its build's version; empty when it does not say. */
+  /** The peer's release version, or an empty string if it did not send one. */
   readonly build: string
 }
 
 export const UPGRADE_PATH = '/rpc'
 
-/** The code of a refusal of a caller that shows no secret. */
+/** The error code for rejecting a caller that presents no secret. */
 export const SECRET_REQUIRED = 'CLUSTER_SECRET_REQUIRED'
 
 const CLUSTER = 'x-sluice-cluster'
@@ -51,10 +53,10 @@ const BUILD = 'x-sluice-version'
 const NONCE = 'x-sluice-nonce'
 const PROOF = 'x-sluice-proof'
 
-/** What a hello says beside who speaks; empty where a side has no secret. */
+/** The authentication fields of a hello. They are empty if the sender has no secret. */
 export interface HelloProof {
   readonly nonce: string
-  /** Of the callee only: the caller proves itself on the connection, when it has the callee's nonce. */
+  /** Set by the callee only. The caller sends its proof on the connection, once it has the callee's nonce. */
   readonly proof: string
 }
 
@@ -88,7 +90,7 @@ export function helloProofOf(headers: IncomingHttpHeaders): HelloProof {
   return { nonce: text(headers[NONCE]), proof: text(headers[PROOF]) }
 }
 
-/** Both sides of a connection, and what each made up for it alone. */
+/** The identities and nonces of both sides of a connection. */
 export interface HelloFacts {
   readonly caller: Pick<RpcPeer, 'clusterId' | 'nodeId' | 'role'>
   readonly callee: Pick<RpcPeer, 'clusterId' | 'nodeId' | 'role'>
@@ -96,19 +98,24 @@ export interface HelloFacts {
   readonly calleeNonce: string
 }
 
-/** What a side proves. It names the speaker, so that nobody can send a proof back to the one who made it. */
+/**
+ * Returns the statement that one side proves. It names the speaker, so a proof cannot be reflected back to its sender.
+ */
 export function helloStatement(speaker: 'caller' | 'callee', facts: HelloFacts): string {
   const { caller, callee, callerNonce, calleeNonce } = facts
   const sides = [caller, callee].flatMap(({ clusterId, nodeId, role }) => [clusterId, nodeId, role])
   return JSON.stringify(['sluice-hello', speaker, callerNonce, calleeNonce, ...sides])
 }
 
-/** What a callee proves that refuses a connection: a caller acts on a refusal of its own cluster only. */
+/**
+ * Returns the statement that a callee proves when it rejects a connection. A caller acts only on rejections from its
+ * own cluster.
+ */
 export function refusalStatement(callerNonce: string, body: string): string {
   return JSON.stringify(['sluice-refusal', callerNonce, body])
 }
 
-/** The headers with which a refusal is proved. */
+/** Returns the headers that authenticate a rejection. */
 export function refusalProof(
   secrets: ClusterSecrets,
   callerNonce: string,

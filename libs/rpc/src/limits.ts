@@ -1,15 +1,15 @@
-/** The bounds of one connection. */
+/** The limits of one connection. */
 export interface RpcLimits {
-  /** Larger frames close the connection. */
+  /** Maximum frame size. Receiving a larger frame closes the connection. */
   readonly frameBytesMax: number
-  /** Requests that await their answers. */
+  /** Maximum number of in-flight requests. */
   readonly inFlightMax: number
-  /** Bytes that wait for the network; reaching it refuses requests and drops messages. */
+  /** Maximum bytes waiting to be sent. Beyond it, requests are rejected and one-way messages are dropped. */
   readonly writeBufferBytesMax: number
   readonly connectTimeoutMs: number
-  /** How often a ping is sent. */
+  /** Ping interval. */
   readonly pingMs: number
-  /** A peer from which nothing is heard for so long is dead. */
+  /** A connection that receives nothing for this long is closed. */
   readonly silentMs: number
 }
 

@@ -5,31 +5,35 @@ interface Pending {
   readonly deadline: number
   readonly resolve: (payload: Uint8Array) => void
   readonly reject: (error: Error) => void
-  /** False while it waits for a connection: then the peer has certainly not acted on it. */
+  /** False while the request is waiting for a connection, in which case the peer has certainly not processed it. */
   sent: boolean
 }
 
-/** Requests are swept no more often than this, so a time-out may be that late. Milliseconds. */
+/** Minimum interval between timeout checks, in milliseconds. A timeout may fire this much late. */
 const SWEEP_MS = 25
-/** Node fires a timer at once that is set for longer. */
+/** Node fires a timer immediately if its delay is longer than this. */
 const TIMER_MS_MAX = 2 ** 31 - 1
 
 /**
- * Requests that await their answers, or a connection to be sent on. One timer serves all of them. It is set for the earliest
- * deadline and left alone when a request is answered, so neither a quick request nor one that waits for long wakes the process.
+ * Requests that are waiting for a response or for a connection. One timer serves all of them. It is set for the
+ * earliest deadline and is not reset when a response arrives, so that neither fast requests nor long polls cause extra
+ * wake-ups.
  */
 export class PendingRequests {
   readonly #byId = new TurnoverMap<number, Pending>()
   #nextId = 1
   #sweeper: NodeJS.Timeout | undefined
-  /** When the timer fires, on the clock of the deadlines; infinite when it is not set. */
+  /** When the timer fires, on the same clock as the deadlines. Infinity if it is not set. */
   #sweepAt = Number.POSITIVE_INFINITY
 
   get size(): number {
     return this.#byId.size
   }
 
-  /** A free id, then the promise of its answer. `sent` is false when it has to wait for a connection. */
+  /**
+   * Registers a request, and returns its id and the promise of its response. `sent` is false if it must wait for a
+   * connection.
+   */
   add(
     timeoutMs: number,
     { sent }: { readonly sent: boolean },
@@ -45,14 +49,14 @@ export class PendingRequests {
     return { id, answer }
   }
 
-  /** It is about to be sent. False: its caller does not wait for it any more. */
+  /** Marks a request as sent. Returns false if its caller is no longer waiting for it. */
   markSent(id: number): boolean {
     const pending = this.#byId.get(id)
     if (pending !== undefined) pending.sent = true
     return pending !== undefined
   }
 
-  /** An answer nobody waits for any more is dropped. */
+  /** Completes a request. A response to a request that is no longer pending is dropped. */
   resolve(id: number, payload: Uint8Array): void {
     this.#byId.delete(id)?.resolve(payload)
   }
@@ -61,7 +65,7 @@ export class PendingRequests {
     this.#byId.delete(id)?.reject(error)
   }
 
-  /** Rejects all of them, each with the error for what may have become of it. */
+  /** Rejects all requests. The outcome is `unknown` for sent requests, and `no` for the others. */
   rejectAll(errorOf: (outcome: 'no' | 'unknown') => Error): void {
     const pending = [...this.#byId.values()]
     this.#byId.clear()
@@ -75,13 +79,13 @@ export class PendingRequests {
     let earliest = Number.POSITIVE_INFINITY
     for (const [id, { deadline, sent }] of this.#byId) {
       if (deadline > now) earliest = Math.min(earliest, deadline)
-      else if (sent) this.reject(id, new RpcError('TIMEOUT', 'no answer in time', { outcome: 'unknown' }))
-      else this.reject(id, new RpcError('CONNECT_FAILED', 'no connection in time', { outcome: 'no' }))
+      else if (sent) this.reject(id, new RpcError('TIMEOUT', 'the request timed out', { outcome: 'unknown' }))
+      else this.reject(id, new RpcError('CONNECT_FAILED', 'timed out waiting for a connection', { outcome: 'no' }))
     }
     if (earliest < Number.POSITIVE_INFINITY) this.#setSweeper(earliest)
   }
 
-  /** The timer keeps no process alive: the socket of a request that waits does. */
+  /** Sets the timer. It does not keep the process alive, because the socket of a pending request already does. */
   #setSweeper(deadline: number): void {
     clearTimeout(this.#sweeper)
     const now = performance.now()

@@ -1,29 +1,29 @@
 import { BUILD_VERSION } from '@sluice/foundation'
 
 /**
- * Versions of the frames that this build speaks, the newest first. The caller offers all of its own in the
- * hello, the callee takes the newest that it speaks too, and it holds for every frame of the connection.
+ * The protocol versions that this build supports, newest first. The caller offers all its versions in the hello, and
+ * the callee picks the newest one that it also supports. That version applies to every frame of the connection.
  */
 export const PROTOCOL_VERSIONS: readonly number[] = [2, 1]
 
 const NAME = 'sluice-rpc'
 const OFFERED_MAX = 16
 
-/** For the `Upgrade` header of a caller. */
+/** The value of a caller's `Upgrade` header. */
 export const OFFER = PROTOCOL_VERSIONS.map(protocolName).join(', ')
 
 export function protocolName(version: number): string {
   return `${NAME}/${version}`
 }
 
-/** The newest version that both sides speak, out of what an `Upgrade` header offers or says. */
+/** Returns the newest version in an `Upgrade` header that this build also supports. */
 export function commonVersion(header: string | undefined): number | undefined {
   const offered = (header ?? '').split(',', OFFERED_MAX).map((name) => name.trim())
   return PROTOCOL_VERSIONS.find((version) => offered.includes(protocolName(version)))
 }
 
-/** What is said to, and of, a process with which no version is in common. */
+/** Describes a protocol version mismatch, for both the local log and the peer. */
 export function mismatchText(peer: { readonly speaks: string; readonly build: string }): string {
-  const build = peer.build === '' ? 'another version' : `version ${peer.build}`
-  return `version ${BUILD_VERSION} speaks ${OFFER}, the peer, ${build}, speaks ${peer.speaks === '' ? 'nothing known' : peer.speaks.slice(0, 200)}: upgrade the older one, one version at a time`
+  const build = peer.build === '' ? 'unknown version' : `version ${peer.build}`
+  return `version ${BUILD_VERSION} supports ${OFFER}, but the peer (${build}) supports ${peer.speaks === '' ? 'no known protocol' : peer.speaks.slice(0, 200)}: upgrade the older process, one version at a time`
 }

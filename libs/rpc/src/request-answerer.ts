@@ -6,7 +6,7 @@ import { RpcError } from './rpc-error.js'
 
 const encoder = new TextEncoder()
 
-/** Answers the requests of one connection, concurrently, as many at once as the bound allows. */
+/** Handles the requests of one connection concurrently, up to the in-flight limit. */
 export class RequestAnswerer {
   readonly #handle: (request: Frame) => Uint8Array | Promise<Uint8Array>
   readonly #encodeError: (error: unknown) => Readonly<Record<string, unknown>>
@@ -23,10 +23,10 @@ export class RequestAnswerer {
     this.#limits = parts.limits
   }
 
-  /** Never throws; what the handler throws goes back as an error frame. */
+  /** Handles a request. Never throws: a handler's exception is sent back as an error frame. */
   answer(connection: Connection, request: Frame): void {
     if (this.#inFlight >= this.#limits.inFlightMax) {
-      const message = `${this.#inFlight} requests of this connection are being answered`
+      const message = `too many requests are in flight on this connection (${this.#inFlight})`
       this.#refuse(connection, request, { code: 'OVERLOADED', message, retriable: true, outcome: 'no' })
       return
     }
@@ -53,12 +53,12 @@ export class RequestAnswerer {
   #respond(connection: Connection, request: Frame, payload: Uint8Array): void {
     const payloadMax = payloadBytesMax(this.#limits.frameBytesMax)
     if (payload.length <= payloadMax) this.#send(connection, request, FrameKind.RESPONSE, payload)
-    // Sent, it would end the connection and with it everyone else's requests.
+    // An oversized frame would close the connection, and fail all other requests on it.
     else
       this.#fail(
         connection,
         request,
-        new RpcError('PROTOCOL', `an answer of ${payload.length} bytes is over the limit of ${payloadMax}`, {
+        new RpcError('PROTOCOL', `a response of ${payload.length} bytes exceeds the limit of ${payloadMax} bytes`, {
           outcome: 'unknown',
         }),
       )
@@ -74,7 +74,7 @@ export class RequestAnswerer {
     }
     if (payload.length <= payloadBytesMax(this.#limits.frameBytesMax))
       this.#send(connection, request, FrameKind.ERROR, payload)
-    else this.#refuse(connection, request, { code: 'INTERNAL', message: 'an error too long to be told' })
+    else this.#refuse(connection, request, { code: 'INTERNAL', message: 'the error response exceeds the frame size limit' })
   }
 
   #refuse(connection: Connection, request: Frame, json: Readonly<Record<string, unknown>>): void {
@@ -83,7 +83,7 @@ export class RequestAnswerer {
 
   #send(connection: Connection, request: Frame, kind: FrameKind, payload: Uint8Array): void {
     const sent = connection.send({ kind, method: request.method, id: request.id, payload })
-    // The caller does not read: it must not wait for an answer that was dropped.
-    if (!sent) connection.close(new Error('answers pile up: the peer does not read them'))
+    // The caller is not reading. Close the connection, so that it does not wait for the dropped response.
+    if (!sent) connection.close(new Error('the write buffer is full: the peer is not reading its responses'))
   }
 }

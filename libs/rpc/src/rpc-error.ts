@@ -1,31 +1,31 @@
 export type RpcErrorCode =
-  /** Nothing answered at the address: the request was never sent. */
+  /** No connection could be established, so the request was never sent. */
   | 'CONNECT_FAILED'
-  /** The peer refused the hello, for example as a member of another cluster. */
+  /** The handshake was rejected, for example because the peer belongs to another cluster. */
   | 'REFUSED'
-  /** The two sides know no cluster secret in common. */
+  /** The two sides have no cluster secret in common, or a certificate is not trusted. */
   | 'UNTRUSTED'
-  /** The peer speaks no version of the frames that this side speaks. */
+  /** The two sides have no protocol version in common. */
   | 'UNSUPPORTED_VERSION'
-  /** The connection broke while the answer was awaited. */
+  /** The connection broke while the request was in flight. */
   | 'CONNECTION_LOST'
   | 'TIMEOUT'
-  /** Too many requests, or too many bytes, wait on this connection. */
+  /** The connection has too many requests in flight, or too many bytes waiting to be sent. */
   | 'OVERLOADED'
-  /** The peer answered with an error of its own: see `remote`. */
+  /** The peer responded with an error: see `remote`. */
   | 'REMOTE'
-  /** This side has closed. */
+  /** This side closed the connection. */
   | 'CLOSED'
-  /** The peer sent what is no frame. */
+  /** A frame is invalid or too large. */
   | 'PROTOCOL'
 
-/** A call between processes that failed. */
+/** A failed request between processes. */
 export class RpcError extends Error {
   override readonly name = 'RpcError'
   readonly code: RpcErrorCode
-  /** `no`: the peer has certainly not acted on the request. */
+  /** `no` means that the peer certainly did not process the request. `unknown` means that it may have. */
   readonly outcome: 'no' | 'unknown'
-  /** What the peer said, for REMOTE. */
+  /** The peer's error response, if the code is REMOTE. */
   readonly remote: Readonly<Record<string, unknown>> | undefined
 
   constructor(

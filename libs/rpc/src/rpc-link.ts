@@ -23,16 +23,16 @@ export interface RpcLinkOptions {
   readonly port: number
   readonly identity: RpcIdentity
   readonly random: Random
-  /** The node that must answer at this address. */
+  /** The id of the node that is expected at this address. */
   readonly expectNode?: string
   readonly onUp?: (peer: RpcPeer) => void
-  /** A connection that was up broke. */
+  /** Called when an established connection breaks. */
   readonly onDown?: (error: Error) => void
-  /** The peer speaks no version of the protocol that this side does; told once until that changes. */
+  /** Called when the two sides have no protocol version in common. Not repeated while the condition persists. */
   readonly onUnsupported?: (error: RpcError) => void
-  /** The two sides know no cluster secret in common; told once until that changes. */
+  /** Called when the two sides fail to authenticate each other. Not repeated while the condition persists. */
   readonly onUntrusted?: (error: RpcError) => void
-  /** What answers there does not take this node, and says why. It is tried again all the same. */
+  /** Called with the reason when the peer rejects this node. The link keeps retrying. */
   readonly onRefused?: (refusal: { readonly code: string; readonly message: string }) => void
   readonly limits?: Partial<RpcLimits>
 }
@@ -47,20 +47,20 @@ interface Refusal {
 const RECONNECT_BACKOFF = { firstMs: 50, maxMs: 1000 }
 const REFUSAL_BYTES_MAX = 4096
 
-/** The connection to one address; comes back by itself until it is closed. */
+/** A connection to one address. It reconnects automatically until it is closed. */
 export class RpcLink {
   readonly #options: RpcLinkOptions
   readonly #limits: RpcLimits
   readonly #pending = new PendingRequests()
   #connection: Connection | undefined
-  /** Requests that wait for the attempt under way, in the order they were made. */
+  /** Requests that are waiting for the current connection attempt, in submission order. */
   #unsent: Frame[] = []
   #unsentBytes = 0
   #retries = 0
   #reconnect: NodeJS.Timeout | undefined
-  /** The attempt under way to connect. */
+  /** The connection attempt in progress. */
   #attempt: http.ClientRequest | undefined
-  /** Why the peer cannot be talked to although it answers; told already. */
+  /** The error code with which the last handshake failed. It has already been reported. */
   #obstacle: RpcErrorCode | undefined
   #closed = false
 
@@ -75,8 +75,8 @@ export class RpcLink {
   }
 
   /**
-   * Sends a request and awaits its answer. Without a connection it waits for the attempt under way,
-   * or makes one at once; that wait counts towards `timeoutMs`.
+   * Sends a request, and returns its response. If the link is not connected, the request waits for the current
+   * connection attempt, or starts one immediately. That wait counts towards `timeoutMs`.
    * @throws RpcError, or the signal's reason
    */
   async request(
@@ -101,13 +101,13 @@ export class RpcLink {
     }
   }
 
-  /** Sends a message without an answer. False: not connected, too large, or too much waits; it was dropped. */
+  /** Sends a one-way message. Returns false if it was dropped: not connected, too large, or the buffer is full. */
   send(method: number, payload: Uint8Array): boolean {
     if (payload.length > payloadBytesMax(this.#limits.frameBytesMax)) return false
     return this.#connection?.send({ kind: FrameKind.MESSAGE, method, id: 0, payload }) ?? false
   }
 
-  /** Has what was sent leave now, not at the end of the event loop's turn. */
+  /** Sends the queued frames now, instead of at the end of the event loop turn. */
   flush(): void {
     this.#connection?.flush()
   }
@@ -125,21 +125,21 @@ export class RpcLink {
     return Promise.resolve()
   }
 
-  /** Why a request is not even begun. */
+  /** Returns the error for a request that must be rejected before it is sent, if there is one. */
   #refusal(payload: Uint8Array): RpcError | undefined {
     const payloadMax = payloadBytesMax(this.#limits.frameBytesMax)
-    // The peer would close the connection over it, and with that fail everyone else's requests.
+    // The peer would close the connection on an oversized frame, which would fail all other requests.
     if (payload.length > payloadMax)
       return new RpcError(
         'PROTOCOL',
-        `a request of ${payload.length} bytes is over the limit of ${payloadMax}`,
+        `a request of ${payload.length} bytes exceeds the limit of ${payloadMax} bytes`,
         {
           outcome: 'no',
         },
       )
     const count = Math.max(this.#pending.size, this.#unsent.length)
     if (count >= this.#limits.inFlightMax)
-      return new RpcError('OVERLOADED', `${count} requests await their answers`, { outcome: 'no' })
+      return new RpcError('OVERLOADED', `too many requests are in flight (${count})`, { outcome: 'no' })
     return undefined
   }
 
@@ -162,7 +162,7 @@ export class RpcLink {
   #overloaded(id: number, bytes: number): void {
     this.#pending.reject(
       id,
-      new RpcError('OVERLOADED', `${bytes} bytes wait for the network`, { outcome: 'no' }),
+      new RpcError('OVERLOADED', `the write buffer is full: ${bytes} bytes are waiting to be sent`, { outcome: 'no' }),
     )
   }
 
@@ -176,7 +176,7 @@ export class RpcLink {
   #connect(): void {
     clearTimeout(this.#reconnect)
     const proof = new CallerProof(this.#options.identity)
-    // In `[::1]:7001` the brackets part the address from the port; they are no part of its name.
+    // In `[::1]:7001`, the brackets only separate the address from the port, and are not part of the host.
     const host = this.#options.host.replace(/^\[(.+)\]$/, '$1')
     const { port, identity } = this.#options
     const secureContext = secureContextOf(identity)
@@ -195,7 +195,7 @@ export class RpcLink {
     })
     this.#attempt = request
     const timer = setTimeout(
-      () => request.destroy(new Error(`no answer in ${this.#limits.connectTimeoutMs} ms`)),
+      () => request.destroy(new Error(`no response within ${this.#limits.connectTimeoutMs} ms`)),
       this.#limits.connectTimeoutMs,
     )
     const failed = (error: RpcError): void => {
@@ -222,7 +222,8 @@ export class RpcLink {
         const body = Buffer.concat(chunks).toString()
         const refusal = refusalOf(body)
         failed(this.#failure(refusal.code, refusal.message))
-        // Whoever listens at a broker's address could say that this process is to end.
+        // Act only on an authenticated rejection. Otherwise any listener at a broker's address could make this process
+        // exit.
         if (!this.#closed && proof.believes(response.headers, body))
           this.#options.onRefused?.({ code: refusal.said, message: refusal.message })
       })
@@ -254,14 +255,14 @@ export class RpcLink {
         message: mismatchText({ speaks: protocol ?? '', build: peer.build }),
       }
     if (expectNode !== undefined && peer.nodeId !== expectNode)
-      return { code: 'REFUSED', message: `${peer.nodeId} answers there, not ${expectNode}` }
+      return { code: 'REFUSED', message: `expected node ${expectNode} at this address, but found ${peer.nodeId}` }
     if (identity.clusterId !== '' && peer.clusterId !== identity.clusterId)
-      return { code: 'REFUSED', message: `a member of another cluster answers there (${peer.clusterId})` }
+      return { code: 'REFUSED', message: `the process at this address belongs to another cluster (${peer.clusterId})` }
     return undefined
   }
 
   #noteObstacle(error: RpcError): void {
-    // One that is not reached now may be restarting in any version, and with any secret.
+    // An unreachable peer may be restarting with any version or secret, so its last handshake error is kept.
     if (error.code === 'CONNECT_FAILED') return
     const isNew = error.code !== this.#obstacle
     this.#obstacle = error.code
@@ -298,7 +299,7 @@ export class RpcLink {
         frame.id,
         new RpcError(
           'REMOTE',
-          typeof remote['message'] === 'string' ? remote['message'] : 'the peer failed',
+          typeof remote['message'] === 'string' ? remote['message'] : 'the peer responded with an error',
           {
             outcome: remote['outcome'] === 'no' ? 'no' : 'unknown',
             remote,
@@ -330,24 +331,24 @@ export class RpcLink {
     const { host, port } = this.#options
     const said = {
       CONNECT_FAILED: `cannot connect to ${host}:${port}: ${why}`,
-      REFUSED: `${host}:${port} refused the connection: ${why}`,
-      UNTRUSTED: `no trust between this process and ${host}:${port}: ${why}`,
-      UNSUPPORTED_VERSION: `no version of the protocol is common with ${host}:${port}: ${why}`,
+      REFUSED: `${host}:${port} rejected the connection: ${why}`,
+      UNTRUSTED: `authentication with ${host}:${port} failed: ${why}`,
+      UNSUPPORTED_VERSION: `no protocol version in common with ${host}:${port}: ${why}`,
       CONNECTION_LOST: `the connection to ${host}:${port} broke: ${why}`,
     }[code]
     return new RpcError(code, said, { outcome: code === 'CONNECTION_LOST' ? 'unknown' : 'no', cause })
   }
 }
 
-/** Codes of TLS for a certificate that is not taken. */
+/** Matches the TLS error codes for a rejected certificate. */
 const CERTIFICATE_FAILURE = /CERT|SELF_SIGNED|UNABLE_TO/
 
 const STRANGER: Refusal = {
   code: 'UNTRUSTED',
-  message: 'what answers there does not know the cluster secret of this process',
+  message: 'the peer does not know the cluster secret of this process',
 }
 
-/** What connections between processes are encrypted with; `undefined`: they are not. */
+/** Returns the TLS context for connections between processes, or `undefined` if they are not encrypted. */
 function secureContextOf({ credentials }: RpcIdentity): SecureContext | undefined {
   return credentials?.tls?.isMutual === true ? credentials.tls.context : undefined
 }
@@ -361,7 +362,7 @@ function refusalOf(body: string): Refusal & { readonly said: string } {
   return {
     code: code === 'UNSUPPORTED_VERSION' ? code : code === SECRET_REQUIRED ? 'UNTRUSTED' : 'REFUSED',
     said: typeof code === 'string' ? code : '',
-    message: typeof message === 'string' ? message : 'what answers there is no Sluice process',
+    message: typeof message === 'string' ? message : 'the server at this address is not a Sluice process',
   }
 }
 

@@ -20,51 +20,54 @@ import { DEFAULT_LIMITS, type RpcLimits } from './limits.js'
 import { commonVersion, mismatchText, OFFER, protocolName } from './protocol.js'
 import { RequestAnswerer } from './request-answerer.js'
 
-/** The connection on which a request came, whose end its handler may want to know of. */
+/** The connection on which a request arrived. A handler can use it to detect that the caller has disconnected. */
 export interface RpcConnection {
   readonly isClosed: boolean
-  /** Calls `listener` once when the connection closes; at once when it is closed. */
+  /** Calls `listener` once when the connection closes, or immediately if it is already closed. */
   onClose(listener: () => void): void
 }
 
 export interface RpcHandlers {
-  /** Answers a request; what it throws goes back as an error. The payload may be kept. */
+  /** Handles a request. An exception is sent back as an error response. The handler may keep the payload. */
   request(
     method: number,
     payload: Uint8Array,
     peer: RpcPeer,
     connection: RpcConnection,
   ): Uint8Array | Promise<Uint8Array>
-  /** Takes a message, which has no answer. What it throws closes the connection. */
+  /** Handles a one-way message. An exception closes the connection. */
   message(method: number, payload: Uint8Array, peer: RpcPeer, connection: RpcConnection): void
 }
 
 export interface RpcServerOptions {
-  /** Asked at every hello: it may change when a node joins a cluster. */
+  /** Returns this process's identity. It is called for every hello, because it changes when a node joins a cluster. */
   readonly identity: () => RpcIdentity
   readonly handlers: RpcHandlers
-  /** What a peer is told of an error: plain JSON. */
+  /** Converts an error into the plain JSON that is sent to the peer. */
   readonly encodeError: (error: unknown) => Readonly<Record<string, unknown>>
-  /** A reason to refuse a peer whose cluster and secret are right, with a code that it may branch on. */
+  /**
+   * Returns a reason to reject a peer that passed the cluster and secret checks, with a code that the peer can branch
+   * on.
+   */
   readonly admit?: (peer: RpcPeer) => { readonly code: string; readonly message: string } | undefined
   readonly limits?: Partial<RpcLimits>
-  /** A connection that ended badly. */
+  /** Called when a connection closes while the server is running. */
   readonly onError?: (error: Error, peer: RpcPeer) => void
-  /** A caller did not prove that it knows the cluster secret, and was refused. */
+  /** Called when a caller is rejected because it did not prove that it knows the cluster secret. */
   readonly onUntrusted?: (peer: RpcPeer) => void
 }
 
-/** The answer to a hello that opens no connection. */
+/** The HTTP response that rejects a hello. */
 interface Refusal {
   readonly status: number
   readonly code: string
   readonly message: string
 }
 
-/** A caller that was refused reads why, then closes; it is cut off after this long. */
+/** Time that a rejected caller has to read the reason and close, before its socket is destroyed. */
 const REFUSAL_GRACE_MS = 1000
 
-/** Takes connections that begin as an HTTP Upgrade on a server that also serves plain HTTP. */
+/** Accepts RPC connections, which start as an HTTP Upgrade on a server that also serves plain HTTP. */
 export class RpcServer {
   readonly #options: RpcServerOptions
   readonly #limits: RpcLimits
@@ -83,13 +86,13 @@ export class RpcServer {
 
   attach(server: Server): void {
     server.on('upgrade', (request, socket, head) => {
-      // What a TCP server hands out is a TCP socket; the type allows for others.
+      // A TCP server always provides a TCP socket, although the type allows other streams.
       if (socket instanceof Socket) this.#upgrade(request, socket, head)
       else socket.destroy()
     })
   }
 
-  /** Ends every connection; what was being answered is lost to its caller. */
+  /** Closes every connection. Requests in flight get no response. */
   close(): Promise<void> {
     this.#closed = true
     for (const connection of [...this.#connections]) connection.end(new Error('the server closed'))
@@ -114,7 +117,7 @@ export class RpcServer {
     const proof = isProved ? secrets.prove(helloStatement('callee', facts)) : ''
     socket.write(
       `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${protocolName(verdict)}\r\n${headerLines(helloHeaders(identity, { nonce: facts.calleeNonce, proof }))}\r\n`,
-      // As the caller reads it: the proof is about what both sides say.
+      // Use the encoding in which the caller reads headers, because the proof covers their values.
       'latin1',
     )
     socket.setNoDelay(true)
@@ -136,11 +139,11 @@ export class RpcServer {
     endWithin(socket, REFUSAL_GRACE_MS)
     socket.resume()
     socket.end(
-      `HTTP/1.1 ${status} Refused\r\nUpgrade: ${OFFER}\r\n${headerLines(refusalProof(secrets, callerNonce, body))}Content-Type: application/json\r\nContent-Length: ${Buffer.byteLength(body)}\r\nConnection: close\r\n\r\n${body}`,
+      `HTTP/1.1 ${status} Rejected\r\nUpgrade: ${OFFER}\r\n${headerLines(refusalProof(secrets, callerNonce, body))}Content-Type: application/json\r\nContent-Length: ${Buffer.byteLength(body)}\r\nConnection: close\r\n\r\n${body}`,
     )
   }
 
-  /** Nothing that a caller sends is read as a frame before its proof, which comes first, is right. */
+  /** Waits for the caller's proof, which precedes its first frame. No frame is parsed until the proof is verified. */
   #awaitProof(
     socket: Socket,
     secrets: ClusterSecrets,
@@ -166,7 +169,7 @@ export class RpcServer {
     socket.on('readable', read)
   }
 
-  /** The version to speak on the connection, or why there is none. */
+  /** Returns the protocol version for the connection, or the reason to reject it. */
   #judge(
     request: IncomingMessage,
     peer: RpcPeer,
@@ -177,12 +180,12 @@ export class RpcServer {
     },
   ): number | Refusal {
     const { clusterId } = own.identity
-    if (this.#closed) return { status: 503, code: 'SHUTTING_DOWN', message: 'this process is stopping' }
+    if (this.#closed) return { status: 503, code: 'SHUTTING_DOWN', message: 'this process is shutting down' }
     if (request.url !== UPGRADE_PATH)
       return {
         status: 404,
         code: 'ROUTE_NOT_FOUND',
-        message: `upgrade at ${UPGRADE_PATH}, not at ${request.url ?? ''}`,
+        message: `RPC connections must upgrade at ${UPGRADE_PATH}, not at ${request.url ?? ''}`,
       }
     const version = commonVersion(request.headers.upgrade)
     if (version === undefined) {
@@ -199,27 +202,27 @@ export class RpcServer {
         status: 401,
         code: SECRET_REQUIRED,
         message:
-          'this process takes calls of others over TLS only, with a certificate of its cluster: set SLUICE_TLS_CA_FILE, SLUICE_TLS_CERT_FILE and SLUICE_TLS_KEY_FILE there',
+          'this process accepts internal connections only over TLS, with a certificate of its cluster: set SLUICE_TLS_CA_FILE, SLUICE_TLS_CERT_FILE and SLUICE_TLS_KEY_FILE on the caller',
       }
     if (!own.secrets.acceptsNone && own.callerNonce === '')
       return {
         status: 401,
         code: SECRET_REQUIRED,
         message:
-          'this process has a cluster secret, and the caller has none: set SLUICE_CLUSTER_SECRET there',
+          'this process has a cluster secret, but the caller has none: set SLUICE_CLUSTER_SECRET on the caller',
       }
     const stranger = peer.clusterId !== clusterId && !(peer.role === 'admin' && peer.clusterId === '')
     if (stranger)
       return {
         status: 409,
         code: 'BROKER_REFUSED',
-        message: `this process belongs to ${clusterId === '' ? 'no cluster yet' : `cluster ${clusterId}`}, the caller to ${peer.clusterId === '' ? 'none' : peer.clusterId}`,
+        message: `this process belongs to ${clusterId === '' ? 'no cluster yet' : `cluster ${clusterId}`}, but the caller belongs to ${peer.clusterId === '' ? 'none' : peer.clusterId}`,
       }
     const reason = this.#options.admit?.(peer)
     return reason === undefined ? version : { status: 403, ...reason }
   }
 
-  /** Until it closes; whatever is open when the server closes is destroyed. */
+  /** Tracks a socket until it closes, so that closing the server can destroy it. */
   #track(socket: Socket): void {
     this.#sockets.add(socket)
     socket.once('close', () => this.#sockets.delete(socket))
@@ -251,7 +254,7 @@ export class RpcServer {
   }
 }
 
-/** True for a caller that showed a certificate of a CA that this process knows. */
+/** Returns true if the caller presented a certificate from a trusted certificate authority. */
 function isCertified(socket: Socket): boolean {
   return socket instanceof TLSSocket && socket.authorized
 }

@@ -6,50 +6,57 @@ import { refusalOf, simpleConfiguration } from './configuration.js'
 export interface CoreConfig {
   readonly id: NodeId
   readonly group: RaftGroupId
-  /** The group's first voters, the same on all of its first members; none on a node that is to be added. */
+  /** The group's initial voters, identical on all initial members. Empty on a node that joins later. */
   readonly voters: readonly NodeId[]
-  /** The group's first learners: they receive the log, but never count. */
+  /** The group's initial learners. They receive the log, but do not count towards a quorum. */
   readonly learners?: readonly NodeId[]
-  /** Made once for all groups of a process. */
+  /** Limits that all Raft groups of a process share. */
   readonly limits?: CoreLimits
-  /** Shared by the groups of a process. */
+  /** Configuration cache that all Raft groups of a process share. */
   readonly configurations?: ConfigurationPool
   readonly random: Random
   readonly log: LogView
-  /** As recovered; all of `log` is durable. */
+  /** The term, vote and commit index read from storage. Every entry in `log` must be durable. */
   readonly hardState: HardState
-  /** This node's disk has lost a part of what was durable: it must not vote before it knows what it may have forgotten. */
+  /** True if this node lost durable state. It must recover from its peers before it votes. */
   readonly isRecovering?: boolean
-  /**
-   * Followers need not hear of a commit at once: the next append or heartbeat tells them. Default false.
-   */
+  /** Sends the commit index with the next append or heartbeat instead of immediately. Default false. */
   readonly defersCommits?: boolean
-  /** What the state machine has already; at or after the compacted end of the log and within it. */
+  /** Last index that the state machine has already applied. Must be in [log.compactedIndex, log.lastIndex]. */
   readonly applied: LogIndex
 }
 
 export interface CoreLimits {
-  /** Ticks without a leader before an election, plus a random part of up to the same length. Default 10. */
+  /** Minimum election timeout, in ticks. A random delay of up to the same length is added. Default 10. */
   readonly electionTicks: number
-  /** Ticks between two heartbeats; below `electionTicks`. Default 1. */
+  /** Heartbeat interval, in ticks. Must be less than `electionTicks`. Default 1. */
   readonly heartbeatTicks: number
-  /** Appends sent to a peer and not answered. Default 64. */
+  /** Maximum number of in-flight appends per peer. Default 64. */
   readonly inflightMessagesMax: number
-  /** The same in bytes; an append may start below it and go beyond. Default 8 MiB. */
+  /** Maximum in-flight bytes per peer. The last append may exceed the limit. Default 8 MiB. */
   readonly inflightBytesMax: number
-  /** One append holds so much, or a single larger entry. Four times this is applied at a time. Default 1 MiB. */
+  /**
+   * Maximum size of one append, unless it holds a single larger entry. Up to four times this size is applied in one
+   * batch. Default 1 MiB.
+   */
   readonly appendBytesMax: number
-  /** Proposals beyond this much that is not committed are refused, unless nothing is. Default 64 MiB. */
+  /**
+   * Maximum size of uncommitted entries. A proposal that would exceed it is rejected, unless every entry is committed.
+   * Default 64 MiB.
+   */
   readonly uncommittedBytesMax: number
-  /** Reads that wait for their index; more are refused. Default 10,000. */
+  /** Maximum number of reads waiting for a read index. Further reads are rejected. Default 10,000. */
   readonly readsMax: number
-  /** A leader with nothing to do for so many ticks sends no more heartbeats until something happens. 0, the default: never. */
+  /**
+   * Idle ticks after which a leader quiesces: it stops sending heartbeats until there is new activity. Default 0
+   * (never).
+   */
   readonly quiesceTicks: number
 }
 
 const MIB = 1024 * 1024
 
-/** The limits given, checked, and the usual ones in place of those that are not. */
+/** Validates the given limits and fills in defaults for the missing ones. */
 export function limitsOf(given: Partial<CoreLimits>): CoreLimits {
   const limits = {
     electionTicks: given.electionTicks ?? 10,
@@ -60,12 +67,12 @@ export function limitsOf(given: Partial<CoreLimits>): CoreLimits {
     uncommittedBytesMax: given.uncommittedBytesMax ?? 64 * MIB,
     readsMax: given.readsMax ?? 10_000,
   }
-  for (const limit of Object.values(limits)) invariant(limit >= 1, 'limits are positive')
-  invariant(limits.heartbeatTicks < limits.electionTicks, 'heartbeats come more often than elections')
+  for (const limit of Object.values(limits)) invariant(limit >= 1, 'every limit must be at least 1')
+  invariant(limits.heartbeatTicks < limits.electionTicks, 'heartbeatTicks must be less than electionTicks')
   return { ...limits, quiesceTicks: given.quiesceTicks ?? 0 }
 }
 
-/** What a group starts with, as far as this node knows: a node that is to be added knows nothing. */
+/** Returns the group's initial configuration, which is empty on a node that joins later. */
 export function initialConfiguration(config: CoreConfig): Configuration {
   const configuration = simpleConfiguration(config.voters, config.learners)
   if (config.voters.length === 0) return configuration

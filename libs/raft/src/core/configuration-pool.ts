@@ -1,17 +1,17 @@
 import { decodeConfiguration, encodeConfiguration } from './configuration.js'
 import type { Configuration } from './types.js'
 
-/** A configuration and how it is written. Many groups hold the same one: nobody changes any of it. */
+/** A configuration and its encoded form. Many groups share one instance, so it must not be modified. */
 export interface PooledConfiguration {
   readonly configuration: Configuration
   readonly bytes: Uint8Array
 }
 
 const KEPT_MAX = 1024
-/** A larger one, with much context, is hardly that of many groups. */
+/** Larger configurations are not cached, because a large context is rarely shared between groups. */
 const KEPT_BYTES_MAX = 4096
 
-/** Thousands of groups have the same few members: what they keep of them is there once. */
+/** Interns configurations, so that thousands of groups with the same members share one copy. */
 export class ConfigurationPool {
   readonly #kept = new Map<string, PooledConfiguration>()
 
@@ -28,14 +28,16 @@ export class ConfigurationPool {
     return known
   }
 
-  /** One without voters is a node's that knows nothing of its group yet; no log holds it. */
+  /**
+   * Interns a configuration. One without voters (a node that has not joined yet) is never in a log, and is not cached.
+   */
   of(configuration: Configuration): PooledConfiguration {
     const bytes = encodeConfiguration(configuration)
     return configuration.voters.length === 0 ? { configuration, bytes } : this.decode(bytes)
   }
 }
 
-/** The bytes may be a view of much more, which it would keep in memory. */
+/** Copies the bytes, because they may be a view that would keep a much larger buffer in memory. */
 function pooled(bytes: Uint8Array): PooledConfiguration {
   return { configuration: decodeConfiguration(bytes), bytes: Uint8Array.from(bytes) }
 }

@@ -1,10 +1,10 @@
 import type { Configuration, NodeId } from './types.js'
 
-/** Members of all roles together. */
+/** Maximum number of members in a group, including learners. */
 const MEMBERS_MAX = 255
 const CONTEXT_BYTES_MAX = 64 * 1024
 
-/** Bytes that are no configuration of this version. */
+/** The bytes are not a valid configuration in this format version. */
 export class ConfigurationError extends Error {
   override readonly name = 'ConfigurationError'
 }
@@ -13,7 +13,7 @@ const VERSION = 1
 const HEAD_BYTES = 9
 const NO_CONTEXT = new Uint8Array(0)
 
-/** A configuration with voters only, as most groups begin. */
+/** Creates a non-joint configuration with no promotable learners and no context. */
 export function simpleConfiguration(
   voters: readonly NodeId[],
   learners: readonly NodeId[] = [],
@@ -58,12 +58,12 @@ export function encodeConfiguration(configuration: Configuration): Uint8Array {
 export function decodeConfiguration(bytes: Uint8Array): Configuration {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   if (bytes.length < HEAD_BYTES || view.getUint8(0) !== VERSION)
-    throw new ConfigurationError('a configuration of another version')
+    throw new ConfigurationError('the configuration is truncated or has an unsupported format version')
   const counts = [1, 2, 3, 4].map((at) => view.getUint8(at))
   const contextBytes = view.getUint32(5, true)
   const idBytes = 4 * counts.reduce((sum, count) => sum + count, 0)
   if (bytes.length !== HEAD_BYTES + idBytes + contextBytes)
-    throw new ConfigurationError('a configuration of another length than it says')
+    throw new ConfigurationError('the length of the configuration does not match its header')
   let at = HEAD_BYTES
   const lists = counts.map((count) =>
     Array.from({ length: count }, () => {
@@ -79,42 +79,42 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration {
   return configuration
 }
 
-/** Why no group can have this configuration, or `undefined`. */
+/** Returns the reason why the configuration is invalid, or `undefined` if it is valid. */
 export function refusalOf(configuration: Configuration): string | undefined {
   const { voters, votersOutgoing, learners, promotable, context } = configuration
-  if (voters.length === 0) return 'a group has a voter'
-  if (membersOf(configuration).length > MEMBERS_MAX) return `a group has at most ${MEMBERS_MAX} members`
+  if (voters.length === 0) return 'a group must have at least one voter'
+  if (membersOf(configuration).length > MEMBERS_MAX) return `a group can have at most ${MEMBERS_MAX} members`
   for (const list of [voters, votersOutgoing, learners, promotable]) {
-    if (new Set(list).size !== list.length) return 'a member is listed once'
+    if (new Set(list).size !== list.length) return 'a member must not be listed twice'
     if (list.some((id) => !Number.isInteger(id) || id < 1 || id > 0xffff_ffff))
-      return 'a node id is a positive u32'
+      return 'a node id must be a positive 32-bit integer'
   }
-  if (learners.some((id) => voters.includes(id))) return 'a learner is no voter'
-  if (promotable.some((id) => !learners.includes(id))) return 'only learners are promoted'
-  if (context.length > CONTEXT_BYTES_MAX) return `a context has at most ${CONTEXT_BYTES_MAX} bytes`
+  if (learners.some((id) => voters.includes(id))) return 'a node cannot be both a learner and a voter'
+  if (promotable.some((id) => !learners.includes(id))) return 'only learners can be promotable'
+  if (context.length > CONTEXT_BYTES_MAX) return `the configuration context must be at most ${CONTEXT_BYTES_MAX} bytes`
   return undefined
 }
 
-/** Everybody who gets the log, each once. */
+/** Returns every node that receives the log (voters, outgoing voters and learners), without duplicates. */
 export function membersOf(configuration: Configuration): readonly NodeId[] {
   const { voters, votersOutgoing, learners } = configuration
   if (votersOutgoing.length === 0 && learners.length === 0) return voters
   return [...new Set([...voters, ...votersOutgoing, ...learners])]
 }
 
-/** What a caller may ask for: the membership he wants in the end. */
+/** The target membership of a configuration change. */
 export interface ConfigurationChange {
   readonly voters: readonly NodeId[]
   readonly learners?: readonly NodeId[]
   readonly promotable?: readonly NodeId[]
-  /** That of the present configuration unless given. */
+  /** Defaults to the context of the current configuration. */
   readonly context?: Uint8Array
 }
 
 /**
- * The next configuration on the way to the one asked for. One voter more or less keeps every two
- * majorities overlapping, so it goes at once; everything else passes through a joint configuration
- * (Raft paper §6, thesis §4.1 and §4.3).
+ * Returns the next configuration on the way to the requested one. Adding or removing a single voter keeps the old and
+ * new majorities overlapping, so it takes one step. Any other change of voters uses joint consensus (Raft paper §6,
+ * thesis §4.1 and §4.3).
  */
 export function nextConfiguration(present: Configuration, change: ConfigurationChange): Configuration {
   const { voters, learners = [], promotable = [], context = present.context } = change
@@ -130,12 +130,12 @@ export function nextConfiguration(present: Configuration, change: ConfigurationC
   }
 }
 
-/** The end of a joint configuration. */
+/** Returns the configuration that follows a joint configuration (C_new). */
 export function withoutOutgoing(joint: Configuration): Configuration {
   return { ...joint, votersOutgoing: [] }
 }
 
-/** The learner as a voter: one step, since one voter is added. */
+/** Returns the configuration with the learner promoted to voter, which is a single-server change. */
 export function promoted(present: Configuration, learner: NodeId): Configuration {
   return {
     ...present,

@@ -46,27 +46,27 @@ export type ReadIndexResult =
   | { readonly kind: 'overloaded' }
 
 /**
- * One node of one Raft group: the same calls always give the same output. Nothing here waits, knows
- * the time or touches the world; the host writes and sends what `take` hands out.
+ * The Raft state machine of one node in one Raft group. It is deterministic and has no timers, clock or I/O.
+ * The host persists and sends the output of `take`.
  *
  *                 timeout                won                    won, own vote durable
  *     follower ───────────▶ pre-candidate ───▶ candidate ──────────────────▶ leader
  *        ▲ ◀── leader heard, later term, lost ──┘  │                          │
  *        └─────────────────────────────────────────┴── later term, no quorum ─┘
  *
- * A storage error is the end of a core: it must get no further call, and nothing it said may leave.
+ * After a storage error, the host must not call the core again or send any of its pending messages.
  */
 export class RaftCore {
   readonly id: NodeId
   readonly group: RaftGroupId
   readonly #state: NodeState
-  /** Made for the first read that is asked of a node that does not lead. */
+  /** Created on the first read that this node forwards to a leader. */
   #forwardedReads: ForwardedReads | undefined
   #leader: Leader | undefined
   #recovery: Recovery | undefined
   #election: Election | undefined
   #persistId = 0
-  /** End of the range that the host is applying; `applied` when it is not. */
+  /** Last index of the range that the host is applying. Equals `applied` when no range is in progress. */
   #applyingTo: LogIndex
 
   constructor(config: CoreConfig) {
@@ -89,52 +89,54 @@ export class RaftCore {
     return this.#state.vote
   }
 
-  /** 0 when none is known. */
+  /** The current leader, or 0 if it is unknown. */
   get leader(): NodeId | 0 {
     return this.#state.leader
   }
 
-  /** In force here: the latest in the log, committed or not. */
+  /** The active configuration: the latest one in the log, whether or not it is committed. */
   get configuration(): Configuration {
     return this.#state.membership.configuration
   }
 
-  /** Reads that may wait here at a time. */
+  /** Maximum number of pending reads. */
   get readsMax(): number {
     return this.#state.limits.readsMax
   }
 
-  /** Index of the entry that brought `configuration`; 0 for the group's initial one. */
+  /** Log index of the active configuration's entry, or 0 for the initial configuration. */
   get configurationIndex(): LogIndex {
     return this.#state.membership.index
   }
 
-  /** The configuration at an entry from the compacted end on, encoded: part of a snapshot of it. */
+  /**
+   * Returns the encoded configuration at `index`, for a snapshot. The index must not be before the truncation point.
+   */
   configurationAt(index: LogIndex): Uint8Array {
     return this.#state.membership.at(index)
   }
 
-  /** Ticks make no difference until something else happens. */
+  /** True if the group is quiesced, in which case ticks have no effect until it is woken. */
   get isQuiesced(): boolean {
     return this.#state.isQuiesced && this.#recovery === undefined
   }
 
-  /** It has not learned yet what it may have forgotten: it hears nothing, and says nothing, else. */
+  /** True in the first phase of recovery, in which this node sends and processes recovery messages only. */
   get isSilent(): boolean {
     return this.#recovery?.isAsking === true
   }
 
-  /** Members that have not told this node yet what it may have forgotten, as long as it needs them. */
+  /** Members that have not yet responded to this node's recovery request. Empty once enough have responded. */
   get unanswered(): readonly NodeId[] {
     return this.#recovery?.unanswered ?? []
   }
 
-  /** False as long as a leader might count an acknowledgement that this node must not give yet. */
+  /** False while this node is recovering and must not yet acknowledge entries to a leader. */
   get takesLog(): boolean {
     return this.#recovery?.isUnknown !== true
   }
 
-  /** What this node's disk lost is not here again yet: it neither votes nor leads. */
+  /** True until this node has recovered the state that its disk lost. It cannot lead, and withholds its vote. */
   get isRecovering(): boolean {
     return this.#recovery !== undefined
   }
@@ -143,17 +145,17 @@ export class RaftCore {
     return this.#state.commit
   }
 
-  /** What the host has reported through `appliedTo`. */
+  /** Last applied index, as reported by the host through `appliedTo`. */
   get applied(): LogIndex {
     return this.#state.applied
   }
 
-  /** Own entries up to here are durable, and still the ones in the log. */
+  /** Highest index up to which the current local log is durable. */
   get durableIndex(): LogIndex {
     return this.#state.log.durableIndex
   }
 
-  /** One tick of the host's clock is over. */
+  /** Advances the logical clock by one tick. */
   tick(): void {
     const state = this.#state
     if (this.isQuiesced) return
@@ -173,21 +175,21 @@ export class RaftCore {
     else this.#election?.tick()
   }
 
-  /** Starts an election now, with a pre-vote. Nothing happens on a leader or a learner. */
+  /** Starts an election immediately, beginning with a pre-vote. Has no effect on a leader or a learner. */
   campaign(): void {
     this.wake()
     if (this.#leader === undefined && this.#maySeekVotes) this.#startElection('pre-vote')
   }
 
   /**
-   * A message of a peer; `entries` are those of an APPEND. They may come late, twice or out of order.
-   * Never throws on account of what they say: what makes no sense is dropped.
+   * Processes a message from a peer. `entries` are the entries of an APPEND. Messages may be delayed, duplicated or
+   * reordered. An invalid message is dropped and never causes an exception.
    */
   step(message: RaftMessage, entries: readonly Entry[]): void {
     const state = this.#state
     if (message.to !== state.id || message.from === state.id) return
     if (this.#recovers(message, entries)) return
-    // One that was removed and does not know it may keep asking for a leader; that is no reason to wake up.
+    // A removed node that does not know of its removal may keep looking for a leader. That must not wake the group.
     if (message.kind === MessageKind.HEARTBEAT_RESPONSE && !state.membership.peers.includes(message.from))
       return
     this.wake(message.from)
@@ -199,25 +201,27 @@ export class RaftCore {
     this.#receive(message, entries)
   }
 
-  /** Appends to the log, when this node leads. The bytes must not change afterwards. */
+  /** Appends proposals to the log if this node is the leader. The caller must not modify the bytes afterwards. */
   propose(proposals: readonly Proposal[], options?: ProposeOptions): ProposeResult {
     if (this.#leader === undefined) return { kind: 'not-leader', leader: this.#state.leader }
     this.wake()
     return this.#leader.propose(proposals, options)
   }
 
-  /** What a proposal of one command of this size would be answered now. Nothing changes. */
+  /** Returns the result that proposing one command of this size would have now, without proposing it. */
   admit(sizeBytes: number): ProposeResult {
     if (this.#leader === undefined) return { kind: 'not-leader', leader: this.#state.leader }
     return this.#leader.admit(RaftLog.proposalCostBytes(sizeBytes))
   }
 
-  /** Sends the entries that were allowed to wait, if this node leads. */
+  /** Sends the entries that were proposed with `mayWait`, if this node is the leader. */
   replicate(): void {
     this.#leader?.replicate()
   }
 
-  /** Changes who is in the group, when this node leads. Done when a configuration that is not joint is committed. */
+  /**
+   * Starts a membership change if this node is the leader. It is complete once a non-joint configuration is committed.
+   */
   changeConfiguration(change: ConfigurationChange): ConfigurationResult {
     if (this.#leader === undefined) return { kind: 'not-leader', leader: this.#state.leader }
     this.wake()
@@ -225,8 +229,8 @@ export class RaftCore {
   }
 
   /**
-   * UNSAFE. Changes who is in the group without asking anybody, on the word of an operator who knows that a
-   * majority is lost for good; see `forced.ts`. Nothing is changed unless `forced` is answered.
+   * UNSAFE. Changes the membership without consensus, for an operator who knows that a majority is permanently lost;
+   * see `forced.ts`. Changes nothing unless the result is `forced`.
    */
   forceConfiguration(forced: ForcedConfiguration): ForceResult {
     const state = this.#state
@@ -238,8 +242,8 @@ export class RaftCore {
   }
 
   /**
-   * Asks for the index to read at, answered through `reads` or `readsRefused`; a node that does not lead
-   * asks the leader. Tokens are the caller's, each used once.
+   * Requests a read index. The result appears in the output's `reads` or `readsRefused`. A follower forwards the
+   * request to the leader. The caller chooses the token, and must not reuse it.
    */
   readIndex(token: number): ReadIndexResult {
     const { id, leader } = this.#state
@@ -250,15 +254,15 @@ export class RaftCore {
   }
 
   /**
-   * Lets `to` take over once it has the whole log. Proposals are refused until then, or until an
-   * election timeout is over. False when this node does not lead or `to` cannot take over.
+   * Transfers leadership to `to` once its log is up to date. Proposals are rejected until the transfer completes or an
+   * election timeout elapses. Returns false if this node is not the leader or `to` cannot become leader.
    */
   transferLeadership(to: NodeId): boolean {
     this.wake()
     return this.#leader?.transfer(to) ?? false
   }
 
-  /** Ends quiescence: something happened, or may have, that the group must look at. */
+  /** Ends quiescence, so that the group is ticked again. */
   wake(by: NodeId | 0 = 0): void {
     const state = this.#state
     const { id, leader, term } = state
@@ -269,12 +273,15 @@ export class RaftCore {
       return
     }
     state.restartElectionTimer()
-    // Awake alone, it would wait for heartbeats that nobody sends, and seek another leader.
+    // Wake the leader too. Otherwise this node would wait for heartbeats in vain and start an election.
     const kind = MessageKind.HEARTBEAT_RESPONSE
     if (leader !== 0 && leader !== by) state.outgoing.send({ ...BLANK, kind, from: id, to: leader, term })
   }
 
-  /** The link to `peer` broke: what was sent may be lost, and when it leads, others should campaign soon. */
+  /**
+   * Reports that the connection to `peer` broke. In-flight messages may be lost. If the peer is the leader, an election
+   * starts early.
+   */
   unreachable(peer: NodeId): void {
     if (this.#leader !== undefined) {
       this.#leader.unreachable(peer)
@@ -285,47 +292,50 @@ export class RaftCore {
     }
   }
 
-  /** The peer's process is there again: the group does not go to sleep without it any more. */
+  /** Reports that `peer` is reachable again, so the group does not quiesce until the peer has caught up. */
   reachable(peer: NodeId): void {
     this.#leader?.reachable(peer)
   }
 
   /**
-   * The state machine has taken a snapshot that came from any leader of this group: the log follows,
-   * unless it has got as far by itself. Nothing happens on a leader, which has everything.
+   * Resets the log to a snapshot that the state machine has restored, unless the log already covers it. The snapshot
+   * may come from any leader of this group. Has no effect on a leader, whose log is complete.
    */
   restoreSnapshot(snapshot: SnapshotMeta): void {
     const state = this.#state
     if (this.#leader !== undefined || !this.takesLog) return
     this.wake()
-    // It may be the first thing that is heard of its term; and where others lead, an election among the
-    // members of before is beside the point.
+    // The snapshot may be the first sign of a later term. It also shows that another node leads, so an election under
+    // an older configuration is pointless.
     if (snapshot.term > state.term) this.#follow(snapshot.term, 0)
     else if (this.#election !== undefined && snapshot.index > state.commit) this.#follow(state.term, 0)
     restoreSnapshot(state, snapshot)
     if (state.leader !== 0) acknowledge(state, { from: state.leader }, Math.max(snapshot.index, state.commit))
   }
 
-  /** A snapshot that `snapshotTo` asked for did not get to the peer. Say so after a pause: it is asked for again. */
+  /**
+   * Reports that a snapshot requested through `snapshotTo` did not reach the peer. Call it after a delay, because the
+   * core then requests the snapshot again.
+   */
   snapshotFailed(peer: NodeId): void {
     this.#leader?.snapshotFailed(peer)
   }
 
   /**
-   * There is nothing to recover: the group did not exist when this node lost its disk, or had none yet. Only for
-   * a node whose log is empty and that has said nothing.
+   * Cancels recovery because the group is new, so this node cannot have lost any of its state. Valid only on a node
+   * whose log is empty and that has not taken part in the group.
    */
   beginAnew(): void {
     if (this.#recovery === undefined) return
     const { term, log } = this.#state
-    invariant(this.isSilent && term === 0 && log.lastIndex === 0, 'only a node without a past begins anew')
+    invariant(this.isSilent && term === 0 && log.lastIndex === 0, 'only a node with no term and an empty log can skip recovery')
     this.#recovery = undefined
     this.#state.restartElectionTimer()
   }
 
-  /** Everything handed out with this id or a smaller one is durable. */
+  /** Reports that all output up to and including this `persistId` is durable. */
   persisted(persistId: number): void {
-    invariant(persistId <= this.#persistId, 'only what was handed out becomes durable')
+    invariant(persistId <= this.#persistId, 'a persisted id must have been issued by take()')
     this.#state.log.persisted(persistId)
     this.#leader?.ownLogPersisted()
     this.#leaveIfRemoved()
@@ -333,19 +343,21 @@ export class RaftCore {
     this.#settleElection()
   }
 
-  /** The host has applied everything up to `index`, which is within the range it was given. */
+  /** Reports that the host has applied all entries up to `index`, which must be within the range it was given. */
   appliedTo(index: LogIndex): void {
-    invariant(index <= this.#applyingTo, 'only what was handed out is applied')
+    invariant(index <= this.#applyingTo, 'the applied index must be within the range issued by take()')
     this.#state.appliedTo(index)
   }
 
-  /** Up to here no member needs the log from this node, and this node has applied it. */
+  /**
+   * Returns the highest index up to which the log can be truncated: every member has it, and this node has applied it.
+   */
   compactionLimit(): LogIndex {
     const heldByAll = this.#leader?.smallestMatch() ?? this.#state.heldByAll
     return Math.min(heldByAll, this.#state.applied)
   }
 
-  /** What the leader knows of a peer; `undefined` on others and for itself. */
+  /** Returns the leader's replication progress for a peer, or `undefined` on a non-leader and for this node itself. */
   progress(peer: NodeId): PeerProgress | undefined {
     return this.#leader?.progress(peer)
   }
@@ -364,7 +376,7 @@ export class RaftCore {
     )
   }
 
-  /** What the host must do now, all of it, in the order of the fields. */
+  /** Returns the pending output. The host must process all of it, in field order. */
   take(): RaftOutput {
     const state = this.#state
     this.#endRecovery()
@@ -396,8 +408,8 @@ export class RaftCore {
   }
 
   /**
-   * With a commit index that the log was not given yet, `undefined` when there is none. To be asked for after
-   * `take`, by who wants it stored although nothing else is.
+   * Returns the hard state if it has a commit index that was not yet passed to storage, or else `undefined`. Call it
+   * after `take` to persist the commit index when there is nothing else to write.
    */
   takeCommit(): HardState | undefined {
     return this.#state.takeHardState()
@@ -408,13 +420,13 @@ export class RaftCore {
     return this.#forwardedReads.ask(token)
   }
 
-  /** One range is applied at a time. */
+  /** True if there are entries to apply and no earlier range is still being applied. */
   get #mayApply(): boolean {
     const { applied, commit, log } = this.#state
     return this.#applyingTo === applied && applied < Math.min(commit, log.durableIndex)
   }
 
-  /** At least one entry, and more while they fit. */
+  /** Returns the last index of the next range to apply: at least one entry, and more up to the size limit. */
   #applyLimit(): LogIndex {
     const { applied, commit, log, limits } = this.#state
     const limit = Math.min(commit, log.durableIndex)
@@ -424,7 +436,7 @@ export class RaftCore {
     return last
   }
 
-  /** Those who are behind are told, where that ends what they do in vain. */
+  /** Rejects a request from an earlier term, so that the stale leader or candidate learns the current term. */
   #answerEarlierTerm(message: RaftMessage): void {
     switch (message.kind) {
       case MessageKind.APPEND:
@@ -439,14 +451,14 @@ export class RaftCore {
     }
   }
 
-  /** True when the message is for this node as it is then. */
+  /** Handles a message from a later term. Returns true if the message should then be processed. */
   #enterLaterTerm(message: RaftMessage): boolean {
     const state = this.#state
     switch (message.kind) {
       case MessageKind.PRE_VOTE:
         return !state.hearsLeader
       case MessageKind.PRE_VOTE_RESPONSE:
-        // Granted, it names the term asked for, which nobody has entered yet.
+        // A granted pre-vote carries the proposed term, which no node has entered yet.
         if (message.reject) this.#follow(message.term, 0)
         return !message.reject
       case MessageKind.VOTE:
@@ -463,7 +475,7 @@ export class RaftCore {
     }
   }
 
-  /** A message of this term, or one about a pre-vote. */
+  /** Processes a message of the current term, or a pre-vote request or response. */
   #receive(message: RaftMessage, entries: readonly Entry[]): void {
     switch (message.kind) {
       case MessageKind.PRE_VOTE:
@@ -480,7 +492,7 @@ export class RaftCore {
         break
       case MessageKind.HEARTBEAT:
         if (this.#hearLeader(message.from)) receiveHeartbeat(this.#state, this.#asFarAsKnown(message))
-        // Ticks would have ended the reads whose questions were lost; there are none in one's sleep.
+        // A quiesced group gets no ticks, so forwarded reads whose requests were lost would never time out.
         if (this.#state.isQuiesced) this.#forwardedReads?.refuseAll()
         break
       case MessageKind.APPEND_RESPONSE:
@@ -512,13 +524,13 @@ export class RaftCore {
     const election = this.#election
     const preVote = message.kind === MessageKind.PRE_VOTE_RESPONSE
     if (election === undefined || preVote !== (election.kind === 'pre-vote')) return
-    // A refused pre-vote comes in our own term, a granted one in the term that we asked for.
+    // A rejected pre-vote carries the current term, and a granted one carries the proposed term.
     if (preVote && message.term !== this.#state.term + (message.reject ? 0 : 1)) return
     election.answer(message)
     this.#settleElection()
   }
 
-  /** The sender leads this term. False for what cannot be: two leaders in it. */
+  /** Records the sender as leader of the current term. Returns false if the term already has another leader. */
   #hearLeader(from: NodeId): boolean {
     const state = this.#state
     if (this.#leader !== undefined || (state.leader !== 0 && state.leader !== from)) return false
@@ -537,7 +549,9 @@ export class RaftCore {
     return this.#state.mayLead && this.#recovery === undefined
   }
 
-  /** True when the message is about a recovery, whatever terms it was sent in, or must wait for one. */
+  /**
+   * Handles recovery messages of any term. Returns true if the message was consumed, or dropped because of recovery.
+   */
   #recovers(message: RaftMessage, entries: readonly Entry[]): boolean {
     if (message.kind === MessageKind.RECOVERY) this.#answerRecovery(message)
     else if (message.kind === MessageKind.RECOVERY_RESPONSE) this.#receiveRecoveryAnswer(message, entries)
@@ -562,7 +576,7 @@ export class RaftCore {
     this.#state.forgoVote()
   }
 
-  /** A leader that has not heard of the recovery says what it believes to be here. */
+  /** Ignores the indexes in a heartbeat from a leader that may not know yet that this node lost its log. */
   #asFarAsKnown(heartbeat: RaftMessage): RaftMessage {
     return !this.takesLog ? { ...heartbeat, commit: 0, index: 0 } : heartbeat
   }
@@ -580,7 +594,7 @@ export class RaftCore {
     this.#follow(this.#state.term, 0)
   }
 
-  /** A voter's campaign would wake a group that sleeps; a learner's sign of life does, and is nothing else. */
+  /** Wakes a quiesced group from a learner. A learner cannot campaign, so it sends a heartbeat response instead. */
   #wakeOthers(): void {
     const { id, term, membership, outgoing } = this.#state
     this.#state.restartElectionTimer()
@@ -620,7 +634,7 @@ export class RaftCore {
   }
 }
 
-/** The configuration that comes with an answer; `undefined` when there is none that makes sense. */
+/** Decodes the configuration in a recovery response. Returns `undefined` if it is missing or invalid. */
 function configurationIn(entries: readonly Entry[]): Configuration | undefined {
   const entry = entries[0]
   if (entries.length !== 1 || entry?.kind !== EntryKind.CONFIGURATION) return undefined

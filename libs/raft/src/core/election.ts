@@ -4,37 +4,40 @@ import { electionTally, type Tally } from './quorum.js'
 import { MessageKind, type NodeId, type RaftMessage } from './types.js'
 
 /**
- * Pre-vote asks whether an election could be won, and changes nothing anywhere (Raft thesis §9.6).
- * An election after a transfer skips it, and voters answer although they hear their leader.
+ * A pre-vote checks whether an election could be won, without changing any node's state (Raft thesis §9.6). An election
+ * after a leadership transfer skips the pre-vote, and voters respond even if they have a live leader.
  */
 export type ElectionKind = 'pre-vote' | 'vote' | 'transfer'
 
-/** One campaign of this node, and the answers to it. The state is that of a (pre-)candidate already. */
+/** One election round of this node, with the votes received. The node must already be a candidate or pre-candidate. */
 export class Election {
   readonly kind: ElectionKind
   readonly #state: NodeState
   readonly #answers = new Map<NodeId, boolean>()
-  /** The write that holds the own vote; 0 until it is handed out. */
+  /** Id of the write that persists this node's own vote, or 0 until that write is issued. */
   #ownVotePersistId = 0
 
   constructor(state: NodeState, kind: ElectionKind) {
     this.kind = kind
     this.#state = state
-    // Alone, nobody can hear of this term before it is durable: the write of the first entry holds it.
+    // A sole member sends no messages, so it need not wait: the term is persisted with its first entry.
     if (kind === 'pre-vote' || state.membership.peers.length === 0) this.#answers.set(state.id, true)
     this.#askAll()
   }
 
   get outcome(): Tally {
     const result = electionTally(this.#state.membership.configuration, this.#answers)
-    // Nothing is sent in a term before the term is durable, whoever else supports it: after a crash
-    // this node might lead the same term again, with other entries.
+    // A candidate must not lead before its own term and vote are durable, even with a majority of other votes. After a
+    // crash it could otherwise lead the same term again, with different entries.
     return result === 'won' && !this.#answers.has(this.#state.id) ? 'pending' : result
   }
 
-  /** Asks those again that have not answered: the request, or the peer's group, may not have been there. */
+  /**
+   * Resends the request to voters that have not responded. It may have been lost, or arrived before the peer opened the
+   * group.
+   */
   tick(): void {
-    // The first round of votes has not left before the own vote is durable.
+    // The first vote requests are not sent until this node's own vote is durable.
     if (this.#answers.has(this.#state.id)) this.#askAll()
   }
 

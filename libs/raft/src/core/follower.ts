@@ -11,9 +11,9 @@ import {
 } from './types.js'
 
 /**
- * An append of this term's leader. "If an existing entry conflicts with a new one (same index but
- * different terms), delete the existing entry and all that follow it" (figure 2): only then, since an
- * old append that arrives late must not take back what later ones added and this node acknowledged.
+ * Handles an append from the current leader. "If an existing entry conflicts with a new one (same index but different
+ * terms), delete the existing entry and all that follow it" (figure 2). Entries are deleted only on a conflict, because
+ * a delayed append must not remove later entries that this node has acknowledged.
  */
 export function receiveAppend(state: NodeState, message: RaftMessage, entries: readonly Entry[]): void {
   if (!isWellFormed(message, entries)) return
@@ -22,8 +22,8 @@ export function receiveAppend(state: NodeState, message: RaftMessage, entries: r
     acknowledge(state, message, state.commit)
     return
   }
-  // What is committed here is in the leader's log too (§5.4.3), so the check may start there, which
-  // also keeps it clear of what is compacted.
+  // Committed entries are also in the leader's log (§5.4.3), so the consistency check can start at the commit index.
+  // That also keeps it out of the truncated prefix.
   const skipped = Math.max(0, state.commit - message.index)
   if (skipped === 0 && state.log.term(message.index) !== message.logTerm) {
     refuse(state, message)
@@ -37,12 +37,12 @@ export function receiveAppend(state: NodeState, message: RaftMessage, entries: r
     state.log.appendReceived(entries, at)
     state.refreshRole()
   }
-  // No further than what this message has verified (figure 2: "index of last new entry").
+  // Commit only up to the last entry that this message verified (figure 2: "index of last new entry").
   state.commitTo(Math.min(message.commit, last))
   acknowledge(state, message, last)
 }
 
-/** The leader knows that the log agrees up to the commit index it sends here. */
+/** Handles a heartbeat. The leader only sends a commit index up to which it knows that the logs match. */
 export function receiveHeartbeat(state: NodeState, message: RaftMessage): void {
   state.commitTo(Math.min(message.commit, state.log.lastIndex))
   state.heldByAll = Math.max(state.heldByAll, message.index)
@@ -61,9 +61,9 @@ export function receiveHeartbeat(state: NodeState, message: RaftMessage): void {
 }
 
 /**
- * "If existing log entry has same index and term as snapshot's last included entry, retain log entries
- * following it" (Raft paper, figure 13); else the log starts anew behind the snapshot. What a snapshot
- * holds is committed, whoever sent it and whenever.
+ * Installs a snapshot. "If existing log entry has same index and term as snapshot's last included entry, retain log
+ * entries following it" (Raft paper, figure 13). Otherwise the log is reset to start after the snapshot. A snapshot
+ * contains only committed state, so its sender and age do not matter.
  */
 export function restoreSnapshot(state: NodeState, snapshot: SnapshotMeta): void {
   if (snapshot.index <= state.commit) return
@@ -76,7 +76,9 @@ export function restoreSnapshot(state: NodeState, snapshot: SnapshotMeta): void 
   state.refreshRole()
 }
 
-/** A leader of an earlier term steps down when it hears of this one; a pre-vote could not tell it. */
+/**
+ * Rejects a message from a leader of an earlier term, which makes it step down. A pre-vote would not have that effect.
+ */
 export function refuseStaleLeader(state: NodeState, message: RaftMessage): void {
   state.outgoing.sendAfterPersist({
     ...BLANK,
@@ -115,7 +117,7 @@ function refuse(state: NodeState, message: RaftMessage): void {
   })
 }
 
-/** Entries follow the previous one without a gap, and their terms never decrease nor exceed the leader's. */
+/** Checks that the entries have consecutive indexes, and terms that never decrease or exceed the leader's term. */
 function isWellFormed(message: RaftMessage, entries: readonly Entry[]): boolean {
   if (entries.length !== message.count || message.logTerm > message.term) return false
   let term = message.logTerm

@@ -2,28 +2,28 @@ import { encodeConfiguration, isJoint, refusalOf } from './configuration.js'
 import type { NodeState } from './node-state.js'
 import { type Configuration, EntryKind, type LogIndex, type NodeId, type Term } from './types.js'
 
-/** What an operator has decided for a group that lost its majority for good. */
+/** A configuration that an operator forces on a group that has permanently lost its majority. */
 export interface ForcedConfiguration {
-  /** This node is one of its voters. Not joint: there is nobody to ask on the way. */
+  /** The new configuration. It must include this node as a voter, and must not be joint. */
   readonly configuration: Configuration
-  /** Above every term that a lost member can have entered: none of theirs is ever more up to date. */
+  /** Must exceed every term that a lost member may have entered, so that no lost member's log is more up to date. */
   readonly term: Term
-  /** Where the log ended when the decision was made: of any other log, it is not. */
+  /** The last log position that the operator saw. The request is rejected if the log has changed since. */
   readonly lastIndex: LogIndex
   readonly lastTerm: Term
 }
 
 export type ForceResult =
   | { readonly kind: 'forced'; readonly index: LogIndex; readonly term: Term }
-  /** Somebody leads: the group has its majority. */
+  /** The group has a leader, so it still has a majority. */
   | { readonly kind: 'has-leader'; readonly leader: NodeId }
-  /** The log is not the one that was decided on, or the term was entered already. */
+  /** The log has changed since the operator's decision, or this node has already reached the term. */
   | { readonly kind: 'outdated'; readonly term: Term; readonly lastIndex: LogIndex; readonly lastTerm: Term }
-  /** This node may have forgotten what it once had. */
+  /** This node is recovering from data loss, so its log may be incomplete. */
   | { readonly kind: 'recovering' }
   | { readonly kind: 'invalid'; readonly reason: string }
 
-/** Why the configuration is not to be forced on this node now; nothing is changed. */
+/** Returns the reason why the configuration cannot be forced on this node now, if there is one. */
 export function refusalToForce(
   state: NodeState,
   { configuration, term, lastIndex, lastTerm }: ForcedConfiguration,
@@ -32,8 +32,8 @@ export function refusalToForce(
   const { log, leader, id } = state
   const reason = refusalOf(configuration)
   if (reason !== undefined) return { kind: 'invalid', reason }
-  if (isJoint(configuration)) return { kind: 'invalid', reason: 'a forced configuration is not joint' }
-  if (!configuration.voters.includes(id)) return { kind: 'invalid', reason: 'this node is to be a voter' }
+  if (isJoint(configuration)) return { kind: 'invalid', reason: 'a forced configuration must not be joint' }
+  if (!configuration.voters.includes(id)) return { kind: 'invalid', reason: 'a forced configuration must include this node as a voter' }
   if (isRecovering) return { kind: 'recovering' }
   if (leader !== 0) return { kind: 'has-leader', leader }
   if (term <= state.term || log.lastIndex !== lastIndex || log.lastTerm !== lastTerm)
@@ -42,15 +42,16 @@ export function refusalToForce(
 }
 
 /**
- * The configuration as the first entry of its term, as if this node had been elected in it: it votes for
- * nobody else there. In force at once, like any other (Raft paper §6), so that this node can then be elected,
- * in the next term, by the voters that it names; only after that is anything committed. Nobody agreed to it,
- * which is what makes it dangerous: an entry that a majority without this node acknowledged is gone, and if
- * the members that were given up come back with what they had, they are a majority of the configuration that
- * they know. Whoever uses it keeps them out.
+ * Appends the configuration as the first entry of its term, as if this node had been elected in that term, and gives up
+ * this node's vote in it. The configuration takes effect immediately (Raft paper §6), so its voters can elect this node
+ * in the next term. Nothing is committed before that election.
  *
- * The caller chooses the node: of those whose log holds everything that any survivor knows to be committed,
- * the one that is most up to date. The others take its log, and none of them has to give up what it applied.
+ * This bypasses consensus, which is dangerous. An entry that was acknowledged by a majority without this node is lost.
+ * If the abandoned members return with their data, they form a majority of the old configuration, so the caller must
+ * keep them out.
+ *
+ * The caller must choose the most up-to-date node among those whose log has every entry that any survivor knows to be
+ * committed. The other survivors then adopt its log without discarding anything they have applied.
  */
 export function appendForced(
   state: NodeState,

@@ -9,15 +9,14 @@ interface Batch {
 }
 
 /**
- * Reads of a node that does not lead: the leader is asked for an index to read at (Raft thesis §6.4,
- * "followers can … ask the leader for a readIndex"), once for all that were asked since the last
- * question. Questions and answers may be lost, so a batch is given up after an election timeout.
+ * Reads that a follower forwards to the leader to get a read index (Raft thesis §6.4). One request covers all reads
+ * since the previous request. Requests and responses can be lost, so a batch fails after an election timeout.
  */
 export class ForwardedReads {
   readonly #state: NodeState
   #asked: number[] = []
   #batches: Batch[] = []
-  /** Begins anywhere, so that no answer to a question from before a restart is taken for one of these. */
+  /** Starts at a random value, so that a response to a request from before a restart is not matched to a new batch. */
   #lastNumber: number
   #count = 0
 
@@ -30,7 +29,7 @@ export class ForwardedReads {
     return this.#asked.length > 0
   }
 
-  /** False when as many wait as may. */
+  /** Queues a read. Returns false if the limit of pending reads is reached. */
   ask(token: number): boolean {
     if (this.#count >= this.#state.limits.readsMax) return false
     this.#count++
@@ -38,7 +37,7 @@ export class ForwardedReads {
     return true
   }
 
-  /** Asks the leader for those that came together. */
+  /** Sends one read index request for all queued reads. */
   flush(): void {
     const { id, term, leader, outgoing } = this.#state
     if (this.#asked.length === 0) return
@@ -72,7 +71,7 @@ export class ForwardedReads {
     this.#batches = this.#batches.filter((batch) => batch.ageTicks < limit)
   }
 
-  /** Another leader may answer, but not these questions. */
+  /** Rejects all pending reads. The caller can retry them with the next leader. */
   refuseAll(): void {
     if (this.#count === 0) return
     for (const batch of this.#batches) this.#refuse(batch.tokens)

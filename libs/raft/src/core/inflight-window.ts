@@ -1,10 +1,10 @@
 import { invariant } from '@sluice/foundation'
 import type { LogIndex } from './types.js'
 
-/** Of a window that was not used yet; never written to. */
+/** Shared by all unused windows. Never modified. */
 const NOTHING: number[] = []
 
-/** Appends sent to one peer and not answered yet, oldest first: a ring that grows up to its bound. */
+/** The unacknowledged appends sent to one peer, oldest first, in a ring buffer that grows up to its limit. */
 export class InflightWindow {
   readonly #messagesMax: number
   readonly #bytesMax: number
@@ -23,13 +23,13 @@ export class InflightWindow {
     return this.#count
   }
 
-  /** The last append may go over the bound in bytes, so that one larger than it can be sent at all. */
+  /** The last append may exceed the byte limit, so that an append larger than the limit can still be sent. */
   get isFull(): boolean {
     return this.#count >= this.#messagesMax || this.#bytes >= this.#bytesMax
   }
 
   add(last: LogIndex, bytes: number): void {
-    invariant(!this.isFull, 'nothing is sent past a full window')
+    invariant(!this.isFull, 'no append may be sent while the in-flight window is full')
     if (this.#count === this.#lasts.length) this.#grow()
     const at = (this.#start + this.#count) % this.#lasts.length
     this.#lasts[at] = last
@@ -38,7 +38,7 @@ export class InflightWindow {
     this.#bytes += bytes
   }
 
-  /** Everything up to `index` is answered. */
+  /** Frees the appends that are acknowledged up to `index`. */
   freeTo(index: LogIndex): void {
     while (this.#count > 0 && this.#lasts[this.#start]! <= index) {
       this.#bytes -= this.#sizes[this.#start]!

@@ -33,8 +33,8 @@ export interface Proposal {
 
 export interface ProposeOptions {
   /**
-   * The other members need not have the entries at once: they get them with the next thing that cannot wait, such as
-   * another proposal or a read, when `replicate` is called, or with the next tick.
+   * Allows replication of the entries to be delayed. They are sent with the next urgent operation (such as another
+   * proposal or a read), on a call to `replicate`, or on the next tick.
    */
   readonly mayWait: boolean
 }
@@ -46,8 +46,8 @@ export type ProposeResult =
   | { readonly kind: 'transferring' }
 
 /**
- * `change-pending`: an earlier change, or this leadership's first entry, is not committed yet. `invalid`
- * says why no group can have such a configuration.
+ * Result of a membership change. `change-pending` means that an earlier change, or the leader's first entry of this
+ * term, is not committed yet. `invalid` gives the reason why the configuration is invalid.
  */
 export type ConfigurationResult =
   | Exclude<ProposeResult, { readonly kind: 'overloaded' }>
@@ -57,13 +57,13 @@ export type ConfigurationResult =
 
 const NO_DATA = new Uint8Array(0)
 
-/** One leadership of this node: made when it begins and thrown away when it ends, so that nothing leaks. */
+/** The leader's state for one term. It is created on election and discarded on step-down, so no state carries over. */
 export class Leader {
   readonly #state: NodeState
   readonly #replication: Replication
-  /** Made for the first read. */
+  /** Created on the first read. */
   #reads: ReadQueue | undefined
-  /** First entry of this leadership; once it is committed, so is everything before it. */
+  /** Index of the leader's first entry in this term. Committing it also commits all earlier entries. */
   readonly #noopIndex: LogIndex
   #uncommittedBytes = 0
   #heartbeatElapsed = 0
@@ -72,13 +72,14 @@ export class Leader {
   #transferee: Progress | undefined
   #transferElapsed = 0
   #needsFlush = true
-  /** The next flush tells the commit index also to peers that need nothing else, in a group that defers it. */
+  /** Makes the next flush send the commit index to up-to-date peers too, even if the group defers commits. */
   #tellsCommit = false
 
   constructor(state: NodeState) {
     this.#state = state
     this.#replication = new Replication(state)
-    // A log begins with its group's members: one who is added later knows them from there only.
+    // The first entry of a log is the initial configuration, because nodes that join later can only learn it from the
+    // log.
     if (state.log.lastIndex > 0) state.log.appendOwn(state.term, EntryKind.NOOP, NO_DATA)
     else {
       state.log.appendOwn(state.term, EntryKind.CONFIGURATION, state.membership.at(0))
@@ -87,12 +88,12 @@ export class Leader {
     for (let i = state.commit + 1; i <= this.#noopIndex; i++) this.#uncommittedBytes += state.log.costBytes(i)
   }
 
-  /** `flush` has something to do. */
+  /** True if `flush` has work to do. */
   get needsFlush(): boolean {
     return this.#needsFlush
   }
 
-  /** The group goes on without this node: it is no voter in the configuration in force, and that is committed. */
+  /** True once a configuration in which this node is not a voter is committed. */
   get isRemoved(): boolean {
     const { membership, commit } = this.#state
     return !membership.isVoter && membership.index <= commit && commit >= this.#noopIndex
@@ -106,7 +107,7 @@ export class Leader {
     return this.#replication.smallestMatch()
   }
 
-  /** `quorum-lost`: no majority answered for an election timeout, so others may have elected another leader. */
+  /** Advances the leader's timers. Returns `quorum-lost` if no majority responded within an election timeout. */
   tick(): 'leads' | 'quorum-lost' {
     const { limits } = this.#state
     this.replicate()
@@ -128,19 +129,19 @@ export class Leader {
     return 'leads'
   }
 
-  /** Something happens again: everybody hears a heartbeat with the next tick. */
+  /** Resumes after quiescence. Every peer gets a heartbeat on the next tick. */
   wake(): void {
     this.#idleTicks = 0
     this.#quorumElapsed = 0
     this.#heartbeatElapsed = this.#state.limits.heartbeatTicks
   }
 
-  /** Sends what was allowed to wait. */
+  /** Sends the entries that were proposed with `mayWait`. */
   replicate(): void {
     if (this.#replication.release()) this.#needsFlush = true
   }
 
-  /** What a proposal would be answered now whose entries cost so many bytes. Nothing changes. */
+  /** Returns the result that a proposal costing `bytes` would have now, without proposing it. */
   admit(bytes: number): ProposeResult {
     if (this.#transferee !== undefined) return { kind: 'transferring' }
     const { log, term, limits } = this.#state
@@ -167,8 +168,9 @@ export class Leader {
   }
 
   /**
-   * One change at a time, and none before an entry of this term is committed: an earlier leader's change
-   * might otherwise be neither in force here nor gone (the flaw of the thesis' §4.1 found in 2015).
+   * Starts a membership change. Only one change may be pending, and none may start before an entry of this term is
+   * committed. Otherwise an earlier leader's uncommitted change could still take effect alongside it (the bug in thesis
+   * §4.1 that was found in 2015).
    */
   changeConfiguration(change: ConfigurationChange): ConfigurationResult {
     if (this.#transferee !== undefined) return { kind: 'transferring' }
@@ -197,18 +199,18 @@ export class Leader {
     this.#confirmReads()
   }
 
-  /** The own log is durable further than before: only now does it count. */
+  /** Called when more of the leader's own log is durable. Only durable entries count towards the quorum. */
   ownLogPersisted(): void {
     this.#advanceCommit()
   }
 
   /**
-   * A peer's disk has lost what it acknowledged, and votes that it gave. An entry is appended that no candidate
-   * has who got one of those votes: as soon as enough others have it, no such candidate is elected, and the peer
-   * takes part again. See `docs/lost-data.md`.
+   * Handles a recovery request from a peer that lost acknowledged entries and granted votes. Appends an entry that no
+   * candidate holding one of the lost votes can have. Once enough other voters have that entry, no such candidate can
+   * be elected, and the peer may rejoin. See `docs/lost-data.md`.
    *
-   * @param question the peer's RECOVERY, which comes again and again
-   * @returns the index of that entry, 0 as long as others lack it
+   * @param question the peer's RECOVERY message, which it resends periodically
+   * @returns the index of that entry, or 0 until enough other voters have it
    */
   recovers({ from, context, index }: RaftMessage): LogIndex {
     const peer = this.#replication.progress(from)
@@ -234,7 +236,9 @@ export class Leader {
     if (progress !== undefined) progress.isLost = false
   }
 
-  /** The peer did not get the snapshot: what it needs is found out, and asked for, again. */
+  /**
+   * Returns a peer to probing after a failed snapshot transfer, which requests a snapshot again if it still needs one.
+   */
   snapshotFailed(peer: NodeId): void {
     const progress = this.#replication.progress(peer)
     if (progress?.state !== 'snapshot') return
@@ -242,7 +246,7 @@ export class Leader {
     this.#needsFlush = true
   }
 
-  /** Answered in a round of heartbeats that starts with the next flush, once this term has a commit. */
+  /** Queues a read for the heartbeat round of the next flush. Reads wait until an entry of this term is committed. */
   askRead(reader: Reader): boolean {
     this.#replication.release()
     this.#needsFlush = true
@@ -255,7 +259,7 @@ export class Leader {
     if (!this.askRead(reader)) this.#settleRead(reader, undefined)
   }
 
-  /** Takes no proposals until `to` has the whole log and is told to campaign, or an election timeout is over. */
+  /** Starts a leadership transfer. Proposals are rejected until `to` takes over or an election timeout elapses. */
   transfer(to: NodeId): boolean {
     const peer = this.#replication.progress(to)
     const mayLead = this.#state.membership.configuration.voters.includes(to)
@@ -269,7 +273,7 @@ export class Leader {
     return true
   }
 
-  /** Sends what came together since the last flush: entries, commit index, a round of reads. */
+  /** Sends everything that accumulated since the last flush: entries, the commit index and a read round. */
   flush(): void {
     if (!this.#needsFlush) return
     this.#needsFlush = false
@@ -278,19 +282,21 @@ export class Leader {
     if (this.#reads?.hasAsked === true && this.#state.commit >= this.#noopIndex) this.#openReadRound()
   }
 
-  /** The others hear of the last commit, and the one with the longest log is asked to take over. */
+  /**
+   * Prepares to step down after removal: sends the final commit index, and tells the most up-to-date voter to campaign.
+   */
   leave(): void {
     this.#replication.release()
     this.#replication.flush(true)
     const { voters } = this.#state.membership.configuration
     const candidates = this.#replication.peers.filter(({ id }) => voters.includes(id))
-    // Who was told already is told again: a second one would only be its rival.
+    // Prefer the target of a transfer in progress, because a second candidate would compete with it.
     const transferee = candidates.find((peer) => peer === this.#transferee)
     const successor = transferee ?? candidates.toSorted((a, b) => b.match - a.match)[0]
     if (successor !== undefined) this.#sendTimeoutNow(successor)
   }
 
-  /** Another leader may exist: the reads that wait cannot be answered here any more. */
+  /** Rejects all pending reads on step-down, because another node may be the leader. */
   abandon(): void {
     this.#reads?.refuseAll()
   }
@@ -308,15 +314,15 @@ export class Leader {
     this.#replication.reconfigure(firstIndex)
     this.#replication.release()
     for (const learner of next.promotable) this.#startRound(this.#replication.progress(learner))
-    // Those whose answer a round of reads waits for may have left: no other answer would end it.
+    // A read round may be waiting for members that were just removed, in which case no response would complete it.
     this.#confirmReads()
     this.#needsFlush = true
     return { kind: 'accepted', firstIndex, term }
   }
 
   /**
-   * A learner has caught up when what was new at the start of a round took it less than an election
-   * timeout (Raft thesis §4.2.1). It is made a voter then, where its role says that it shall be one.
+   * Promotes a promotable learner to voter once it has caught up. It has caught up when it replicates all entries that
+   * existed at the start of a round within an election timeout (Raft thesis §4.2.1).
    */
   #promoteLearner(): void {
     const { configuration } = this.#state.membership
@@ -342,8 +348,8 @@ export class Leader {
   }
 
   /**
-   * Nothing is left to do and everybody who can be reached has everything: no heartbeats are needed
-   * until something happens. Who misses this message asks for votes, which wakes the group.
+   * Quiesces the group once it has been idle long enough and every reachable peer is up to date. No heartbeats are sent
+   * until there is new activity. A peer that misses the quiesce message starts a pre-vote, which wakes the group.
    */
   #quiesces(): boolean {
     const state = this.#state
@@ -397,7 +403,7 @@ export class Leader {
       reject: index === undefined,
       context: reader.token,
     })
-    // The reader waits until it has applied everything up to the index.
+    // The follower must apply up to the read index before it serves the read, so it needs the commit index now.
     if (index !== undefined) this.#tellCommit()
   }
 
@@ -421,10 +427,10 @@ export class Leader {
     const before = this.#state.commit
     if (!this.#replication.advanceCommit()) return
     for (let i = before + 1; i <= this.#state.commit; i++) this.#uncommittedBytes -= log.costBytes(i)
-    invariant(this.#uncommittedBytes >= 0, 'what is committed was counted as uncommitted')
-    // Reads may have waited for the first commit of the term.
+    invariant(this.#uncommittedBytes >= 0, 'the count of uncommitted bytes must not be negative')
+    // Reads may be waiting for the first commit of the term.
     this.#needsFlush = true
-    // Members act on a configuration as soon as it is committed.
+    // Members act on a configuration once it is committed, so send them the commit index immediately.
     if (membership.index > before) this.#tellCommit()
     const { configuration } = membership
     if (isJoint(configuration) && membership.index <= this.#state.commit)

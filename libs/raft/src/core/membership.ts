@@ -10,23 +10,23 @@ import {
   type NodeId,
 } from './types.js'
 
-/** A configuration in the log, and those before it that a truncated log would go back to. */
+/** A configuration in the log, linked to the earlier ones that apply again if its entry is discarded. */
 interface Change {
-  /** Of its entry; 0 for the initial configuration. */
+  /** Log index of the configuration's entry, or 0 for the initial configuration. */
   readonly index: LogIndex
   readonly to: PooledConfiguration
   earlier: Change | undefined
 }
 
 /**
- * The configurations in a log, the newest of which is in force: "a server always uses the latest
- * configuration in its log, regardless of whether the entry is committed" (Raft paper §6). Truncating
- * the log takes back those that were cut off.
+ * Tracks the configurations in a log. The latest one is active: "a server always uses the latest configuration in its
+ * log, regardless of whether the entry is committed" (Raft paper §6). Discarding a log suffix reverts the
+ * configurations in it.
  */
 export class Membership {
   readonly #self: NodeId
   readonly #pool: ConfigurationPool
-  /** The first one is that of the compacted end. */
+  /** Head of the list of configurations. The oldest one is the configuration at the truncation point. */
   #newest: Change
   #isVoter = false
 
@@ -42,17 +42,17 @@ export class Membership {
     this.#derive()
   }
 
-  /** In force now. */
+  /** The active configuration. */
   get configuration(): Configuration {
     return this.#newest.to.configuration
   }
 
-  /** Of the entry that brought it; 0 when it is the initial one. */
+  /** Log index of the active configuration's entry, or 0 for the initial configuration. */
   get index(): LogIndex {
     return this.#newest.index
   }
 
-  /** Every member but this node. */
+  /** All members except this node. */
   get peers(): readonly NodeId[] {
     return membersOf(this.configuration).filter((id) => id !== this.#self)
   }
@@ -61,15 +61,15 @@ export class Membership {
     return this.#isVoter
   }
 
-  /** A member that has no vote. */
+  /** True if this node is a non-voting member. */
   get isLearner(): boolean {
     return !this.#isVoter && this.configuration.learners.includes(this.#self)
   }
 
   /**
-   * "A server that is not part of its own latest configuration should still start new elections, as it
-   * might still be needed until the C_new entry is committed" (Raft thesis §4.2.2): those who stay may
-   * lack entries that only it can give them.
+   * Returns true if this node may start an election. "A server that is not part of its own latest configuration should
+   * still start new elections, as it might still be needed until the C_new entry is committed" (Raft thesis §4.2.2).
+   * The remaining members may lack entries that only this node has.
    */
   mayLead(commit: LogIndex): boolean {
     const before = this.#newest.earlier?.to.configuration
@@ -81,12 +81,12 @@ export class Membership {
     return id !== this.#self && (voters.includes(id) || votersOutgoing.includes(id))
   }
 
-  /** The configuration at an entry that is not before the compacted end, encoded. */
+  /** Returns the encoded configuration at `index`, which must not be before the truncation point. */
   at(index: LogIndex): Uint8Array {
     return this.#changeAt(index).to.bytes
   }
 
-  /** The entry as the log shall keep it. */
+  /** Records an appended entry, and returns the entry to store. A configuration entry gets the pooled bytes. */
   appended(entry: Entry): Entry {
     const { index, term, kind } = entry
     if (kind !== EntryKind.CONFIGURATION) return entry
@@ -95,20 +95,20 @@ export class Membership {
     return { index, term, kind, data: bytes }
   }
 
-  /** The log lost everything from `index` on. */
+  /** Reverts the configurations at and after `index`, whose entries were discarded. */
   truncated(index: LogIndex): void {
     if (this.index < index) return
     this.#newest = this.#changeAt(index - 1)
-    invariant(this.index < index, 'what is compacted is never cut off')
+    invariant(this.index < index, 'a discarded suffix must not reach into the truncated prefix')
     this.#derive()
   }
 
-  /** Everything up to `index` is compacted: only the newest configuration before it matters. */
+  /** Drops the configurations that were superseded at `index`, after the log prefix was truncated up to it. */
   compacted(index: LogIndex): void {
     this.#changeAt(index).earlier = undefined
   }
 
-  /** The log starts anew behind a snapshot. */
+  /** Resets the membership to the configuration of a snapshot. */
   restored(index: LogIndex, bytes: Uint8Array): void {
     this.#newest = { index, to: this.#pool.decode(bytes), earlier: undefined }
     this.#derive()
@@ -120,7 +120,7 @@ export class Membership {
     return to
   }
 
-  /** The one in force at `index`, or the first one. */
+  /** Returns the configuration that was active at `index`, or the oldest known one. */
   #changeAt(index: LogIndex): Change {
     let change = this.#newest
     while (change.index > index && change.earlier !== undefined) change = change.earlier

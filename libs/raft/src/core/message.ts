@@ -1,6 +1,6 @@
 import { MessageKind, type NodeId, type RaftMessage } from './types.js'
 
-/** Every message starts as a copy of this, so that all of them have one shape. */
+/** Template for all messages, so that they share one object shape. */
 export const BLANK: RaftMessage = {
   kind: MessageKind.HEARTBEAT,
   from: 0 as NodeId,
@@ -16,7 +16,7 @@ export const BLANK: RaftMessage = {
   count: 0,
 }
 
-/** `hint` of a VOTE that a leader asked for: voters answer it although they hear that leader. */
+/** `hint` of a VOTE during a leadership transfer. Voters process it even if they have a live leader. */
 export const BY_TRANSFER = 1
-/** `hint` of a HEARTBEAT after which none follows until something happens: nobody need wait for it. */
+/** `hint` of the last HEARTBEAT before a group quiesces. Followers stop their election timers. */
 export const QUIESCE = 1

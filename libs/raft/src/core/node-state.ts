@@ -5,7 +5,7 @@ import { Outgoing } from './outgoing.js'
 import { RaftLog } from './raft-log.js'
 import { type HardState, type LogIndex, type NodeId, type RaftGroupId, Role, type Term } from './types.js'
 
-/** What a node is in every role: its membership, term, vote, log and clock in ticks. */
+/** The state that a node has in every role: membership, term, vote, log and election timer. */
 export class NodeState {
   readonly id: NodeId
   readonly group: RaftGroupId
@@ -16,11 +16,11 @@ export class NodeState {
   readonly defersCommits: boolean
   readonly outgoing = new Outgoing()
 
-  /** Ticks since a leader was heard, a vote was given, or the own election began. */
+  /** Ticks since this node last heard from a leader, granted a vote or started an election. */
   electionElapsed = 0
-  /** Every member has the log up to here, and it is committed, as the leaders told so far. Never decreases. */
+  /** Highest committed index that every member has, as reported by leaders. Never decreases. */
   heldByAll: LogIndex = 0
-  /** Nothing is expected to happen: the leader sends no heartbeats, and nobody waits for them. */
+  /** True while the group is idle: the leader sends no heartbeats, and followers do not expect any. */
   isQuiesced = false
 
   readonly #random: Random
@@ -36,8 +36,8 @@ export class NodeState {
   #commitHandedOut: LogIndex
 
   constructor(config: CoreConfig) {
-    invariant(config.applied >= config.log.compactedIndex, 'what is compacted has been applied')
-    invariant(config.applied <= config.log.lastIndex, 'what was applied is in the log, or its disk lost data')
+    invariant(config.applied >= config.log.compactedIndex, 'the applied index must not be below the log truncation point')
+    invariant(config.applied <= config.log.lastIndex, 'the applied index is beyond the end of the log: the disk has lost data')
     this.limits = config.limits ?? limitsOf({})
     this.id = config.id
     this.group = config.group
@@ -56,7 +56,7 @@ export class NodeState {
     this.#commit = Math.max(Math.min(config.hardState.commit, config.log.lastIndex), config.applied)
     this.#commitHandedOut = config.hardState.commit
     this.#applied = config.applied
-    invariant(this.#term >= this.log.lastTerm, 'no entry is of a later term than the node')
+    invariant(this.#term >= this.log.lastTerm, 'the last log term must not exceed the current term')
     this.restartElectionTimer()
   }
 
@@ -72,7 +72,7 @@ export class NodeState {
     return this.#vote
   }
 
-  /** The leader of this term, when this node knows it and has not lost the link to it. */
+  /** The leader of the current term, or 0 if it is unknown or the connection to it broke. */
   get leader(): NodeId | 0 {
     return this.#leader
   }
@@ -89,7 +89,7 @@ export class NodeState {
     return this.#hardStateChanged
   }
 
-  /** Role, term or leader changed since the last `takeChanged`. */
+  /** True if the role, term or leader changed since the last `takeChanged`. */
   get changed(): boolean {
     return this.#changed
   }
@@ -98,23 +98,26 @@ export class NodeState {
     return this.electionElapsed >= this.#electionTimeout && this.mayLead
   }
 
-  /** A learner has heard no leader for long, and cannot seek votes: the others may be asleep. */
+  /** True if this node is a learner whose election timeout has elapsed. The other members may be quiesced. */
   get leaderIsMissed(): boolean {
     return this.electionElapsed >= this.#electionTimeout && this.membership.isLearner
   }
 
-  /** It may seek votes, and lead if it gets them. */
+  /** True if this node may start an election and become leader. */
   get mayLead(): boolean {
     return this.membership.mayLead(this.#commit)
   }
 
-  /** No server votes another leader away while it hears one (Raft thesis §4.2.3). A leader checks its quorum itself. */
+  /**
+   * True if this node has a live leader, in which case it ignores vote requests (Raft thesis §4.2.3). A leader relies
+   * on its own quorum check.
+   */
   get hearsLeader(): boolean {
     if (this.#role === Role.LEADER) return true
     return this.#leader !== 0 && this.electionElapsed < this.limits.electionTicks
   }
 
-  /** Neither leads nor seeks to, in this term or a later one. */
+  /** Becomes a follower (or a learner, if this node is not a voter) in the current term or a later one. */
   becomeFollower(term: Term, leader: NodeId | 0): void {
     if (this.#role !== this.#passiveRole || leader !== 0) this.restartElectionTimer()
     this.#enter({ role: this.#passiveRole, term, leader })
@@ -133,19 +136,19 @@ export class NodeState {
   }
 
   becomeLeader(): void {
-    invariant(this.#role === Role.CANDIDATE, 'only a candidate becomes leader')
+    invariant(this.#role === Role.CANDIDATE, 'only a candidate can become leader')
     this.electionElapsed = 0
     this.#enter({ role: Role.LEADER, term: this.#term, leader: this.id })
   }
 
   castVote(candidate: NodeId): void {
-    invariant(this.#vote === 0 || this.#vote === candidate, 'one vote is given a term')
+    invariant(this.#vote === 0 || this.#vote === candidate, 'a node can vote only once per term')
     if (this.#vote === candidate) return
     this.#vote = candidate
     this.#hardStateChanged = true
   }
 
-  /** No vote is given in this term any more: one that was given may be forgotten. */
+  /** Uses up this node's vote in the current term, because it may have granted a vote and lost the record. */
   forgoVote(): void {
     if (this.#vote === 0) this.castVote(this.id)
   }
@@ -153,37 +156,37 @@ export class NodeState {
   /** "If leaderCommit > commitIndex, set commitIndex" (Raft paper, figure 2); never backwards. */
   commitTo(index: LogIndex): boolean {
     if (index <= this.#commit) return false
-    invariant(index <= this.log.lastIndex, 'what is committed is in the log')
+    invariant(index <= this.log.lastIndex, 'the commit index must not exceed the last log index')
     this.#commit = index
     return true
   }
 
   appliedTo(index: LogIndex): void {
-    invariant(index >= this.#applied, 'nothing is applied twice')
+    invariant(index >= this.#applied, 'the applied index must not decrease')
     this.#applied = index
   }
 
-  /** The link to the leader broke: an election follows soon, unless the leader is heard again before. */
+  /** Shortens the election timeout after the connection to the leader broke. A message from the leader resets it. */
   forgetLeader(): void {
     this.#enter({ role: this.#role, term: this.#term, leader: 0 })
     const soon = this.#electionTimeout - 1 - this.#random.below(3)
     this.electionElapsed = Math.max(this.electionElapsed, soon)
   }
 
-  /** The membership may have changed: this node may have become, or ceased to be, a learner. */
+  /** Switches between follower and learner after a membership change. */
   refreshRole(): void {
     if (this.#role !== Role.FOLLOWER && this.#role !== Role.LEARNER) return
     if (this.#role !== this.#passiveRole)
       this.#enter({ role: this.#passiveRole, term: this.#term, leader: this.#leader })
   }
 
-  /** The state machine is to start anew at a snapshot, which stands for everything up to `index`. */
+  /** Advances the commit index to a snapshot that replaces the log up to `index`. */
   restoredTo(index: LogIndex): void {
-    invariant(index > this.#commit, 'a snapshot is installed only for what is not known to be committed here')
+    invariant(index > this.#commit, 'an installed snapshot must be ahead of the commit index')
     this.#commit = index
   }
 
-  /** A number that an earlier run of this node hardly drew: below 2^48. */
+  /** Returns a random number below 2^48, which an earlier process of this node is unlikely to have used. */
   drawNumber(): number {
     return this.#random.below(0x1_0000) * 0x1_0000_0000 + this.#random.below(0x1_0000_0000)
   }
@@ -199,7 +202,10 @@ export class NodeState {
     return changed
   }
 
-  /** What goes with the next write; a commit index alone is seldom worth one, it travels with others. */
+  /**
+   * Returns the hard state for the next write, or `undefined` if it is unchanged. A new commit index alone does not
+   * trigger a write.
+   */
   takeHardState(): HardState | undefined {
     if (!this.#hardStateChanged && this.#commit === this.#commitHandedOut) return undefined
     this.#hardStateChanged = false
@@ -212,7 +218,7 @@ export class NodeState {
   }
 
   #enter(next: { readonly role: Role; readonly term: Term; readonly leader: NodeId | 0 }): void {
-    invariant(next.term >= this.#term, 'terms never go back')
+    invariant(next.term >= this.#term, 'the term must not decrease')
     if (next.term !== this.#term) {
       this.#term = next.term
       this.#vote = 0

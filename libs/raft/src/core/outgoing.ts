@@ -8,8 +8,8 @@ export interface AnsweredRead {
 const NONE: readonly never[] = []
 
 /**
- * What a core wants to say, gathered until the next `take`. A process has thousands of cores that say
- * nothing for hours: a list exists only while something is in it.
+ * Collects a core's outgoing messages and read results until the next `take`. A process has thousands of idle cores, so
+ * each list is allocated only while it is not empty.
  */
 export class Outgoing {
   #now: RaftMessage[] | undefined
@@ -28,13 +28,13 @@ export class Outgoing {
     )
   }
 
-  /** Promises nothing about what this node stores. */
+  /** Queues a message that does not depend on this node's durable state, and can be sent immediately. */
   send(message: RaftMessage): void {
     if (this.#now === undefined) this.#now = [message]
     else this.#now.push(message)
   }
 
-  /** Speaks of this node's term, vote or log: leaves only once they are durable. */
+  /** Queues a message that must not be sent until this node's term, vote and log are durable. */
   sendAfterPersist(message: RaftMessage): void {
     if (this.#afterPersist === undefined) this.#afterPersist = [message]
     else this.#afterPersist.push(message)
@@ -50,7 +50,7 @@ export class Outgoing {
     this.#readsRefused.push(token)
   }
 
-  /** The peer needs what is compacted here. */
+  /** Requests a snapshot for a peer that needs entries from the truncated prefix. */
   askForSnapshot(peer: NodeId): void {
     this.#snapshotTo ??= []
     this.#snapshotTo.push(peer)

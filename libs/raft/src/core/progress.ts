@@ -3,54 +3,56 @@ import type { LogIndex, NodeId } from './types.js'
 
 /**
  *     probe ──── an append is acknowledged ────▶ replicate
- *       ▲ ◀── an append is refused, or the link broke ──┘
- *       └──▶ snapshot: its next entry is compacted here; left by an acknowledgement, or when sending one failed
+ *       ▲ ◀── an append is rejected, or the link broke ─┘
+ *       └──▶ snapshot: the peer needs truncated entries; ends on an acknowledgement or a failed transfer
  *
- * Probing sends one append and waits; replicating sends ahead within the window.
+ * In `probe` the leader sends one append and waits. In `replicate` it pipelines appends within the window.
  */
 export type ProgressState = 'probe' | 'replicate' | 'snapshot'
 
-/** What others may know of a peer's progress. */
+/** Read-only view of a peer's replication progress. */
 export interface PeerProgress {
   readonly match: LogIndex
   readonly next: LogIndex
   readonly state: ProgressState
-  /** It answered since the last quorum check. */
+  /** True if the peer has responded since the last quorum check. */
   readonly recentActive: boolean
-  /** Its link broke, and nothing was heard of it since. */
+  /** True if the connection to the peer broke and no message has arrived from it since. */
   readonly isLost: boolean
 }
 
-/** What the leader of a term knows of one peer. Made anew for every leadership. */
+/** The leader's replication state for one peer. It is created anew in every term. */
 export class Progress implements PeerProgress {
   readonly id: NodeId
   readonly inflight: InflightWindow
   state: ProgressState = 'probe'
-  /** Durable there and equal to our log up to here. Never decreases, unless its disk has lost what it had. */
+  /**
+   * Highest index known to be durable on the peer and to match the leader's log. Decreases only if the peer loses data.
+   */
   match: LogIndex = 0
-  /** The next entry to send; match < next. */
+  /** Index of the next entry to send. Always greater than `match`. */
   next: LogIndex
   recentActive = false
   /** Commit index in the last append sent. */
   commitSent: LogIndex = 0
-  /** The last round of reads it has answered. */
+  /** The last read round that the peer has acknowledged. */
   readRound = 0
-  /** A probe is on its way: nothing more is sent until it is answered or given up. */
+  /** True while a probe is in flight. No further append is sent until it gets a response or is considered lost. */
   paused = false
-  /** An empty append shall find out whether what is in flight got lost. */
+  /** True if an empty append should be sent to detect whether the in-flight appends were lost. */
   nudged = false
-  /** Nothing was heard of it since its link broke. */
+  /** True if the connection to the peer broke and no message has arrived from it since. */
   isLost = false
-  /** A learner has caught up once it gets here soon enough (Raft thesis §4.2.1). */
+  /** Index that a learner must reach within an election timeout to count as caught up (Raft thesis §4.2.1). */
   roundTarget: LogIndex = 0
   roundTicks = 0
-  /** It lost its data, and is sent nothing before enough others have the entry at `rejoinIndex`. */
+  /** True if the peer lost its data. It gets no entries until enough other voters have the entry at `rejoinIndex`. */
   isHeldBack = false
-  /** The entry that it must have before it votes again; 0 unless it has lost its data in this term. */
+  /** Index that the peer must reach before it votes again, or 0 if it has not lost data in this term. */
   rejoinIndex: LogIndex = 0
-  /** The number of the last recovery that it told of; 0 when none. */
+  /** Id of the last recovery that the peer reported, or 0. */
   recovery = 0
-  /** Something was in flight at the last two heartbeats, and nothing moved in between. */
+  /** True if appends were in flight at the last two heartbeats and none was acknowledged in between. */
   #stalled = false
   #matchAtHeartbeat: LogIndex = 0
   #waitedAtHeartbeat = false
@@ -70,7 +72,7 @@ export class Progress implements PeerProgress {
     return this.state === 'probe' && !this.paused
   }
 
-  /** Takes note that `[next, last]` was sent. */
+  /** Records that the entries `[next, last]` were sent. */
   sent(last: LogIndex, bytes: number): void {
     if (this.state === 'replicate') {
       this.inflight.add(last, bytes)
@@ -80,7 +82,7 @@ export class Progress implements PeerProgress {
     }
   }
 
-  /** The peer has everything up to `index`. An answer that was overtaken says nothing new. */
+  /** Records that the peer has all entries up to `index`. A stale acknowledgement is ignored. */
   acknowledge(index: LogIndex): void {
     if (index < this.match || (index === this.match && this.state === 'snapshot')) return
     this.match = index
@@ -90,10 +92,10 @@ export class Progress implements PeerProgress {
   }
 
   /**
-   * The peer refused the append after `rejected`. True when the answer is not outdated and something
-   * shall be sent again.
+   * Handles the peer's rejection of the append whose previous index was `rejected`. Returns true if the rejection is
+   * not stale and the leader should resend.
    *
-   * @param agreement where the two logs may agree, at most
+   * @param agreement the highest index at which the two logs may match
    */
   refuse(rejected: LogIndex, agreement: LogIndex): boolean {
     if (this.state === 'replicate') {
@@ -107,7 +109,7 @@ export class Progress implements PeerProgress {
     return true
   }
 
-  /** Forgets what is in flight. */
+  /** Switches to probing, and forgets the in-flight appends. */
   probe(): void {
     this.state = 'probe'
     this.next = this.match + 1
@@ -119,7 +121,7 @@ export class Progress implements PeerProgress {
     this.#clearFlight()
   }
 
-  /** Its disk has lost a part of what it acknowledged: nothing that it said before counts. */
+  /** Resets the progress of a peer that lost data. Its earlier acknowledgements no longer count. */
   recovers(recovery: number, { rejoinIndex, next }: { rejoinIndex: LogIndex; next: LogIndex }): void {
     this.recovery = recovery
     this.rejoinIndex = rejoinIndex
@@ -131,24 +133,24 @@ export class Progress implements PeerProgress {
     this.next = next
   }
 
-  /** Anything at all came from it. */
+  /** Records that a message arrived from the peer. */
   heard(): void {
     this.recentActive = true
     this.isLost = false
   }
 
-  /** The link broke: what is in flight is lost, and a sign of life is awaited before more is sent. */
+  /** Handles a broken connection: treats in-flight appends as lost, and pauses until the peer responds. */
   lostLink(): void {
     if (this.state === 'replicate') this.probe()
     this.paused = true
     this.isLost = true
     this.#stalled = true
-    // The next heartbeat finds it waiting since before, so that already its answer goes on with it.
+    // Mark the peer as already stalled, so that its response to the next heartbeat resumes replication.
     this.#waitedAtHeartbeat = true
     this.#matchAtHeartbeat = this.match
   }
 
-  /** A heartbeat is sent: was anything acknowledged since the one before? */
+  /** Records a sent heartbeat, and checks whether replication has stalled since the previous one. */
   heartbeatSent(): void {
     const waits = this.#waits
     this.#stalled = waits && this.#waitedAtHeartbeat && this.match === this.#matchAtHeartbeat
@@ -156,7 +158,7 @@ export class Progress implements PeerProgress {
     this.#matchAtHeartbeat = this.match
   }
 
-  /** The peer lives. True when something got stuck and shall be tried again. */
+  /** Records a heartbeat response. Returns true if replication had stalled and should be retried. */
   heartbeatAnswered(): boolean {
     this.heard()
     if (!this.#stalled) return false

@@ -1,15 +1,15 @@
 import type { Configuration, LogIndex, NodeId } from './types.js'
 
-/** Voters that make a majority of `voterCount`. */
+/** Returns the size of a majority of `voterCount` voters. */
 export function quorumSize(voterCount: number): number {
   return (voterCount >> 1) + 1
 }
 
 /**
- * Highest value that a majority of voters has reached (Raft paper §5.3). For match indexes a candidate
- * for commit only: the leader must also see that the entry is of its own term (§5.4.2, figure 8).
+ * Returns the highest value that a majority of voters has reached (Raft paper §5.3). To commit such a match index, the
+ * leader must also check that the entry is from its own term (§5.4.2, figure 8).
  *
- * @param values one per voter, the caller's own included, in any order; never empty; sorted in place
+ * @param values one value per voter, including this node, in any order. Must not be empty. Sorted in place.
  */
 export function majorityValue(values: LogIndex[]): LogIndex {
   for (let i = 1; i < values.length; i++) {
@@ -21,21 +21,21 @@ export function majorityValue(values: LogIndex[]): LogIndex {
   return values[values.length - quorumSize(values.length)]!
 }
 
-/** Both majorities of a joint configuration have reached this: "agreement … requires separate majorities" (§6). */
+/** Returns the highest value that a quorum has reached. A joint configuration needs both majorities (Raft paper §6). */
 export function quorumValue(configuration: Configuration, valueOf: (voter: NodeId) => LogIndex): LogIndex {
   const { voters, votersOutgoing } = configuration
   const value = majorityValue(voters.map(valueOf))
   return votersOutgoing.length === 0 ? value : Math.min(value, majorityValue(votersOutgoing.map(valueOf)))
 }
 
-/** Those for whom `isIn` holds make a quorum. */
+/** Returns true if the voters selected by `isIn` form a quorum. */
 export function isQuorum(configuration: Configuration, isIn: (voter: NodeId) => boolean): boolean {
   return quorumValue(configuration, (voter) => (isIn(voter) ? 1 : 0)) === 1
 }
 
 /**
- * Whether those for whom `isIn` holds include a member of every majority that `self` may ever have been
- * part of: then nothing was decided with its help that none of them knows of.
+ * Returns true if the voters selected by `isIn` include another member of every majority that `self` can have been in.
+ * At least one of them then knows about each decision that `self` took part in.
  */
 export function meetsEveryMajorityOf(
   self: NodeId,
@@ -53,7 +53,7 @@ export function meetsEveryMajorityOf(
 
 export type Tally = 'won' | 'lost' | 'pending'
 
-/** Where an election stands. It is lost as soon as the voters left cannot make a majority any more. */
+/** Counts the votes of an election. It is lost as soon as the remaining voters cannot form a majority. */
 export function tally(votes: {
   readonly granted: number
   readonly refused: number
@@ -64,7 +64,7 @@ export function tally(votes: {
   return votes.voterCount - votes.refused < quorum ? 'lost' : 'pending'
 }
 
-/** The same in a configuration: a joint one is won by both majorities, and lost by either. */
+/** Counts the votes under a configuration. A joint election needs both majorities, and is lost if either is lost. */
 export function electionTally(configuration: Configuration, answers: ReadonlyMap<NodeId, boolean>): Tally {
   const present = tallyOf(configuration.voters, answers)
   if (configuration.votersOutgoing.length === 0) return present

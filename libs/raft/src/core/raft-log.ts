@@ -2,7 +2,7 @@ import { invariant } from '@sluice/foundation'
 import type { Membership } from './membership.js'
 import type { Entry, EntryKind, LogIndex, LogView, SnapshotMeta, Term } from './types.js'
 
-/** What an entry costs besides its data, so that bounds in bytes bound empty entries too. Bytes. */
+/** Bytes added to each entry's size, so that byte limits also bound the number of empty entries. */
 const ENTRY_OVERHEAD_BYTES = 32
 
 export interface LogPosition {
@@ -10,40 +10,42 @@ export interface LogPosition {
   readonly term: Term
 }
 
-/** What the storage is told to change: it starts anew behind `snapshot`, drops everything from `truncateFrom` on, then adds `entries`. */
+/**
+ * A write to storage, in order: reset the log to `snapshot`, discard entries from `truncateFrom` on, append `entries`.
+ */
 export interface LogWrite {
   readonly snapshot: SnapshotMeta | undefined
   readonly truncateFrom: LogIndex | undefined
   readonly entries: readonly Entry[]
 }
 
-/** Of the thousands of logs to which nothing happens; never written to. */
+/** Shared by all idle logs. Never modified. */
 const NONE: never[] = []
 const NOTHING: LogWrite = { snapshot: undefined, truncateFrom: undefined, entries: NONE }
 
-/** A write handed to the storage: when it is durable, the log is durable up to `last`. */
+/** An in-flight write. Once it is durable, the log is durable up to `last`. */
 interface HandedOut {
   readonly persistId: number
   last: LogIndex
 }
 
 /**
- * The log as the core sees it: what the storage has, with a tail in front of it that waits for the
- * next `handOut`.
+ * The core's view of the log: the entries in storage, followed by a pending tail that waits for the next
+ * `handOut`.
  *
- *     compacted │ durable │ handed out, not durable yet │ pending │
+ *     truncated │ durable │ handed out, not durable yet │ pending │
  *               └──────────── LogView ──────────────────┘
  *
- * Writes become durable in the order they were handed out. One that was overwritten before it was
- * durable says nothing about what stands there now, even under the same index and term: truncation
- * therefore shortens every write that is still on its way.
+ * Writes become durable in the order in which they were handed out. If an in-flight entry is overwritten,
+ * the completion of its write does not make the replacement durable, even with the same index and term.
+ * Discarding a suffix therefore also shortens every in-flight write.
  */
 export class RaftLog {
   readonly membership: Membership
   readonly #view: LogView
   #restored: SnapshotMeta | undefined
   #pending: Entry[] = NONE
-  /** Index of the first pending entry, or of the next one. */
+  /** Index of the first pending entry, or the next index if none is pending. */
   #pendingFrom: LogIndex
   #truncateFrom: LogIndex | undefined
   #durableIndex: LogIndex
@@ -68,7 +70,7 @@ export class RaftLog {
     return this.knownTerm(this.lastIndex)
   }
 
-  /** Everything up to here survives a crash of this node. */
+  /** Highest index up to which the log survives a crash of this node. */
   get durableIndex(): LogIndex {
     return this.#durableIndex
   }
@@ -77,21 +79,21 @@ export class RaftLog {
     return this.#restored !== undefined || this.#truncateFrom !== undefined || this.#pending.length > 0
   }
 
-  /** `undefined` when the entry is compacted or does not exist; 0 before the first entry. */
+  /** Returns the term of an entry, or `undefined` if it was truncated or does not exist. Index 0 has term 0. */
   term(index: LogIndex): Term | undefined {
     if (index >= this.#pendingFrom) return this.#pending[index - this.#pendingFrom]?.term
     if (this.#restored !== undefined) return index === this.#restored.index ? this.#restored.term : undefined
     return index === 0 && this.#view.compactedIndex === 0 ? 0 : this.#view.term(index)
   }
 
-  /** The term of an entry that our own state says is there. */
+  /** Returns the term of an entry that must be in the log. */
   knownTerm(index: LogIndex): Term {
     const term = this.term(index)
-    invariant(term !== undefined, `entry ${index} is in the log`)
+    invariant(term !== undefined, `entry ${index} must be in the log`)
     return term
   }
 
-  /** What an entry counts for in every bound of bytes. */
+  /** Returns the size of an entry for the purpose of byte limits. */
   costBytes(index: LogIndex): number {
     const pending = index - this.#pendingFrom
     const size = pending < 0 ? this.#view.sizeBytes(index) : this.#pending[pending]!.data.length
@@ -113,8 +115,8 @@ export class RaftLog {
   }
 
   /**
-   * Last position at or before `from` whose term is not above `from.term`, from where two logs may
-   * agree: skips a whole term at a time, on both sides (Raft paper §5.3, end). Stops at the compacted end.
+   * Returns the last position at or before `from` whose term is not above `from.term`, which is where two logs may
+   * match. Both sides use it to skip a whole term at a time (Raft paper §5.3, end). Stops at the truncation point.
    */
   conflictBackOff(from: LogPosition): LogPosition {
     let index = Math.min(from.index, this.lastIndex)
@@ -124,18 +126,18 @@ export class RaftLog {
     return { index, term }
   }
 
-  /** One entry of this node's own, as the leader. */
+  /** Appends an entry that this node creates as leader. */
   appendOwn(term: Term, kind: EntryKind, data: Uint8Array): void {
     this.#add({ index: this.lastIndex + 1, term, kind, data })
   }
 
-  /** Received entries, from position `at` of the array on; they follow the last one. */
+  /** Appends received entries, starting at array position `at`. They must directly follow the last entry. */
   appendReceived(entries: readonly Entry[], at: number): void {
-    invariant(entries[at]!.index === this.lastIndex + 1, 'received entries follow the last one')
+    invariant(entries[at]!.index === this.lastIndex + 1, 'received entries must directly follow the last entry')
     for (let i = at; i < entries.length; i++) this.#add(entries[i]!)
   }
 
-  /** Drops everything from `index` on. The caller has checked that none of it is committed. */
+  /** Discards the entries from `index` on. The caller must have checked that none of them is committed. */
   truncate(index: LogIndex): void {
     this.membership.truncated(index)
     if (index >= this.#pendingFrom) {
@@ -149,7 +151,7 @@ export class RaftLog {
     for (const write of this.#handedOut) write.last = Math.min(write.last, index - 1)
   }
 
-  /** Starts anew behind a snapshot: nothing that was here matters any more. */
+  /** Discards the whole log, and restarts it after a snapshot. */
   restore(snapshot: SnapshotMeta): void {
     this.#restored = snapshot
     this.#pending = NONE
@@ -160,7 +162,7 @@ export class RaftLog {
     this.membership.restored(snapshot.index, snapshot.configuration)
   }
 
-  /** Gives the pending tail to the storage, whose view covers it before the next call. */
+  /** Returns the pending tail as a write. The storage's view must include that write before the next call. */
   handOut(persistId: number): LogWrite {
     if (!this.hasPending) return NOTHING
     this.membership.compacted(this.#view.compactedIndex)
@@ -168,7 +170,7 @@ export class RaftLog {
     const truncateFrom = this.#truncateFrom
     const entries = this.#pending
     const stored = truncateFrom ?? (snapshot ?? { index: this.#view.lastIndex }).index + 1
-    invariant(this.#pendingFrom === stored, 'the storage has what it was handed')
+    invariant(this.#pendingFrom === stored, 'the storage must contain every entry that was handed to it')
     if (entries.length > 0 || snapshot !== undefined) {
       const write = { persistId, last: this.lastIndex }
       if (this.#handedOut.length === 0) this.#handedOut = [write]

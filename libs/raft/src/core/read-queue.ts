@@ -1,6 +1,6 @@
 import type { LogIndex, NodeId } from './types.js'
 
-/** Who waits for a read: a caller of this node, or another node with a number of its own. */
+/** Identifies a pending read: the node that requested it, and that node's token. */
 export interface Reader {
   readonly from: NodeId
   readonly token: number
@@ -13,10 +13,10 @@ interface Round {
 }
 
 /**
- * Reads of one leadership (Raft thesis §6.4). Those asked for since the last round share one: the
- * commit index is noted, a heartbeat with the round's number goes out, and a quorum that echoes this
- * number or a later one shows that nobody else led when the index was noted. Each read ends by the next
- * quorum check at the latest.
+ * The leader's pending reads (ReadIndex, Raft thesis §6.4). Reads that arrive between two rounds share the next round.
+ * The leader records its commit index and sends heartbeats with the round number. When a quorum echoes that number or a
+ * later one, no other node was leader when the index was recorded. Every read completes or fails by the next quorum
+ * check.
  */
 export class ReadQueue {
   readonly #settle: (reader: Reader, index: LogIndex | undefined) => void
@@ -26,13 +26,13 @@ export class ReadQueue {
   #lastRound = 0
   #count = 0
 
-  /** @param settle is told the index to read at, or `undefined` when the read cannot be answered */
+  /** @param settle receives the read index, or `undefined` if the read is rejected */
   constructor(countMax: number, settle: (reader: Reader, index: LogIndex | undefined) => void) {
     this.#countMax = countMax
     this.#settle = settle
   }
 
-  /** Some wait for a round to be opened. */
+  /** True if reads are waiting for a round to start. */
   get hasAsked(): boolean {
     return this.#asked.length > 0
   }
@@ -41,17 +41,17 @@ export class ReadQueue {
     return this.#count === 0
   }
 
-  /** What heartbeats carry: the last round that is not confirmed, else 0. */
+  /** The round number to send in heartbeats: the latest unconfirmed round, or 0. */
   get openRound(): number {
     return this.#rounds.at(-1)?.number ?? 0
   }
 
-  /** Rounds a peer can have heard of. */
+  /** Number of the latest round that was started. */
   get lastRound(): number {
     return this.#lastRound
   }
 
-  /** False when as many wait as may. */
+  /** Queues a read. Returns false if the limit of pending reads is reached. */
   ask(reader: Reader): boolean {
     if (this.#count >= this.#countMax) return false
     this.#count++
@@ -59,7 +59,7 @@ export class ReadQueue {
     return true
   }
 
-  /** A round for all that asked, at this commit index. Returns its number. */
+  /** Starts a round for all queued reads at this commit index, and returns its number. */
   open(index: LogIndex): number {
     this.#lastRound++
     this.#rounds.push({ number: this.#lastRound, index, readers: this.#asked })
@@ -67,7 +67,7 @@ export class ReadQueue {
     return this.#lastRound
   }
 
-  /** A quorum has echoed this round. */
+  /** Completes the reads of all rounds up to `round`, which a quorum has echoed. */
   confirm(round: number): void {
     while (this.#rounds.length > 0 && this.#rounds[0]!.number <= round) {
       const { index, readers } = this.#rounds.shift()!

@@ -14,39 +14,41 @@ import {
 interface Answer {
   readonly term: Term
   readonly configuration: Configuration
-  /** Of the entry that brought the configuration. */
+  /** Log index of the configuration's entry. */
   readonly configurationIndex: LogIndex
-  /** What this node must have before it votes, from a sender that leads that term; 0 when that is not known yet. */
+  /**
+   * Index that this node must reach before it votes, if the sender is the leader and has determined it. Otherwise 0.
+   */
   readonly rejoinIndex: LogIndex
 }
 
 /**
- * The way back of a node whose disk has lost what was durable: votes that it gave, entries that it
- * acknowledged. As in Viewstamped Replication Revisited §4.3, "it does not participate in request
- * processing" before others have told it what it may have helped to decide:
+ * The recovery protocol of a node that lost durable state: granted votes and acknowledged entries. As in
+ * Viewstamped Replication Revisited §4.3, "it does not participate in request processing" until its peers
+ * have told it about the decisions that it may have taken part in:
  *
- *     asking        nothing else is heard or said
- *        │ a member of every majority that it was part of has answered
+ *     asking        only recovery messages are sent and processed
+ *        │ a member of every majority that included this node has responded
  *        ▼
- *     unknown       leaders are heard, and nothing is acknowledged
- *        │ others have an entry that the leader appended for this recovery
+ *     unknown       follows a leader, but acknowledges no entries
+ *        │ enough other voters have the entry that the leader appended for this recovery
  *        ▼
- *     catching up   appends are acknowledged, votes are neither given nor sought
- *        │ the entry is committed here
+ *     catching up   acknowledges entries, but neither grants nor requests votes
+ *        │ that entry is committed on this node
  *        ▼
  *     done
  *
- * `docs/lost-data.md` says why that is enough.
+ * `docs/lost-data.md` explains why this is safe.
  */
 export class Recovery {
   readonly #state: NodeState
-  /** Echoed: no answer to an earlier process of this node is taken for one of these. */
+  /** Random id that responses echo, so that a response to an earlier process of this node is ignored. */
   readonly #number: number
   readonly #answers = new Map<NodeId, Answer>()
-  /** Heard while the members are not known, as on a node that was added and has forgotten it. */
+  /** Senders that may be members. A node that was added and then lost its log does not know the membership. */
   readonly #unknownPeers = new Set<NodeId>()
   #isAsking = true
-  /** The entry that a leader appended after it learned of this recovery. */
+  /** Index of the entry that a leader appended for this recovery. */
   #target: LogIndex | undefined
   #ticksToAsk = 0
 
@@ -55,23 +57,23 @@ export class Recovery {
     this.#number = 1 + state.drawNumber()
   }
 
-  /** Nothing may be heard or said yet. */
+  /** True in the first phase, in which only recovery messages are sent and processed. */
   get isAsking(): boolean {
     return this.#isAsking
   }
 
-  /** Members whose answer may be needed, as long as too few have answered. */
+  /** Members that have not responded yet. Empty once enough have responded. */
   get unanswered(): readonly NodeId[] {
     if (!this.#isAsking) return []
     return [...this.#others()].filter((id) => !this.#answers.has(id))
   }
 
-  /** No leader has told yet from where on this node counts again. */
+  /** True until a leader has sent the index at which this node rejoins. */
   get isUnknown(): boolean {
     return this.#target === undefined
   }
 
-  /** Everything that this node may have forgotten is here again, or was decided without it. */
+  /** True once this node has every committed entry that it may have lost. */
   get isDone(): boolean {
     const { commit, log, membership } = this.#state
     const target = this.#target
@@ -80,8 +82,8 @@ export class Recovery {
   }
 
   /**
-   * In a group of two, everything that was committed is on both, and no leader is elected without this node: the
-   * other one may have its vote.
+   * Returns true if this node may vote for the candidate during recovery, which is only allowed in a group of two.
+   * There, the other voter has every committed entry, and cannot be elected without this node.
    */
   mayVoteFor(candidate: NodeId): boolean {
     const { voters, votersOutgoing } = this.#newestConfiguration()
@@ -107,14 +109,15 @@ export class Recovery {
       })
   }
 
-  /** A message that must wait: its sender is a member, perhaps one that this node does not know of. */
+  /** Records the sender of a dropped message, because it may be a member that this node does not know about. */
   hears(from: NodeId): void {
     this.#unknownPeers.add(from)
   }
 
   /**
-   * @param configuration the sender's, of the entry at `response.index`
-   * @returns the term to enter, as soon as enough have answered
+   * Records a recovery response.
+   * @param configuration the sender's configuration, from the entry at `response.index`
+   * @returns the term to enter, once enough members have responded
    */
   receive(response: RaftMessage, configuration: Configuration): Term | undefined {
     if (response.context !== this.#number) return undefined
@@ -138,7 +141,7 @@ export class Recovery {
     return meetsEveryMajorityOf(this.#state.id, configuration, (id) => this.#answers.has(id))
   }
 
-  /** The own one may be of long ago, or lost. */
+  /** Returns the latest configuration known to this node or any responder. The local one may be outdated or lost. */
   #newestConfiguration(): Configuration {
     const { membership } = this.#state
     let newest = { configuration: membership.configuration, configurationIndex: membership.index }
@@ -155,7 +158,7 @@ export class Recovery {
   }
 }
 
-/** Tells a node that lost its data this node's durable term, and from where on it counts again if this node knows. */
+/** Responds to a recovering node with this node's durable term and, if known, the index at which it may rejoin. */
 export function answerRecovery(
   { id, term, membership, outgoing }: NodeState,
   answer: { readonly to: NodeId; readonly recovery: number; readonly rejoinIndex: LogIndex },
@@ -172,7 +175,7 @@ export function answerRecovery(
     hint: rejoinIndex > 0 ? 1 : 0,
     context: recovery,
   }
-  // The term of a leader is durable, and the log must not arrive before the answer.
+  // A leader's term is already durable, and its response must arrive before its appends.
   if (rejoinIndex > 0) outgoing.send(message)
   else outgoing.sendAfterPersist(message)
 }

@@ -4,11 +4,11 @@ import { Progress } from './progress.js'
 import { isQuorum, meetsEveryMajorityOf, quorumValue } from './quorum.js'
 import { type LogIndex, MessageKind, type NodeId, type RaftMessage } from './types.js'
 
-/** The log of one leadership on its way to the peers, and what they have of it. */
+/** Replicates the leader's log to its peers during one term, and tracks their progress. */
 export class Replication {
   #peers: readonly Progress[] = []
   readonly #state: NodeState
-  /** This entry and those behind it are not sent yet. */
+  /** First index that is held back from replication. */
   #heldFrom: LogIndex = Infinity
 
   constructor(state: NodeState) {
@@ -21,10 +21,10 @@ export class Replication {
   }
 
   /**
-   * The membership changed: new members are probed, those who left get nothing more, all others stay as
-   * they are.
+   * Updates the peers after a membership change. New members are probed, removed members are dropped, and the others
+   * keep their progress.
    *
-   * @param next the entry that new members are probed with: there must be one, or nothing is sent to them
+   * @param next index of the entry to probe new members with. It must exist, or they are sent nothing.
    */
   reconfigure(next: LogIndex): void {
     const { limits, membership } = this.#state
@@ -33,12 +33,12 @@ export class Replication {
   }
 
   progress(peer: NodeId): Progress | undefined {
-    // A few at most: a search is quicker than a map, and takes no memory.
+    // A group has few peers, so a linear search is faster than a map and needs no memory.
     for (const progress of this.#peers) if (progress.id === peer) return progress
     return undefined
   }
 
-  /** True when something may be sent, or committed, that could not before. */
+  /** Handles an append response. Returns true if the leader may now be able to send or commit more. */
   receiveResponse(response: RaftMessage): boolean {
     const progress = this.progress(response.from)
     if (progress === undefined) return false
@@ -63,13 +63,13 @@ export class Replication {
     return this.#state.commitTo(index)
   }
 
-  /** A member of every majority that `peer` can be part of, other than itself, has the log up to `index` on disk. */
+  /** Returns true if every majority that can include `peer` has another member whose log is durable up to `index`. */
   isStoredWithout(peer: NodeId, index: LogIndex): boolean {
     const { configuration } = this.#state.membership
     return meetsEveryMajorityOf(peer, configuration, (voter) => this.#durableOn(voter) >= index)
   }
 
-  /** The last round of reads that a majority has echoed; `lastRound` counts as the leader's own. */
+  /** Returns the latest read round that a majority has echoed. The leader itself counts with `lastRound`. */
   majorityReadRound(lastRound: number): number {
     const { id, membership } = this.#state
     return quorumValue(membership.configuration, (voter) =>
@@ -77,7 +77,7 @@ export class Replication {
     )
   }
 
-  /** Whether a quorum was heard since the last call, the leader included. */
+  /** Returns true if a quorum, including the leader, was active since the last call. Resets the activity flags. */
   takeQuorumActive(): boolean {
     const { id, membership } = this.#state
     const active = isQuorum(
@@ -88,19 +88,19 @@ export class Replication {
     return active
   }
 
-  /** All members have everything up to here durably, this one included. */
+  /** Returns the highest index that is durable on all members, including this node. */
   smallestMatch(): LogIndex {
     let smallest = this.#state.log.durableIndex
     for (const peer of this.#peers) smallest = Math.min(smallest, peer.match)
     return smallest
   }
 
-  /** Sends nothing from this entry on until `release`; it is the newest of the log, or about to be. */
+  /** Holds back the entries starting at `from` until `release`. They must be at the end of the log. */
   hold(from: LogIndex): void {
     this.#heldFrom = Math.min(this.#heldFrom, from)
   }
 
-  /** True when something was held. */
+  /** Releases the held entries. Returns true if there were any. */
   release(): boolean {
     const held = this.#heldFrom !== Infinity
     this.#heldFrom = Infinity
@@ -108,9 +108,9 @@ export class Replication {
   }
 
   /**
-   * Sends every peer what it lacks, as far as its window allows. Each append tells the commit index.
+   * Sends each peer its missing entries, as far as its in-flight window allows. Every append carries the commit index.
    *
-   * @param tellsCommit the commit index is told also to peers that lack nothing else
+   * @param tellsCommit also sends the commit index to peers that have all entries
    */
   flush(tellsCommit: boolean): void {
     for (const peer of this.#peers) this.#flushTo(peer, tellsCommit)
@@ -155,7 +155,7 @@ export class Replication {
     peer.sent(last, bytes)
   }
 
-  /** The append of `[next, last]`; an empty one when `last` is the entry before. */
+  /** Sends an append with the entries `[next, last]`. It is empty if `last` is `next - 1`. */
   #send(peer: Progress, last: LogIndex): void {
     const { id, term, commit, log, outgoing } = this.#state
     const previous = peer.next - 1

@@ -1,24 +1,24 @@
 import { invariant } from '@sluice/foundation'
 import type { LogIndex, LogView, NodeId, Term } from './types.js'
 
-/** Where a term begins in a log. */
+/** The first index of a term in a log. */
 export type TermStart = readonly [from: LogIndex, term: Term]
 
-/** A member's log, as far as others must know it to choose among several. */
+/** Summary of a surviving member's log, used to choose the log that the group continues with. */
 export interface SurvivorLog {
   readonly node: NodeId
-  /** What it knows to be committed. */
+  /** The member's commit index. */
   readonly commit: LogIndex
   readonly lastIndex: LogIndex
-  /** The terms from `commit` on: the first one is that of the entry at `commit`. Never empty. */
+  /** The terms from `commit` to the end of the log, starting with the term of the entry at `commit`. Never empty. */
   readonly tail: readonly TermStart[]
 }
 
-/** The terms from `commit` to the end of a log; entries of a term are next to each other, and terms only grow. */
+/** Returns the terms from `commit` to the end of a log. Terms never decrease, so a binary search finds each start. */
 export function tailOf(log: Pick<LogView, 'lastIndex' | 'term'>, commit: LogIndex): readonly TermStart[] {
   const known = (index: LogIndex): Term => {
     const term = index === 0 ? 0 : log.term(index)
-    invariant(term !== undefined, `entry ${index} is in the log`)
+    invariant(term !== undefined, `entry ${index} must be in the log`)
     return term
   }
   const tail: TermStart[] = [[commit, known(commit)]]
@@ -42,11 +42,10 @@ export function lastTermOf({ tail }: SurvivorLog): Term {
 }
 
 /**
- * The survivor whose log the others are to take. What any of them knows to be committed is kept before
- * anything else: without a majority the rule of elections alone (Raft paper §5.4.1) does not see to that. A
- * leader may tell a follower that an entry of an earlier term is committed before it sends the entry of its
- * own term by which it is; one that led in between, and was heard by nobody, then looks more up to date and
- * lacks the entry.
+ * Chooses the survivor whose log the others adopt. The log must contain every entry that any survivor knows to be
+ * committed. Without a majority, the election restriction alone (Raft paper §5.4.1) does not guarantee that. A leader
+ * may tell a follower that an entry of an earlier term is committed before it sends the entry of its own term that
+ * committed it. A node that led in between, and replicated nothing, then looks more up to date but lacks the entry.
  */
 export function bestSurvivor(survivors: readonly SurvivorLog[]): SurvivorLog | undefined {
   const knowing = survivors.reduce<SurvivorLog | undefined>(
@@ -60,7 +59,7 @@ export function bestSurvivor(survivors: readonly SurvivorLog[]): SurvivorLog | u
     .sort((a, b) => lastTermOf(b) - lastTermOf(a) || b.lastIndex - a.lastIndex || a.node - b.node)[0]
 }
 
-/** Of an entry that is not before what the member knows to be committed; `undefined` where it has none. */
+/** Returns the term at `index`, or `undefined` if the index is before the member's commit index or past its log. */
 function termAt({ tail, lastIndex }: SurvivorLog, index: LogIndex): Term | undefined {
   if (index > lastIndex) return undefined
   return tail.findLast(([from]) => from <= index)?.[1]

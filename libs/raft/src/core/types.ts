@@ -1,18 +1,18 @@
 import type { Brand } from '@sluice/foundation'
 
-/** A member of a group; positive, below 2^32, the same in every group of a process. */
+/** Id of a group member: a positive integer below 2^32. A process uses the same id in all its groups. */
 export type NodeId = Brand<number, 'NodeId'>
-/** A Raft group: positive, below 2^32, unique in the cluster for ever. */
+/** Id of a Raft group: a positive integer below 2^32 that is never reused in a cluster. */
 export type RaftGroupId = Brand<number, 'RaftGroupId'>
-/** Position in the log, from 1; 0 stands before the first entry. */
+/** Position in the log, starting at 1. Index 0 is the position before the first entry. */
 export type LogIndex = number
-/** Election term, from 1; 0 before the first election. */
+/** Election term, starting at 1. It is 0 before the first election. */
 export type Term = number
 
 export const EntryKind = { COMMAND: 0, NOOP: 1, CONFIGURATION: 2 } as const
 export type EntryKind = (typeof EntryKind)[keyof typeof EntryKind]
 
-/** One log entry. `data` is never changed by anyone after the entry was proposed or received. */
+/** A log entry. `data` must not be modified after the entry is proposed or received. */
 export interface Entry {
   readonly index: LogIndex
   readonly term: Term
@@ -20,7 +20,9 @@ export interface Entry {
   readonly data: Uint8Array
 }
 
-/** What must survive a crash besides the log (Raft paper, figure 2); `vote` 0 is none. `commit` is a hint. */
+/**
+ * Persistent state besides the log (Raft paper, figure 2). `vote` is 0 if no vote was cast. `commit` is only a hint.
+ */
 export interface HardState {
   readonly term: Term
   readonly vote: NodeId | 0
@@ -48,25 +50,25 @@ export const MessageKind = {
 export type MessageKind = (typeof MessageKind)[keyof typeof MessageKind]
 
 /**
- * A message between the cores of one group. One flat shape for all kinds, so that the code that
- * handles them stays monomorphic; unused fields are 0, false or empty.
+ * A message between the nodes of one Raft group. All kinds share one flat shape, so that the code that
+ * handles them stays monomorphic. Unused fields are 0 or false.
  *
  * | kind | index | logTerm | commit | reject | hint | hintTerm | context | count |
  * | --- | --- | --- | --- | --- | --- | --- | --- | --- |
- * | PRE_VOTE, VOTE | last log index | its term | 0 | | 1: asked by transfer | | | |
- * | …_RESPONSE | | | | refused | | | | |
- * | APPEND | previous index | its term | leader's commit | | | | | entries that follow |
- * | APPEND_RESPONSE | last index verified, or the rejected previous index | | | refused | where to try next | term there | | |
- * | HEARTBEAT | all members have this and it is committed | | min(match, commit) | | 1: quiesce | | read round, echoed | |
- * | HEARTBEAT_RESPONSE | | | | | | | read round | |
+ * | PRE_VOTE, VOTE | last log index | last log term | 0 | | 1: leadership transfer | | | |
+ * | …_RESPONSE | | | | rejected | | | | |
+ * | APPEND | previous index | previous term | leader's commit | | | | | number of entries |
+ * | APPEND_RESPONSE | last index verified, or the rejected previous index | | | rejected | index to try next | term at that index | | |
+ * | HEARTBEAT | committed index that all members have | | min(match, commit) | | 1: quiesce | | read round | |
+ * | HEARTBEAT_RESPONSE | | | | | | | read round, echoed | |
  * | TIMEOUT_NOW | | | | | | | | |
- * | READ_INDEX | | | | | | | asker's number | |
- * | READ_INDEX_RESPONSE | read index | | | refused | | | asker's number | |
- * | RECOVERY | last log index | | | | | | number of this recovery | |
- * | RECOVERY_RESPONSE | that of the configuration | | what the asker must have before it votes | | 1: leads, and knows that | | number, echoed | 1: the configuration, as an entry |
+ * | READ_INDEX | | | | | | | request id | |
+ * | READ_INDEX_RESPONSE | read index | | | rejected | | | request id | |
+ * | RECOVERY | last log index | | | | | | recovery id | |
+ * | RECOVERY_RESPONSE | configuration index | | rejoin index | | 1: the rejoin index is set | | recovery id, echoed | 1: the configuration, as an entry |
  *
- * The sender's core names the span of an APPEND and the configuration only; the host puts the bytes in on
- * the way out.
+ * The core only specifies the index range of an APPEND and the index of a configuration. The host attaches the
+ * data when it sends the message.
  */
 export interface RaftMessage {
   readonly kind: MessageKind
@@ -84,71 +86,76 @@ export interface RaftMessage {
 }
 
 /**
- * Who is in a group (Raft paper §6). While `votersOutgoing` is not empty it is joint: elections and
- * commitment need a majority of `voters` and one of `votersOutgoing`. A server uses the latest
+ * The membership of a Raft group (Raft paper §6). It is a joint configuration while `votersOutgoing` is not empty:
+ * elections and commitment then need separate majorities of `voters` and `votersOutgoing`. A server uses the latest
  * configuration in its log, whether or not it is committed.
  */
 export interface Configuration {
   readonly voters: readonly NodeId[]
-  /** The voters before a change that is under way. */
+  /** The old voters (C_old) during a joint configuration. */
   readonly votersOutgoing: readonly NodeId[]
-  /** Receive the log, but never count. In a joint configuration one may still be an outgoing voter. */
+  /** Non-voting members. In a joint configuration, a learner may also be an outgoing voter. */
   readonly learners: readonly NodeId[]
-  /** The learners that the leader makes voters as soon as they have caught up. */
+  /** Learners that the leader promotes to voters once they have caught up. */
   readonly promotable: readonly NodeId[]
-  /** The host's: for example the members' addresses. */
+  /** Opaque application data, such as the members' addresses. */
   readonly context: Uint8Array
 }
 
-/** A state machine's state as of one entry, and what the log needs to go on behind it. */
+/** Metadata of a snapshot: its last included entry, and the configuration that the log needs to continue from there. */
 export interface SnapshotMeta {
   readonly index: LogIndex
   readonly term: Term
-  /** In force at `index`, encoded. */
+  /** The encoded configuration at `index`. */
   readonly configuration: Uint8Array
 }
 
-/** What the core reads of the log; answered from memory at once. Implemented by the storage. */
+/** The core's synchronous, in-memory view of the log. The storage implements it. */
 export interface LogView {
-  /** Everything up to here is gone from the log; 0 when nothing is. */
+  /** The truncation point: the last index of the truncated log prefix, or 0 if nothing was truncated. */
   readonly compactedIndex: LogIndex
-  /** Includes entries handed to the storage that are not durable yet. */
+  /** Index of the last entry, including entries that are not durable yet. */
   readonly lastIndex: LogIndex
-  /** Term of an entry in [compactedIndex, lastIndex]; `undefined` outside. */
+  /** Returns the term of an entry in [compactedIndex, lastIndex], or `undefined` outside that range. */
   term(index: LogIndex): Term | undefined
-  /** Data size of one entry in (compactedIndex, lastIndex]. Bytes. */
+  /** Returns the data size in bytes of an entry in (compactedIndex, lastIndex]. */
   sizeBytes(index: LogIndex): number
-  /** The configuration at `compactedIndex`, encoded; `undefined` while that is the group's initial one. */
+  /** The encoded configuration at `compactedIndex`, or `undefined` if that is still the initial configuration. */
   readonly baseConfiguration: Uint8Array | undefined
   /** The CONFIGURATION entries in (compactedIndex, lastIndex], in order. */
   configurationEntries(): readonly Entry[]
 }
 
-/** What a step asks of the world. The host carries it out in this order. */
+/** The work that the core asks of its host. The host processes the fields in order. */
 export interface RaftOutput {
-  /** Groups the parts below: reported back through `persisted` when durable. 0 when nothing is to be stored. */
+  /** Id of this write, which the host passes to `persisted` once it is durable. 0 if there is nothing to store. */
   readonly persistId: number
   readonly hardState: HardState | undefined
   /**
-   * The stored log is emptied and starts behind this. The state machine takes the snapshot before the
-   * write is made durable, and `appliedTo` its index is reported afterwards.
+   * If set, the stored log is emptied and restarts after this snapshot. The state machine restores the snapshot before
+   * the write is made durable, and the host then calls `appliedTo` with the snapshot's index.
    */
   readonly snapshot: SnapshotMeta | undefined
-  /** The stored log loses everything from here on before `entries` are added. */
+  /** If set, stored entries from this index on are discarded before `entries` are appended. */
   readonly truncateFrom: LogIndex | undefined
   readonly entries: readonly Entry[]
-  /** May leave at once. */
+  /** Messages that can be sent immediately. */
   readonly sendNow: readonly RaftMessage[]
-  /** Leaves only after everything above, and everything handed out before, is durable. */
+  /** Messages that may be sent only after this write and all earlier writes are durable. */
   readonly sendAfterPersist: readonly RaftMessage[]
-  /** Entries to apply: [applyFrom, applyTo], durable here and committed; applyTo < applyFrom when none. */
+  /**
+   * The entries [applyFrom, applyTo] are committed, locally durable and ready to apply. Empty if applyTo < applyFrom.
+   */
   readonly applyFrom: LogIndex
   readonly applyTo: LogIndex
-  /** Their next entries are compacted here: they need a snapshot. Said once; `snapshotFailed` has it said again. */
+  /**
+   * Peers that need a snapshot because their next entries were truncated. Each is listed once, and again after
+   * `snapshotFailed`.
+   */
   readonly snapshotTo: readonly NodeId[]
-  /** Reads that may be answered once `index` is applied. */
+  /** Reads that can be served once `index` is applied. */
   readonly reads: readonly { readonly token: number; readonly index: LogIndex }[]
-  /** Reads that cannot be answered: leadership is gone. */
+  /** Tokens of rejected reads, for example after a change of leader. */
   readonly readsRefused: readonly number[]
   /** True when role, term or leader changed since the last output. */
   readonly stateChanged: boolean

@@ -3,12 +3,11 @@ import type { NodeState } from './node-state.js'
 import { MessageKind, type RaftMessage } from './types.js'
 
 /**
- * Answers a PRE_VOTE, or a VOTE of this node's term. The same candidate is granted its vote again:
- * the first answer may be lost. A pre-vote changes nothing here.
+ * Handles a PRE_VOTE, or a VOTE of the current term. A repeated request from the same candidate is granted again,
+ * because the first response may have been lost. A pre-vote changes no state.
  *
- * The own configuration is not asked: "servers process incoming RPC requests without consulting their
- * current configurations" (Raft thesis §4.1). One that was made a voter may not have heard of it yet,
- * and its vote may be the one that is needed.
+ * The local configuration is not checked: "servers process incoming RPC requests without consulting their current
+ * configurations" (Raft thesis §4.1). A node may not know yet that it has become a voter, and its vote may be needed.
  */
 export function answerVoteRequest(state: NodeState, request: RaftMessage): void {
   const free = state.vote === request.from || (state.vote === 0 && state.leader === 0)
@@ -22,12 +21,15 @@ export function answerVoteRequest(state: NodeState, request: RaftMessage): void 
   respond(state, request, granted)
 }
 
-/** Refuses a request of an earlier term, so that the candidate learns this one. */
+/** Rejects a vote request. A candidate from an earlier term learns the current term from the response. */
 export function refuseVoteRequest(state: NodeState, request: RaftMessage): void {
   respond(state, request, false)
 }
 
-/** A pre-vote is granted for the term asked for, and refused in the asker's own, unless ours is later. */
+/**
+ * Sends a vote response. A granted pre-vote carries the proposed term. A rejected one carries the candidate's current
+ * term, or this node's if that is later.
+ */
 function respond(state: NodeState, request: RaftMessage, granted: boolean): void {
   const preVote = request.kind === MessageKind.PRE_VOTE
   const preVoteTerm = granted ? request.term : Math.max(state.term, request.term - 1)

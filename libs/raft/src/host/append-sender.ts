@@ -13,26 +13,26 @@ import type { Outbox } from './outbox.js'
 
 const NO_ENTRIES: readonly Entry[] = []
 
-/** The group whose messages are sent. */
+/** The group that an `AppendSender` sends messages for. */
 export interface AppendSenderOwner {
   readonly id: RaftGroupId
-  /** A number that tells it from other groups that had its id. */
+  /** Distinguishes this group from earlier groups with the same id. */
   readonly incarnation: number
   readonly log: GroupStorage
-  /** In force here, encoded. */
+  /** The active configuration, encoded. */
   readonly configurationBytes: Uint8Array
-  /** That in which this node leads now, if it does. */
+  /** The current term if this node is the leader, otherwise `undefined`. */
   readonly leadingTerm: Term | undefined
-  /** Something was put into the outbox outside of a turn. */
+  /** Called when a message is added to the outbox outside a host turn. */
   sentLater(): void
   failed(error: Error): void
 }
 
-/** Puts a group's messages on their way, with the entries that an append names. */
+/** Adds a group's messages to the outbox, and attaches the log entries to each append. */
 export class AppendSender {
   readonly #owner: AppendSenderOwner
   readonly #outbox: Outbox
-  /** Peers whose appends wait for the disk. */
+  /** The pending disk read for each peer whose appends are waiting for one. */
   #reading: Map<NodeId, Promise<void>> | undefined
 
   constructor(owner: AppendSenderOwner, outbox: Outbox) {
@@ -56,7 +56,7 @@ export class AppendSender {
       this.#add(message, entries)
       return
     }
-    // One after the other: an append that overtakes the one before it would be refused.
+    // Send in order, because the follower would reject an append that overtook the previous one.
     const waiting = (this.#reading ??= new Map<NodeId, Promise<void>>())
     const reading = (earlier ?? Promise.resolve()).then(() => this.#sendFromDisk(message))
     waiting.set(message.to, reading)
@@ -69,7 +69,7 @@ export class AppendSender {
     return { index: index + 1, term, kind: EntryKind.CONFIGURATION, data: this.#owner.configurationBytes }
   }
 
-  /** Entries that are no longer in memory: the disk answers later, and by then the term may have moved on. */
+  /** Sends an append whose entries are no longer in memory. The term may change during the disk read. */
   async #sendFromDisk(message: RaftMessage): Promise<void> {
     try {
       const first = message.index + 1

@@ -10,7 +10,7 @@ interface Range {
   readonly to: LogIndex
 }
 
-/** The group whose entries are applied. */
+/** The group that an `Applier` applies entries for. */
 export interface ApplierOwner {
   readonly log: GroupStorage
   readonly machine: StateMachine
@@ -19,18 +19,18 @@ export interface ApplierOwner {
 }
 
 /**
- * Brings committed entries, and snapshots, to a state machine: one thing at a time, in order. A machine
- * that took a snapshot may be ahead of the ranges that follow; they are skipped as far as it has them.
+ * Applies committed entries and snapshots to a state machine, one at a time and in order. After a snapshot, entries
+ * that it already covers are skipped.
  */
 export class Applier {
   readonly #owner: ApplierOwner
   readonly #log: GroupStorage
   readonly #machine: StateMachine
-  /** Handed out and not applied yet. */
+  /** The range that is waiting to be applied, or being applied. */
   #range: Range | undefined
   #reading: Promise<void> | undefined
   #restoring = false
-  /** The machine has everything up to here by a snapshot. */
+  /** Last index covered by a restored snapshot. */
   #restoredTo: LogIndex = 0
   #closed = false
 
@@ -40,17 +40,17 @@ export class Applier {
     this.#machine = owner.machine
   }
 
-  /** Both ends included. */
+  /** Applies the entries from `from` to `to`, inclusive. */
   apply(from: LogIndex, to: LogIndex): void {
-    invariant(this.#range === undefined, 'the next range comes after the last one is applied')
+    invariant(this.#range === undefined, 'the previous range must be applied before the next one starts')
     this.#range = { from, to }
     if (!this.#restoring) this.#applyRange()
   }
 
-  /** The machine takes the snapshot; ranges that come meanwhile wait for `resume`. */
+  /** Restores the state machine from a snapshot. Ranges that arrive in the meantime wait for `resume`. */
   async restore(source: SnapshotSource): Promise<void> {
-    invariant(!this.#restoring, 'one snapshot is taken at a time')
-    invariant(this.#machine.restore !== undefined, 'a group that is sent snapshots can take them')
+    invariant(!this.#restoring, 'only one snapshot can be restored at a time')
+    invariant(this.#machine.restore !== undefined, 'a state machine that receives snapshots must implement restore()')
     this.#restoring = true
     const { index } = source.meta
     try {
@@ -62,7 +62,7 @@ export class Applier {
       await this.#machine.restore(source)
       this.#restoredTo = index
     } catch (error) {
-      // Part of the state may be replaced: nothing may be built on it.
+      // The state may be partly replaced, so the failure is fatal.
       this.#owner.failed(toError(error))
       throw error
     }

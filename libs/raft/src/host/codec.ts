@@ -8,41 +8,41 @@ import {
   type RaftMessage,
 } from '../core/types.js'
 
-/** Bytes that are no frame of this version. The frame is dropped; nothing of it has taken effect. */
+/** The bytes are not a valid Raft frame. The whole frame is dropped, and none of its messages takes effect. */
 export class RaftDecodeError extends Error {
   override readonly name = 'RaftDecodeError'
 }
 
-/** The frame is of a version of its own: whoever sent it is of another version of this library. */
+/** The frame has an unsupported format version, so its sender runs a different version of this library. */
 export class RaftVersionError extends RaftDecodeError {
   readonly code = 'UNSUPPORTED_VERSION'
 
   constructor(what: string, versions: { readonly found: number | undefined; readonly known: number }) {
     super(
-      `a ${what} of version ${versions.found ?? 'none'}: version ${BUILD_VERSION} reads ${versions.known}`,
+      `unsupported ${what} version ${versions.found ?? 'none'}: release ${BUILD_VERSION} reads version ${versions.known}`,
     )
   }
 }
 
-/** A message with the group it belongs to and, for an APPEND, the entries it names. */
+/** A Raft message with its group and attached entries. */
 export interface RoutedMessage {
   readonly group: RaftGroupId
-  /** Tells incarnations of a group id apart: taken from the group's uuid. */
+  /** Distinguishes groups that reuse an id. Derived from the group's UUID. */
   readonly incarnation: number
   readonly message: RaftMessage
-  /** Those that an APPEND names; a RECOVERY_RESPONSE's configuration. */
+  /** The entries of an APPEND, or the configuration of a RECOVERY_RESPONSE. */
   readonly entries: readonly Entry[]
 }
 
 /*
- * Frame, little endian: version u8 = 3 | epoch of the sender's process u32, then messages until the end; one
- * without any is a sign of life:
+ * Frame, little endian: version u8 = 3 | epoch of the sender's process u32, then messages until the end.
+ * A frame without messages is a process-level heartbeat.
  *
  *   group u32 | incarnation u32 | kind u8 | flags u8 (1 = reject) | pad u16 | term | index | logTerm | commit | hint |
  *   hintTerm | context (f64 each, non-negative safe integers) | count u32 | count × entry
  *   entry: term f64 | kind u8 | size u32 | data       its index is the message's index + 1, + 2, …
  *
- * The sender is the link's peer and the receiver is this node: neither is on the wire.
+ * The sender and receiver are implied by the connection, and are not encoded.
  */
 const VERSION = 3
 const HEAD_BYTES = 5
@@ -50,14 +50,14 @@ const MESSAGE_BYTES = 12 + 7 * 8 + 4
 const ENTRY_BYTES = 13
 const NO_ENTRIES: readonly Entry[] = []
 
-/** Whether a frame is one of `encodeFrame`, of whatever version: other frames share the link. */
+/** Returns true for a Raft message frame of any version. Snapshot frames use the same connection. */
 export function isMessageFrame(frame: Uint8Array): boolean {
   return frame.length > 0 && frame[0]! < 0x10
 }
 
 /** @param uuid 16 random bytes */
 export function incarnationOf(uuid: Uint8Array): number {
-  // Not by a DataView: asking for its buffer would take a small array off the heap, at ten times its size.
+  // Avoids a DataView: accessing `buffer` would move a small array off the heap, at ten times its size.
   return (uuid[0]! | (uuid[1]! << 8) | (uuid[2]! << 16) | (uuid[3]! << 24)) >>> 0
 }
 
@@ -67,7 +67,10 @@ export function messageSizeBytes(routed: RoutedMessage): number {
   return size
 }
 
-/** The start of its sender that a frame belongs to. @throws RaftDecodeError */
+/**
+ * Returns the epoch of the process that sent the frame.
+ * @throws RaftDecodeError
+ */
 export function epochOf(frame: Uint8Array): number {
   checkHead(frame)
   return (frame[1]! | (frame[2]! << 8) | (frame[3]! << 16) | (frame[4]! << 24)) >>> 0
@@ -75,10 +78,10 @@ export function epochOf(frame: Uint8Array): number {
 
 function checkHead(frame: Uint8Array): void {
   if (frame[0] !== VERSION) throw new RaftVersionError('Raft frame', { found: frame[0], known: VERSION })
-  if (frame.length < HEAD_BYTES) throw new RaftDecodeError('frame ends inside its head')
+  if (frame.length < HEAD_BYTES) throw new RaftDecodeError('the Raft frame ends inside its header')
 }
 
-/** @param epoch of this process: u32 */
+/** @param epoch the epoch of this process, as a u32 */
 export function encodeFrame(messages: readonly RoutedMessage[], epoch: number): Uint8Array {
   let size = HEAD_BYTES
   for (const routed of messages) size += messageSizeBytes(routed)
@@ -114,8 +117,8 @@ export function encodeFrame(messages: readonly RoutedMessage[], epoch: number): 
 }
 
 /**
- * The messages of a frame. Entry data are views of `bytes`, which must not change afterwards.
- * @throws RaftDecodeError before anything is handed out
+ * Decodes the messages of a frame. Entry data are views of `bytes`, which must not be modified afterwards.
+ * @throws RaftDecodeError if any part of the frame is invalid
  */
 export function decodeFrame(
   bytes: Uint8Array,
@@ -126,9 +129,9 @@ export function decodeFrame(
   const messages: RoutedMessage[] = []
   let at = HEAD_BYTES
   while (at < bytes.length) {
-    if (bytes.length - at < MESSAGE_BYTES) throw new RaftDecodeError('frame ends inside a message')
+    if (bytes.length - at < MESSAGE_BYTES) throw new RaftDecodeError('the Raft frame ends inside a message')
     const kind = view.getUint8(at + 8)
-    if (!isMessageKind(kind)) throw new RaftDecodeError(`message of unknown kind ${kind}`)
+    if (!isMessageKind(kind)) throw new RaftDecodeError(`unknown Raft message kind ${kind}`)
     const count = view.getUint32(at + 68, true)
     const message: RaftMessage = {
       kind,
@@ -147,7 +150,7 @@ export function decodeFrame(
     const group = view.getUint32(at, true) as RaftGroupId
     const incarnation = view.getUint32(at + 4, true)
     at += MESSAGE_BYTES
-    if (count * ENTRY_BYTES > bytes.length - at) throw new RaftDecodeError('frame ends inside the entries')
+    if (count * ENTRY_BYTES > bytes.length - at) throw new RaftDecodeError('the Raft frame ends inside the entries of a message')
     let entries = NO_ENTRIES
     if (count > 0) {
       const decoded: Entry[] = []
@@ -160,19 +163,19 @@ export function decodeFrame(
 }
 
 function decodeEntry(bytes: Uint8Array, view: DataView, at: number, index: number, into: Entry[]): number {
-  if (bytes.length - at < ENTRY_BYTES) throw new RaftDecodeError('frame ends inside an entry')
+  if (bytes.length - at < ENTRY_BYTES) throw new RaftDecodeError('the Raft frame ends inside an entry')
   const kind = view.getUint8(at + 8)
-  if (!isEntryKind(kind)) throw new RaftDecodeError(`entry of unknown kind ${kind}`)
+  if (!isEntryKind(kind)) throw new RaftDecodeError(`unknown log entry kind ${kind}`)
   const size = view.getUint32(at + 9, true)
   const start = at + ENTRY_BYTES
-  if (size > bytes.length - start) throw new RaftDecodeError('frame ends inside an entry')
+  if (size > bytes.length - start) throw new RaftDecodeError('the Raft frame ends inside an entry')
   into.push({ index, term: natural(view, at), kind, data: bytes.subarray(start, start + size) })
   return start + size
 }
 
 function natural(view: DataView, at: number): number {
   const value = view.getFloat64(at, true)
-  if (!Number.isSafeInteger(value) || value < 0) throw new RaftDecodeError(`${value} is no term or index`)
+  if (!Number.isSafeInteger(value) || value < 0) throw new RaftDecodeError(`${value} is not a valid term or log index`)
   return value
 }
 

@@ -1,19 +1,19 @@
 import { MessageKind, type NodeId } from '../core/types.js'
 import { encodeFrame, messageSizeBytes, type RoutedMessage } from './codec.js'
 
-/** A frame is closed once it is this large, so that no peer must take more than this at a time. */
+/** Size at which a new frame is started, which limits how much a peer has to buffer. */
 const FRAME_BYTES_MAX = 4 * 1024 * 1024
-/** What one peer is sent in one turn; the rest waits for the next, so that no group fills a link alone. */
+/** Approximate limit on the bytes sent to one peer per turn, so that one group cannot saturate a connection. */
 const TURN_BYTES_MAX = 8 * 1024 * 1024
 
-/** `urgent` keeps leaders and elections alive, `bulk` may wait for everything else. */
+/** Send priority. `urgent` is for heartbeats and elections, and `bulk` frames wait for all others. */
 export type FramePriority = 'urgent' | 'normal' | 'bulk'
 
-/** How a process reaches its peers. Frames may be lost; they are never changed. */
+/** Sends frames to peers. A transport may lose frames, but must not corrupt them. */
 export interface RaftTransport {
-  /** False when the frame was dropped at once: no connection, or too much is waiting for it. */
+  /** Returns false if the frame was dropped immediately, because there is no connection or its queue is full. */
   send(peer: NodeId, frame: Uint8Array, priority: FramePriority): boolean
-  /** A turn is over: a transport that gathers frames sends those it has, since no more come for now. */
+  /** Called at the end of a turn. A transport that batches frames should send them now. */
   flush?(): void
 }
 
@@ -22,16 +22,16 @@ interface Waiting {
   normal: RoutedMessage[]
 }
 
-/** What all groups of a process want to say to their peers this turn: a frame a peer and priority, mostly. */
+/** Collects the outgoing messages of all groups during a turn, usually into one frame per peer and priority. */
 export class Outbox {
   readonly #transport: RaftTransport
   readonly #epoch: number
   readonly #byPeer = new Map<NodeId, Waiting>()
   readonly #spokenTo = new Set<NodeId>()
-  /** The newest frame, for the next peer: followers that keep up are told the same. */
+  /** The last encoded frame. Up-to-date followers get identical frames, so it can often be reused. */
   #last: { readonly messages: readonly RoutedMessage[]; readonly frame: Uint8Array } | undefined
 
-  /** @param epoch of this process */
+  /** @param epoch the epoch of this process */
   constructor(transport: RaftTransport, epoch: number) {
     this.#transport = transport
     this.#epoch = epoch
@@ -48,7 +48,7 @@ export class Outbox {
     waiting[bulky ? 'normal' : 'urgent'].push(routed)
   }
 
-  /** True when something is left for the next turn. */
+  /** Sends the collected messages. Returns true if some remain for the next turn. */
   flush(): boolean {
     let left = false
     for (const [peer, waiting] of this.#byPeer) {
@@ -65,12 +65,12 @@ export class Outbox {
     return left
   }
 
-  /** A sign of life, unless the peer has had one since the last call. */
+  /** Sends an empty frame as a heartbeat, unless the peer was sent messages since the last call. */
   beat(peer: NodeId): void {
     if (!this.#spokenTo.delete(peer)) this.#transport.send(peer, encodeFrame([], this.#epoch), 'urgent')
   }
 
-  /** Sends what a turn may hold, and returns the rest. */
+  /** Sends messages up to the per-turn limit, and returns the rest. */
   #sendAll(peer: NodeId, messages: readonly RoutedMessage[], priority: FramePriority): RoutedMessage[] {
     this.#spokenTo.add(peer)
     let start = 0
@@ -104,7 +104,7 @@ export class Outbox {
   }
 }
 
-/** True when two messages take the same bytes, whoever they are for. */
+/** Returns true if two messages encode to the same bytes. The recipient is not encoded. */
 function isSame(one: RoutedMessage, other: RoutedMessage): boolean {
   const { message: a, entries } = one
   const { message: b } = other

@@ -5,7 +5,7 @@ interface PeerState {
   isDown: boolean
 }
 
-/** Which peers of a process are there, from the frames that come and the ticks that pass without any. */
+/** Failure detector for peer processes. A peer is down after too many ticks without a frame from it. */
 export class PeerWatch {
   readonly #peers = new Map<NodeId, PeerState>()
   readonly #silentTicksMax: number
@@ -22,7 +22,7 @@ export class PeerWatch {
     this.#onUp = parts.onUp
   }
 
-  /** Those who share a group with this node. */
+  /** Returns the peers that share a group with this node. */
   peers(): IterableIterator<NodeId> {
     return this.#peers.keys()
   }
@@ -32,12 +32,12 @@ export class PeerWatch {
       if (!this.#peers.has(peer)) this.#peers.set(peer, { silentTicks: 0, isDown: false })
   }
 
-  /** Only these are watched from now on. */
+  /** Stops watching all peers except the given ones. */
   retain(peers: ReadonlySet<NodeId>): void {
     for (const peer of this.#peers.keys()) if (!peers.has(peer)) this.#peers.delete(peer)
   }
 
-  /** False for one that shares no group with this node, as far as it knows. */
+  /** Records a frame from a peer. Returns false if the peer is not known to share a group with this node. */
   heard(from: NodeId): boolean {
     const peer = this.#peers.get(from)
     if (peer === undefined) return false
@@ -48,7 +48,7 @@ export class PeerWatch {
     return true
   }
 
-  /** The link to it broke, or it is silent. */
+  /** Marks a peer as down, because its connection broke or it timed out. */
   lost(id: NodeId): void {
     const peer = this.#peers.get(id)
     if (peer === undefined || peer.isDown) return

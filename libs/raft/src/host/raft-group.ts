@@ -25,19 +25,19 @@ import type { GroupState, SnapshotSource, StateMachine } from './state-machine.j
 import { type ReadOutcome, WaitingReads } from './waiting-reads.js'
 import { WaitingWrites } from './waiting-writes.js'
 
-/** What the host does for its groups. */
+/** The services that a host provides to its groups. */
 export interface GroupHost {
   markDirty(group: RaftGroup): void
-  /** The peer's next entries are compacted here. */
+  /** Sends a snapshot to a peer whose next entries were truncated. */
   sendSnapshot(group: RaftGroup, peer: NodeId): void
-  /** Who is in the group may have changed. */
+  /** Called when the group's membership may have changed. */
   membersChanged(group: RaftGroup): void
-  /** What the disk had lost is there again. */
+  /** Called when the group has recovered from data loss. */
   recovered(group: RaftGroup): void
   fatal(error: Error): void
 }
 
-/** Sends that wait until everything handed to the log before them is durable. */
+/** An in-flight log write, with the messages to send once it is durable. */
 export interface Completion {
   readonly group: RaftGroup
   readonly persistId: number
@@ -50,13 +50,13 @@ interface Reservation {
   readonly complete: () => Uint8Array
 }
 
-/** Of the thousands of groups that wait for nothing; never written to. */
+/** Shared by all groups that have no write in flight. Never modified. */
 const NONE: never[] = []
 
-/** One group of a process: its core, its log and its state machine, without any timer of its own. */
+/** One Raft group in a process: its core, log and state machine. The host provides the ticks. */
 export class RaftGroup {
   readonly id: RaftGroupId
-  /** A number that tells it from other groups that had its id. */
+  /** Distinguishes this group from earlier groups with the same id. */
   readonly incarnation: number
   readonly log: GroupStorage
   readonly machine: StateMachine
@@ -65,18 +65,18 @@ export class RaftGroup {
   readonly #sender: AppendSender
   readonly #applier: Applier
   readonly #keepsCommit: boolean
-  /** Made for the first read. */
+  /** Created on the first read. */
   #reads: WaitingReads | undefined
-  /** Made for the first `onPersisted` of a leadership, and dropped with it. */
+  /** Created on the leader's first `onPersisted` call in a term, and dropped on step-down. */
   #writes: WaitingWrites | undefined
-  /** The entry that was accepted and is not in the log yet. */
+  /** An entry that `reserve` accepted, but that is not in the log yet. */
   #reservation: Reservation | undefined
 
   #output: RaftOutput | undefined
   /** Writes that are not durable yet. */
   #outstanding: Completion[] = NONE
   #isRecovering: boolean
-  /** The last that the host was told of. */
+  /** The configuration that was last reported to the host. */
   #configuration: Configuration
   #closed = false
 
@@ -111,7 +111,7 @@ export class RaftGroup {
     return !this.#closed && this.#core.role === Role.LEADER
   }
 
-  /** That in which this node leads now, if it does. */
+  /** The current term if this node is the leader, otherwise `undefined`. */
   get leadingTerm(): Term | undefined {
     return this.isLeader ? this.#core.term : undefined
   }
@@ -120,17 +120,17 @@ export class RaftGroup {
     return this.#closed
   }
 
-  /** Something was decided that the next turn hands out. */
+  /** True if the group has output for the next turn. */
   get hasOutput(): boolean {
     return this.#reservation !== undefined || this.#core.hasOutput()
   }
 
-  /** Some of what it handed to the log is not durable yet. */
+  /** True while a log write of this group is not durable yet. */
   get isWriting(): boolean {
     return this.#outstanding.length > 0
   }
 
-  /** No ticks are needed until something else happens. */
+  /** True if the group is quiesced, and needs no ticks until it is woken. */
   get isQuiesced(): boolean {
     return this.#core.isQuiesced
   }
@@ -143,12 +143,12 @@ export class RaftGroup {
     return this.#core.applied
   }
 
-  /** In force here: the latest in the log, committed or not. */
+  /** The active configuration: the latest one in the log, whether or not it is committed. */
   get configuration(): Configuration {
     return this.#core.configuration
   }
 
-  /** True when this node alone decides: no other leader can exist, so it need not wait for one before `campaign()`. */
+  /** True if this node is the only voter. No other leader can exist, so it can call `campaign()` immediately. */
   get isSoleVoter(): boolean {
     const { voters, votersOutgoing } = this.configuration
     return voters.length === 1 && voters[0] === this.#core.id && votersOutgoing.length === 0
@@ -158,7 +158,7 @@ export class RaftGroup {
     return encodeConfiguration(this.#core.configuration)
   }
 
-  /** What the disk lost is not here again yet. */
+  /** True until this node has recovered the state that its disk lost. */
   get isRecovering(): boolean {
     return this.#core.isRecovering
   }
@@ -168,27 +168,29 @@ export class RaftGroup {
     return this.#core.unanswered
   }
 
-  /** False while a change of the configuration is on its way. */
+  /** False while the latest configuration entry is uncommitted. */
   get isConfigurationCommitted(): boolean {
     return this.#core.configurationIndex <= this.#core.commit
   }
 
-  /** The configuration at an entry from the compacted end on, encoded: part of a snapshot of it. */
+  /**
+   * Returns the encoded configuration at `index`, for a snapshot. The index must not be before the truncation point.
+   */
   configurationAt(index: LogIndex): Uint8Array {
     return this.#core.configurationAt(index)
   }
 
-  /** What the leader knows of a member; `undefined` on others. */
+  /** Returns the leader's replication progress for a peer, or `undefined` if this node is not the leader. */
   progress(peer: NodeId): PeerProgress | undefined {
     return this.#core.progress(peer)
   }
 
-  /** The log may be compacted up to here without leaving a member behind. */
+  /** Returns the highest index up to which the log can be truncated without any member needing a snapshot. */
   compactionLimit(): LogIndex {
     return this.#core.compactionLimit()
   }
 
-  /** Appends commands to the log, if this node leads. The bytes must not change afterwards. */
+  /** Appends commands to the log if this node is the leader. The caller must not modify the bytes afterwards. */
   propose(commands: readonly Uint8Array[], options?: ProposeOptions): ProposeResult {
     if (this.#closed) return { kind: 'not-leader', leader: 0 }
     const proposals = commands.map((data) => ({ kind: EntryKind.COMMAND, data }))
@@ -198,10 +200,11 @@ export class RaftGroup {
   }
 
   /**
-   * Accepts a command whose bytes come later, so that the calls of one turn can share an entry. Accepted, it has its index
-   * as after `propose`.
-   * @param complete gives at most `bytesMax` bytes, and neither throws nor calls the group. It is called once, before
-   * anything else changes the group and in the next turn at the latest; never when the group is closed before.
+   * Reserves a log index for a command whose bytes are supplied later, so that the requests of one turn can share an
+   * entry. The result is the same as for `propose`.
+   * @param complete returns the command, of at most `bytesMax` bytes. It must not throw or call the group. It is called
+   * once, before anything else changes the group and no later than the next turn. It is not called if the group is
+   * closed first.
    */
   reserve(bytesMax: number, complete: () => Uint8Array): ProposeResult {
     if (this.#closed) return { kind: 'not-leader', leader: 0 }
@@ -211,7 +214,7 @@ export class RaftGroup {
     return outcome
   }
 
-  /** Sends the entries that were allowed to wait, if this node leads. */
+  /** Sends the entries that were proposed with `mayWait`, if this node is the leader. */
   replicate(): void {
     if (this.#closed) return
     this.#completed().replicate()
@@ -219,8 +222,8 @@ export class RaftGroup {
   }
 
   /**
-   * Calls back once an entry is on the disk of this leader, which has proposed it: perhaps before it is committed, so
-   * that it may be lost yet. Never calls back when this node stops leading before that.
+   * Calls `done` once an entry that this leader proposed is durable on its own disk. The entry may not be committed
+   * yet, so it can still be lost. `done` is never called if this node steps down first.
    */
   onPersisted(index: LogIndex, done: () => void): void {
     const term = this.leadingTerm
@@ -234,8 +237,8 @@ export class RaftGroup {
   }
 
   /**
-   * Changes who is in the group, if this node leads. Accepted, it is in force; it is done when
-   * `isConfigurationCommitted` and the configuration is not joint any more.
+   * Starts a membership change if this node is the leader. An accepted change takes effect immediately. It is complete
+   * when `isConfigurationCommitted` is true and the configuration is no longer joint.
    */
   changeConfiguration(change: ConfigurationChange): ConfigurationResult {
     if (this.#closed) return { kind: 'not-leader', leader: 0 }
@@ -244,7 +247,7 @@ export class RaftGroup {
     return outcome
   }
 
-  /** UNSAFE: see `RaftCore.forceConfiguration`. An election follows; done when somebody leads. */
+  /** UNSAFE: see `RaftCore.forceConfiguration`. Starts an election, and is complete once a leader is elected. */
   forceConfiguration(forced: ForcedConfiguration): ForceResult {
     if (this.#closed) return { kind: 'invalid', reason: 'the group is closed' }
     const outcome = this.#completed().forceConfiguration(forced)
@@ -253,7 +256,7 @@ export class RaftGroup {
     return outcome
   }
 
-  /** Calls back once everything that was committed before the call is applied here (Raft thesis §6.4). */
+  /** Calls `done` once every entry that was committed before the call is applied on this node (Raft thesis §6.4). */
   readIndex(done: (outcome: ReadOutcome) => void): void {
     if (this.#closed) {
       done({ kind: 'not-leader', leader: 0 })
@@ -276,14 +279,14 @@ export class RaftGroup {
     this.#host.markDirty(this)
   }
 
-  /** Ends a recovery for which there is no reason: see `RaftCore.beginAnew`. */
+  /** Cancels recovery because the group is new. See `RaftCore.beginAnew`. */
   beginAnew(): void {
     this.#completed().beginAnew()
     this.#isRecovering = false
     this.#host.markDirty(this)
   }
 
-  /** Closes the group to everything and answers what waits. */
+  /** Closes the group, and rejects its pending reads. */
   close(): void {
     this.#closed = true
     this.#reservation = undefined
@@ -292,7 +295,7 @@ export class RaftGroup {
     this.#writes = undefined
   }
 
-  // What follows is for the host and for the parts of the group.
+  // The methods below are internal: only the host and the group's own components call them.
 
   sentLater(): void {
     this.#host.markDirty(this)
@@ -333,7 +336,7 @@ export class RaftGroup {
     this.#host.markDirty(this)
   }
 
-  /** Takes a snapshot that another member sent, unless the log has got as far by itself. */
+  /** Installs a snapshot from another member, unless its entries are already committed on this node. */
   async restore(source: SnapshotSource): Promise<void> {
     const { meta } = source
     const mayTake = !this.#closed && !this.isLeader && this.#core.takesLog
@@ -341,7 +344,7 @@ export class RaftGroup {
     if (isNews) await this.#applier.restore(source)
     else await source.close()
     if (this.#closed) return
-    // What the machine did not take, the log must not follow: a leader may have become none meanwhile.
+    // The log must not be reset to a snapshot that the state machine skipped. A leader may have stepped down meanwhile.
     if (!isNews && meta.index > this.#core.commit) return
     this.#completed().restoreSnapshot(meta)
     this.#applier.resume()
@@ -349,8 +352,8 @@ export class RaftGroup {
   }
 
   /**
-   * First half of a turn: takes what the core wants and hands out what must be stored. Nothing else
-   * happens until the log has the writes, so that the core is not called before its log is current.
+   * First phase of a turn: takes the core's output and collects its log writes. Nothing else happens until the writes
+   * are passed to the log, so that the core never sees an outdated log.
    */
   collect(writes: LogWrite[], completions: Completion[]): void {
     if (this.#closed || !this.#completed().hasOutput()) return
@@ -373,13 +376,13 @@ export class RaftGroup {
     else this.#outstanding.push(completion)
   }
 
-  /** Second half: sends, answers reads, applies. The log has the writes, though not yet on disk. */
+  /** Second phase of a turn: sends messages, completes reads and applies entries. The writes may not be durable yet. */
   carryOut(): void {
     const output = this.#output
     if (output === undefined) return
     this.#output = undefined
     for (const message of output.sendNow) this.#sender.send(message)
-    // A machine that another group's entry has closed in this very turn takes nothing more.
+    // An entry of another group may have closed this group earlier in the same turn.
     if (this.#closed) return
     if (output.persistId === 0 && output.sendAfterPersist.length > 0) {
       const last = this.#outstanding.at(-1)
@@ -402,7 +405,7 @@ export class RaftGroup {
 
   persisted(completion: Completion): void {
     const first = this.#outstanding.shift()
-    invariant(first === completion, 'the log completes writes in the order it got them')
+    invariant(first === completion, 'the log must complete writes in submission order')
     if (this.#outstanding.length === 0) this.#outstanding = NONE
     if (this.#closed) return
     this.#completed().persisted(completion.persistId)
@@ -412,7 +415,7 @@ export class RaftGroup {
     this.#host.markDirty(this)
   }
 
-  /** The state machine has everything up to `index`. */
+  /** Records that the state machine has applied all entries up to `index`. */
   appliedTo(index: LogIndex): void {
     if (this.#closed) return
     this.#completed().appliedTo(index)
@@ -420,22 +423,22 @@ export class RaftGroup {
     if (this.#core.hasOutput()) this.#host.markDirty(this)
   }
 
-  /** The core, with the reserved entry in its log. Every call that may append an entry or end the leadership asks for it. */
+  /** Appends the reserved entry, if any, and returns the core. Every call that may append or step down must use it. */
   #completed(): RaftCore {
     const reservation = this.#reservation
     if (reservation === undefined) return this.#core
     this.#reservation = undefined
     const data = reservation.complete()
-    invariant(data.length <= reservation.bytesMax, 'a command takes no more bytes than were reserved')
+    invariant(data.length <= reservation.bytesMax, 'a command must not be larger than its reservation')
     const outcome = this.#core.propose([{ kind: EntryKind.COMMAND, data }])
     invariant(
       outcome.kind === 'accepted' && outcome.firstIndex === reservation.index,
-      'a reserved entry gets its index',
+      'a reserved entry must be appended at its reserved index',
     )
     return this.#core
   }
 
-  /** A node that does not lead any more in their term may have other entries in their place. */
+  /** Drops the `onPersisted` callbacks of an earlier term, because their entries may have been overwritten. */
   #dropStaleWrites(): void {
     if (this.#writes !== undefined && this.#writes.term !== this.leadingTerm) this.#writes = undefined
   }

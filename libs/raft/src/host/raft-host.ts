@@ -13,15 +13,15 @@ import type { SnapshotCarrier, SnapshotSource, StateMachine } from './state-mach
 import { eventLoop, type TurnScheduler } from './turn-scheduler.js'
 
 export interface RaftTimings {
-  /** Length of one tick, milliseconds. Default 100. */
+  /** Tick interval, in milliseconds. Default 100. */
   readonly tickMs: number
-  /** Ticks without a leader before an election, plus a random part of the same length. Default 10. */
+  /** Minimum election timeout, in ticks. A random delay of up to the same length is added. Default 10. */
   readonly electionTicks: number
-  /** Ticks between two heartbeats. Default 3. */
+  /** Heartbeat interval, in ticks. Default 3. */
   readonly heartbeatTicks: number
-  /** A group in which nothing happened for so many ticks costs nothing until something does; 0: never. Default 10. */
+  /** Idle ticks after which a group quiesces and stops using CPU and network. 0 disables quiescence. Default 10. */
   readonly quiesceTicks: number
-  /** A node whose disk has not answered for so long stops leading, milliseconds. Default 5000. */
+  /** A leader stops sending heartbeats when a disk write has stalled for this many milliseconds. Default 5000. */
   readonly diskStallMs: number
 }
 
@@ -36,57 +36,59 @@ export const DEFAULT_TIMINGS: RaftTimings = {
 export interface RaftHostOptions {
   readonly nodeId: NodeId
   /**
-   * Higher at every start of this node, u32: what an earlier process sent is not heard after the first word of a
-   * later one. Default 0, for a node that is never started again under its id.
+   * A u32 that must increase with every start of this node. Peers ignore frames from an earlier epoch once they have
+   * seen a later one. Default 0, for a node that never restarts with the same id.
    */
   readonly epoch?: number
   readonly store: LogStore
   readonly transport: RaftTransport
   readonly random: Random
   readonly timings?: Partial<RaftTimings>
-  /** Bounds of every group's core, in place of those that suit most. */
+  /** Overrides the default limits of every group's core. */
   readonly limits?: Pick<
     CoreLimits,
     'inflightMessagesMax' | 'inflightBytesMax' | 'appendBytesMax' | 'uncommittedBytesMax' | 'readsMax'
   >
   readonly scheduler?: TurnScheduler
-  /** Needed by groups whose machines have snapshots. */
+  /** Transfers snapshots. Required if any state machine uses snapshots. */
   readonly snapshots?: SnapshotCarrier
-  /** Something broke that no retry repairs: the process must end. */
+  /** Called on an unrecoverable error. The process must exit. */
   readonly onFatal: (error: Error) => void
-  /** A group that was opened as recovering has back what its disk had lost. */
+  /** Called when a group that was opened with `isRecovering` has recovered. */
   readonly onRecovered?: (group: RaftGroupId) => void
-  /** A snapshot could not be opened, or did not arrive; it is tried again. */
+  /** Called when a snapshot for a peer could not be opened. The host retries automatically. */
   readonly onSnapshotFailed?: (group: RaftGroupId, peer: NodeId, error: Error) => void
 }
 
 export interface GroupSettings {
   readonly id: RaftGroupId
-  /** 16 bytes that tell this group from any other that ever had its id. */
+  /** 16 bytes that distinguish this group from any other group that ever had the same id. */
   readonly uuid: Uint8Array
   readonly name: string
-  /** The group's first voters, the same on all of its first members; none on a node that is to be added. */
+  /** The group's initial voters, identical on all initial members. Empty on a node that joins later. */
   readonly voters: readonly NodeId[]
   readonly learners?: readonly NodeId[]
-  /** What the state machine holds already, for example in a database. */
+  /** Last index that the state machine has already applied, for example to a database. */
   readonly applied: LogIndex
   /**
-   * The disk has lost a part of what was durable in this group: its log, or the end of it. It takes part again
-   * once enough others have told it what it may have forgotten; alone it never does. Default false.
+   * Set this if the disk lost all or part of the group's durable log. The node rejoins once enough other members have
+   * responded to its recovery request, and cannot recover without them. Default false.
    */
   readonly isRecovering?: boolean
   /**
-   * Whatever this process stores because it has applied an entry shall not outlive the knowledge that the entry
-   * was committed: its index goes into the log ahead of all that is appended later. Default false: a restart then
-   * may have to learn from the others again how far the group had got.
+   * Writes the commit index to the log ahead of everything that is appended later. Data that the process stores as a
+   * result of applying an entry then never outlives the record that the entry was committed. Default false: after a
+   * restart, the node may have to learn the commit index from its peers.
    */
   readonly keepsCommit?: boolean
   /**
-   * Followers hear of a commit, and apply it, with the next append or heartbeat: two messages fewer for each follower
-   * and commit. Default false: they hear of it at once.
+   * Followers learn of a commit, and apply it, with the next append or heartbeat. This saves two messages per follower
+   * and commit. Default false: followers are notified immediately.
    */
   readonly defersCommits?: boolean
-  /** A snapshot that the machine was made from: the log follows it, when a crash came between the two. */
+  /**
+   * The snapshot that the state machine was restored from. If a crash left the log behind it, the log is reset to it.
+   */
   readonly snapshot?: SnapshotMeta
   readonly machine: StateMachine
 }
@@ -95,15 +97,17 @@ const INFLIGHT_MESSAGES_MAX = 64
 const INFLIGHT_BYTES_MAX = 8 * 1024 * 1024
 const APPEND_BYTES_MAX = 1024 * 1024
 const UNCOMMITTED_BYTES_MAX = 64 * 1024 * 1024
-/** Groups that are woken in one tick when a peer comes or goes, so that thousands do not elect at once. */
+/**
+ * Maximum number of groups woken per tick when a peer goes up or down, to avoid thousands of simultaneous elections.
+ */
 const WAKES_PER_TICK = 256
-/** Ticks before a snapshot that did not arrive is tried again. */
+/** Ticks before a failed snapshot transfer is retried. */
 const SNAPSHOT_RETRY_TICKS = 10
 
 /**
- * The Raft groups of one process, on one ticker and one log. Whatever happens marks groups dirty; one
- * turn of the event loop then takes care of all of them: one write and one sync, one frame per peer.
- * Quiesced groups are not even ticked; what keeps them safe is that processes watch each other.
+ * Runs all Raft groups of a process on one ticker and one log. Events mark groups as dirty. One turn of the event loop
+ * then processes all dirty groups, with one write, one fsync and one frame per peer. Quiesced groups are not ticked;
+ * they rely on process-level heartbeats to detect failures.
  */
 export class RaftHost implements GroupHost {
   readonly #options: RaftHostOptions
@@ -114,18 +118,20 @@ export class RaftHost implements GroupHost {
   readonly #watch: PeerWatch
   readonly #configurations = new ConfigurationPool()
   readonly #groups = new Map<RaftGroupId, RaftGroup>()
-  /** Those that need ticks. */
+  /** The groups that are not quiesced. */
   readonly #awake = new Set<RaftGroup>()
-  /** Writes on their way that a group of this id must wait for, before it may say or do anything. */
+  /** Number of in-flight writes that each group id must wait for before it produces any output. */
   readonly #held = new Map<RaftGroupId, number>()
   readonly #toWake = new Map<RaftGroup, NodeId>()
-  /** Heard since the last beat, and in no group that this node knows the members of. */
+  /** Peers that sent a frame since the last heartbeat, but are not in any known configuration. */
   readonly #unknownPeers = new Set<NodeId>()
-  /** Of the process that each peer runs now. */
+  /** The latest epoch seen from each peer. */
   readonly #epochs = new Map<NodeId, number>()
   readonly #snapshotRetries: { readonly group: RaftGroup; readonly peer: NodeId; ticksLeft: number }[] = []
   #dirty = new Set<RaftGroup>()
-  /** A group was closed or changed its members: some peers may share no group with this node any more. */
+  /**
+   * Set when a group closes or changes its membership, because some peers may no longer share a group with this node.
+   */
   #peersMayLeave = false
   #ticksToBeat = 0
   #scheduled = false
@@ -155,11 +161,11 @@ export class RaftHost implements GroupHost {
   }
 
   start(): void {
-    invariant(this.#stopTicker === undefined, 'a host starts once')
+    invariant(this.#stopTicker === undefined, 'a host can be started only once')
     this.#stopTicker = this.#scheduler.every(this.#timings.tickMs, () => this.tick())
   }
 
-  /** Takes no more input and answers what waits. What the log was given is still written by its `close`. */
+  /** Stops processing input, and rejects pending reads. Closing the log store still flushes the submitted writes. */
   stop(): void {
     this.#stopped = true
     this.#stopTicker?.()
@@ -178,23 +184,23 @@ export class RaftHost implements GroupHost {
     return this.#groups.values()
   }
 
-  /** The groups in which something happened lately. */
+  /** Returns the groups that are not quiesced. */
   awakeGroups(): IterableIterator<RaftGroup> {
     return this.#awake.values()
   }
 
-  /** Groups that are ticked; the others wait for something to happen. */
+  /** Number of groups that are not quiesced. */
   get awakeCount(): number {
     return this.#awake.size
   }
 
-  /** Starts a group: from its log when there is one of the same incarnation, else empty. */
+  /** Opens a group on its existing log, which must have the same UUID, or on a new, empty log. */
   openGroup(settings: GroupSettings): RaftGroup {
     const { nodeId, store, random } = this.#options
-    invariant(!this.#groups.has(settings.id), `group ${settings.id} is open already`)
+    invariant(!this.#groups.has(settings.id), `Raft group ${settings.id} is already open`)
     const log = store.group(settings.id) ?? store.createGroup(settings.id, settings.uuid, settings.name)
     const same = log.uuid.every((byte, i) => byte === settings.uuid[i])
-    invariant(same, `the log's group ${settings.id} is another incarnation`)
+    invariant(same, `the stored log of Raft group ${settings.id} belongs to another incarnation: the UUIDs differ`)
     if (settings.snapshot !== undefined) this.#followSnapshot(log, settings.snapshot)
     const core = new RaftCore({
       id: nodeId,
@@ -218,7 +224,7 @@ export class RaftHost implements GroupHost {
     return group
   }
 
-  /** Stops a group; its log stays. */
+  /** Stops a group, and keeps its log. */
   closeGroup(id: RaftGroupId): void {
     const group = this.#groups.get(id)
     if (group === undefined) return
@@ -231,15 +237,15 @@ export class RaftHost implements GroupHost {
     this.#peersMayLeave = true
   }
 
-  /** Stops a group and forgets its log. The id may come back with another uuid only. */
+  /** Stops a group, and deletes its log. The id may only be reused with a different UUID. */
   removeGroup(id: RaftGroupId): void {
     this.closeGroup(id)
     if (this.#options.store.group(id) !== undefined) this.#options.store.removeGroup(id)
   }
 
   /**
-   * A frame from a peer.
-   * @throws RaftDecodeError when it is none; nothing of it has taken effect
+   * Processes a frame from a peer.
+   * @throws RaftDecodeError if the frame is invalid, in which case none of its messages takes effect
    */
   receive(from: NodeId, frame: Uint8Array): void {
     if (this.#stopped) return
@@ -259,40 +265,40 @@ export class RaftHost implements GroupHost {
     }
   }
 
-  /** The connection to a peer broke: what was sent may be lost. */
+  /** Reports that the connection to a peer broke, so in-flight frames may be lost. */
   peerDown(peer: NodeId): void {
     if (!this.#stopped) this.#watch.lost(peer)
   }
 
-  /** The peer has another data directory: its starts are counted from 1 again. */
+  /** Reports that a peer has a new data directory, so its epochs restart at 1. */
   peerReplaced(peer: NodeId): void {
     this.#epochs.delete(peer)
   }
 
-  /** A whole snapshot arrived, for a group of this process. */
+  /** Installs a completely received snapshot in its group. */
   snapshotReceived(id: RaftGroupId, source: SnapshotSource): void {
     const group = this.#groups.get(id)
     if (this.#stopped || group === undefined) void source.close()
     else group.restore(source).catch((error: unknown) => this.fatal(toError(error)))
   }
 
-  /** A snapshot did not get to the peer, or its acknowledgement does not come: it is tried again, later. */
+  /** Reports that a snapshot transfer ended. If the peer still needs a snapshot after a delay, it is sent again. */
   snapshotEnded(id: RaftGroupId, peer: NodeId): void {
     const group = this.#groups.get(id)
     if (group === undefined) return
     this.#snapshotRetries.push({ group, peer, ticksLeft: SNAPSHOT_RETRY_TICKS })
   }
 
-  /** Forgets a group's log up to `index`, which its state machine must hold durably. */
+  /** Truncates a group's log prefix up to `index`. The state machine must hold that state durably. */
   compact(group: RaftGroup, index: LogIndex): void {
     if (!this.#stopped && index > group.log.compactedIndex) this.#options.store.compact(group.id, index)
   }
 
-  /** One tick. Called by the ticker. */
+  /** Advances all awake groups by one tick. The ticker calls it. */
   tick(): void {
     if (this.#stopped) return
     try {
-      // A leader whose disk hangs is no leader: it falls silent, and the others elect another one.
+      // A leader with a stalled disk stops sending heartbeats, so that the other members elect a new leader.
       const isStalled = this.#options.store.stalledMs > this.#timings.diskStallMs
       for (const group of this.#awake) {
         if (!(isStalled && group.isLeader)) group.tick()
@@ -312,7 +318,7 @@ export class RaftHost implements GroupHost {
     }
   }
 
-  // What follows is for the groups.
+  // The methods below are internal: only the groups call them.
 
   markDirty(group: RaftGroup): void {
     if (group.isClosed || this.#held.has(group.id)) return
@@ -351,7 +357,7 @@ export class RaftHost implements GroupHost {
     this.#options.onFatal(error)
   }
 
-  /** Its log ends before the snapshot, or differs from it: the machine is what counts. */
+  /** Resets the log to the state machine's snapshot if the log ends before the snapshot or conflicts with it. */
   #followSnapshot(log: GroupStorage, snapshot: SnapshotMeta): void {
     const { index, term } = snapshot
     if (index === 0 || log.compactedIndex > index || log.term(index) === term) return
@@ -375,8 +381,8 @@ export class RaftHost implements GroupHost {
   }
 
   /**
-   * A core takes all of its log for durable when it begins: one that is opened while an earlier one's
-   * writes are on their way says and does nothing before they are.
+   * Suspends a group's output until all submitted writes are durable. A new core assumes that its whole log is durable,
+   * which is not true while writes of its predecessor are in flight.
    */
   #holdUntilDurable(id: RaftGroupId): void {
     this.#held.set(id, (this.#held.get(id) ?? 0) + 1)
@@ -392,7 +398,7 @@ export class RaftHost implements GroupHost {
     })
   }
 
-  /** Once a tick: it looks at every group, and thousands change their members or are closed at a time. */
+  /** Stops watching former peers. It scans every group, so it runs once per tick instead of once per change. */
   #forgetPeers(): void {
     if (!this.#peersMayLeave) return
     this.#peersMayLeave = false
@@ -414,7 +420,7 @@ export class RaftHost implements GroupHost {
     }
   }
 
-  /** Groups that were left without the peer have something to tell it. */
+  /** Notifies the groups that had lost the peer, so that they bring it up to date. */
   #onPeerUp(peer: NodeId): void {
     for (const group of this.#groups.values()) {
       if (group.progress(peer)?.isLost !== true) continue
@@ -438,7 +444,10 @@ export class RaftHost implements GroupHost {
     if (!this.#watch.heard(from)) this.#unknownPeers.add(from)
   }
 
-  /** A group here that waits to be added may have fallen asleep without this node: who adds it must know that it is there. */
+  /**
+   * Sends heartbeats to unknown peers while a group here waits to be added. Its leader may have quiesced, and must
+   * learn that this node is up.
+   */
   #answerUnknownPeers(): void {
     if (this.#unknownPeers.size === 0) return
     const waits = [...this.#groups.values()].some(({ configuration }) => configuration.voters.length === 0)
@@ -483,7 +492,7 @@ export class RaftHost implements GroupHost {
   #persisted(completions: readonly Completion[]): void {
     if (this.#stopped) return
     try {
-      // The answers that waited for the disk leave with the next turn, and with whatever they allow.
+      // Responses that waited for the fsync are sent in the next turn, together with any output they enable.
       for (const completion of completions) completion.group.persisted(completion)
     } catch (error) {
       this.fatal(toError(error))

@@ -1,22 +1,24 @@
 import type { Entry, NodeId, Role, SnapshotMeta, Term } from '../core/types.js'
 
-/** What a group's log drives. Called in log order, never twice for an entry, on one thread. */
+/** The replicated state machine of a group. It receives each entry once, in log order, on one thread. */
 export interface StateMachine {
   /**
-   * Committed entries, durable here, of all kinds. Must not throw: what it cannot do is a result of its
-   * own. An entry's data are views that it may keep.
+   * Applies committed, locally durable entries of all kinds. It must not throw: a failed command is a result like any
+   * other. It may keep references to the entries' data.
    */
   apply(entries: readonly Entry[]): void
-  /** Role, term or leader changed. Proposals of an earlier term may still be decided either way. */
+  /**
+   * Called when the role, term or leader changes. Proposals from an earlier term may still be committed or discarded.
+   */
   stateChanged(state: GroupState): void
   /**
-   * The newest snapshot, to bring a member up to date whose entries are compacted; one is made when there
-   * is none that reaches the log. Groups without it keep their log for the slowest member.
+   * Opens the latest snapshot, for a member whose next entries were truncated. It must create one if no snapshot
+   * reaches the start of the log. A group without this method must keep its log for the slowest member.
    */
   openSnapshot?(): Promise<SnapshotSource>
   /**
-   * Replaces the state by that of a snapshot, durably as far as the machine is durable, before the
-   * promise resolves. Nothing is applied meanwhile. Closes the source.
+   * Replaces the state with a snapshot, and closes the source. A durable state machine must have persisted the new
+   * state before the promise resolves. No entries are applied in the meantime.
    */
   restore?(source: SnapshotSource): Promise<void>
 }
@@ -24,29 +26,29 @@ export interface StateMachine {
 export interface GroupState {
   readonly role: Role
   readonly term: Term
-  /** 0 when none is known. */
+  /** The current leader, or 0 if it is unknown. */
   readonly leader: NodeId | 0
 }
 
-/** A finished snapshot that always gives the same bytes: a file, or something like it. */
+/** A complete, immutable snapshot, such as a file. */
 export interface SnapshotSource {
   readonly meta: SnapshotMeta
   readonly sizeBytes: number
-  /** Up to `lengthMax` bytes from `offset` on; at least one unless the end is reached. */
+  /** Reads up to `lengthMax` bytes at `offset`. Returns at least one byte, except at the end. */
   read(offset: number, lengthMax: number): Promise<Uint8Array>
   close(): Promise<void>
 }
 
-/** Carries snapshots between processes; told and asked by the host, which knows what they are for. */
+/** Transfers snapshots between processes on behalf of the host. */
 export interface SnapshotCarrier {
-  /** Brings `source` to the peer, or brings the transfer under way up to date; the carrier closes it. */
+  /** Sends `source` to the peer, or updates the transfer in progress. The carrier closes the source. */
   offer(transfer: SnapshotTransfer, source: SnapshotSource): void
-  /** A frame of `send` of a peer's carrier. */
+  /** Processes a frame from a peer's carrier. */
   receive(from: NodeId, frame: Uint8Array): void
-  /** One tick of the host's clock is over. */
+  /** Advances the carrier's timers by one host tick. */
   tick(): void
   peerDown(peer: NodeId): void
-  /** The group is gone here. */
+  /** Cancels the transfers of a group that was closed on this node. */
   cancel(group: number): void
   close(): Promise<void>
 }

@@ -1,12 +1,12 @@
-/** Where a host gets its turns and ticks from. Tests and simulations bring their own. */
+/** Schedules a host's turns and ticks. Tests and simulations provide their own implementation. */
 export interface TurnScheduler {
-  /** Runs once, soon, but not within this call. */
+  /** Runs the callback once, asynchronously and as soon as possible. */
   soon(run: () => void): void
-  /** Runs again and again; the result ends it. Time in milliseconds. */
+  /** Runs the callback periodically, and returns a function that cancels it. */
   every(intervalMs: number, run: () => void): () => void
 }
 
-/** Turns of the event loop: what arrives in one is taken care of together. */
+/** Schedules turns with `setImmediate`, so that all input of one event loop iteration is processed as a batch. */
 export const eventLoop: TurnScheduler = {
   soon: (run) => void setImmediate(run),
   every: (intervalMs, run) => {

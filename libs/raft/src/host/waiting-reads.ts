@@ -3,13 +3,15 @@ import type { LogIndex, NodeId, RaftOutput } from '../core/types.js'
 
 export type ReadOutcome =
   | { readonly kind: 'ready'; readonly index: LogIndex }
-  /** Nobody is known to lead, or leadership changed meanwhile: asking again can help. */
+  /** No leader is known, or the leader changed. The read can be retried. */
   | { readonly kind: 'not-leader'; readonly leader: NodeId | 0 }
   | { readonly kind: 'overloaded' }
 
 type Done = (outcome: ReadOutcome) => void
 
-/** Reads of one group: first they wait for the index to read at, then until it is applied here. */
+/**
+ * The pending reads of one group. Each waits first for its read index, and then until that index is applied locally.
+ */
 export class WaitingReads {
   readonly #core: RaftCore
   #asked: Map<number, Done> | undefined
@@ -21,7 +23,7 @@ export class WaitingReads {
   }
 
   ask(done: Done): void {
-    // Those that wait to be applied are bounded like those that wait to be asked for.
+    // The same limit applies to reads waiting for the state machine as to reads waiting for a read index.
     if (this.#indexed.length >= this.#core.readsMax) {
       done({ kind: 'overloaded' })
       return
@@ -32,7 +34,7 @@ export class WaitingReads {
     else done(asked)
   }
 
-  /** The core has answered some. */
+  /** Processes the read results in the core's output. */
   settle(output: Pick<RaftOutput, 'reads' | 'readsRefused'>): void {
     for (const token of output.readsRefused)
       this.#take(token)?.({ kind: 'not-leader', leader: this.#core.leader })

@@ -5,12 +5,12 @@ interface Write {
   readonly done: () => void
 }
 
-/** Entries that this leader has proposed, and that somebody wants to know to be on its own disk, committed or not. */
+/** Callbacks that wait for entries to become durable on the leader's own disk, whether or not they are committed. */
 export class WaitingWrites {
   readonly #term: Term
   #writes: Write[] = []
 
-  /** @param term in which the entries were proposed */
+  /** @param term the term in which the entries were proposed */
   constructor(term: Term) {
     this.#term = term
   }
@@ -23,7 +23,7 @@ export class WaitingWrites {
     this.#writes.push(write)
   }
 
-  /** The leader's log is on disk up to `index`. */
+  /** Runs the callbacks of all entries up to `index`, which are now durable. */
   persistedTo(index: LogIndex): void {
     const isOnDisk = (write: Write): boolean => write.index <= index
     const written = this.#writes.filter(isOnDisk)

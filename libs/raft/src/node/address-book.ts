@@ -2,7 +2,7 @@ import { decode, encode } from '@msgpack/msgpack'
 import type { NodeId } from '../core/types.js'
 import { addressesById, type NodeAddress, parseNodeAddress } from './node-address.js'
 
-/** Bytes of a configuration's context that hold no addresses. */
+/** A configuration's context does not contain a valid address book. */
 export class AddressBookError extends Error {
   override readonly name = 'AddressBookError'
 }
@@ -11,8 +11,8 @@ const FORMAT = 1
 const ADDRESSES_MAX = 1024
 
 /**
- * The addresses of a group's members, as they travel in `Configuration.context`: a node that joins, or
- * that starts from a snapshot, learns from there where the others are. MessagePack: [1, ["host:port", …]].
+ * Encodes the members' addresses for `Configuration.context`. A node that joins or starts from a snapshot learns its
+ * peers' addresses from there. The format is MessagePack: [1, ["host:port", …]].
  */
 export function encodeAddressBook(addresses: readonly NodeAddress[]): Uint8Array {
   const texts = [...addressesById(addresses).values()].map((address) => address.text)
@@ -20,7 +20,7 @@ export function encodeAddressBook(addresses: readonly NodeAddress[]): Uint8Array
 }
 
 /**
- * @returns the addresses by id; none for an empty context
+ * @returns the addresses by node id, or an empty map for an empty context
  * @throws AddressBookError, InvalidAddressError or AddressCollisionError
  */
 export function decodeAddressBook(context: Uint8Array): Map<NodeId, NodeAddress> {
@@ -39,12 +39,12 @@ function textsOf(context: Uint8Array): string[] {
       maxBinLength: 0,
     })
   } catch (cause) {
-    throw new AddressBookError('the context holds no address book', { cause })
+    throw new AddressBookError('cannot decode the address book in the configuration context', { cause })
   }
   if (!Array.isArray(value) || value.length !== 2 || value[0] !== FORMAT || !Array.isArray(value[1]))
-    throw new AddressBookError('the context holds no address book of this version')
+    throw new AddressBookError('the address book in the configuration context has an unsupported format')
   const texts: unknown[] = value[1]
   if (!texts.every((text) => typeof text === 'string'))
-    throw new AddressBookError('an address in the context is no text')
+    throw new AddressBookError('the address book contains an address that is not a string')
   return texts
 }

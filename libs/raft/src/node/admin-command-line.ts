@@ -3,7 +3,7 @@ import { messageOf } from '@sluice/foundation'
 import { type AdminRequest, isVersion } from './admin-protocol.js'
 import { type NodeAddress, parseNodeAddress } from './node-address.js'
 
-/** What the command line asks for. Files are paths, not yet read. */
+/** A parsed command line. File options are paths that have not been read yet. */
 export type AdminCommand =
   | {
       readonly kind: 'request'
@@ -24,7 +24,7 @@ export type AdminCommand =
     }
   | { readonly kind: 'help' }
 
-/** The command line is wrong; nothing was done. */
+/** The command line is invalid, and no action was taken. */
 export class AdminUsageError extends Error {
   override readonly name = 'AdminUsageError'
 }
@@ -41,16 +41,16 @@ export const ADMIN_USAGE = `usage:
 
 options:
   --cluster NAME       name of the cluster (default: default)
-  --secret-file FILE   the cluster's secret
+  --secret-file FILE   file that contains the cluster's shared secret
   --tls-ca FILE --tls-cert FILE --tls-key FILE
-                       certificates, PEM; all three or none
-  --timeout-ms N       how long to wait for the answer (default 10000)
+                       PEM files; give all three or none
+  --timeout-ms N       request timeout (default 10000)
   --json               print JSON
 
-A node that is contacted cannot be removed: contact another one.
-force-recovery works on the data directory of a stopped node whose group lost its majority for good. It
-makes the survivors the only voters. Entries that only the lost nodes had are gone, also acknowledged ones.
-exit codes: 0 done, 1 refused or failed, 2 wrong usage
+A node cannot remove itself: connect to another node.
+force-recovery works on the data directory of a stopped node whose group has permanently lost its majority.
+It makes the survivors the only voters. Entries that only the lost nodes had are lost, even acknowledged ones.
+exit codes: 0 success, 1 rejected or failed, 2 invalid usage
 `
 
 const OPTIONS = {
@@ -81,7 +81,7 @@ export function parseAdminArguments(args: readonly string[]): AdminCommand {
   const { values, positionals } = parseOptions(args)
   if (values.help === true) return { kind: 'help' }
   const [command, ...rest] = positionals
-  if (command === undefined) throw new AdminUsageError('a command is missing')
+  if (command === undefined) throw new AdminUsageError('missing command')
   return command === 'force-recovery' ? forceRecovery(values, rest) : request(values, command, rest)
 }
 
@@ -94,9 +94,9 @@ function parseOptions(args: readonly string[]) {
 }
 
 function request(values: Values, command: string, rest: readonly string[]): AdminCommand {
-  if (values.connect === undefined) throw new AdminUsageError(`'${command}' needs --connect HOST:PORT`)
+  if (values.connect === undefined) throw new AdminUsageError(`'${command}' requires --connect HOST:PORT`)
   for (const option of ['data', 'survivors', 'i-accept-that-acknowledged-entries-may-be-lost'] as const)
-    if (values[option] !== undefined) throw new AdminUsageError(`--${option} is for force-recovery only`)
+    if (values[option] !== undefined) throw new AdminUsageError(`--${option} is only valid with force-recovery`)
   return {
     kind: 'request',
     connect: address(values.connect),
@@ -122,21 +122,21 @@ function requestOf(command: string, rest: readonly string[]): AdminRequest {
     case 'set-version': {
       const text = only(command, rest, 'N')
       const version = /^[0-9]+$/.test(text) ? Number(text) : undefined
-      if (!isVersion(version)) throw new AdminUsageError(`'${text}' is no code version`)
+      if (!isVersion(version)) throw new AdminUsageError(`invalid code version '${text}': expected a non-negative integer`)
       return { kind: command, version }
     }
     default:
-      throw new AdminUsageError(`'${command}' is no command`)
+      throw new AdminUsageError(`unknown command '${command}'`)
   }
 }
 
 function forceRecovery(values: Values, rest: readonly string[]): AdminCommand {
   if (rest.length > 0) throw new AdminUsageError("'force-recovery' takes no argument")
   if (values.connect !== undefined)
-    throw new AdminUsageError('force-recovery works on a stopped node: --data DIR, not --connect')
-  if (values.data === undefined) throw new AdminUsageError("'force-recovery' needs --data DIR")
+    throw new AdminUsageError('force-recovery works on a stopped node: use --data DIR instead of --connect')
+  if (values.data === undefined) throw new AdminUsageError("'force-recovery' requires --data DIR")
   if (values.survivors === undefined)
-    throw new AdminUsageError("'force-recovery' needs --survivors HOST:PORT,…")
+    throw new AdminUsageError("'force-recovery' requires --survivors HOST:PORT,…")
   return {
     kind: 'force-recovery',
     dataDirectory: values.data,
@@ -163,7 +163,7 @@ function tlsOf(values: Values): { ca: string; cert: string; key: string } | unde
   const { 'tls-ca': ca, 'tls-cert': cert, 'tls-key': key } = values
   if (ca === undefined && cert === undefined && key === undefined) return undefined
   if (ca === undefined || cert === undefined || key === undefined)
-    throw new AdminUsageError('--tls-ca, --tls-cert and --tls-key go together')
+    throw new AdminUsageError('--tls-ca, --tls-cert and --tls-key must be given together')
   return { ca, cert, key }
 }
 
@@ -171,6 +171,6 @@ function timeoutOf(text: string | undefined): number {
   if (text === undefined) return TIMEOUT_MS
   const value = /^[0-9]+$/.test(text) ? Number(text) : 0
   if (value < 1 || value > TIMEOUT_MS_MAX)
-    throw new AdminUsageError(`--timeout-ms is a whole number from 1 to ${TIMEOUT_MS_MAX}`)
+    throw new AdminUsageError(`--timeout-ms must be an integer from 1 to ${TIMEOUT_MS_MAX}`)
   return value
 }

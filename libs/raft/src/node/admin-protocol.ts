@@ -1,6 +1,6 @@
 import { AdminProtocolError, type FailOutcome } from './errors.js'
 
-/** What an operator can ask of a running node. Addresses are `host:port`. */
+/** An operator's request to a running node. Addresses are `host:port`. */
 export type AdminRequest =
   | { readonly kind: 'status' }
   | { readonly kind: 'add'; readonly address: string }
@@ -9,7 +9,7 @@ export type AdminRequest =
   | { readonly kind: 'set-version'; readonly version: number }
   | { readonly kind: 'compact' }
 
-/** A value of the status; JSON. */
+/** A JSON scalar in an admin response. */
 export type AdminValue = string | number | boolean | null
 
 export type AdminResponse =
@@ -17,21 +17,21 @@ export type AdminResponse =
   | {
       readonly kind: 'refused'
       readonly code: string
-      /** 'no': nothing was changed. 'unknown': it may have been, or may still be. */
+      /** 'no' means that nothing changed. 'unknown' means that the request may have taken effect, or still may. */
       readonly outcome: FailOutcome
       readonly message: string
     }
 
-/** Bytes of one request; a longer one is refused unread. */
+/** Maximum size of a request. A larger one is rejected without being parsed. */
 export const ADMIN_REQUEST_BYTES_MAX = 4096
-/** Bytes of one answer. */
+/** Maximum size of a response. */
 const ADMIN_RESPONSE_BYTES_MAX = 1024 * 1024
 
 const FORMAT = 1
 const ADDRESS_LENGTH_MAX = 512
 const VERSION_MAX = 1_000_000
 
-/** A request as JSON in UTF-8. */
+/** Encodes a request as UTF-8 JSON. */
 export function encodeAdminRequest(request: AdminRequest): Uint8Array {
   return new TextEncoder().encode(JSON.stringify({ format: FORMAT, ...request }))
 }
@@ -49,16 +49,16 @@ export function decodeAdminRequest(bytes: Uint8Array): AdminRequest {
     case 'transfer': {
       const address = value['address']
       if (typeof address !== 'string' || address === '' || address.length > ADDRESS_LENGTH_MAX)
-        throw new AdminProtocolError(`a request to ${kind} needs an address`)
+        throw new AdminProtocolError(`the '${kind}' request requires an address`)
       return { kind, address }
     }
     case 'set-version': {
       const version = value['version']
-      if (!isVersion(version)) throw new AdminProtocolError('a code version is a whole number of at least 0')
+      if (!isVersion(version)) throw new AdminProtocolError(`the code version must be an integer from 0 to ${VERSION_MAX}`)
       return { kind, version }
     }
     default:
-      throw new AdminProtocolError('the request is of an unknown kind')
+      throw new AdminProtocolError('unknown admin request kind')
   }
 }
 
@@ -70,13 +70,13 @@ export function encodeAdminResponse(response: AdminResponse): Uint8Array {
 export function decodeAdminResponse(bytes: Uint8Array): AdminResponse {
   const value = parse(bytes, ADMIN_RESPONSE_BYTES_MAX)
   const { kind, message, code, outcome, values } = value
-  if (typeof message !== 'string') throw new AdminProtocolError('the answer has no message')
+  if (typeof message !== 'string') throw new AdminProtocolError('the admin response has no message')
   if (kind === 'refused' && typeof code === 'string' && (outcome === 'no' || outcome === 'unknown'))
     return { kind, code, outcome, message }
-  if (kind !== 'ok' || !isObject(values)) throw new AdminProtocolError('the answer is of an unknown kind')
+  if (kind !== 'ok' || !isObject(values)) throw new AdminProtocolError('unknown admin response kind')
   const entries = Object.entries(values)
   for (const [name, entry] of entries)
-    if (!isAdminValue(entry)) throw new AdminProtocolError(`the answer's ${name} is no plain value`)
+    if (!isAdminValue(entry)) throw new AdminProtocolError(`the value '${name}' in the admin response is not a JSON scalar`)
   return { kind, message, values: Object.fromEntries(entries) as Record<string, AdminValue> }
 }
 
@@ -86,15 +86,15 @@ export function isVersion(value: unknown): value is number {
 
 function parse(bytes: Uint8Array, bytesMax: number): Record<string, unknown> {
   if (bytes.length > bytesMax)
-    throw new AdminProtocolError(`a message of ${bytes.length} bytes is over the bound of ${bytesMax} bytes`)
+    throw new AdminProtocolError(`an admin message of ${bytes.length} bytes exceeds the limit of ${bytesMax} bytes`)
   let value: unknown
   try {
     value = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
   } catch (cause) {
-    throw new AdminProtocolError('the message is no JSON', { cause })
+    throw new AdminProtocolError('the admin message is not valid JSON', { cause })
   }
   if (!isObject(value) || value['format'] !== FORMAT)
-    throw new AdminProtocolError('the message is of another version of the admin protocol')
+    throw new AdminProtocolError('the message uses an unsupported version of the admin protocol')
   return value
 }
 

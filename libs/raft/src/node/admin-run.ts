@@ -6,7 +6,7 @@ import { explainRecovery, forceRecovery } from './force-recovery.js'
 import type { NodeAddress } from './node-address.js'
 import type { TransportTls } from '../transport/tls.js'
 
-/** How to reach a node as an operator. */
+/** Connection settings for an admin request. */
 export interface AdminTarget {
   readonly address: NodeAddress
   readonly clusterName: string
@@ -15,7 +15,7 @@ export interface AdminTarget {
   readonly timeoutMs: number
 }
 
-/** What the command needs of the world. */
+/** The I/O that the admin command uses. */
 export interface AdminWorld {
   ask(target: AdminTarget, request: AdminRequest): Promise<AdminResponse>
   out(text: string): void
@@ -25,7 +25,7 @@ export interface AdminWorld {
 export const AdminExit = { DONE: 0, FAILED: 1, USAGE: 2 } as const
 export type AdminExit = (typeof AdminExit)[keyof typeof AdminExit]
 
-/** Runs one command line; never throws. The result is the process's exit code. */
+/** Runs one command line, and returns the process exit code. Never throws. */
 export async function runAdmin(args: readonly string[], world: AdminWorld): Promise<AdminExit> {
   let json = args.includes('--json')
   try {
@@ -51,7 +51,7 @@ async function ask(command: AdminCommand & { kind: 'request' }, world: AdminWorl
   const response = await world.ask({ address: connect, clusterName, secret, tls, timeoutMs }, command.request)
   if (command.json) world.out(jsonLine(response))
   else if (response.kind === 'ok') world.out(`${response.message}\n${lines(response.values)}`)
-  else world.err(`raft-admin: refused (${response.code}): ${response.message}\n`)
+  else world.err(`raft-admin: rejected (${response.code}): ${response.message}\n`)
   switch (response.kind) {
     case 'ok':
       return AdminExit.DONE
@@ -75,18 +75,18 @@ async function recover(
     return AdminExit.DONE
   }
   world.err(
-    'raft-admin: nothing was changed; to go on, add --i-accept-that-acknowledged-entries-may-be-lost\n',
+    'raft-admin: nothing was changed; to proceed, add --i-accept-that-acknowledged-entries-may-be-lost\n',
   )
   return AdminExit.FAILED
 }
 
-/** A byte-order mark, UTF-16 that it marks, and a line break at the end are an editor's, not the secret's. */
+/** Reads a secret from a file. Undoes what editors add: a byte-order mark, UTF-16 encoding and trailing line breaks. */
 async function readSecret(path: string): Promise<Uint8Array> {
   const file = await readFile(path)
   const bytes = hasByteOrderMark(file) ? Buffer.from(decodeText(file)) : file
   let end = bytes.length
   while (end > 0 && (bytes[end - 1] === 10 || bytes[end - 1] === 13)) end -= 1
-  if (end === 0) throw new AdminUsageError(`${path} holds no secret`)
+  if (end === 0) throw new AdminUsageError(`the secret file ${path} is empty`)
   return Uint8Array.from(bytes.subarray(0, end))
 }
 

@@ -1,8 +1,8 @@
 import { onAbort } from '@sluice/foundation'
 
 /**
- * The promise, unless the signal is aborted first; what the promise does is not stopped by that.
- * @throws what the promise rejects with, or the signal's reason
+ * Waits for the promise, or rejects when the signal is aborted. Aborting does not cancel the underlying work.
+ * @throws the promise's error, or the signal's reason
  */
 export function awaitUnless(promise: Promise<unknown>, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve, reject) => {

@@ -10,12 +10,12 @@ interface Waiter {
   isAsking: boolean
 }
 
-/** More than this wait for a leader only when something is wrong with their callers. */
+/** Maximum number of pending barriers. Only a misbehaving caller reaches it. */
 const WAITERS_MAX = 100_000
 
 /**
- * Linearizable reads from the state of this node: after a barrier, everything that was committed before
- * it was asked for is applied here (Raft thesis §6.4). Asks again while leaders change.
+ * Read barriers for linearizable reads (Raft thesis §6.4). A barrier resolves once every entry that was committed
+ * before it was requested is applied on this node. It is retried across leader changes.
  */
 export class Barriers {
   readonly #group: RaftGroup
@@ -35,7 +35,7 @@ export class Barriers {
     this.#noLeaderReason = options.noLeaderReason
   }
 
-  /** @throws CommandFailedError, always with outcome 'no': a read changes nothing */
+  /** @throws CommandFailedError, always with outcome 'no', because a read changes nothing */
   async pass(signal?: AbortSignal): Promise<void> {
     if (signal?.aborted === true) throw new CommandFailedError(abortReason(signal), 'no')
     if (this.#waiters.size >= WAITERS_MAX) throw new CommandFailedError('QUEUE_FULL', 'no')
@@ -56,7 +56,7 @@ export class Barriers {
     }
   }
 
-  /** The leader may be another, or a tick is over. */
+  /** Retries or expires the pending barriers. Called on every tick and when the leader changes. */
   changed(): void {
     const now = this.#clock.monotonic()
     for (const waiter of this.#waiters) {

@@ -14,21 +14,23 @@ import { encodeNodeRequest, NodeRequestKind } from './node-request.js'
 import type { NodeTransport } from './node-transport.js'
 
 interface BootstrapTaskParts {
-  /** As it is now. */
+  /** Returns the node's current identity. */
   readonly identity: () => NodeIdentity
   readonly transport: NodeTransport
-  /** Whom this node may ask. */
+  /** The nodes to query. */
   readonly contacts: readonly NodeAddress[]
-  /** Called once, on a node that was blank. */
+  /** Called once with the decision, on a node that started blank. */
   readonly decided: (decision: BootstrapDecision) => void
   readonly failed: (error: Error) => void
 }
 
-/** The request is about the node, not about one of its groups. */
+/** Bootstrap requests are addressed to the node, not to one of its groups. */
 const NO_GROUP = 0 as RaftGroupId
 const ASK_TIMEOUT_MS = 1000
 
-/** Asks the first members how far the group is, until this node knows whether it exists, and answers the same. */
+/**
+ * Queries the initial members until this node knows whether the group already exists, and responds to their queries.
+ */
 export class BootstrapTask {
   readonly #parts: BootstrapTaskParts
   readonly #bootstrap: Bootstrap
@@ -42,12 +44,12 @@ export class BootstrapTask {
     this.#isDecided = participation !== 'blank'
   }
 
-  /** Members without whose answer this node does not take part. */
+  /** The members that must still respond before this node can take part. */
   get missing(): readonly string[] {
     return this.#isDecided ? [] : this.#bootstrap.missing
   }
 
-  /** Asks whoever is connected and has no question to answer. Called with every tick. */
+  /** Queries every connected contact that has no request in flight. Called on every tick. */
   tick(): void {
     if (this.#isDecided) return
     this.#decide(this.#bootstrap.decision)
@@ -62,7 +64,7 @@ export class BootstrapTask {
     return encodeBootstrapView(this.#view())
   }
 
-  /** A decision counts once it is durable. */
+  /** Returns the view to send to peers. It reflects a decision only once that decision is durable. */
   #view(): BootstrapView {
     const { participation, bootstrap } = this.#parts.identity()
     return participation === 'blank'
@@ -97,7 +99,10 @@ export class BootstrapTask {
   }
 }
 
-/** `undefined` from a node of an earlier version, which does not know the question; 'none' when it must be asked again. */
+/**
+ * Decodes a response. Returns `undefined` for an older node that does not support the request, or 'none' if it must be
+ * retried.
+ */
 async function answerOf(answer: Promise<Uint8Array>): Promise<BootstrapView | undefined | 'none'> {
   try {
     return decodeBootstrapView(await answer)

@@ -1,33 +1,33 @@
 import { decode, encode } from '@msgpack/msgpack'
 import { NodeRequestError } from './node-request.js'
 
-/** What a node knows of the beginning of its groups. */
+/** A node's knowledge about the bootstrap of its groups. */
 export interface BootstrapView {
-  /** It takes part in the group, with everything that it has promised. */
+  /** True if the node is a full member of the group, with its durable state intact. */
   readonly isMember: boolean
   /**
-   * By address, the uuids under which the first members are known to be blank, the node itself included; on a
-   * member, those with which the group began. Empty on a node that recovers or has recovered.
+   * The UUIDs of the initial members that are known to be blank, by address, including the node itself. On a member,
+   * these are the UUIDs that the group was bootstrapped with. Empty on a node that is recovering or has recovered.
    */
   readonly blank: Readonly<Record<string, string>>
 }
 
 export type BootstrapDecision =
-  /** No first member has ever taken part: the group begins, on all of them. */
+  /** No initial member has ever taken part, so all of them bootstrap a new group. */
   | { readonly kind: 'begins'; readonly blank: Readonly<Record<string, string>> }
-  /** There is a group, which may have been promised something by this node before its data was lost. */
+  /** The group already exists. This node may have voted or acknowledged entries in it before losing its data. */
   | { readonly kind: 'exists' }
 
 /**
- * Finds out whether a node without data is a first member of a group that is new, or has lost what it had. An
- * empty directory looks the same in both cases, so that only the others can tell, and every one of them must:
+ * Determines whether a node without data is an initial member of a new group, or has lost its data. An empty directory
+ * looks the same in both cases, so the node asks the other initial members:
  *
- * - A first member that takes part says so. Then the group exists.
- * - The group begins once every first member has told this node the same uuids of all of them. Each had then
- *   heard of all others while it was blank itself. At the moment when the first of them had, all were blank at
- *   once, since a uuid is blank from its making until its node takes part: nobody had any data of a group.
+ * - If any initial member is already taking part, the group exists.
+ * - The group is new once every initial member reports the same UUIDs for all of them. Each has then heard from all the
+ * others while it was still blank. A UUID is blank from its creation until its node takes part, so at one moment all of
+ * them were blank, and no node had any data of a group.
  *
- * As long as one first member has its data, no other group comes into being, however many are lost.
+ * As long as one initial member keeps its data, no second group is bootstrapped, however many others lose theirs.
  */
 export class Bootstrap {
   readonly #self: string
@@ -36,21 +36,21 @@ export class Bootstrap {
   readonly #views = new Map<string, BootstrapView>()
   #knowsGroup = false
 
-  /** @param members the group's first members, the node itself included; none on a node that is added later */
+  /** @param members the group's initial members, including this node. Empty on a node that joins later. */
   constructor(parts: { readonly self: string; readonly uuid: string; readonly members: readonly string[] }) {
     this.#self = parts.self
     this.#uuid = parts.uuid
     this.#members = parts.members
   }
 
-  /** What this node tells the others. */
+  /** The view that this node sends to its peers. */
   get view(): BootstrapView {
     const blank: Record<string, string> = { [this.#self]: this.#uuid }
     for (const [address, view] of this.#views) blank[address] = view.blank[address]!
     return { isMember: false, blank }
   }
 
-  /** Members that have not answered yet. */
+  /** Members that have not responded yet. */
   get missing(): readonly string[] {
     return this.#members.filter((member) => member !== this.#self && !this.#views.has(member))
   }
@@ -64,12 +64,14 @@ export class Bootstrap {
     return agrees ? { kind: 'begins', blank } : undefined
   }
 
-  /** @param view `undefined` when the member runs an earlier version, which has no answer, and takes part */
+  /**
+   * @param view `undefined` if the member runs an older version without this request. It then counts as taking part.
+   */
   hear(member: string, view: BootstrapView | undefined): BootstrapDecision | undefined {
     if (view?.isMember === false) {
       if (this.#members.includes(member) && view.blank[member] !== undefined) this.#views.set(member, view)
     } else if (view?.blank[this.#self] === this.#uuid) {
-      // The group began with this very node, which was blank then and has not taken part since.
+      // The group was bootstrapped with this node's current UUID, and this node has not taken part since.
       return { kind: 'begins', blank: view.blank }
     } else {
       this.#knowsGroup = true
@@ -109,12 +111,12 @@ export function decodeBootstrapView(bytes: Uint8Array): BootstrapView {
     }
     value = decode(bytes, limits)
   } catch (cause) {
-    throw new NodeRequestError('a view of the bootstrap that cannot be read', { cause })
+    throw new NodeRequestError('cannot decode the bootstrap view', { cause })
   }
   const [version, isMember, blank] = Array.isArray(value) ? (value as readonly unknown[]) : []
   if (version !== VERSION || typeof isMember !== 'boolean' || typeof blank !== 'object' || blank === null)
-    throw new NodeRequestError('a view of the bootstrap of another version')
+    throw new NodeRequestError('the bootstrap view has an unsupported format')
   if (!Object.values(blank).every((uuid) => typeof uuid === 'string'))
-    throw new NodeRequestError('a view of the bootstrap with a uuid that is no text')
+    throw new NodeRequestError('the bootstrap view contains a UUID that is not a string')
   return { isMember, blank: blank as Record<string, string> }
 }

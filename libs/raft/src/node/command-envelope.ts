@@ -2,20 +2,20 @@ import { invariant } from '@sluice/foundation'
 import type { OutgoingCommand } from './pending-commands.js'
 
 /**
- * A command as it stands in the log, so that the node that asked for it knows it again when it is
- * applied there, and so that every node sees the same time.
+ * A command as it is stored in the log. The envelope lets the submitting node recognise its own command when it is
+ * applied, and gives every node the same timestamp.
  */
 export interface CommandEnvelope {
-  /** Of the process that asked: 48 random bits, drawn anew at each start. */
+  /** Id of the submitting process: 48 random bits, generated at each start. */
   readonly instance: number
-  /** Of the command within the instance. */
+  /** Sequence number of the command within that process. */
   readonly sequence: number
-  /** Wall time of the leader when it took the command, milliseconds since 1970 UTC. Not below any before it. */
+  /** The leader's wall-clock time when it accepted the command, in milliseconds since the epoch. Never decreases. */
   readonly timeMs: number
   readonly payload: Uint8Array
 }
 
-/** Bytes that are no command of this version. */
+/** The bytes are not a valid command in this format version. */
 export class EnvelopeError extends Error {
   override readonly name = 'EnvelopeError'
 }
@@ -30,7 +30,7 @@ const FORWARD_HEAD_BYTES = 17
 const FORWARDED_BYTES = 10
 const U16 = 0x1_0000
 const U32 = 0x1_0000_0000
-/** One over the largest number that fits. */
+/** Exclusive upper bound of a 48-bit integer. */
 export const U48 = U16 * U32
 
 export function encodeEnvelope(envelope: CommandEnvelope): Uint8Array {
@@ -45,10 +45,13 @@ export function encodeEnvelope(envelope: CommandEnvelope): Uint8Array {
   return bytes
 }
 
-/** The payload is a view of `bytes`. @throws EnvelopeError */
+/**
+ * Decodes an envelope. The payload is a view of `bytes`.
+ * @throws EnvelopeError
+ */
 export function decodeEnvelope(bytes: Uint8Array): CommandEnvelope {
   if (bytes.length < ENVELOPE_BYTES || bytes[0] !== VERSION)
-    throw new EnvelopeError('an entry that holds no command of this version')
+    throw new EnvelopeError('the log entry is not a command in a supported format')
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   return {
     instance: getU48(view, 1),
@@ -58,10 +61,10 @@ export function decodeEnvelope(bytes: Uint8Array): CommandEnvelope {
   }
 }
 
-/** Commands of one node for the leader of one term. */
+/** A batch of commands that a node forwards to the leader. */
 export interface ForwardedCommands {
   readonly instance: number
-  /** The leader takes them in this term only. */
+  /** The leader accepts the commands only in this term. */
   readonly term: number
   readonly commands: readonly OutgoingCommand[]
 }
@@ -84,30 +87,33 @@ export function encodeForwarded({ instance, term, commands }: ForwardedCommands)
   return bytes
 }
 
-/** The payloads are views of `bytes`. @throws EnvelopeError before anything is handed out */
+/**
+ * Decodes a forwarded batch. The payloads are views of `bytes`.
+ * @throws EnvelopeError if any part of the batch is invalid
+ */
 export function decodeForwarded(bytes: Uint8Array): ForwardedCommands {
   if (bytes.length < FORWARD_HEAD_BYTES || bytes[0] !== VERSION)
-    throw new EnvelopeError('forwarded commands of another version')
+    throw new EnvelopeError('the forwarded commands have an unsupported format')
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   const count = view.getUint32(13, true)
   if (count * FORWARDED_BYTES > bytes.length - FORWARD_HEAD_BYTES)
-    throw new EnvelopeError('forwarded commands end too soon')
+    throw new EnvelopeError('the batch of forwarded commands is truncated')
   const commands: OutgoingCommand[] = []
   let at = FORWARD_HEAD_BYTES
   for (let i = 0; i < count; i++) {
     const start = at + FORWARDED_BYTES
-    if (start > bytes.length) throw new EnvelopeError('forwarded commands end too soon')
+    if (start > bytes.length) throw new EnvelopeError('the batch of forwarded commands is truncated')
     const sizeBytes = view.getUint32(at + 6, true)
-    if (sizeBytes > bytes.length - start) throw new EnvelopeError('a forwarded command ends too soon')
+    if (sizeBytes > bytes.length - start) throw new EnvelopeError('a forwarded command is truncated')
     commands.push({ sequence: getU48(view, at), payload: bytes.subarray(start, start + sizeBytes) })
     at = start + sizeBytes
   }
-  if (at !== bytes.length) throw new EnvelopeError('something follows the forwarded commands')
+  if (at !== bytes.length) throw new EnvelopeError('the batch of forwarded commands has trailing bytes')
   return { instance: getU48(view, 1), term: getU48(view, 7), commands }
 }
 
 function putU48(view: DataView, at: number, value: number): void {
-  invariant(Number.isInteger(value) && value >= 0 && value < U48, 'the number fits 48 bits')
+  invariant(Number.isInteger(value) && value >= 0 && value < U48, 'the value must fit in 48 bits')
   view.setUint32(at, value >>> 0, true)
   view.setUint16(at + 4, Math.floor(value / U32), true)
 }

@@ -5,12 +5,12 @@ import { decodeForwarded, encodeEnvelope, encodeForwarded, EnvelopeError, U48 } 
 import { TransportError } from '../transport/transport-error.js'
 import type { OutgoingCommand, PendingCommands } from './pending-commands.js'
 
-/** A leader's answer to forwarded commands: all of them are in its log, or none ever will be. */
+/** The leader's response to forwarded commands. Either all of them were appended, or none ever will be. */
 const ForwardAnswer = { TAKEN: 0, NOT_LEADER: 1, OVERLOADED: 2, TRANSFERRING: 3 } as const
 type ForwardAnswer = (typeof ForwardAnswer)[keyof typeof ForwardAnswer]
 
 interface RouterRules {
-  /** Commands of one turn travel together. */
+  /** Batches the commands that are submitted in one turn of the event loop. */
   readonly batching: boolean
   readonly batchBytesMax: number
   readonly waitLeader: boolean
@@ -22,9 +22,9 @@ export interface RouterParts {
   readonly pending: PendingCommands<unknown>
   readonly rules: RouterRules
   readonly clock: Clock
-  /** Of this process, below 2^48. */
+  /** Id of this process, below 2^48. */
   readonly instance: number
-  /** Sends forwarded commands to a node and gives its answer. */
+  /** Forwards commands to a node, and returns its response. */
   readonly forward: (to: NodeId, bytes: Uint8Array, timeoutMs: number) => Promise<Uint8Array>
   readonly isConnected: (peer: NodeId) => boolean
   readonly soon: (run: () => void) => void
@@ -32,18 +32,18 @@ export interface RouterParts {
 }
 
 const BATCH_COUNT_MAX = 10_000
-/** Forwarded batches that are not answered; what comes meanwhile waits and travels together. */
+/** Maximum number of forwarded batches in flight. Further commands wait and are batched. */
 const FORWARDS_MAX = 8
 
 /**
- * Brings this node's commands to whoever leads: into the own log, or to the leader over the network; and
- * takes in what other nodes forward. Nothing is sent twice unless the first leader certainly did not take it.
+ * Routes this node's commands to the leader, locally or over the network, and accepts the commands that other nodes
+ * forward. A command is resent only if the previous leader certainly did not accept it.
  */
 export class CommandRouter {
   readonly #parts: RouterParts
   #scheduled = false
   #forwards = 0
-  /** The leader of the term refused: nothing is sent before something changes or a tick is over. */
+  /** Set after the leader rejects a batch. Sending resumes on the next tick or state change. */
   #paused = false
   #lastTimeMs = 0
   #closed = false
@@ -52,7 +52,7 @@ export class CommandRouter {
     this.#parts = parts
   }
 
-  /** There is a new command. */
+  /** Schedules the sending of a newly queued command. */
   wanted(): void {
     if (!this.#parts.rules.batching) {
       this.#pump()
@@ -66,13 +66,13 @@ export class CommandRouter {
     })
   }
 
-  /** The leader may be another, or a tick is over. */
+  /** Resumes sending. Called on every tick and when the leader changes. */
   changed(): void {
     this.#paused = false
     if (this.#parts.pending.hasWaiting) this.#pump()
   }
 
-  /** A command with this time was applied: later ones get no earlier one. */
+  /** Records the timestamp of an applied command, so that later commands never get an earlier one. */
   observedTime(timeMs: number): void {
     if (timeMs > this.#lastTimeMs) this.#lastTimeMs = timeMs
   }
@@ -82,8 +82,8 @@ export class CommandRouter {
   }
 
   /**
-   * Commands of another node, for the log of this one.
-   * @throws EnvelopeError when the bytes are none
+   * Appends the commands that another node forwarded, and returns the encoded response.
+   * @throws EnvelopeError if the bytes are invalid
    */
   receive(bytes: Uint8Array): Uint8Array {
     const { instance, term, commands } = decodeForwarded(bytes)
@@ -129,7 +129,7 @@ export class CommandRouter {
       )
       if (!this.#closed) this.#answered(commands, checkedAnswer(answer))
     } catch (error) {
-      // Otherwise, whether it was taken shows in the log, or never does: pending commands have a deadline.
+      // After any other error the outcome is unknown. The commands either appear in the log or time out.
       if (error instanceof TransportError && error.outcome === 'no')
         this.#answered(commands, ForwardAnswer.NOT_LEADER)
     } finally {
@@ -161,7 +161,7 @@ export class CommandRouter {
     }
   }
 
-  /** The leader's part: only in the very term that the sender knew may its commands enter the log. */
+  /** Appends commands as the leader, but only in the term that the sender specified. */
   #append(instance: number, term: Term, commands: readonly OutgoingCommand[]): ForwardAnswer {
     const { group, clock } = this.#parts
     if (!group.isLeader || group.state.term !== term || this.#closed) return ForwardAnswer.NOT_LEADER
@@ -190,6 +190,6 @@ const ANSWERS: ReadonlySet<unknown> = new Set(Object.values(ForwardAnswer))
 
 function checkedAnswer(bytes: Uint8Array): ForwardAnswer {
   const answer = bytes[0]
-  if (bytes.length !== 1 || !ANSWERS.has(answer)) throw new EnvelopeError('no answer to forwarded commands')
+  if (bytes.length !== 1 || !ANSWERS.has(answer)) throw new EnvelopeError('invalid response to forwarded commands')
   return answer as ForwardAnswer
 }

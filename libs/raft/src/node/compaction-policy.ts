@@ -4,18 +4,18 @@ import type { LogIndex, NodeId } from '../core/types.js'
 export interface CompactionRules {
   readonly minEntries: number
   readonly minMs: number
-  /** Each node in its own window of time. */
+  /** Gives each node its own time window for snapshots. */
   readonly split: boolean
 }
 
-/** Part of its slot in which a node may start to compact; the rest is for finishing before the next one. */
+/** Fraction of its time slot in which a node may start a snapshot. The rest of the slot is for finishing it. */
 const WINDOW = 0.3
-/** A log this many times over `minEntries` is compacted in anybody's window, so that it has a bound. */
+/** A log with this multiple of `minEntries` is truncated even outside the node's window, to bound its size. */
 const OVERFULL = 4
-/** After a failure, which is mostly a disk without space. */
+/** Delay after a failed snapshot, which is usually caused by a full disk. */
 const RETRY_MS = 10_000
 
-/** When a node makes a snapshot and drops the log before it. */
+/** Decides when a node takes a snapshot and truncates its log. */
 export class CompactionPolicy {
   readonly #rules: CompactionRules
   readonly #clock: Clock
@@ -29,14 +29,14 @@ export class CompactionPolicy {
     this.#lastAt = clock.monotonic()
   }
 
-  /** The next question is answered with yes, if there is an entry to compact. */
+  /** Makes the next `isDue` return true, if there is an entry to truncate. */
   force(): void {
     this.#forced = true
   }
 
   /**
-   * @param log.entryCount applied entries that are still in the log
-   * @param log.members all nodes that compact the same log; empty or without `self` when unknown
+   * @param log.entryCount number of applied entries that are still in the log
+   * @param log.members all members of the group. If `self` is not among them, no time window applies.
    */
   isDue(log: {
     readonly entryCount: number
@@ -57,8 +57,8 @@ export class CompactionPolicy {
   }
 
   /**
-   * How far the log may go once a snapshot has everything up to `snapshotIndex`: all of it, unless a
-   * member is behind; then half of `minEntries` stay, because a few entries cost it less than a snapshot.
+   * Returns the index up to which the log is truncated after a snapshot at `snapshotIndex`. If a member is lagging, up
+   * to half of `minEntries` are kept, because catching up from a few entries is cheaper than a snapshot transfer.
    */
   dropTo(log: { readonly snapshotIndex: LogIndex; readonly heldByAll: LogIndex }): LogIndex {
     const { snapshotIndex, heldByAll } = log
@@ -66,19 +66,19 @@ export class CompactionPolicy {
     return Math.min(snapshotIndex, Math.max(heldByAll, snapshotIndex - kept))
   }
 
-  /** A snapshot is being made. */
+  /** Records that a snapshot has started. */
   done(): void {
     this.#forced = false
     this.#lastAt = this.#clock.monotonic()
   }
 
-  /** A snapshot could not be made: the next attempt has time. */
+  /** Records a failed snapshot, and delays the next attempt. */
   failed(): void {
     this.#notBefore = this.#clock.monotonic() + RETRY_MS
   }
 }
 
-/** A period is cut into a slot for each node, in the order of their ids; the window is where a slot begins. */
+/** Divides the period into one slot per node, in id order. A node's window is the first part of its slot. */
 function isInWindow(
   nowMs: number,
   share: { readonly periodMs: number; readonly self: NodeId; readonly members: readonly NodeId[] },

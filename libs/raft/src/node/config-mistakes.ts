@@ -6,10 +6,10 @@ export interface NumberRule {
   readonly integer?: boolean
 }
 
-/** Gathers everything that is wrong with a configuration, so that it is told all at once. */
+/** Collects all validation errors of a configuration, so that they are reported together. */
 export class ConfigMistakes {
   readonly #found: string[] = []
-  /** Fields that are wrong already: a rule between two fields says nothing new about them. */
+  /** Fields that already have an error. Further rules for these fields are not reported. */
   readonly #fields = new Set<string>()
 
   add(field: string, text: string): void {
@@ -20,7 +20,7 @@ export class ConfigMistakes {
   number(field: string, value: unknown, { min, max, integer = false }: NumberRule): void {
     const isNumber = typeof value === 'number' && Number.isFinite(value)
     if (isNumber && value >= min && value <= max && (!integer || Number.isInteger(value))) return
-    this.add(field, `must be a ${integer ? 'whole ' : ''}number from ${min} to ${max}`)
+    this.add(field, `must be ${integer ? 'an integer' : 'a number'} from ${min} to ${max}`)
   }
 
   boolean(field: string, value: unknown): void {
@@ -28,10 +28,10 @@ export class ConfigMistakes {
   }
 
   text(field: string, value: unknown): void {
-    if (typeof value !== 'string' || value === '') this.add(field, 'must be a text that is not empty')
+    if (typeof value !== 'string' || value === '') this.add(field, 'must be a non-empty string')
   }
 
-  /** A rule that looks at the field's value, or at how it goes with others. */
+  /** Records an error if a rule does not hold, unless the field already has one. */
   rule(field: string, holds: boolean, text: string): void {
     if (!holds && !this.#fields.has(field)) this.add(field, text)
   }

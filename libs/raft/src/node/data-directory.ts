@@ -3,8 +3,8 @@ import { join } from 'node:path'
 import type { RaftGroupId } from '../core/types.js'
 
 /*
- * data directory of one node
- *   identity.json       who it belongs to
+ * Data directory of one node:
+ *   identity.json       the node that owns the directory
  *   known-peers.json    the uuid of each peer
  *   wal/                the log of all groups
  *   snapshots/          the newest snapshot of each group
@@ -18,11 +18,11 @@ export function snapshotDirectory(dataDirectory: string): string {
   return join(dataDirectory, 'snapshots')
 }
 
-/** The group of a replicated object. */
+/** Id of the Raft group that a `SyncObject` uses. */
 export const SYNC_GROUP_ID = 1 as RaftGroupId
 export const SYNC_GROUP_NAME = 'sync-object'
 
-/** The incarnation of a group that lives as long as its cluster: the same on all nodes without asking. */
+/** Derives a group's UUID from the cluster id, so that all nodes agree on it without coordination. */
 export function groupUuidOf(clusterId: Uint8Array, group: RaftGroupId): Uint8Array {
   const hash = createHash('sha256').update('sluice raft group').update(clusterId).update(String(group))
   return Uint8Array.from(hash.digest().subarray(0, 16))

@@ -4,10 +4,10 @@ import type { SnapshotSource } from '../host/state-machine.js'
 import type { SnapshotStore } from '../snapshot/snapshot-store.js'
 import type { GroupSnapshots } from './snapshot-service.js'
 
-/** An older one would lack what the log has given up since. */
+/** Only the latest snapshot is useful, because the entries that follow an older one have been truncated. */
 const KEEP_COUNT = 1
 
-/** The snapshots of one group in the store of its node; the newest is kept. */
+/** The snapshots of one group in the node's snapshot store. Only the latest is kept. */
 export class DurableGroupSnapshots implements GroupSnapshots {
   readonly #store: SnapshotStore
   readonly #group: RaftGroupId
@@ -19,7 +19,7 @@ export class DurableGroupSnapshots implements GroupSnapshots {
     this.#uuid = uuid
   }
 
-  /** @throws SnapshotCorruptError when it is known to be damaged: the group is not empty for that */
+  /** @throws SnapshotCorruptError if the latest snapshot is corrupt, which must not be mistaken for an empty group */
   get newest(): SnapshotMeta | undefined {
     return this.#store.latest(this.#group, this.#uuid)
   }
@@ -36,7 +36,7 @@ export class DurableGroupSnapshots implements GroupSnapshots {
 
   open(): Promise<SnapshotSource> {
     const { newest } = this
-    invariant(newest !== undefined, 'there is a snapshot to open')
+    invariant(newest !== undefined, 'a snapshot must exist before it is opened')
     return this.#store.open(this.#group, this.#uuid, newest)
   }
 }

@@ -1,20 +1,20 @@
-/** Why a command was not carried out, or may not have been; PySyncObj's names. */
+/** Reasons why a command failed or has an unknown outcome. The names follow PySyncObj. */
 const FAIL_REASONS = [
-  /** Too many commands of this node wait already, or the leader has too much that is not committed. */
+  /** This node has too many pending commands, or the leader has too much uncommitted data. */
   'QUEUE_FULL',
-  /** No leader was known for as long as the command could wait. */
+  /** No leader was known before the command timed out. */
   'MISSING_LEADER',
-  /** The log holds another leader's entry where the command would have been, and it was not to wait for a leader. */
+  /** Another leader's entries replaced the command in the log, and it was not resent. */
   'DISCARDED',
-  /** The node that was asked does not lead, and waiting for a leader is switched off. */
+  /** The contacted node is not the leader, and waiting for a leader is disabled. */
   'NOT_LEADER',
-  /** The leader went away, or this node jumped over the log by a snapshot, before the outcome was seen. */
+  /** The leader failed, or this node installed a snapshot, before the outcome was known. */
   'LEADER_CHANGED',
-  /** A membership change or another request that is not allowed now. */
+  /** A membership change or other request is not allowed at this time. */
   'REQUEST_DENIED',
   /** The caller's signal was aborted. */
   'ABORTED',
-  /** The time of the call was over: its `timeoutMs`, or that of an `AbortSignal.timeout`. */
+  /** The call's `timeoutMs` or its `AbortSignal.timeout` expired. */
   'TIMEOUT',
   /** This node was destroyed. */
   'DESTROYED',
@@ -26,12 +26,15 @@ export function isFailReason(text: string): text is FailReason {
   return (FAIL_REASONS as readonly string[]).includes(text)
 }
 
-/** 'no': it has no effect and never will. 'unknown': it may have been, or may still be, carried out. */
+/**
+ * 'no' means that the command has no effect and never will. 'unknown' means that it may have been applied, or still may
+ * be.
+ */
 export type FailOutcome = 'no' | 'unknown'
 
-/** What a replicated object's node tells its callers. */
+/** Base class of the errors that a node reports to its callers. */
 export abstract class SyncObjectError extends Error {
-  /** Never renamed, never reused. */
+  /** Stable error code. Codes are never renamed or reused. */
   abstract readonly code: string
 }
 
@@ -42,7 +45,7 @@ export class CommandFailedError extends SyncObjectError {
   readonly outcome: FailOutcome
 
   constructor(reason: FailReason, outcome: FailOutcome, detail?: string, options?: ErrorOptions) {
-    const effect = outcome === 'no' ? 'it has no effect' : 'it may or may not have an effect'
+    const effect = outcome === 'no' ? 'it had no effect' : 'it may or may not have taken effect'
     super(
       `the command failed with ${reason}${detail === undefined ? '' : ` (${detail})`}: ${effect}`,
       options,
@@ -52,30 +55,30 @@ export class CommandFailedError extends SyncObjectError {
   }
 }
 
-/** What an aborted signal makes of a call: it tells a time limit from a caller that gave up. */
+/** Returns the failure reason for an aborted signal, distinguishing a timeout from a cancellation. */
 export function abortReason(signal: AbortSignal | undefined): 'ABORTED' | 'TIMEOUT' {
   const reason = signal?.reason as { readonly name?: unknown } | null | undefined
   return reason?.name === 'TimeoutError' ? 'TIMEOUT' : 'ABORTED'
 }
 
-/** A command that would not fit the cluster's frames; it was given to nobody. */
+/** The command exceeds the size limit, and was not submitted. */
 export class CommandTooLargeError extends SyncObjectError {
   override readonly name = 'CommandTooLargeError'
   readonly code = 'COMMAND_TOO_LARGE'
 
   constructor(sizes: { readonly sizeBytes: number; readonly sizeBytesMax: number }) {
-    super(`a command of ${sizes.sizeBytes} bytes is over the bound of ${sizes.sizeBytesMax} bytes`)
+    super(`a command of ${sizes.sizeBytes} bytes exceeds the limit of ${sizes.sizeBytesMax} bytes (commandBytesMax)`)
   }
 }
 
 export class InvalidConfigError extends SyncObjectError {
   override readonly name = 'InvalidConfigError'
   readonly code = 'INVALID_CONFIG'
-  /** One sentence for each, starting with the field. */
+  /** One sentence per error, each starting with the field name. */
   readonly mistakes: readonly string[]
 
   constructor(mistakes: readonly string[]) {
-    super(`the configuration has ${mistakes.length} mistakes: ${mistakes.join('; ')}`)
+    super(`invalid configuration: ${mistakes.join('; ')}`)
     this.mistakes = mistakes
   }
 }
@@ -85,41 +88,41 @@ export class InvalidAddressError extends SyncObjectError {
   readonly code = 'INVALID_ADDRESS'
 
   constructor(text: string, reason: string) {
-    super(`'${text}' is no address of a node: ${reason}`)
+    super(`invalid node address '${text}': ${reason}`)
   }
 }
 
-/** Two addresses have the same node id; one of the nodes needs another port or another name. */
+/** Two addresses hash to the same node id. One of the nodes needs a different port or host name. */
 export class AddressCollisionError extends SyncObjectError {
   override readonly name = 'AddressCollisionError'
   readonly code = 'ADDRESS_COLLISION'
 
   constructor(first: string, second: string) {
     super(
-      `'${first}' and '${second}' have the same node id: use another port or another name for one of them`,
+      `'${first}' and '${second}' have the same node id: use a different port or host name for one of them`,
     )
   }
 }
 
-/** The data directory is another node's, or damaged; nothing was changed. */
+/** The data directory belongs to another node, or is corrupt. Nothing was changed. */
 export class IdentityError extends SyncObjectError {
   override readonly name = 'IdentityError'
   readonly code = 'IDENTITY'
 }
 
-/** The address could not be listened on. PySyncObj: SyncObjException('BindError'). */
+/** The node could not listen on its address. Equivalent to PySyncObj's SyncObjException('BindError'). */
 export class BindError extends SyncObjectError {
   override readonly name = 'BindError'
   readonly code = 'BIND'
 }
 
-/** Bytes that are no request or answer of the admin protocol. */
+/** The bytes are not a valid admin request or response. */
 export class AdminProtocolError extends SyncObjectError {
   override readonly name = 'AdminProtocolError'
   readonly code = 'ADMIN_PROTOCOL'
 }
 
-/** Recovery of a group by force was refused; nothing was changed. */
+/** A forced recovery was rejected. Nothing was changed. */
 export class ForceRecoveryError extends SyncObjectError {
   override readonly name = 'ForceRecoveryError'
   readonly code = 'FORCE_RECOVERY'

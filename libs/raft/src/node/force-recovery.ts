@@ -10,48 +10,49 @@ import { addressesById, type NodeAddress, parseNodeAddress } from './node-addres
 import { type NodeIdentity, readIdentity } from './node-identity.js'
 
 /**
- * The others may have elected leaders after this node was stopped: two different entries of one index must not have
- * one term, or the logs would be taken for the same.
+ * Number of terms to skip. Other nodes may have elected leaders after this node stopped. If two different entries had
+ * the same index and term, Raft would treat the logs as matching.
  */
 const TERMS_SKIPPED = 1_000_000
 
-/** What is known before and after a recovery by force, for the operator who must answer for it. */
+/** The report that an operator sees before and after a forced recovery. */
 export interface RecoveryReport {
   readonly node: string
-  /** Where this node's log ends. Of several survivors, only the one whose log ends last may be recovered. */
+  /** The last position of this node's log. Recover only the survivor whose log is the most up to date. */
   readonly lastIndex: LogIndex
   readonly lastTerm: Term
-  /** Entries up to here are known to be committed; those behind it may or may not be. */
+  /** Entries up to this index are known to be committed. Later entries may or may not be. */
   readonly commitIndex: LogIndex
-  /** Members so far that are no survivors. Entries that only they have are lost. */
+  /** Current members that are not survivors. Entries that only they have are lost. */
   readonly lost: readonly string[]
   readonly survivors: readonly string[]
-  /** The term of the entry that made the survivors the only voters; `undefined` when nothing was changed. */
+  /** Term of the entry that made the survivors the only voters, or `undefined` if nothing was changed. */
   readonly term: Term | undefined
 }
 
 export interface ForceRecoveryOptions {
   readonly dataDirectory: string
-  /** The voters from now on; this node is one of them. */
+  /** The new voters. They must include this node. */
   readonly survivors: readonly NodeAddress[]
-  /** The caller accepts that acknowledged entries may be lost. False only reports. */
+  /** Confirms that acknowledged entries may be lost. If false, the call is a dry run that only returns the report. */
   readonly acceptLoss: boolean
 }
 
 /**
- * Makes the survivors of a group that lost its majority for good its only voters, by an entry at the end
- * of the log of this stopped node. Nobody agreed to that entry, which is what makes it dangerous: an
- * entry that was acknowledged by a majority without this node is gone, and if a lost node comes back with
- * its old data, it must not be let in. To be done on one survivor only, the one whose log ends last (by
- * term, then by index); the others follow it when they are started.
+ * Recovers a group that has permanently lost its majority. Appends a configuration entry to the log of this stopped
+ * node that makes the survivors the only voters.
  *
- * @throws ForceRecoveryError when the survivors make no sense, or there is no group; nothing was changed
- * @throws IdentityError, WalLockedError (the node runs), WalCorruptError
+ * This bypasses consensus, which is dangerous. An entry that was acknowledged by a majority without this node is lost,
+ * and a lost node must never rejoin with its old data. Run it on one survivor only: the one with the most up-to-date
+ * log (by last term, then last index). The other survivors adopt its log when they start.
+ *
+ * @throws ForceRecoveryError if the survivors are invalid or the log has no group. Nothing was changed.
+ * @throws IdentityError, WalLockedError (the node is running), WalCorruptError
  */
 export async function forceRecovery(options: ForceRecoveryOptions): Promise<RecoveryReport> {
   const identity = await readIdentity(options.dataDirectory)
   const survivors = addressesById(options.survivors)
-  if (survivors.size === 0) throw new ForceRecoveryError('there must be a survivor')
+  if (survivors.size === 0) throw new ForceRecoveryError('at least one survivor is required')
   const self = [...survivors.values()].find(({ text }) => text === identity.address)
   if (self === undefined)
     throw new ForceRecoveryError(`this node, ${identity.address}, is not among the survivors`)
@@ -65,7 +66,7 @@ export async function forceRecovery(options: ForceRecoveryOptions): Promise<Reco
   try {
     const log = wal.group(SYNC_GROUP_ID)
     if (log === undefined)
-      throw new ForceRecoveryError('the log holds no group: this node never took part in one')
+      throw new ForceRecoveryError('the log contains no Raft group: this node has never been a member of one')
     const report = reportOf(log, identity, survivors)
     if (!options.acceptLoss) return report
     const term = await rewrite(wal, log, { self: self.id, survivors, failed })
@@ -75,17 +76,17 @@ export async function forceRecovery(options: ForceRecoveryOptions): Promise<Reco
   }
 }
 
-/** What a recovery would do, in sentences. */
+/** Describes the effect of a forced recovery for the operator. */
 export function explainRecovery(report: RecoveryReport): string {
   const { node, lastIndex, lastTerm, commitIndex, lost, survivors } = report
   return [
-    `The log of ${node} ends at entry ${lastIndex} of term ${lastTerm}; up to entry ${commitIndex} it is known to be committed.`,
-    `Recovery makes ${survivors.join(', ')} the only voters, without asking anybody.`,
+    `The log of ${node} ends at entry ${lastIndex} of term ${lastTerm}. Entries up to ${commitIndex} are known to be committed.`,
+    `Recovery makes ${survivors.join(', ')} the only voters, without consensus.`,
     lost.length === 0
-      ? 'No member is known that would be left out.'
-      : `Lost for good, with every entry that only they have: ${lost.join(', ')}.`,
-    'Entries that were acknowledged may be among them. Do this on one survivor only: the one whose log ends',
-    'last, by term and then by index. Never start a lost node with its old data again.',
+      ? 'No known member is removed.'
+      : `These members are removed permanently, with every entry that only they have: ${lost.join(', ')}.`,
+    'Acknowledged entries may be lost. Run this on one survivor only: the one with the most up-to-date log',
+    '(by last term, then last index). Never restart a removed node with its old data.',
   ].join('\n')
 }
 
@@ -111,7 +112,7 @@ function reportOf(
   }
 }
 
-/** The newest in the log, committed or not; `undefined` when it is still the group's first one. */
+/** Returns the latest configuration in the log, committed or not, or `undefined` if there is only the initial one. */
 function presentConfiguration(log: GroupStorage): Configuration | undefined {
   const bytes = log.configurationEntries().at(-1)?.data ?? log.baseConfiguration
   return bytes === undefined ? undefined : decodeConfiguration(bytes)
@@ -127,7 +128,7 @@ async function rewrite(
   },
 ): Promise<Term> {
   const { self, survivors, failed } = recovery
-  // As if this node had won an election in that term, in which it therefore votes for nobody else.
+  // Record a vote for this node, as if it had won the term, so that it cannot vote for another node in it.
   const term = log.hardState.term + TERMS_SKIPPED
   const configuration: Configuration = {
     voters: [...survivors.keys()].sort((a, b) => a - b),

@@ -9,18 +9,18 @@ export interface GroupMachineParts {
   readonly machine: NodeMachine
   readonly pending: PendingCommands<unknown>
   readonly snapshots: SnapshotService
-  /** Of this process. */
+  /** Id of this process. */
   readonly instance: number
   readonly observedTime: (timeMs: number) => void
   readonly stateChanged: (state: GroupState) => void
   readonly applied: (entry: Entry) => void
-  /** A snapshot replaced the state: entries in between are never seen here. */
+  /** Called when a snapshot replaces the state. This node never applies the entries that it skipped. */
   readonly jumped: (to: SnapshotMeta) => void
 }
 
 /**
- * Between a group's log and the replicated state: tells callers of this node what became of their
- * commands, at the moment when their effect is to be seen here.
+ * Connects a group's log to the replicated state. It completes each of this node's commands at the moment when its
+ * effect becomes visible locally.
  */
 export class GroupMachine implements StateMachine {
   readonly #parts: GroupMachineParts
@@ -35,7 +35,7 @@ export class GroupMachine implements StateMachine {
     this.#timeMs = from.timeMs
   }
 
-  /** Of the last applied entry. */
+  /** Index, term and timestamp of the last applied entry. */
   get position(): { readonly index: LogIndex; readonly term: Term; readonly timeMs: number } {
     return { index: this.#appliedIndex, term: this.#appliedTerm, timeMs: this.#timeMs }
   }
@@ -79,7 +79,7 @@ export class GroupMachine implements StateMachine {
     if (instance === this.#parts.instance) this.#parts.pending.applied(sequence, result)
   }
 
-  /** A new leader's clock may be behind the one before it; the time of commands is not. */
+  /** Keeps command timestamps monotonic, even if a new leader's clock is behind its predecessor's. */
   #observe(timeMs: number): void {
     if (timeMs <= this.#timeMs) return
     this.#timeMs = timeMs
@@ -87,7 +87,7 @@ export class GroupMachine implements StateMachine {
   }
 }
 
-/** An entry that is none does nothing, on every node alike: whoever proposed it bypassed this class. */
+/** Decodes an entry's envelope. An entry that was proposed without a valid envelope is skipped on every node. */
 function envelopeOf(entry: Entry): CommandEnvelope | undefined {
   try {
     return decodeEnvelope(entry.data)

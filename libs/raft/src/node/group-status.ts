@@ -3,7 +3,7 @@ import type { NodeGroup } from './node-group.js'
 import type { NodeStatus, PeerStatus } from './node-status.js'
 import type { NodeTransport } from './node-transport.js'
 
-/** What only the layers around a group know. */
+/** Status information that comes from outside the group. */
 export interface StatusContext {
   readonly version: string
   readonly revision: string
@@ -46,7 +46,7 @@ export function statusOf(node: NodeGroup, context: StatusContext): NodeStatus {
   }
 }
 
-/** Whether this node is connected to majorities of the voters, itself included where it is one. */
+/** Returns true if this node is connected to a quorum of voters, counting itself if it is a voter. */
 export function isConnectedToQuorum(
   node: NodeGroup,
   context: { readonly self: { readonly id: NodeId }; readonly transport: NodeTransport },

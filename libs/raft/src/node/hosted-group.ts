@@ -18,9 +18,9 @@ export interface GroupOptions {
   /** At most 1024 bytes. */
   readonly name: string
   readonly machine: NodeMachine
-  /** Has a code version set by a command of the group. */
+  /** Sets the group's code version through a replicated command. */
   readonly setVersion: (version: number) => Promise<void>
-  /** The highest version that this node can run, and the one that the group runs. */
+  /** Returns the highest code version that this node supports, and the version that the group has enabled. */
   readonly versions: () => { readonly self: number; readonly enabled: number }
   readonly onStateChanged?: (state: GroupState, before: GroupState) => void
 }
@@ -28,16 +28,16 @@ export interface GroupOptions {
 export interface HostedGroupEnvironment extends GroupEnvironment {
   readonly names: NodeNames
   readonly uuid: Uint8Array
-  /** As they were when the group began. */
+  /** The group's initial members. */
   readonly firstMembers: readonly NodeAddress[]
-  /** The node may have lost what it had of the group. */
+  /** True if the node may have lost its data for this group. */
   readonly isRecovering: boolean
-  /** Resolved once the node can be reached, has what it may have lost, and votes; rejects when it never will. */
+  /** Resolves once the node is listening and has completed any recovery. Rejects if that can never happen. */
   readonly started: Promise<unknown>
   readonly uptimeMs: () => number
 }
 
-/** A group of a node with everybody who is served: callers, operators, observers and other nodes. */
+/** A group on a node, with the services for local callers, operators, observers and peers. */
 export class HostedGroup {
   readonly node: NodeGroup
   readonly operators: OperatorService
@@ -94,21 +94,21 @@ export class HostedGroup {
       contacts: names.contacts.map(({ id }) => id),
       goneMs: config.connectionTimeoutMs,
     })
-    // Whoever does not wait for it need not hear of it.
+    // Avoid an unhandled rejection if no caller waits for readiness.
     this.#ready.promise.catch(() => undefined)
   }
 
-  /** Everything that was committed when it was first asked is applied here, and the node votes. */
+  /** True once this node has applied everything that was committed when it started, and has completed any recovery. */
   get isReady(): boolean {
     return this.#isReady
   }
 
-  /** Resolves once this node is ready; rejects when it is closed before. */
+  /** Resolves once this node is ready. Rejects if the group is closed first. */
   get ready(): Promise<undefined> {
     return this.#ready.promise
   }
 
-  /** The configuration here says who is in the group, this node among them. */
+  /** True if the local configuration lists this node as a member. */
   get knowsItself(): boolean {
     return membersOf(this.node.group.configuration).includes(this.#environment.names.id)
   }
@@ -121,7 +121,7 @@ export class HostedGroup {
     return statusOf(this.node, this.#statusContext())
   }
 
-  /** The node speaks: being ready can be found out. */
+  /** Starts waiting for readiness. Called when the node starts. */
   start(): void {
     void this.#becomeReady()
   }
@@ -132,7 +132,7 @@ export class HostedGroup {
     this.#observers.tick()
   }
 
-  /** A request of another node. */
+  /** Handles a request from another node. */
   answer(from: NodeId, request: NodeRequest): Promise<Uint8Array> {
     switch (request.kind) {
       case NodeRequestKind.COMMANDS:
@@ -142,13 +142,13 @@ export class HostedGroup {
       case NodeRequestKind.OBSERVE:
         return this.#observers.answer(from)
       case NodeRequestKind.BOOTSTRAP:
-        return Promise.reject(new NodeRequestError('the node answers this, not one of its groups'))
+        return Promise.reject(new NodeRequestError('a bootstrap request must be sent to the node, not to a group'))
       default:
         return unreachable(request.kind)
     }
   }
 
-  /** A leader that is about to end lets the voter take over that has the most of the log. */
+  /** If this node is the leader, transfers leadership to the most up-to-date active voter before shutdown. */
   async handOver(): Promise<void> {
     const { group } = this.node
     const { names, config } = this.#environment

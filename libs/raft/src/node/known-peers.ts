@@ -7,9 +7,9 @@ import { uuidText } from './node-identity.js'
 const FILE = 'known-peers.json'
 const FORMAT = 1
 const UUID_HEX = /^[0-9a-f]{32}$/
-/** More were never in one cluster; whoever shows more has made them up. */
+/** Maximum number of remembered peers. No real cluster has more. */
 const PEERS_MAX = 4096
-/** Directories that were replaced and are remembered; nodes without a directory have a new one with each start. */
+/** Maximum number of remembered replaced UUIDs. A node without a data directory gets a new UUID at each start. */
 const REPLACED_MAX = 4096
 
 interface Known {
@@ -18,9 +18,9 @@ interface Known {
 }
 
 /**
- * The uuid of each peer's data directory. A peer that shows another one under the same id has lost its disk,
- * with its votes and what it acknowledged: it must recover before it takes part as itself (etcd #13509). A
- * directory that was replaced is out of date for ever.
+ * Remembers the UUID of each peer's data directory. A peer that presents a different UUID under the same id has lost
+ * its disk, including its votes and acknowledged entries. It must recover before it takes part again (etcd #13509). A
+ * replaced directory is never accepted again.
  */
 export class KnownPeers {
   readonly #directory: string | undefined
@@ -35,8 +35,8 @@ export class KnownPeers {
   }
 
   /**
-   * @param directory `undefined` remembers in memory only
-   * @throws IdentityError when the file cannot be read
+   * @param directory the data directory, or `undefined` to keep the peers in memory only
+   * @throws IdentityError if the file is invalid
    */
   static async open(directory: string | undefined): Promise<KnownPeers> {
     const nobody: Known = { uuids: new Map(), replaced: new Set() }
@@ -50,7 +50,7 @@ export class KnownPeers {
     return this.#uuids.size
   }
 
-  /** 'known' and 'new' peers may take part; a 'replaced' one may not. Remembers nothing. */
+  /** Classifies a peer without recording it. 'known' and 'new' peers may take part, and a 'replaced' peer may not. */
   check(peer: NodeId, uuid: Uint8Array): 'known' | 'new' | 'replaced' {
     const known = this.#uuids.get(peer)
     if (known === undefined) return 'new'
@@ -58,10 +58,10 @@ export class KnownPeers {
   }
 
   /**
-   * Remembers a peer that is new; resolves when that is durable, and only then may it be listened to.
+   * Records a new peer. Its messages must not be processed until the promise resolves, when the record is durable.
    *
-   * @param recovers the peer would not take part before it has recovered what its former directory held
-   * @returns false when the peer was known under another uuid and does not recover, or there are too many
+   * @param recovers true if the peer runs the recovery protocol before it takes part
+   * @returns false if the peer's UUID changed and it cannot recover, or if the peer limit is reached
    */
   async remember(peer: NodeId, uuid: Uint8Array, recovers = false): Promise<boolean> {
     const found = this.check(peer, uuid)
@@ -77,7 +77,7 @@ export class KnownPeers {
     return isTaken || found === 'known'
   }
 
-  /** Forgets all others: under the id of a node that was removed another may be added now. */
+  /** Forgets all peers except the given ones, so that a new node can be added under the id of a removed one. */
   async retain(peers: ReadonlySet<NodeId>): Promise<void> {
     const gone = [...this.#uuids.keys()].filter((id) => !peers.has(id))
     for (const id of gone) this.#uuids.delete(id)
@@ -91,7 +91,7 @@ export class KnownPeers {
     if (this.#replaced.size > REPLACED_MAX && oldest !== undefined) this.#replaced.delete(oldest)
   }
 
-  /** One after the other; the last one to start writes what all before it changed. */
+  /** Writes the file after any earlier write has finished. Each write includes all changes made so far. */
   async #write(): Promise<void> {
     await this.#writing
     if (this.#directory === undefined) return
@@ -106,13 +106,13 @@ function parsePeers(path: string, text: string): Known {
   try {
     value = JSON.parse(text)
   } catch (cause) {
-    throw new IdentityError(`${path} is damaged`, { cause })
+    throw new IdentityError(`${path} is corrupt`, { cause })
   }
   const { format, peers, replaced = [] } = (value ?? {}) as Record<string, unknown>
   if (format !== FORMAT || typeof peers !== 'object' || peers === null)
-    throw new IdentityError(`${path} has a format that this version does not read`)
+    throw new IdentityError(`${path} has a format that this version does not support`)
   if (!Array.isArray(replaced) || !replaced.every((uuid) => typeof uuid === 'string' && UUID_HEX.test(uuid)))
-    throw new IdentityError(`${path} is damaged`)
+    throw new IdentityError(`${path} is corrupt`)
   const uuids = new Map<NodeId, string>()
   for (const [text, uuid] of Object.entries(peers)) {
     const id = Number(text)
@@ -123,7 +123,7 @@ function parsePeers(path: string, text: string): Known {
       typeof uuid !== 'string' ||
       !UUID_HEX.test(uuid)
     )
-      throw new IdentityError(`${path} is damaged`)
+      throw new IdentityError(`${path} is corrupt`)
     uuids.set(id as NodeId, uuid)
   }
   return { uuids, replaced: new Set(replaced as string[]) }

@@ -8,7 +8,7 @@ import { addressesById, type NodeAddress } from './node-address.js'
 
 export type ChangeOutcome =
   | { readonly kind: 'done'; readonly index: LogIndex }
-  /** This node does not lead; nothing happened. */
+  /** This node is not the leader, and nothing was changed. */
   | { readonly kind: 'not-leader'; readonly leader: NodeId | 0 }
   | { readonly kind: 'failed'; readonly error: CommandFailedError }
 
@@ -18,10 +18,10 @@ interface Waiting {
   readonly done: (outcome: ChangeOutcome) => void
 }
 
-/** Who takes part in a group, and the changes of it that this node, while it leads, was asked for. */
+/** Provides a group's membership, and tracks the membership changes that this node started as leader. */
 export class MembershipService {
   readonly #group: RaftGroup
-  /** Of the group's first members, which no log entry names. */
+  /** Addresses of the initial members, which are not recorded in any log entry. */
   readonly #first: readonly NodeAddress[]
   #waiting: Waiting[] = []
 
@@ -30,13 +30,13 @@ export class MembershipService {
     this.#first = first
   }
 
-  /** Members and where they listen; an observer has no address. */
+  /** Returns the members with their addresses. An observer has no address. */
   members(configuration: Configuration = this.#group.configuration): Map<NodeId, NodeAddress | undefined> {
     const known = this.addresses(configuration)
     return new Map(membersOf(configuration).map((id) => [id, known.get(id)]))
   }
 
-  /** Addresses of the members, and of those who are to be members soon. */
+  /** Returns the addresses of the members, and of the nodes that are about to join. */
   addresses(configuration: Configuration = this.#group.configuration): Map<NodeId, NodeAddress> {
     return addressesById([...this.#first, ...decodeAddressBook(configuration.context).values()])
   }
@@ -47,13 +47,13 @@ export class MembershipService {
   }
 
   /**
-   * Takes a node in as a learner, which the leader makes a voter once it has caught up.
-   * `done` is told when the configuration with the learner is committed.
+   * Adds a node as a learner, which the leader promotes to voter once it has caught up. `done` is called when the
+   * configuration with the learner is committed.
    */
   add(address: NodeAddress, done: (outcome: ChangeOutcome) => void): void {
     const { configuration } = this.#group
     if (membersOf(configuration).includes(address.id)) {
-      done(denied(`${address.text} is a member already`))
+      done(denied(`${address.text} is already a member`))
       return
     }
     const { voters, learners, promotable } = configuration
@@ -68,18 +68,18 @@ export class MembershipService {
     )
   }
 
-  /** `done` is told when the configuration without the node is committed. */
+  /** Removes a node. `done` is called when the configuration without the node is committed. */
   remove(address: NodeAddress, done: (outcome: ChangeOutcome) => void): void {
     const { configuration } = this.#group
     if (!membersOf(configuration).includes(address.id)) {
-      done(denied(`${address.text} is no member`))
+      done(denied(`${address.text} is not a member`))
       return
     }
     const book = this.#presentBook().filter(({ id }) => id !== address.id)
     this.#change({ ...without(configuration, address.id), context: encodeAddressBook(book) }, done)
   }
 
-  /** Lets a node without an address receive the log. */
+  /** Adds a node without an address as a learner that is never promoted. */
   addObserver(id: NodeId, done: (outcome: ChangeOutcome) => void): void {
     const { voters, learners, promotable } = this.#group.configuration
     if (learners.includes(id)) {
@@ -93,7 +93,7 @@ export class MembershipService {
     this.#change(without(this.#group.configuration, id), done)
   }
 
-  /** An entry is applied here: what was waited for at its place is decided. */
+  /** Completes the pending changes whose outcome is decided by this applied entry. */
   applied(index: LogIndex, term: Term): void {
     if (this.#waiting.length === 0) return
     const decided = this.#waiting.filter((waiting) => waiting.index <= index || waiting.term < term)
@@ -106,7 +106,7 @@ export class MembershipService {
       )
   }
 
-  /** The node ends, or jumped over the log: what waits cannot be decided any more. */
+  /** Fails all pending changes with an unknown outcome, after a shutdown or a snapshot installation. */
   abandon(reason: 'DESTROYED' | 'LEADER_CHANGED'): void {
     const waiting = this.#waiting
     this.#waiting = []
@@ -123,13 +123,13 @@ export class MembershipService {
         done(outcome)
         return
       case 'change-pending':
-        done(denied('an earlier change, or the first entry of this leader, is not committed yet'))
+        done(denied("an earlier membership change, or the leader's first entry of this term, is not committed yet"))
         return
       case 'transferring':
-        done(denied('leadership is being handed over'))
+        done(denied('a leadership transfer is in progress'))
         return
       case 'unchanged':
-        done(denied('nothing would change'))
+        done(denied('the configuration would not change'))
         return
       case 'invalid':
         done(denied(outcome.reason))
@@ -139,7 +139,7 @@ export class MembershipService {
     }
   }
 
-  /** Addresses of those who are members now. */
+  /** Returns the addresses of the current members. */
   #presentBook(): NodeAddress[] {
     return [...this.members().values()].filter((address) => address !== undefined)
   }

@@ -2,15 +2,15 @@ import type { Clock } from '@sluice/foundation'
 import type { NodeEvent } from './node-event.js'
 
 interface MissingMembersParts {
-  /** Addresses of the members that keep this node from taking part; none when nothing does. */
+  /** Returns the addresses of the members that this node is waiting for before it can take part. */
   readonly missing: () => readonly string[]
   readonly clock: Clock
-  /** A start is nothing to tell of before it has taken so long, milliseconds. */
+  /** How long the node waits for the same members before it reports them, in milliseconds. */
   readonly toldAfterMs: number
   readonly onEvent: (event: NodeEvent) => void
 }
 
-/** Tells for whom a node without data waits: once for each set of members. */
+/** Reports the members that a node without data is waiting for, once for each set of members. */
 export class MissingMembers {
   readonly #parts: MissingMembersParts
   #names = ''
@@ -21,7 +21,7 @@ export class MissingMembers {
     this.#parts = parts
   }
 
-  /** Why no leader is known here, for an error; `undefined` when it is not for want of an answer. */
+  /** Explains which members this node is waiting for, for use in errors. `undefined` if it waits for none. */
   get reason(): string | undefined {
     const members = this.#parts.missing()
     return members.length === 0 ? undefined : reasonOf(members)
@@ -44,7 +44,7 @@ export class MissingMembers {
 
 function reasonOf(members: readonly string[]): string {
   return (
-    `this node has no data and takes part only once it has heard of the group from ${members.join(', ')}; ` +
-    'a member that has no data either cannot tell'
+    `this node has no data and cannot take part until it gets the state of the group from ${members.join(', ')}; ` +
+    'a member that has also lost its data cannot provide it'
   )
 }

@@ -1,34 +1,34 @@
 import type { RaftGroupId } from '../core/types.js'
 import type { SnapshotStoreEvent } from '../snapshot/snapshot-event.js'
 
-/** What an operator may want to know, for logs and metrics. */
+/** Events that a node reports, for logs and metrics. */
 export type NodeEvent =
   | SnapshotStoreEvent
-  /** A peer is connected, or not any more. `peer` is its address, or the name of an observer. */
+  /** A peer connected or disconnected. `peer` is its address, or the name of an observer. */
   | { readonly kind: 'peer-up' | 'peer-down'; readonly peer: string }
   /**
-   * This node has no data. It takes part once these members, of which it hears nothing, have told it whether
-   * the group is new, or what it may have promised before its data was lost. Said again when they change.
+   * This node has no data, and is waiting for these members. They must tell it whether the group is new, or which state
+   * it has to recover. Reported again when the set of members changes.
    */
   | { readonly kind: 'waits-for-members'; readonly members: readonly string[]; readonly reason: string }
   /**
-   * A connection was refused, here or by the peer. NODE_REPLACED: the id is known with another uuid, and the
-   * node does not recover, because it runs an earlier version or began with a directory that was replaced
-   * since; remove the node from the group and add it again.
+   * This node or the peer rejected a connection. NODE_REPLACED means that the node id is known with a different UUID
+   * and the node cannot recover, because it runs an older version or was started with a data directory that has since
+   * been replaced. Remove the node from the group and add it again.
    */
   | {
       readonly kind: 'peer-refused'
-      /** Which side refused. */
+      /** The side that rejected the connection. */
       readonly by: 'self' | 'peer'
       readonly peer: string
       readonly code: string
       readonly message: string
     }
-  /** Nobody can reach this node: its address cannot be listened on. Told of the first attempt and of the last. */
+  /** This node cannot listen on its address, so it is unreachable. Reported for the first and the last attempt. */
   | { readonly kind: 'not-bound'; readonly error: Error }
-  /** A snapshot could not be made, sent or taken in; it is tried again. */
+  /** A snapshot could not be created, sent or received. It is retried. */
   | { readonly kind: 'snapshot-failed'; readonly group: RaftGroupId; readonly error: Error }
-  /** A crash left bytes behind the last whole batch of the log; they were never acknowledged. */
+  /** A torn write after the last complete log batch was removed. Those bytes were never acknowledged. */
   | { readonly kind: 'torn-tail-cut'; readonly file: string; readonly sizeBytes: number }
-  /** Nothing more is done; what was acknowledged is safe. The process must end and recover. */
+  /** The node stopped after a fatal error. Acknowledged entries are safe. The process must exit and restart. */
   | { readonly kind: 'failed'; readonly error: Error }

@@ -27,7 +27,7 @@ import { type CommandOutcome, PendingCommands } from './pending-commands.js'
 import { SnapshotService, type GroupSnapshots } from './snapshot-service.js'
 import type { SyncObjectConfig } from './sync-object-config.js'
 
-/** What a group needs of its node. */
+/** The services that a node provides to a group. */
 export interface GroupEnvironment {
   readonly nodeId: NodeId
   readonly host: RaftHost
@@ -35,16 +35,16 @@ export interface GroupEnvironment {
   readonly config: SyncObjectConfig
   readonly clock: Clock
   readonly store: GroupSnapshots
-  /** Random, below 2^48, of this process. */
+  /** Random id of this process, below 2^48. */
   readonly instance: number
-  /** Why no leader is known, when this node knows. */
+  /** Returns the reason why no leader is known, if this node can tell. */
   readonly noLeaderReason: () => string | undefined
   readonly failed: (error: Error) => void
-  /** A snapshot could not be made; it is tried again, and the log grows meanwhile. */
+  /** Called when a snapshot could not be created. It is retried, and the log keeps growing until then. */
   readonly snapshotFailed: (error: Error) => void
-  /** Whom the group's members are may have changed. */
+  /** Called when the active configuration may have changed. */
   readonly membersChanged: () => void
-  /** Who is in the group by a committed configuration may have changed. */
+  /** Called when the committed configuration may have changed. */
   readonly membersSettled: () => void
 }
 
@@ -53,19 +53,19 @@ export interface NodeGroupSettings {
   readonly uuid: Uint8Array
   readonly name: string
   readonly machine: NodeMachine
-  /** The group's first members; they are voters. */
+  /** The group's initial voters. */
   readonly members: readonly NodeAddress[]
-  /** Others whose addresses are known. */
+  /** Other nodes whose addresses are known. */
   readonly contacts: readonly NodeAddress[]
-  /** The node may have lost what it had of the group. */
+  /** True if the node may have lost its data for this group. */
   readonly isRecovering: boolean
   readonly onStateChanged?: (state: GroupState, before: GroupState) => void
 }
 
-/** A leader that is busy is not gone. */
+/** Minimum timeout for forwarded commands, so that a busy leader is not mistaken for a failed one. */
 const FORWARD_TIMEOUT_MS_MIN = 1000
 
-/** One group of a node: commands in, results out, who takes part, and when the log is compacted. */
+/** One Raft group on a node. It handles commands and their results, membership, snapshots and log truncation. */
 export class NodeGroup {
   readonly id: RaftGroupId
   readonly group: RaftGroup
@@ -83,12 +83,12 @@ export class NodeGroup {
   #committedMembers: readonly NodeId[]
   #closed = false
 
-  /** Puts back the newest snapshot and opens the group on its log. */
+  /** Restores the latest snapshot, and opens the group on its log. */
   static async open(settings: NodeGroupSettings, environment: GroupEnvironment): Promise<NodeGroup> {
-    // The parts know each other through this; nothing asks before the group is there.
+    // The components refer to the group through this reference, and do not use it before the group exists.
     const late: { group?: NodeGroup } = {}
     const self = (): NodeGroup => {
-      invariant(late.group !== undefined, 'a group is asked once it is open')
+      invariant(late.group !== undefined, 'the group must be open before it is used')
       return late.group
     }
     const snapshots = new SnapshotService({
@@ -193,7 +193,7 @@ export class NodeGroup {
     this.#committedMembers = membersIn(this.group.configurationAt(Math.max(applied, log.compactedIndex)))
   }
 
-  /** Everybody who is a member by the last committed configuration, or by the one in force. */
+  /** The members of both the last committed configuration and the active one. */
   get members(): readonly NodeId[] {
     return [...this.#committedMembers, ...membersOf(this.group.configuration)]
   }
@@ -203,7 +203,7 @@ export class NodeGroup {
   }
 
   /**
-   * Has a command carried out by the group; the result is what this node's own machine gave.
+   * Submits a command, and resolves with the result of applying it on this node's state machine.
    * @throws CommandFailedError, CommandTooLargeError
    */
   submit(payload: Uint8Array, signal?: AbortSignal): Promise<unknown> {
@@ -228,24 +228,27 @@ export class NodeGroup {
     })
   }
 
-  /** @throws CommandFailedError when no leader could be asked in time */
+  /** @throws CommandFailedError if no leader confirms the read in time */
   barrier(signal?: AbortSignal): Promise<void> {
     return this.#closed
       ? Promise.reject(new CommandFailedError('DESTROYED', 'no'))
       : this.#barriers.pass(signal)
   }
 
-  /** Commands that another node forwarded. @throws EnvelopeError */
+  /**
+   * Handles commands that another node forwarded.
+   * @throws EnvelopeError
+   */
   receiveForwarded(bytes: Uint8Array): Uint8Array {
     return this.#router.receive(bytes)
   }
 
-  /** Makes a snapshot and drops the whole log before it, now. Resolves with the snapshot's index. */
+  /** Takes a snapshot now, and truncates the whole log up to it. Resolves with the snapshot's index. */
   forceCompaction(): Promise<LogIndex> {
     return this.#compact((snapshotIndex) => snapshotIndex)
   }
 
-  /** A tick is over. */
+  /** Runs timeouts, retries and the snapshot policy. Called on every tick. */
   tick(): void {
     if (this.#closed) return
     this.#pending.expire()
@@ -261,7 +264,7 @@ export class NodeGroup {
     if (isDue && !this.#snapshots.isMaking) this.#compactByPolicy()
   }
 
-  /** Refuses everything from here on and settles what waits. */
+  /** Closes the group. Pending and later operations are rejected. */
   async close(): Promise<void> {
     if (this.#closed) return
     this.#closed = true
@@ -314,7 +317,7 @@ export class NodeGroup {
 
   #entryApplied(entry: Entry): void {
     this.membership.applied(entry.index, entry.term)
-    // The first entry of a leadership: what earlier leaders did not get into the log is sent again.
+    // This may be a new leader's first entry, after which commands that earlier leaders dropped can be resent.
     if (entry.kind !== EntryKind.COMMAND) this.#router.changed()
     if (entry.kind !== EntryKind.CONFIGURATION) return
     this.#noticeMembers()
@@ -337,7 +340,9 @@ export class NodeGroup {
   }
 }
 
-/** Nobody, in the configuration that a node begins with when it is to be added. */
+/**
+ * Returns the members of an encoded configuration, or none for the empty configuration of a node that has not joined.
+ */
 function membersIn(encoded: Uint8Array): readonly NodeId[] {
   try {
     return membersOf(decodeConfiguration(encoded))

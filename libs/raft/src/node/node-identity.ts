@@ -5,58 +5,58 @@ import { makeDirectoryDurably, readIfPresent, writeDurably } from '@sluice/found
 import { IdentityError } from './errors.js'
 
 /**
- * Who a data directory belongs to. The uuid is drawn when the directory is made: a node whose disk was
- * lost comes back with another one, and the peers, which remember the first, do not take it for the node
- * that voted and acknowledged under this id.
+ * Identifies the owner of a data directory. The UUID is generated when the directory is created. A node that lost its
+ * disk returns with a new UUID, so its peers can tell it apart from the node that voted and acknowledged entries under
+ * the same id.
  */
 export interface NodeIdentity {
   /** 16 bytes. */
   readonly uuid: Uint8Array
   /** 16 bytes, the same for all nodes of a cluster. */
   readonly clusterId: Uint8Array
-  /** `host:port`, or a name for a node that nobody connects to. */
+  /** `host:port`, or the name of an observer. */
   readonly address: string
   /**
-   * Addresses of the group's first members, as they were given at the first start; none for a node that
-   * was added later. They count for ever: changed arguments of a later start do not change the group.
+   * Addresses of the group's initial members, as given at the first start. Empty on a node that joined later. They are
+   * permanent: different arguments at a later start do not change the group.
    */
   readonly members: readonly string[]
-  /** Counts the starts of the node, from 1; not the clock, which may go back. */
+  /** Number of starts of this node, from 1. It is a counter because the clock can go backwards. */
   readonly bootEpoch: number
-  /** True when the directory was empty until now, or there is none. */
+  /** True if the directory was empty at this start, or if the node has no data directory. */
   readonly isNew: boolean
   readonly participation: Participation
   /**
-   * The uuids of the group's first members, as they were when none of them had taken part yet; by address.
-   * Empty on a node that was added, or recovered, or that began with an earlier version.
+   * The UUIDs that the initial members had at bootstrap, by address. Empty on a node that joined later, has recovered,
+   * or was created by an older version.
    */
   readonly bootstrap: Readonly<Record<string, string>>
 }
 
 /**
- * How far the node is with taking part in its groups:
+ * The node's participation in its groups:
  *
- *     blank ──── all first members are blank ────────────────────────▶ member
+ *     blank ──── all initial members are blank ──────────────────────▶ member
  *       └─────── a group exists ──▶ recovering ── has recovered ──────────▲
  *                                       ▲────── its log is gone ──────────┘
  *
- * Only a `member` votes. An identity file without the field is that of a member.
+ * Only a `member` votes. An identity file without this field belongs to a member.
  */
 type Participation = 'blank' | 'recovering' | 'member'
 
-/** What a node says of itself when it starts. */
+/** The part of its identity that a node provides at startup. */
 export type NodeOwner = Pick<NodeIdentity, 'clusterId' | 'address' | 'members'>
 
 const FILE = 'identity.json'
 const FORMAT = 1
 const UUID_HEX = /^[0-9a-f]{32}$/
 
-/** The id that all nodes of the cluster of this name have. */
+/** Derives the cluster id from the cluster name. */
 export function clusterIdOf(name: string): Uint8Array {
   return Uint8Array.from(createHash('sha256').update(`sluice raft cluster ${name}`).digest().subarray(0, 16))
 }
 
-/** An identity that ends with the process. */
+/** Creates a new identity that is not persisted. */
 export function volatileIdentity(owner: NodeOwner): NodeIdentity {
   return {
     ...owner,
@@ -69,11 +69,11 @@ export function volatileIdentity(owner: NodeOwner): NodeIdentity {
 }
 
 /**
- * Reads the identity of a data directory, or makes it when the directory is empty or does not exist. The
- * start is counted, durably, before anybody can be told the number.
+ * Reads the identity of a data directory, or creates it if the directory is empty or missing. The incremented boot
+ * epoch is durable before it is returned.
  *
- * @throws IdentityError when the directory is of another node or cluster, holds data without an identity,
- *   or its identity cannot be read
+ * @throws IdentityError if the directory belongs to another node or cluster, contains data but no identity, or has an
+ * invalid identity file
  */
 export async function openIdentity(directory: string, owner: NodeOwner): Promise<NodeIdentity> {
   await makeDirectoryDurably(directory)
@@ -85,27 +85,27 @@ export async function openIdentity(directory: string, owner: NodeOwner): Promise
     await writeIdentity(path, identity)
     return identity
   }
-  // A draft is what a crash left of the first start; nothing was written before it was complete.
+  // Ignore temporary files left by a crash during the first start. No data is written before the identity is complete.
   const others = (await readdir(directory)).filter((name) => !name.startsWith('.'))
   if (others.length > 0)
-    throw new IdentityError(`${directory} holds data (${others.sort().join(', ')}) but no ${FILE}`)
+    throw new IdentityError(`${directory} contains data (${others.sort().join(', ')}) but no ${FILE}`)
   const identity = volatileIdentity(owner)
   await writeIdentity(path, identity)
   return identity
 }
 
 /**
- * The identity of a directory whose node is not running.
- * @throws IdentityError when there is none
+ * Reads the identity of a stopped node's data directory.
+ * @throws IdentityError if the directory has no identity
  */
 export async function readIdentity(directory: string): Promise<NodeIdentity> {
   const path = join(directory, FILE)
   const text = await readIfPresent(path)
-  if (text === undefined) throw new IdentityError(`${directory} is no data directory: it has no ${FILE}`)
+  if (text === undefined) throw new IdentityError(`${directory} is not a data directory: it has no ${FILE}`)
   return parseIdentity(path, text)
 }
 
-/** Replaces the identity in a data directory, durably. */
+/** Durably replaces the identity in a data directory. */
 export function saveIdentity(directory: string, identity: NodeIdentity): Promise<void> {
   return writeIdentity(join(directory, FILE), identity)
 }
@@ -127,7 +127,7 @@ async function writeIdentity(path: string, identity: NodeIdentity): Promise<void
 
 function checked(path: string, found: NodeIdentity, owner: NodeOwner): NodeIdentity {
   if (found.address !== owner.address)
-    throw new IdentityError(`${path} belongs to node ${found.address}, this node is ${owner.address}`)
+    throw new IdentityError(`${path} belongs to node ${found.address}, but this node is ${owner.address}`)
   if (uuidText(found.clusterId) !== uuidText(owner.clusterId))
     throw new IdentityError(`${path} belongs to a node of another cluster`)
   return found
@@ -138,12 +138,12 @@ function parseIdentity(path: string, text: string): NodeIdentity {
   try {
     value = JSON.parse(text)
   } catch (cause) {
-    throw new IdentityError(`${path} is damaged`, { cause })
+    throw new IdentityError(`${path} is corrupt`, { cause })
   }
   const fields = (value ?? {}) as Record<string, unknown>
   const { format, uuid, clusterId, address, members, bootEpoch } = fields
   const { participation = 'member', bootstrap = {} } = fields
-  if (format !== FORMAT) throw new IdentityError(`${path} has a format that this version does not read`)
+  if (format !== FORMAT) throw new IdentityError(`${path} has a format that this version does not support`)
   if (
     !isUuidHex(uuid) ||
     !isUuidHex(clusterId) ||
@@ -153,7 +153,7 @@ function parseIdentity(path: string, text: string): NodeIdentity {
     !isParticipation(participation) ||
     !isUuidsByAddress(bootstrap)
   )
-    throw new IdentityError(`${path} is damaged`)
+    throw new IdentityError(`${path} is corrupt`)
   return {
     uuid: bytes(uuid),
     clusterId: bytes(clusterId),
@@ -186,7 +186,7 @@ function isUuidHex(value: unknown): value is string {
   return typeof value === 'string' && UUID_HEX.test(value)
 }
 
-/** 32 hexadecimal digits. */
+/** Formats a UUID as 32 hexadecimal digits. */
 export function uuidText(uuid: Uint8Array): string {
   return Buffer.from(uuid).toString('hex')
 }

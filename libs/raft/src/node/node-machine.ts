@@ -1,26 +1,29 @@
 import type { LogIndex, Term } from '../core/types.js'
 
-/** Where a command stands, the same on every node. */
+/** The log position and timestamp of a command. They are the same on every node. */
 export interface CommandContext {
   readonly index: LogIndex
   readonly term: Term
-  /** The leader's wall time when it took the command, milliseconds since 1970 UTC. Never goes back. */
+  /** The leader's wall-clock time when it accepted the command, in milliseconds since the epoch. Never decreases. */
   readonly timeMs: number
 }
 
-/** State as of one moment, read while later commands are carried out. */
+/** A point-in-time copy of the state, which can be read while later commands are applied. */
 export interface MachineCapture {
-  /** At most 1 MiB each. */
+  /** Returns the state in chunks of at most 1 MiB. */
   chunks(): AsyncIterable<Uint8Array>
   release(): void
 }
 
-/** What a node replicates. The same commands in the same order give the same state and results everywhere. */
+/**
+ * The state machine that a node replicates. It must be deterministic: the same commands give the same state and
+ * results.
+ */
 export interface NodeMachine {
-  /** Carries out a committed command. Never throws: a failure is a result. */
+  /** Applies a committed command. It must not throw: a failure is returned as a result. */
   apply(payload: Uint8Array, context: CommandContext): unknown
-  /** The state as of now. */
+  /** Captures the current state. */
   capture(): MachineCapture
-  /** Replaces the state by a captured one. */
+  /** Replaces the state with a captured one. */
   restore(chunks: AsyncIterable<Uint8Array>): Promise<void>
 }

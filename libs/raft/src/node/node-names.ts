@@ -3,38 +3,41 @@ import type { NodeId } from '../core/types.js'
 import { InvalidConfigError } from './errors.js'
 import { addressesById, type NodeAddress, nodeIdOf, parseNodeAddress } from './node-address.js'
 
-/** Who a node is and whom it knows when it starts. */
+/** A node's own name and the addresses that it knows at startup. */
 export interface NodeNames {
   readonly id: NodeId
-  /** `host:port`, or a name drawn at random for an observer. */
+  /** `host:port`, or a random name for an observer. */
   readonly name: string
-  /** `undefined` for an observer: nobody connects to it. */
+  /** `undefined` for an observer, which accepts no connections. */
   readonly address: NodeAddress | undefined
-  /** The group's first members; none for a node that the others add, and for an observer. */
+  /** The group's initial members. Empty for a node that joins later, and for an observer. */
   readonly members: readonly NodeAddress[]
-  /** All addresses that were given, its own excepted. */
+  /** All given addresses except this node's own. */
   readonly contacts: readonly NodeAddress[]
 }
 
 export interface NamesGiven {
-  /** `host:port`; `undefined` makes an observer: it receives the log, never votes, and may submit commands. */
+  /**
+   * This node's `host:port`. Pass `undefined` for an observer, which receives the log and can submit commands, but
+   * never votes.
+   */
   readonly self: string | undefined
-  /** The other nodes, `host:port`; the own address among them is ignored. */
+  /** The other nodes, as `host:port`. This node's own address is ignored if it is listed. */
   readonly others: readonly string[]
-  /** The node is not one of the group's first members: the others add it, now or later. */
+  /** Set this if the node is not an initial member, and will be added to an existing group. */
   readonly join?: boolean
 }
 
 /**
  * @throws InvalidAddressError, AddressCollisionError
- * @throws InvalidConfigError when there is nobody to join
+ * @throws InvalidConfigError if an observer or a joining node has no other node to contact
  */
 export function namesOf({ self, others, join = false }: NamesGiven): NodeNames {
   const address = self === undefined ? undefined : parseNodeAddress(self)
   const contacts = others.map(parseNodeAddress).filter(({ text }) => text !== address?.text)
   const all = addressesById(address === undefined ? contacts : [address, ...contacts])
   if (contacts.length === 0 && (address === undefined || join))
-    throw new InvalidConfigError(['others must name a node, for an observer and for a node that joins'])
+    throw new InvalidConfigError(['others must list at least one node for an observer or a joining node'])
   if (address === undefined) {
     const name = `observer-${randomBytes(16).toString('hex')}`
     return { id: nodeIdOf(name), name, address, members: [], contacts }

@@ -1,14 +1,14 @@
 import type { RaftGroupId } from '../core/types.js'
 
-/** What a node asks another one about a group. */
+/** The kinds of request that one node sends to another. */
 export const NodeRequestKind = {
-  /** Commands for the leader's log. */
+  /** Commands that are forwarded to the leader. */
   COMMANDS: 1,
-  /** An operator's request, passed on to the leader. */
+  /** An operator's request that is forwarded to the leader. */
   ADMIN: 2,
-  /** A node without an address asks to receive the log. */
+  /** An observer asks to receive the log. */
   OBSERVE: 3,
-  /** A node without data tells what it knows of the group's beginning, and asks for the same. */
+  /** A node without data exchanges bootstrap views with a peer. */
   BOOTSTRAP: 4,
 } as const
 export type NodeRequestKind = (typeof NodeRequestKind)[keyof typeof NodeRequestKind]
@@ -19,7 +19,7 @@ export interface NodeRequest {
   readonly body: Uint8Array
 }
 
-/** Bytes that are no request of this version. */
+/** The bytes are not a valid node request in this format version. */
 export class NodeRequestError extends Error {
   override readonly name = 'NodeRequestError'
 }
@@ -40,12 +40,15 @@ export function encodeNodeRequest({ kind, group, body }: NodeRequest): Uint8Arra
   return bytes
 }
 
-/** The body is a view of `bytes`. @throws NodeRequestError */
+/**
+ * Decodes a request. The body is a view of `bytes`.
+ * @throws NodeRequestError
+ */
 export function decodeNodeRequest(bytes: Uint8Array): NodeRequest {
   if (bytes.length < HEAD_BYTES || bytes[0] !== VERSION)
-    throw new NodeRequestError('a request of another version')
+    throw new NodeRequestError('the node request is truncated or has an unsupported version')
   const kind = bytes[1]!
-  if (!KINDS.has(kind)) throw new NodeRequestError(`a request of unknown kind ${kind}`)
+  if (!KINDS.has(kind)) throw new NodeRequestError(`unknown node request kind ${kind}`)
   const group = new DataView(bytes.buffer, bytes.byteOffset).getUint32(2, true) as RaftGroupId
   return { kind: kind as NodeRequestKind, group, body: bytes.subarray(HEAD_BYTES) }
 }

@@ -8,36 +8,36 @@ export interface PeerStatus {
   readonly address: string
   readonly membership: 'voter' | 'learner' | 'observer'
   readonly link: PeerLink
-  /** Known to the leader only. */
+  /** Replication progress, which is only available on the leader. */
   readonly nextIndex: number | undefined
   readonly matchIndex: number | undefined
 }
 
-/** What a node knows of itself and its group; PySyncObj's getStatus. */
+/** The status of a node and its group. Equivalent to PySyncObj's getStatus. */
 export interface NodeStatus {
   readonly version: string
-  /** What this build was made of, or empty. */
+  /** The source revision of this build, or an empty string. */
   readonly revision: string
   readonly self: string
   readonly role: Role
-  /** Address of the leader, when one is known. */
+  /** Address of the leader, if one is known. */
   readonly leader: string | undefined
-  /** A leader that a majority of voters answers, or a node that hears such a leader. */
+  /** True if this node is connected to a majority of the voters, counting itself if it is a voter. */
   readonly hasQuorum: boolean
   readonly isReady: boolean
   readonly peers: readonly PeerStatus[]
-  /** Entries in the log that are not compacted. */
+  /** Number of entries in the log that have not been truncated. */
   readonly logSize: number
   readonly appliedIndex: number
   readonly commitIndex: number
-  /** The highest commit index that a leader told this node. */
+  /** The highest commit index that this node has learned from a leader. */
   readonly leaderCommitIndex: number
   readonly term: number
   readonly uptimeMs: number
-  /** The highest code version that this node can run, and the one that the group runs. */
+  /** The highest code version that this node supports. `enabledCodeVersion` is the version that the group runs. */
   readonly selfCodeVersion: number
   readonly enabledCodeVersion: number
-  /** Commands of this node that are not settled. */
+  /** Number of this node's commands that have not completed. */
   readonly pendingCommands: number
 }
 
@@ -51,7 +51,7 @@ const ROLE_NAMES = {
 
 export type RoleName = (typeof ROLE_NAMES)[Role]
 
-/** A role as PySyncObj spells it. */
+/** Returns PySyncObj's name for a role. */
 export function roleName(role: Role): RoleName {
   return ROLE_NAMES[role]
 }
@@ -62,8 +62,8 @@ const LINK_NUMBERS = { disconnected: 0, connecting: 1, connected: 2 } as const s
 >
 
 /**
- * The status under PySyncObj's keys, flat, as its admin command prints it. Times are seconds there; a
- * link is 0 disconnected, 1 connecting, 2 connected.
+ * Flattens the status into PySyncObj's keys, as its admin command prints them. Times are in seconds. A connection state
+ * is 0 (disconnected), 1 (connecting) or 2 (connected).
  */
 export function statusValues(status: NodeStatus): Record<string, AdminValue> {
   const partners = status.peers.filter((peer) => peer.membership !== 'observer')

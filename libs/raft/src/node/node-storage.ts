@@ -19,19 +19,19 @@ import {
   volatileIdentity,
 } from './node-identity.js'
 
-/** What a node keeps: on disk, or as long as it runs. */
+/** A node's storage, either on disk or in memory. */
 export interface NodeStorage {
   readonly identity: NodeIdentity
   readonly peers: KnownPeers
   readonly store: LogStore
   readonly snapshots: SnapshotStore
-  /** Replaces the identity, durably where there is a directory. */
+  /** Replaces the identity. The change is durable if the node has a data directory. */
   saveIdentity(identity: NodeIdentity): Promise<void>
 }
 
 /**
- * Opens everything that a node keeps, in the order in which each part can refuse a foreign directory.
- * What is opened is left to `closers`, also when opening fails half way.
+ * Opens a node's storage. The identity is checked first, so that another node's directory is rejected early. Everything
+ * that is opened is registered with `closers`, even if a later step fails.
  *
  * @throws IdentityError, WalLockedError, WalForeignError, WalCorruptError
  */
@@ -83,15 +83,15 @@ export async function openNodeStorage(options: {
 }
 
 /**
- * A member whose log is gone recovers. That is noted before an empty log is made, which the next start would
- * take for a log that was never written to.
+ * Marks a member whose log is missing as recovering. This is persisted before an empty log is created, which the next
+ * start would otherwise mistake for a log that was never written to.
  *
- * @throws IdentityError when there is nobody to recover from
+ * @throws IdentityError if there is no other member to recover from
  */
 async function withoutLostLog(dataDirectory: string, identity: NodeIdentity): Promise<NodeIdentity> {
   if (identity.participation !== 'member' || (await hasLog(dataDirectory))) return identity
   if (identity.members.length === 1)
-    throw new IdentityError(`${walDirectory(dataDirectory)}, the only copy of the log, is gone`)
+    throw new IdentityError(`${walDirectory(dataDirectory)} is missing, and it was the only copy of the log`)
   const recovering: NodeIdentity = { ...identity, participation: 'recovering', bootstrap: {} }
   await saveIdentity(dataDirectory, recovering)
   return recovering

@@ -10,47 +10,47 @@ import type { NodeNames } from './node-names.js'
 import type { PeerLink } from './node-status.js'
 import type { SyncObjectConfig } from './sync-object-config.js'
 
-/** What a node needs of its transport; `tcp-node-transport.ts` is the one over TCP. */
+/** The transport of a node. `tcp-node-transport.ts` implements it over TCP. */
 export interface NodeTransport extends RaftTransport {
   /**
-   * Listens, if the node has an address, and starts to connect.
+   * Starts listening, if the node has an address, and starts connecting to peers.
    * @throws BindError
    */
   start(signal: AbortSignal): Promise<void>
-  /** Whom to connect to and whom to let in; links to others are cut. Observers have no address. */
+  /** Sets the peers to connect to and accept, and closes connections to others. Observers have no address. */
   setPeers(peers: ReadonlyMap<NodeId, NodeAddress | undefined>): void
   /**
-   * Asks a peer and gives its answer. Rejects when the link is down, breaks, or no answer comes in time;
-   * the peer may have taken the request all the same.
+   * Sends a request to a peer, and returns its response. Rejects if the connection is down or breaks, or on a timeout.
+   * The peer may have processed the request even then.
    */
   request(peer: NodeId, payload: Uint8Array, timeoutMs: number): Promise<Uint8Array>
   link(peer: NodeId): PeerLink
   close(): Promise<void>
 }
 
-/** What a transport tells its node. */
+/** The callbacks through which a transport notifies its node. */
 export interface NodeTransportHandlers {
   frame(from: NodeId, frame: Uint8Array): void
   peerUp(peer: NodeId): void
-  /** The peer has another data directory than before. Called before `peerUp`. */
+  /** Called before `peerUp` if the peer has a different data directory than before. */
   peerReplaced(peer: NodeId): void
   peerDown(peer: NodeId): void
-  /** A peer, by address, refused this node as one that was replaced: NODE_REPLACED. */
+  /** Called when the peer at address `by` rejects this node with NODE_REPLACED. */
   replaced(by: string): void
-  /** The own address cannot be listened on yet; that is tried again. */
+  /** Called when the node cannot listen on its address yet. The transport retries. */
   notBound(error: BindError): void
-  /** Answers a peer's request. Rejecting ends the connection. */
+  /** Handles a peer's request. A rejected promise closes the connection. */
   request(from: NodeId, payload: Uint8Array): Promise<Uint8Array>
-  /** Answers an operator's request. */
+  /** Handles an operator's request. */
   admin(payload: Uint8Array): Promise<Uint8Array>
 }
 
-/** What a transport is made from. */
+/** The dependencies of a transport. */
 export interface NodeTransportParts {
   readonly config: SyncObjectConfig
   readonly names: NodeNames
   readonly identity: NodeIdentity
-  /** A node that shows another uuid than the one remembered is let in only if it recovers. */
+  /** The known peer UUIDs. A peer with a changed UUID is accepted only if it runs the recovery protocol. */
   readonly peers: KnownPeers
   readonly random: Random
   readonly handlers: NodeTransportHandlers

@@ -10,10 +10,10 @@ export interface ObserverServiceParts {
   readonly transport: NodeTransport
   readonly clock: Clock
   readonly self: NodeId
-  /** This node is an observer, and whom it may ask. */
+  /** True if this node is an observer. It then asks the nodes in `contacts` to add it. */
   readonly isObserver: boolean
   readonly contacts: readonly NodeId[]
-  /** How long an observer may be gone, milliseconds. */
+  /** How long an observer may be disconnected before it is removed, in milliseconds. */
   readonly goneMs: number
 }
 
@@ -23,13 +23,13 @@ const NOT_TAKEN = Uint8Array.of(1)
 const ASK_TIMEOUT_MS = 5000
 
 /**
- * Observers of a group, from both sides. An observer asks one after the other whom it is connected to;
- * the leader makes it a learner, and takes it out again when it has been gone for a while, so that the
- * group keeps no log for nodes that never come back.
+ * Manages the observers of a group, on both sides. An observer asks its connected contacts in turn to add it. The
+ * leader adds it as a learner, and removes it after it has been disconnected for a while, so that the group does not
+ * retain log entries for nodes that never return.
  */
 export class ObserverService {
   readonly #parts: ObserverServiceParts
-  /** Since when this leader misses an observer, monotonic. */
+  /** Monotonic time at which this leader first saw each observer disconnected. */
   readonly #missedSince = new Map<NodeId, number>()
   #isBusy = false
   #nextContact = 0
@@ -38,7 +38,6 @@ export class ObserverService {
     this.#parts = parts
   }
 
-  /** A tick is over. */
   tick(): void {
     const { isObserver, group } = this.#parts
     if (this.#isBusy) return
@@ -47,7 +46,7 @@ export class ObserverService {
     else this.#missedSince.clear()
   }
 
-  /** An observer asks to receive the log. */
+  /** Handles an observer's request to receive the log. */
   answer(observer: NodeId): Promise<Uint8Array> {
     return new Promise((resolve) => {
       this.#parts.group.membership.addObserver(observer, ({ kind }) =>
@@ -67,7 +66,7 @@ export class ObserverService {
     const done = (): void => {
       this.#isBusy = false
     }
-    // Whatever the answer: the log itself tells when this node is in, and another tick asks another node.
+    // The response is ignored: the log shows when this node was added, and the next tick tries another contact.
     transport.request(contact, payload, ASK_TIMEOUT_MS).then(done, done)
   }
 

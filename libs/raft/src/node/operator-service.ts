@@ -19,14 +19,14 @@ import type { NodeTransport } from './node-transport.js'
 export interface OperatorServiceParts {
   readonly group: NodeGroup
   readonly transport: NodeTransport
-  /** Of this node; `undefined` for an observer. */
+  /** This node's address, or `undefined` for an observer. */
   readonly address: NodeAddress | undefined
   readonly status: () => NodeStatus
   readonly setVersion: (version: number) => Promise<void>
   readonly dynamicMembership: boolean
-  /** Without a leader a request waits for one, as commands do. */
+  /** If true, a request waits for a leader to be elected, as commands do. */
   readonly waitLeader: boolean
-  /** A change of the membership, or of the leader, that takes longer is reported as unknown. */
+  /** A membership change or leadership transfer that takes longer than this is reported with an unknown outcome. */
   readonly timeoutMs: number
 }
 
@@ -35,10 +35,10 @@ interface Transfer {
   readonly done: (reached: boolean) => void
 }
 
-/** A leader that loses its place while it is asked is asked for again so often. */
+/** Maximum number of attempts when the leader changes during a request. */
 const HOPS_MAX = 3
 
-/** Answers what operators, and the façade, ask of a group; passes on to the leader what only it can do. */
+/** Handles admin requests from operators and from `SyncObject`, and forwards leader-only requests to the leader. */
 export class OperatorService {
   readonly #parts: OperatorServiceParts
   readonly #transfers = new Set<Transfer>()
@@ -47,7 +47,7 @@ export class OperatorService {
     this.#parts = parts
   }
 
-  /** A request from an operator's connection. Never rejects. */
+  /** Handles a request from an operator's connection. Never rejects. */
   async answerOperator(payload: Uint8Array): Promise<Uint8Array> {
     try {
       const request = decodeAdminRequest(payload)
@@ -56,7 +56,7 @@ export class OperatorService {
         throw new CommandFailedError(
           'REQUEST_DENIED',
           'no',
-          'contact another node than the one to be removed',
+          'a node cannot remove itself: send the request to another node',
         )
       return encodeAdminResponse(await this.perform(request))
     } catch (error) {
@@ -64,7 +64,7 @@ export class OperatorService {
     }
   }
 
-  /** A request that another node passed on to the leader. Never rejects. */
+  /** Handles a request that another node forwarded to the leader. Never rejects. */
   async answerPeer(payload: Uint8Array): Promise<Uint8Array> {
     try {
       return encodeAdminResponse(await this.#performHere(decodeAdminRequest(payload)))
@@ -74,7 +74,7 @@ export class OperatorService {
   }
 
   /**
-   * Does what is asked, wherever the leader is.
+   * Performs a request, on the leader if necessary.
    * @throws CommandFailedError, AddressCollisionError, InvalidAddressError
    */
   async perform(request: AdminRequest): Promise<AdminResponse> {
@@ -92,7 +92,7 @@ export class OperatorService {
     }
   }
 
-  /** Role, term or leader changed. */
+  /** Completes pending leadership transfers after a change of role, term or leader. */
   stateChanged(): void {
     const { leader, role } = this.#parts.group.group.state
     for (const transfer of this.#transfers) {
@@ -108,7 +108,7 @@ export class OperatorService {
   async #performAtLeader(request: AdminRequest & { readonly address: string }): Promise<AdminResponse> {
     const { group, waitLeader } = this.#parts
     for (let hop = 0; hop < HOPS_MAX; hop++) {
-      // Somebody leads who was heard of by this node once it has passed.
+      // Once a barrier has passed, this node knows a leader.
       if (group.group.state.leader === 0 && waitLeader) await group.barrier()
       const { leader, role } = group.group.state
       if (role !== Role.LEADER && leader === 0)
@@ -117,7 +117,7 @@ export class OperatorService {
         role === Role.LEADER ? await this.#performHere(request) : await this.#ask(leader, request)
       if (response.kind === 'ok' || response.code !== 'NOT_LEADER') return response
     }
-    throw new CommandFailedError('NOT_LEADER', 'no', 'leadership changed meanwhile')
+    throw new CommandFailedError('NOT_LEADER', 'no', 'the leader changed during the request')
   }
 
   async #ask(leader: NodeId | 0, request: AdminRequest): Promise<AdminResponse> {
@@ -174,7 +174,7 @@ export class OperatorService {
     start: (address: NodeAddress, done: (outcome: ChangeOutcome) => void) => void,
   ): Promise<AdminResponse> {
     if (!this.#parts.dynamicMembership)
-      throw new CommandFailedError('REQUEST_DENIED', 'no', 'dynamicMembership is switched off')
+      throw new CommandFailedError('REQUEST_DENIED', 'no', 'dynamicMembership is disabled')
     const address = parseNodeAddress(text)
     const outcome = await withLimit<ChangeOutcome>(this.#parts.timeoutMs, (done) => start(address, done), {
       kind: 'failed',
@@ -202,15 +202,17 @@ export class OperatorService {
       throw new CommandFailedError(
         'REQUEST_DENIED',
         'no',
-        `${address.text} cannot lead, or another transfer is under way`,
+        `${address.text} cannot become leader, or another transfer is in progress`,
       )
     const reached = await this.followed(address.id, this.#parts.timeoutMs)
     if (!reached)
-      throw new CommandFailedError('LEADER_CHANGED', 'unknown', `${address.text} did not take over in time`)
+      throw new CommandFailedError('LEADER_CHANGED', 'unknown', `${address.text} did not become leader in time`)
     return done
   }
 
-  /** True once this node follows `to`, false when it follows another, or the time is over. */
+  /**
+   * Resolves with true once `to` is the leader, or with false if another node becomes leader or the timeout expires.
+   */
   async followed(to: NodeId, limitMs: number): Promise<boolean> {
     let transfer: Transfer | undefined
     const begin = (done: (reached: boolean) => void): void => {
@@ -223,7 +225,7 @@ export class OperatorService {
   }
 }
 
-/** What `start` tells, or `late` when it tells nothing in time. */
+/** Resolves with the value that `start` reports, or with `late` after the timeout. */
 function withLimit<T>(limitMs: number, start: (done: (value: T) => void) => void, late: T): Promise<T> {
   return new Promise((resolve) => {
     const timer = setTimeout(() => resolve(late), limitMs)

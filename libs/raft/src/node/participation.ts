@@ -16,17 +16,17 @@ interface ParticipationParts {
   readonly transport: NodeTransport
   readonly clock: Clock
   readonly groups: () => readonly HostedGroup[]
-  /** A start is nothing to tell of before it has taken so long, milliseconds. */
+  /** How long the node waits for the same members before it reports them, in milliseconds. */
   readonly toldAfterMs: number
-  /** The node may be heard, and hear, from now on. */
+  /** Called when the node may start sending and receiving Raft messages. */
   readonly takePart: () => void
   readonly onEvent: (event: NodeEvent) => void
   readonly failed: (error: Error) => void
 }
 
 /**
- * Brings a node without data into its groups, as a first member of new ones or by recovery. Every step is
- * durable before the node acts on it. See `docs/lost-data.md`.
+ * Brings a node without data into its groups, either by bootstrapping them or by recovery. Every step is durable before
+ * the node acts on it. See `docs/lost-data.md`.
  */
 export class Participation {
   readonly #parts: ParticipationParts
@@ -50,20 +50,20 @@ export class Participation {
     this.#missing = new MissingMembers({ missing: () => this.waitsFor, clock, toldAfterMs, onEvent })
   }
 
-  /** Resolved once this node has what it may have lost, and votes. */
+  /** Resolves once this node has completed bootstrap or recovery. */
   get whole(): Promise<undefined> {
     return this.#whole.promise
   }
 
   /**
-   * This node has no data, and has not got back what it may have had: it neither votes nor leads. An observer
-   * has a new name with each start, and promises nothing.
+   * True if this node started without data and has not completed bootstrap or recovery, so it cannot lead and withholds
+   * its vote. Always false for an observer, which never votes and has a new name at each start.
    */
   get mayHaveLost(): boolean {
     return this.#parts.names.address !== undefined && this.#identity.participation !== 'member'
   }
 
-  /** Members that this node, which has no data, must hear of the group from before it takes part. */
+  /** The members that must respond before this node, which has no data, can take part. */
   get waitsFor(): readonly string[] {
     if (!this.mayHaveLost) return []
     if (this.#identity.participation === 'blank') return this.#bootstrap.missing
@@ -74,12 +74,12 @@ export class Participation {
     return [...new Set(missing)].sort()
   }
 
-  /** Why no leader is known here; `undefined` when it is not for want of an answer. */
+  /** Explains which members this node is waiting for. `undefined` if it waits for none. */
   get missingReason(): string | undefined {
     return this.#missing.reason
   }
 
-  /** The node speaks, unless it must first find out whether its groups are new. */
+  /** Starts taking part, unless the node must first find out whether its groups are new. */
   start(): void {
     if (!this.mayHaveLost || this.#identity.participation === 'recovering') this.#parts.takePart()
   }
@@ -89,12 +89,15 @@ export class Participation {
     this.#missing.tick()
   }
 
-  /** What another node asks about the beginning of the groups. @throws NodeRequestError */
+  /**
+   * Handles another node's bootstrap request.
+   * @throws NodeRequestError
+   */
   answer(from: NodeId, body: Uint8Array): Uint8Array {
     return this.#bootstrap.answer(from, body)
   }
 
-  /** A group has back what it may have lost. */
+  /** Marks the node as a member once all its groups have recovered. */
   async groupRecovered(): Promise<void> {
     if (this.#parts.groups().some(({ node }) => node.group.isRecovering)) return
     await this.#note({ participation: 'member' })

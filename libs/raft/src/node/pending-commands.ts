@@ -2,14 +2,14 @@ import { type Clock, invariant } from '@sluice/foundation'
 import type { Term } from '../core/types.js'
 import { CommandFailedError, type FailReason } from './errors.js'
 
-/** What became of a command. `result` is what the state machine of this very node gave. */
+/** The outcome of a command. `result` is the value that this node's state machine returned. */
 export type CommandOutcome<Result> =
   | { readonly kind: 'applied'; readonly result: Result }
   | { readonly kind: 'failed'; readonly error: CommandFailedError }
 
-/** A command of this node on its way to a leader. */
+/** A command that this node sends to a leader. */
 export interface OutgoingCommand {
-  /** From 1, never used twice by one process of a node. */
+  /** Sequence number, starting at 1 and unique within this process. */
   readonly sequence: number
   readonly payload: Uint8Array
 }
@@ -17,7 +17,7 @@ export interface OutgoingCommand {
 interface Pending<Result> extends OutgoingCommand {
   readonly done: (outcome: CommandOutcome<Result>) => void
   readonly expiresAt: number
-  /** 0 while it waits for a leader; else the only term in which it can be in the log. */
+  /** 0 while the command waits for a leader. Otherwise the only term in which it can be appended. */
   term: Term
 }
 
@@ -25,35 +25,35 @@ interface PendingBounds {
   readonly countMax: number
   readonly bytesMax: number
   readonly waitMs: number
-  /** A command that certainly has no effect, because its leader was replaced, is sent to the next one. Default false. */
+  /** Resends a command to the next leader if it certainly had no effect under the previous one. Default false. */
   readonly repeats?: boolean
 }
 
 /**
- * The commands of this node that are not settled, and what is known of them.
+ * Tracks this node's commands until their outcome is known.
  *
- *     add ──▶ waiting ──take(term)──▶ sent in a term ──▶ applied here                        → its result
- *                ▲                        │        ├──▶ a later term's entry applied here   → it is sent again
- *                └──── refused by leader ─┘        └──▶ snapshot jumped over it, or too long → LEADER_CHANGED, unknown
+ *     add ──▶ waiting ──take(term)──▶ sent in a term ──▶ applied locally                 → its result
+ *                ▲                        │        ├──▶ a later term's entry is applied  → resent
+ *                └─── rejected by leader ─┘        └──▶ skipped by a snapshot, timed out → LEADER_CHANGED, unknown
  *
- * A command is given to the leader of one term only, which takes it in that term or refuses it; terms in
- * a log never decrease; so once an entry of a later term is applied, a command that was not seen before
- * it is in no log that counts and never will be. It is then sent again, or, where commands do not wait for
- * leaders, fails with DISCARDED. Until that is known of all commands of earlier terms no other one is sent, so
- * that a node's commands keep their order. Each command is settled exactly once.
+ * A command is sent to the leader of one term, which either appends it in that term or rejects it. Terms in a
+ * log never decrease. So once an entry of a later term is applied, a command that has not been applied yet can
+ * never be committed. It is then resent, or fails with DISCARDED if commands do not wait for a leader. To keep
+ * a node's commands in order, no new command is sent until all commands of earlier terms are resolved. Each
+ * command completes exactly once.
  */
 export class PendingCommands<Result> {
   readonly #clock: Clock
   readonly #noLeaderReason: () => string | undefined
   readonly #bounds: PendingBounds
-  /** In the order they came, which is also that of their ends. */
+  /** All pending commands in submission order, which is also the order of their deadlines. */
   readonly #bySequence = new Map<number, Pending<Result>>()
-  /** In the order in which they are to be sent. */
+  /** The commands that are waiting to be sent, in order. */
   #waiting = new Map<number, Pending<Result>>()
   #bytes = 0
   #nextSequence = 1
   #appliedTerm: Term = 0
-  /** The earliest term in which a command was sent that is not settled, or a term before it. */
+  /** A lower bound on the terms in which pending commands were sent. */
   #oldestTerm: Term = 0
 
   constructor(
@@ -79,8 +79,8 @@ export class PendingCommands<Result> {
   }
 
   /**
-   * Takes a command in. `done` is called exactly once, never before this returns, and must not throw.
-   * @returns the command's sequence number, or `undefined` when the queue is full
+   * Queues a command. `done` is called exactly once, never before this method returns, and must not throw.
+   * @returns the command's sequence number, or `undefined` if the queue is full
    */
   add(payload: Uint8Array, done: (outcome: CommandOutcome<Result>) => void): number | undefined {
     const { countMax, bytesMax, waitMs } = this.#bounds
@@ -94,7 +94,7 @@ export class PendingCommands<Result> {
     return sequence
   }
 
-  /** Nothing sent in an earlier term is unsettled, so that sending more keeps the order. */
+  /** Returns true if no command from an earlier term is pending, so that sending more preserves the order. */
   maySend(term: Term): boolean {
     if (this.#bounds.repeats !== true || this.#oldestTerm === 0 || this.#oldestTerm >= term) return true
     let oldest = 0
@@ -104,12 +104,12 @@ export class PendingCommands<Result> {
     return oldest === 0 || oldest >= term
   }
 
-  /** Hands out waiting commands for the leader of `term`: as many as fit, at least one when one waits. */
+  /** Takes waiting commands for the leader of `term`: as many as fit the limits, and at least one if any is waiting. */
   take(
     term: Term,
     bounds: { readonly countMax: number; readonly bytesMax: number },
   ): readonly OutgoingCommand[] {
-    invariant(term > 0, 'commands are sent in a term')
+    invariant(term > 0, 'commands must be sent in a positive term')
     if (this.#oldestTerm === 0) this.#oldestTerm = term
     const taken: Pending<Result>[] = []
     let bytes = 0
@@ -123,7 +123,7 @@ export class PendingCommands<Result> {
     return taken
   }
 
-  /** The leader of the term took none of them and never will: they wait for the next leader, in their old order. */
+  /** Requeues commands that the leader did not append and never will. They keep their original order. */
   refused(commands: readonly OutgoingCommand[]): void {
     const waiting = [...this.#waiting.values()]
     for (const { sequence } of commands) {
@@ -136,17 +136,17 @@ export class PendingCommands<Result> {
     this.#waiting = new Map(waiting.map((pending) => [pending.sequence, pending]))
   }
 
-  /** Settles commands that have no effect and never will. */
+  /** Fails commands that had no effect and never will. */
   fail(commands: readonly OutgoingCommand[], reason: FailReason): void {
     for (const { sequence } of commands) this.#fail(sequence, reason, 'no')
   }
 
-  /** Everything that waits for a leader, settled without effect. */
+  /** Fails all commands that are waiting for a leader. */
   failWaiting(reason: FailReason): void {
     this.fail([...this.#waiting.values()], reason)
   }
 
-  /** An entry of this term is applied here, after everything before it. */
+  /** Records that an entry of `term` was applied, and resends or fails the pending commands of earlier terms. */
   reachedTerm(term: Term): void {
     if (term <= this.#appliedTerm) return
     this.#appliedTerm = term
@@ -156,27 +156,27 @@ export class PendingCommands<Result> {
     else this.fail(discarded, 'DISCARDED')
   }
 
-  /** This node's own command was applied here. False when it is not waited for any more. */
+  /** Completes a command of this node that was applied locally. Returns false if it is no longer pending. */
   applied(sequence: number, result: Result): boolean {
     const pending = this.#remove(sequence)
     pending?.done({ kind: 'applied', result })
     return pending !== undefined
   }
 
-  /** A snapshot whose last entry is of `term` replaced the state: what it holds of our commands cannot be seen. */
+  /** Fails the commands that a snapshot ending in `term` may contain, because their outcome cannot be observed. */
   skippedTo(term: Term): void {
     for (const { sequence, term: sentIn } of [...this.#bySequence.values()])
       if (sentIn > 0 && sentIn <= term) this.#fail(sequence, 'LEADER_CHANGED', 'unknown')
     this.#appliedTerm = Math.max(this.#appliedTerm, term)
   }
 
-  /** Settles one command early, because its caller asks for that. */
+  /** Fails one command early at its caller's request. */
   abort(sequence: number, reason: 'ABORTED' | 'TIMEOUT' = 'ABORTED'): void {
     const pending = this.#bySequence.get(sequence)
     if (pending !== undefined) this.#fail(sequence, reason, pending.term === 0 ? 'no' : 'unknown')
   }
 
-  /** Settles what has waited too long. */
+  /** Fails the commands whose deadline has passed. */
   expire(): void {
     const now = this.#clock.monotonic()
     for (const { sequence, term, expiresAt } of this.#bySequence.values()) {
@@ -186,7 +186,7 @@ export class PendingCommands<Result> {
     }
   }
 
-  /** The node ends: settles everything. */
+  /** Fails all commands on shutdown. */
   destroy(): void {
     for (const { sequence, term } of [...this.#bySequence.values()])
       this.#fail(sequence, 'DESTROYED', term === 0 ? 'no' : 'unknown')
@@ -197,7 +197,7 @@ export class PendingCommands<Result> {
     this.#remove(sequence)?.done({ kind: 'failed', error: new CommandFailedError(reason, outcome, detail) })
   }
 
-  /** Takes it out before anything is told, so that it is told once. */
+  /** Removes a command before its callback runs, so that it completes only once. */
   #remove(sequence: number): Pending<Result> | undefined {
     const pending = this.#bySequence.get(sequence)
     if (pending === undefined) return undefined

@@ -2,7 +2,7 @@
 import process from 'node:process'
 import { requireSupportedNode } from '@sluice/foundation'
 
-// Before the modules below are loaded: an older Node cannot.
+// Check the Node version first, because an older Node cannot load the modules below.
 requireSupportedNode()
 const { askNode } = await import('./admin-client.js')
 const { runAdmin } = await import('./admin-run.js')

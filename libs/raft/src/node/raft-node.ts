@@ -30,23 +30,23 @@ import { DurableGroupSnapshots } from './durable-group-snapshots.js'
 import { TickScheduler } from './tick-scheduler.js'
 
 export interface RaftNodeOptions extends NamesGiven {
-  /** Checked by `validateConfig`. */
+  /** A configuration returned by `validateConfig`. */
   readonly config: SyncObjectConfig
   readonly onEvent?: (event: NodeEvent) => void
   /**
-   * Something broke that no retry repairs: everything is refused from now on and the process should end.
-   * Without it the error is thrown where nobody catches it, which ends the process.
+   * Called on an unrecoverable error. The node then rejects all operations, and the process should exit. Without this
+   * handler, the error is thrown as an uncaught exception, which terminates the process.
    */
   readonly onFatal?: (error: Error) => void
   readonly clock?: Clock
   readonly random?: Random
-  /** Another network than TCP. */
+  /** Replaces the TCP transport. */
   readonly openTransport?: OpenNodeTransport
 }
 
 /**
- * One process's node: its data directory, its links to the other nodes, and its replica of one group or
- * several. Opened, it has read its disk; groups are opened next; `start` lets it speak.
+ * A Raft node: a data directory, connections to the other nodes, and replicas of one or more groups. Call `open` to
+ * read the data directory, then `openGroup` for each group, then `start` to connect.
  */
 export class RaftNode {
   readonly names: NodeNames
@@ -65,23 +65,23 @@ export class RaftNode {
   readonly #startedAt: number
   readonly #afterTick: (() => void)[] = []
   readonly #participation: Participation
-  /** Resolved once the address is listened on; rejected when that is given up. */
+  /** Resolves once the node is listening. Rejects when it stops retrying. */
   readonly #bound: Deferred<undefined> = deferred<undefined>()
   readonly #started: Promise<unknown>
   #bindError: Error | undefined
-  /** Frames are heard and sent. */
+  /** True once the node sends and processes Raft frames. */
   #takesPart = false
   #failure: Error | undefined
 
   /**
-   * Reads the data directory, or makes it.
+   * Opens the data directory, and creates it if necessary.
    * @throws InvalidConfigError, InvalidAddressError, AddressCollisionError, IdentityError, WalError
    */
   static async open(options: RaftNodeOptions): Promise<RaftNode> {
     const names = namesOf(options)
     const { config } = options
     const closers = new Closers()
-    // What is opened here may fail before there is a node to fail.
+    // The components opened here may report a failure before the node exists.
     const late: { node?: RaftNode } = {}
     const onEvent = (event: NodeEvent): void => options.onEvent?.(event)
     try {
@@ -146,7 +146,7 @@ export class RaftNode {
       failed: (error) => this.fail(error),
     })
     this.#started = Promise.all([this.#bound.promise, this.#participation.whole])
-    // Whoever does not wait for it is told by the events.
+    // Avoid an unhandled rejection. The failure is also reported as an event.
     this.#started.catch(() => undefined)
     this.#scheduler = new TickScheduler(config.autoTick)
     this.#exchange = this.#makeExchange(random)
@@ -180,10 +180,10 @@ export class RaftNode {
     return this.#groups.get(id)
   }
 
-  /** Opens a group on what the disk holds of it; to be called before `start`. */
+  /** Opens a group from its stored state. Must be called before `start`. */
   async openGroup(options: GroupOptions): Promise<HostedGroup> {
     const { identity } = this.#storage
-    invariant(!this.#groups.has(options.id), `group ${options.id} is opened once`)
+    invariant(!this.#groups.has(options.id), `Raft group ${options.id} is already open`)
     const uuid = groupUuidOf(identity.clusterId, options.id)
     const onStateChanged: GroupOptions['onStateChanged'] = (state, before) => {
       this.#exchange.termChanged(options.id, state.term)
@@ -217,9 +217,9 @@ export class RaftNode {
     return group
   }
 
-  /** Ticks, listens and connects. Resolves when the address is bound; rejects with a BindError. */
+  /** Starts ticking, listening and connecting. Resolves once the address is bound, or rejects with a BindError. */
   async start(): Promise<void> {
-    invariant(!this.#isEnding(), 'a node that was destroyed does not start')
+    invariant(!this.#isEnding(), 'a destroyed node cannot be started')
     this.#setPeers()
     this.#participation.start()
     const stopTicks = this.#scheduler.every(this.config.tickMs, () => this.#tick())
@@ -240,40 +240,40 @@ export class RaftNode {
     }
   }
 
-  /** The address cannot be listened on, now or ever. */
+  /** Records a temporary or final failure to listen on the node's address. */
   notBound(error: Error): void {
     if (this.#bindError === undefined) this.#options.onEvent?.({ kind: 'not-bound', error })
     this.#bindError = error
   }
 
-  /** A peer knows that another data directory took the place of this one. */
+  /** Handles a peer's report that this node's data directory has been replaced by another one. */
   replaced(by: string): void {
-    // One that recovers is refused by nodes of an earlier version, and waits for them.
+    // Peers that run an older version also reject a recovering node. It keeps waiting for them instead of failing.
     if (!this.mayHaveLost && this.names.address !== undefined)
       this.fail(
         new IdentityError(
-          `${by} knows this node with another data directory, which took the place of this one: ` +
-            'start the node with that one, or with an empty one',
+          `${by} reports that this node's data directory has been replaced by a newer one: ` +
+            'start the node with the newer directory, or with an empty one',
         ),
       )
   }
 
-  /** Why this node is not ready, as far as it knows itself; `undefined` when nothing is wrong here. */
+  /** The reason why this node is not ready, or `undefined` if it knows of no local problem. */
   get notReadyReason(): string | undefined {
     return this.#bindError?.message ?? this.#participation.missingReason
   }
 
-  /** Runs at each tick, after everything else. */
+  /** Registers a callback that runs at the end of each tick. */
   onTick(run: () => void): void {
     this.#afterTick.push(run)
   }
 
-  /** One tick by hand, when `autoTick` is off. */
+  /** Runs one tick manually, for use when `autoTick` is off. */
   tick(): void {
     this.#scheduler.tick()
   }
 
-  /** Settles everything that waits, and lets go of disk and network. May be called twice. */
+  /** Rejects pending operations, and closes storage and connections. Idempotent. */
   async destroy(): Promise<void> {
     this.#ending.abort()
     for (const group of this.#groups.values()) await group.close()
@@ -281,28 +281,31 @@ export class RaftNode {
     await this.#closers.closeAll()
   }
 
-  /** A request of another node. */
+  /** Handles a request from another node. */
   async answer(from: NodeId, payload: Uint8Array): Promise<Uint8Array> {
     const request = decodeNodeRequest(payload)
     if (request.kind === NodeRequestKind.BOOTSTRAP) return this.#participation.answer(from, request.body)
     const group = this.#groups.get(request.group)
-    if (group === undefined) throw new Error(`group ${request.group} is not open here`)
+    if (group === undefined) throw new Error(`Raft group ${request.group} is not open on this node`)
     return group.answer(from, request)
   }
 
-  /** A frame of another node. One that came before this node knows whether it has a past is lost, as frames may be. */
+  /**
+   * Handles a frame from another node. Frames that arrive before the bootstrap decision are dropped, which Raft
+   * tolerates.
+   */
   receive(from: NodeId, frame: Uint8Array): void {
     if (this.#takesPart) this.host.receive(from, frame)
   }
 
-  /** A request of an operator; for the first group, as long as there is one only. */
+  /** Handles an operator's request. It always applies to the first group. */
   async answerOperator(payload: Uint8Array): Promise<Uint8Array> {
     const [group] = this.#groups.values()
-    if (group === undefined) throw new Error('no group is open here')
+    if (group === undefined) throw new Error('no Raft group is open on this node')
     return group.operators.answerOperator(payload)
   }
 
-  /** Ends everything at once: what the log was given last may not be durable. */
+  /** Stops the node immediately after a fatal error. The latest log writes may not be durable. */
   fail(error: Error): void {
     if (this.#failure !== undefined) return
     this.#failure = error
@@ -327,7 +330,7 @@ export class RaftNode {
     return this.#ending.signal.aborted
   }
 
-  /** A node that is in no group any more may come back with another disk, once it is added again. */
+  /** Forgets peers that are no longer in any group, so that they can be added again with a new disk. */
   #retainPeers(): void {
     const groups = [...this.#groups.values()]
     if (!groups.every((group) => group.knowsItself)) return
@@ -362,7 +365,7 @@ export class RaftNode {
     for (const run of this.#afterTick) run()
   }
 
-  /** Members of all groups, and whom this node was told about as long as a group does not know better. */
+  /** Connects to the members of all groups, and to the configured contacts until this node is in each configuration. */
   #setPeers(): void {
     const peers = new Map<NodeId, NodeAddress | undefined>()
     for (const group of this.#groups.values()) {
@@ -384,10 +387,10 @@ function timingsOf(config: SyncObjectConfig): Partial<RaftTimings> {
   }
 }
 
-/** For a transport that is made before its node. */
+/** Creates the handlers for a transport that is constructed before its node. */
 function handlersOf(late: { readonly node?: RaftNode }): NodeTransportHandlers {
   const node = (): RaftNode => {
-    invariant(late.node !== undefined, 'nothing is heard before the node starts')
+    invariant(late.node !== undefined, 'the transport must not deliver events before the node exists')
     return late.node
   }
   return {

@@ -4,18 +4,18 @@ import type { SnapshotSource } from '../host/state-machine.js'
 import type { NodeMachine } from './node-machine.js'
 import type { CustomSnapshots } from './sync-object-config.js'
 
-/** The stored snapshots of a group: at least the newest one. */
+/** The stored snapshots of a group. At least the latest one is kept. */
 export interface GroupSnapshots {
   readonly newest: SnapshotMeta | undefined
-  /** Resolves when the snapshot is durable, as far as the store can make it so; older ones may then be deleted. */
+  /** Writes a snapshot, and resolves once it is as durable as the store allows. Older snapshots may then be deleted. */
   write(meta: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<void>
-  /** Keeps a snapshot that another node sent, durably; it stays open. */
+  /** Durably stores a snapshot received from another node. The source stays open. */
   adopt(source: SnapshotSource): Promise<void>
-  /** The newest one. It can be read until it is closed, whatever becomes newest meanwhile. */
+  /** Opens the latest snapshot. It remains readable until it is closed, even if a newer one replaces it. */
   open(): Promise<SnapshotSource>
 }
 
-/** A snapshot that cannot be what this node wrote. */
+/** A snapshot's content is not in the format that this node writes. */
 class SnapshotContentError extends Error {
   override readonly name = 'SnapshotContentError'
 }
@@ -24,20 +24,20 @@ export interface SnapshotServiceParts {
   readonly machine: NodeMachine
   readonly store: GroupSnapshots
   readonly custom: CustomSnapshots | undefined
-  /** Of the last applied entry, read at the moment of the capture. */
+  /** Returns the position of the last applied entry. Called at the moment of the capture. */
   readonly position: () => SnapshotMeta & { readonly timeMs: number }
-  /** Everything up to here is gone from the log: an older snapshot helps nobody. */
+  /** Returns the log's truncation point. A snapshot before that index is useless to a follower. */
   readonly compactedIndex: () => LogIndex
 }
 
 /*
- * content : version u8 = 1 | timeMs f64, little endian | what the machine's capture gives, or what is made of it
+ * content : version u8 = 1 | timeMs f64, little endian | the captured state, after any custom serializer
  */
 const VERSION = 1
 const HEAD_BYTES = 9
 const READ_BYTES_MAX = 256 * 1024
 
-/** Makes snapshots of a group's state, one at a time, and puts them back. */
+/** Takes snapshots of a group's state, one at a time, and restores them. */
 export class SnapshotService {
   readonly #parts: SnapshotServiceParts
   #making: Promise<LogIndex> | undefined
@@ -50,7 +50,7 @@ export class SnapshotService {
     return this.#making !== undefined
   }
 
-  /** Captures the state now, unless that is under way; resolves with its index when it is durable. */
+  /** Takes a snapshot now, unless one is in progress. Resolves with its index once it is durable. */
   make(): Promise<LogIndex> {
     this.#making ??= this.#make().finally(() => {
       this.#making = undefined
@@ -58,12 +58,12 @@ export class SnapshotService {
     return this.#making
   }
 
-  /** Resolves when none is being made. */
+  /** Resolves when no snapshot is in progress. */
   async idle(): Promise<void> {
     await this.#making?.catch(() => undefined)
   }
 
-  /** The newest snapshot that reaches the log; made when there is none. */
+  /** Opens the latest snapshot. Takes a new one first if none reaches the start of the log. */
   async open(): Promise<SnapshotSource> {
     const { store, compactedIndex } = this.#parts
     while (store.newest === undefined || store.newest.index < compactedIndex()) await this.make()
@@ -82,10 +82,10 @@ export class SnapshotService {
     }
   }
 
-  /** Keeps and puts back another node's snapshot. Closes the source. */
+  /** Stores and restores a snapshot from another node, and closes the source. */
   async restore(source: SnapshotSource): Promise<{ readonly timeMs: number }> {
     try {
-      // One that is being made would be of the state that goes away: it is let finish first.
+      // Let a snapshot of the old state finish before that state is replaced.
       await this.idle()
       await this.#parts.store.adopt(source)
       return { timeMs: await this.#putBack(source) }
@@ -110,13 +110,13 @@ export class SnapshotService {
   }
 
   async #putBack(source: SnapshotSource): Promise<number> {
-    if (source.sizeBytes < HEAD_BYTES) throw new SnapshotContentError('the snapshot ends within its head')
+    if (source.sizeBytes < HEAD_BYTES) throw new SnapshotContentError('the snapshot ends inside its header')
     const head = await readFully(source, 0, HEAD_BYTES)
     const view = new DataView(head.buffer, head.byteOffset, head.byteLength)
-    if (view.getUint8(0) !== VERSION) throw new SnapshotContentError('the snapshot is of another version')
+    if (view.getUint8(0) !== VERSION) throw new SnapshotContentError('the snapshot has an unsupported format version')
     const timeMs = view.getFloat64(1, true)
     if (!Number.isSafeInteger(timeMs) || timeMs < 0)
-      throw new SnapshotContentError('the snapshot has no time')
+      throw new SnapshotContentError('the snapshot has an invalid timestamp')
     const { machine, custom } = this.#parts
     const stored = chunksOf(source)
     await machine.restore(custom?.deserialize(stored) ?? stored)
@@ -137,7 +137,7 @@ async function* chunksOf(source: SnapshotSource): AsyncIterable<Uint8Array> {
   let at = HEAD_BYTES
   while (at < source.sizeBytes) {
     const chunk = await source.read(at, READ_BYTES_MAX)
-    invariant(chunk.length > 0, 'a snapshot gives bytes up to its size')
+    invariant(chunk.length > 0, 'a snapshot source must return bytes up to its size')
     yield chunk
     at += chunk.length
   }
@@ -148,7 +148,7 @@ async function readFully(source: SnapshotSource, offset: number, lengthBytes: nu
   let have = 0
   while (have < lengthBytes) {
     const chunk = await source.read(offset + have, lengthBytes - have)
-    invariant(chunk.length > 0, 'a snapshot gives bytes up to its size')
+    invariant(chunk.length > 0, 'a snapshot source must return bytes up to its size')
     bytes.set(chunk, have)
     have += chunk.length
   }

@@ -1,26 +1,29 @@
 import type { NodeMachine } from './node-machine.js'
 
-/** The way of a replicated object's commands into the log of its group. */
+/** Submits the commands of replicated objects to their group's log. */
 export interface SyncCommandSink {
   /**
-   * Has a command carried out by the group; gives what `apply` gave on this very node.
+   * Submits a command, and resolves with the value that `apply` returned on this node.
    * @throws CommandFailedError, CommandTooLargeError
    */
   submit(payload: Uint8Array, options?: { readonly signal?: AbortSignal }): Promise<unknown>
-  /** After it, everything that any node was told to be done before the call is to be seen here. */
+  /** Resolves once every command that completed on any node before this call is applied on this node. */
   barrier(options?: { readonly signal?: AbortSignal }): Promise<void>
 }
 
-/** The replicated objects of a node, as one machine. */
+/** The replicated objects of a node, as one state machine. */
 export interface SyncMachine extends NodeMachine {
-  /** Called once, before anything else. */
+  /** Called once, before any other method. */
   attach(sink: SyncCommandSink): void
-  /** The highest code version that this node can run. */
+  /** The highest code version that this node supports. */
   readonly selfCodeVersion: number
-  /** The one that the group runs. */
+  /** The code version that the group has enabled. */
   readonly codeVersion: number
-  /** Has the group run a version, by a command. Rejects when a version is unknown here or below the present one. */
+  /**
+   * Enables a code version through a replicated command. Rejects if this node lacks the version, or if it is a
+   * downgrade.
+   */
   setCodeVersion(version: number): Promise<void>
-  /** Called when the group's version changed, by a command or a snapshot. */
+  /** Called when a command or a snapshot changes the group's code version. */
   onCodeVersionChanged?: ((version: number, before: number) => void) | undefined
 }

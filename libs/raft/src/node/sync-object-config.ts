@@ -4,94 +4,105 @@ import { ConfigMistakes } from './config-mistakes.js'
 type AddressFamily = 'ipv4' | 'ipv6' | 'any'
 
 /**
- * Another way of writing and reading snapshots, for example compressed. As with PySyncObj's serializer,
- * what it is given must come back from the deserializer, byte for byte; it may keep more beside that.
+ * A custom snapshot format, for example to add compression. As with PySyncObj's serializer, `deserialize` must return
+ * exactly the bytes that `serialize` received. The stored form may contain additional data.
  */
 export interface CustomSnapshots {
-  /** @param state of the machine, captured already */
+  /** @param state the state machine's captured state */
   serialize(state: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array>
-  /** The machine's state from what `serialize` gave. Failing stops the node: half a state serves nobody. */
+  /**
+   * Returns the state from the output of `serialize`. A failure stops the node, because its state may be incomplete.
+   */
   deserialize(stored: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array>
 }
 
 /**
- * How a replicated object's node behaves: PySyncObj's 37 options under names with units. Times are
- * milliseconds, sizes are bytes. `docs/pysyncobj.md` has PySyncObj's name of each.
+ * The settings of a node with replicated objects: PySyncObj's 37 options, renamed to include their units. Times are in
+ * milliseconds and sizes in bytes. `docs/pysyncobj.md` maps them to PySyncObj's names.
  */
 export interface SyncObjectConfig {
-  /** Nodes of clusters with other names are refused. Default 'default'. */
+  /** Name of the cluster. Nodes with a different cluster name are rejected. Default 'default'. */
   readonly clusterName: string
-  /** Of the nodes of one cluster alone, at least 8 bytes; peers without it are refused. Default none. */
+  /** Shared secret of this cluster, at least 8 bytes. Peers without it are rejected. Default none. */
   readonly secret: string | Uint8Array | undefined
-  /** Encrypts every connection and checks both ends' certificates. Default none. */
+  /** Encrypts every connection, and verifies the certificates of both ends. Default none. */
   readonly tls: TransportTls | undefined
-  /** False: nothing happens by itself, `tick()` must be called every `tickMs`. Default true. */
+  /** Runs ticks on a timer. If false, the application must call `tick()` every `tickMs`. Default true. */
   readonly autoTick: boolean
-  /** Resolution of all times below that belong to Raft. Default 50. */
+  /** Tick interval, which is the resolution of the Raft timeouts below. Default 50. */
   readonly tickMs: number
-  /** Commands of this node that are not settled, count. One more is QUEUE_FULL. Default 100,000. */
+  /** Maximum number of pending commands on this node. Further commands fail with QUEUE_FULL. Default 100,000. */
   readonly commandsQueueCountMax: number
-  /** The same in bytes. Default 64 MiB. */
+  /** Maximum total size of pending commands on this node. Default 64 MiB. */
   readonly commandsQueueBytesMax: number
-  /** One command, encoded. Larger is refused with a CommandTooLargeError. Default 16 MiB, at most 64 MiB. */
+  /**
+   * Maximum size of an encoded command. A larger one fails with CommandTooLargeError. Default 16 MiB, at most 64 MiB.
+   */
   readonly commandBytesMax: number
   /**
-   * Without a leader for a random time between these, a node stands for election. The random part is as
-   * long as the fixed one, so the second is at least twice the first. Default 700 and 1400.
+   * Bounds of the randomised election timeout. The random part is as long as `electionMinMs`, so `electionMaxMs` must
+   * be at least twice that value. Default 700 and 1400.
    */
   readonly electionMinMs: number
   readonly electionMaxMs: number
-  /** Between two signs of life of a leader; less than a third of `electionMinMs`. Default 100. */
+  /** Heartbeat interval of the leader. Must be less than a third of `electionMinMs`. Default 100. */
   readonly heartbeatMs: number
-  /** A connection on which nothing arrives for so long is dead; at least `electionMaxMs`. Default 3500. */
+  /** A connection that receives nothing for this long is closed. Must be at least `electionMaxMs`. Default 3500. */
   readonly connectionTimeoutMs: number
-  /** Before the first new attempt to connect; doubles with each, with jitter. Default 100. */
+  /** Initial reconnect delay. It doubles with each attempt, with jitter. Default 100. */
   readonly connectionRetryMs: number
-  /** Where the doubling ends. Default 5000. */
+  /** Maximum reconnect delay. Default 5000. */
   readonly connectionRetryMaxMs: number
   /**
-   * How long a command may wait for a leader before MISSING_LEADER. (A leader that a majority does not
-   * answer steps down after one election timeout, always.) Default 30,000.
+   * How long a command waits for a leader before it fails with MISSING_LEADER. Independently of this setting, a leader
+   * that loses contact with a majority steps down after one election timeout. Default 30,000.
    */
   readonly quorumTimeoutMs: number
-  /** Commands of one turn of the event loop travel together: throughput. False: each alone. Default true. */
+  /**
+   * Batches the commands of one event loop turn for higher throughput. If false, each is sent separately. Default true.
+   */
   readonly appendBatching: boolean
-  /** Commands of one batch together; a larger one travels alone. Default 64 KiB. */
+  /** Maximum size of a batch of commands. A larger command is sent alone. Default 64 KiB. */
   readonly appendBatchBytesMax: number
-  /** Address to listen on, when it is not the node's own (NAT). Default the node's own host. */
+  /**
+   * Address to listen on, if it differs from the advertised one (for example behind NAT). Default: the node's own host.
+   */
   readonly bindAddress: string | undefined
-  /** Which addresses of a name are preferred. Default 'any'. */
+  /** Preferred address family when a host name is resolved. Default 'any'. */
   readonly addressFamily: AddressFamily
-  /** Given to the kernel at a time by a connection; what is more urgent may overtake the rest. Default 256 KiB. */
+  /**
+   * Bytes that a connection passes to the kernel at a time. Urgent frames can overtake the queued rest. Default 256
+   * KiB.
+   */
   readonly sendBufferBytes: number
-  /** How long a name's address is believed. Default 600,000. */
+  /** How long a successful DNS lookup is cached. Default 600,000. */
   readonly dnsCacheMs: number
-  /** How long a name's failure to resolve is believed. Default 30,000. */
+  /** How long a failed DNS lookup is cached. Default 30,000. */
   readonly dnsFailureCacheMs: number
-  /** The log is compacted once it has so many entries, at least 2, … Default 5000. */
+  /** Number of log entries that triggers a snapshot and log truncation. At least 2. Default 5000. */
   readonly logCompactionMinEntries: number
-  /** … or once this time has passed since the last time, if it has any. Default 300,000. */
+  /** Time since the last snapshot that triggers another one, if the log has entries. Default 300,000. */
   readonly logCompactionMinMs: number
-  /** Each node compacts in its own window of time only, so that one at a time is slower. Default false. */
+  /** Gives each node its own time window for snapshots, so that only one is slowed down at a time. Default false. */
   readonly logCompactionSplit: boolean
-  /** One piece of a snapshot on its way; at most 128 KiB. Default 64 KiB. */
+  /** Chunk size for snapshot transfers, at most 128 KiB. Default 64 KiB. */
   readonly snapshotChunkBytesMax: number
-  /** Commands wait while there is no leader, instead of MISSING_LEADER at once. Default true. */
+  /** Commands wait for a leader to be elected, instead of failing immediately with MISSING_LEADER. Default true. */
   readonly commandsWaitLeader: boolean
   /**
-   * Log, snapshots and identity of this node alone; made when it does not exist. Default none: the node
-   * forgets all when it ends and must never come back as itself.
+   * Directory for this node's log, snapshots and identity. It is created if necessary, and must not be shared. Default
+   * none: the node keeps its state in memory, and must recover from its peers after a restart.
    */
   readonly dataDirectory: string | undefined
-  /** Between two attempts to listen on an address that is in use. Default 1000. */
+  /** Delay between attempts to listen on an address that is in use. Default 1000. */
   readonly bindRetryMs: number
-  /** Attempts after the first one; Infinity never gives up. Default Infinity. */
+  /** Maximum number of bind retries after the first attempt. Default Infinity. */
   readonly bindRetriesMax: number
-  /** Nodes may be added and removed while the cluster runs. Default false. */
+  /** Allows nodes to be added and removed while the cluster is running. Default false. */
   readonly dynamicMembership: boolean
-  /** Default none: snapshots hold the machine's state as it is. Needs `dataDirectory`. */
+  /** Custom snapshot format. Requires `dataDirectory`. Default none: snapshots contain the captured state unchanged. */
   readonly snapshots: CustomSnapshots | undefined
-  /** Silence after which the kernel probes a connection. 0 never. Default 16,000. */
+  /** Idle time before the kernel sends TCP keepalive probes. 0 disables them. Default 16,000. */
   readonly tcpKeepAliveIdleMs: number
 }
 
@@ -133,18 +144,18 @@ export const DEFAULT_SYNC_OBJECT_CONFIG: SyncObjectConfig = {
 
 const SECRET_BYTES_MIN = 8
 const MIB = 1024 * 1024
-/** Longest delay that a timer of Node takes. */
+/** The longest delay that a Node timer supports. */
 const DELAY_MS_MAX = 2_147_483_647
 const FAMILIES: ReadonlySet<unknown> = new Set<AddressFamily>(['ipv4', 'ipv6', 'any'])
 
 /**
- * The whole configuration from the parts that differ from the defaults.
- * @throws InvalidConfigError that lists every mistake
+ * Validates the given settings, and fills in the defaults.
+ * @throws InvalidConfigError listing every invalid setting
  */
 export function validateConfig(given: Partial<SyncObjectConfig> = {}): SyncObjectConfig {
   const mistakes = new ConfigMistakes()
   const known = new Set(Object.keys(DEFAULT_SYNC_OBJECT_CONFIG))
-  for (const field of Object.keys(given)) if (!known.has(field)) mistakes.add(field, 'is no option')
+  for (const field of Object.keys(given)) if (!known.has(field)) mistakes.add(field, 'is not a known option')
   const chosen = Object.entries(given).filter(([, value]) => value !== undefined)
   const config = {
     ...DEFAULT_SYNC_OBJECT_CONFIG,
@@ -212,7 +223,7 @@ function checkSizes(config: SyncObjectConfig, mistakes: ConfigMistakes): void {
     'bindRetriesMax',
     bindRetriesMax === Number.POSITIVE_INFINITY ||
       (Number.isSafeInteger(bindRetriesMax) && bindRetriesMax >= 0),
-    'must be a whole number of at least 0, or Infinity',
+    'must be a non-negative integer or Infinity',
   )
 }
 
@@ -236,7 +247,7 @@ function checkKinds(config: SyncObjectConfig, mistakes: ConfigMistakes): void {
       mistakes.rule(
         `tls.${part}`,
         isPem((tls as TransportTls | null)?.[part]),
-        'must be PEM, a text or bytes',
+        'must be PEM, as a string or bytes',
       )
   if (bindAddress !== undefined) mistakes.text('bindAddress', bindAddress)
   if (dataDirectory !== undefined) mistakes.text('dataDirectory', dataDirectory)
@@ -247,7 +258,7 @@ function checkKinds(config: SyncObjectConfig, mistakes: ConfigMistakes): void {
     typeof custom.serialize === 'function' && typeof custom.deserialize === 'function',
     'must have both serialize and deserialize',
   )
-  mistakes.rule('snapshots', dataDirectory !== undefined, 'needs a dataDirectory')
+  mistakes.rule('snapshots', dataDirectory !== undefined, 'requires a dataDirectory')
 }
 
 function isSecret(secret: unknown): boolean {

@@ -16,9 +16,9 @@ import type { SyncMachine } from './sync-machine.js'
 
 export interface SyncObjectOptions extends NamesGiven {
   readonly machine: SyncMachine
-  /** What differs from the defaults. */
+  /** Settings that override the defaults. */
   readonly config?: Partial<SyncObjectConfig>
-  /** Once: everything that was committed when this node started is applied here. */
+  /** Called once, when this node has applied everything that was committed when it started. */
   readonly onReady?: () => void
   readonly onStateChanged?: (role: RoleName, before: RoleName) => void
   readonly onCodeVersionChanged?: (version: number, before: number) => void
@@ -35,9 +35,9 @@ export interface WaitOptions {
 }
 
 /**
- * Objects that are the same on all nodes of a cluster: PySyncObj's ease over this library's log. Methods
- * of the replicated objects may be called on any node; each call is carried out everywhere, in the same
- * order, and gives the result of the own node. `docs/pysyncobj.md` has PySyncObj's name of everything.
+ * Replicates objects across the nodes of a cluster, with an API modelled on PySyncObj. A replicated method can be
+ * called on any node. Every node applies the calls in the same order, and the caller gets the result from its own node.
+ * `docs/pysyncobj.md` maps the API to PySyncObj's names.
  */
 export class SyncObject {
   readonly #node: RaftNode
@@ -47,7 +47,7 @@ export class SyncObject {
   readonly #onTick = new Set<() => void>()
 
   /**
-   * Reads the data directory and begins to listen and connect; does not wait for either to succeed.
+   * Opens the data directory, and starts listening and connecting in the background.
    * @throws InvalidConfigError, InvalidAddressError, AddressCollisionError, IdentityError, WalError
    */
   static async open(options: SyncObjectOptions): Promise<SyncObject> {
@@ -82,7 +82,7 @@ export class SyncObject {
     this.#hosted = hosted
     this.#machine = machine
     this.#bound = node.start()
-    // Whoever does not wait for it is told by the status and the events.
+    // Avoid an unhandled rejection. The failure is also reported through `notReadyReason` and as an event.
     this.#bound.catch(() => undefined)
     node.onTick(() => {
       for (const run of this.#onTick) run()
@@ -98,12 +98,12 @@ export class SyncObject {
     return this.#node.names.name
   }
 
-  /** The other members that have an address. */
+  /** Addresses of the other members, excluding observers. */
   get otherNodes(): readonly string[] {
     return this.#peers('node')
   }
 
-  /** The observers that the group knows, this node excepted. */
+  /** Names of the group's observers, excluding this node. */
   get readonlyNodes(): readonly string[] {
     return this.#peers('observer')
   }
@@ -112,7 +112,7 @@ export class SyncObject {
     return this.#hosted.node.group.isLeader
   }
 
-  /** Address of the leader; `undefined` when none is known. */
+  /** Address of the leader, or `undefined` if it is unknown. */
   get leader(): string | undefined {
     return this.status().leader
   }
@@ -125,7 +125,7 @@ export class SyncObject {
     return this.#hosted.node.group.state.term
   }
 
-  /** Entries that are not compacted. */
+  /** Number of entries in the log that have not been truncated. */
   get logSize(): number {
     const { log } = this.#hosted.node.group
     return log.lastIndex - log.compactedIndex
@@ -139,42 +139,48 @@ export class SyncObject {
     return this.#hosted.node.group.commit
   }
 
-  /** This node is connected to a majority of the voters, itself counted where it is one. */
+  /** True if this node is connected to a majority of the voters, counting itself if it is a voter. */
   get hasQuorum(): boolean {
     return this.#hosted.hasQuorum
   }
 
-  /** False for good once everything was heard of that was committed at the start. */
+  /** True once this node has applied everything that was committed when it started. It then stays true. */
   get isReady(): boolean {
     return this.#hosted.isReady
   }
 
   /**
-   * Why this node is not ready, in a sentence: its address is in use, or it waits for members that must tell it
-   * what the group has. `undefined` when it is ready, or waits for nothing but a leader.
+   * A sentence that explains why this node is not ready: its address is in use, or it has no data and is waiting for
+   * other members. `undefined` if the node is ready, or is only waiting for a leader.
    */
   get notReadyReason(): string | undefined {
     return this.isReady ? undefined : this.#node.notReadyReason
   }
 
-  /** Connections between nodes are encrypted, by TLS or by the secret. */
+  /** True if connections between nodes are encrypted, with TLS or with the shared secret. */
   get isEncrypted(): boolean {
     const { tls, secret } = this.config
     return tls !== undefined || secret !== undefined
   }
 
-  /** @throws CommandFailedError DESTROYED, BindError, or the signal's reason; then `notReadyReason` says more */
+  /**
+   * Waits until this node is ready. If the wait fails, `notReadyReason` may have details.
+   * @throws CommandFailedError DESTROYED, BindError, or the signal's reason
+   */
   waitReady(options: WaitOptions = {}): Promise<void> {
     return awaitUnless(this.#hosted.ready, options.signal)
   }
 
-  /** @throws BindError, or the signal's reason. An observer is bound at once. */
+  /**
+   * Waits until this node is listening. Resolves immediately on an observer.
+   * @throws BindError, or the signal's reason
+   */
   waitBound(options: WaitOptions = {}): Promise<void> {
     return awaitUnless(this.#bound, options.signal)
   }
 
   /**
-   * Has a command of the machine carried out by the group.
+   * Submits a command, and resolves with the result of applying it on this node.
    * @throws CommandFailedError, CommandTooLargeError
    */
   submit(payload: Uint8Array, options: WaitOptions = {}): Promise<unknown> {
@@ -182,25 +188,25 @@ export class SyncObject {
   }
 
   /**
-   * After it, everything that any node was told to be done before the call is to be seen here.
-   * @throws CommandFailedError; outcome is always 'no'
+   * Resolves once every command that completed on any node before this call is applied on this node.
+   * @throws CommandFailedError, always with outcome 'no'
    */
   barrier(options: WaitOptions = {}): Promise<void> {
     return this.#hosted.node.barrier(options.signal)
   }
 
-  /** A linearizable read: `view` looks at the state of this node after a barrier. */
+  /** Performs a linearizable read: waits for a barrier, and then runs `view` on this node's state. */
   async read<T>(view: () => T, options: WaitOptions = {}): Promise<T> {
     await this.barrier(options)
     return view()
   }
 
-  /** One tick by hand; only where `autoTick` is off. What it starts goes on with the event loop's turns. */
+  /** Runs one tick manually, for use when `autoTick` is off. The work that it starts continues asynchronously. */
   tick(): void {
     this.#node.tick()
   }
 
-  /** Runs at each tick, after everything else; must not throw. */
+  /** Registers a callback that runs at the end of each tick. The callback must not throw. */
   addOnTickCallback(run: () => void): void {
     this.#onTick.add(run)
   }
@@ -210,30 +216,39 @@ export class SyncObject {
   }
 
   /**
-   * Takes a node in: first as a learner, then, once it has caught up, as a voter. Resolves when the
-   * learner is committed; the node is started with `join`.
-   * @throws CommandFailedError REQUEST_DENIED while another change is on its way, or dynamicMembership is off
+   * Adds a node as a learner, which is promoted to voter once it has caught up. Resolves when the configuration with
+   * the learner is committed. Start the new node with `join`.
+   * @throws CommandFailedError REQUEST_DENIED if another change is in progress, or dynamicMembership is disabled
    */
   async addNode(address: string): Promise<void> {
     await this.#perform({ kind: 'add', address })
   }
 
-  /** Resolves when the group goes on without the node. @throws CommandFailedError as `addNode` */
+  /**
+   * Removes a node, and resolves when the configuration without it is committed.
+   * @throws CommandFailedError in the same cases as `addNode`
+   */
   async removeNode(address: string): Promise<void> {
     await this.#perform({ kind: 'remove', address })
   }
 
-  /** Resolves when the node leads. @throws CommandFailedError */
+  /**
+   * Transfers leadership, and resolves when the given node is the leader.
+   * @throws CommandFailedError
+   */
   async transferLeadership(address: string): Promise<void> {
     await this.#perform({ kind: 'transfer', address })
   }
 
-  /** The version of the methods that the group runs. */
+  /** The code version that the group has enabled. */
   get codeVersion(): number {
     return this.#machine.codeVersion
   }
 
-  /** Has the group run this version, which all nodes must have. @throws CommandFailedError */
+  /**
+   * Enables a code version for the group. Every node must support it.
+   * @throws CommandFailedError
+   */
   setCodeVersion(version: number): Promise<void> {
     return this.#machine.setCodeVersion(version)
   }
@@ -242,13 +257,13 @@ export class SyncObject {
     return this.#hosted.status()
   }
 
-  /** The status with PySyncObj's keys, a line each. */
+  /** Prints the status with PySyncObj's keys, one per line. */
   printStatus(out: (line: string) => void): void {
     for (const [name, value] of Object.entries(statusValues(this.status())))
       out(`${name}: ${value ?? 'none'}`)
   }
 
-  /** Makes a snapshot and drops the log before it. Resolves when that is done. */
+  /** Takes a snapshot, and truncates the log up to it. */
   async forceLogCompaction(): Promise<void> {
     await this.#hosted.node.forceCompaction()
   }
@@ -259,8 +274,8 @@ export class SyncObject {
   }
 
   /**
-   * Settles what waits, lets go of disk and network. A leader hands its place over first, unless told
-   * not to; that takes an election timeout at most. May be called twice.
+   * Rejects pending operations, and closes storage and connections. Unless `handOver` is false, a leader first
+   * transfers leadership, which takes at most one election timeout. Idempotent.
    */
   async destroy(options: { readonly handOver?: boolean } = {}): Promise<void> {
     if (options.handOver ?? true) await this.#hosted.handOver()

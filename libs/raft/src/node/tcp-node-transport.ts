@@ -19,12 +19,12 @@ import type { PeerLink } from './node-status.js'
 import type { NodeTransport, NodeTransportParts, OpenNodeTransport } from './node-transport.js'
 import type { SyncObjectConfig } from './sync-object-config.js'
 
-/** What an entry, a request and a frame have around a command, generously. */
+/** Generous upper bound on the entry, request and frame overhead of a command. */
 const COMMAND_OVERHEAD_BYTES = 64 * 1024
-/** Pings that may get lost before a connection counts as silent. */
+/** Number of ping intervals in one connection timeout. */
 const PINGS_BEFORE_SILENCE = 4
 
-/** The node's transport over TCP or TLS. Peers whose disks were replaced are refused, unless they recover. */
+/** Opens the node's TCP or TLS transport. It rejects peers whose disk was replaced, unless they run recovery. */
 export const openTcpNodeTransport: OpenNodeTransport = (parts) => new TcpNodeTransport(parts)
 
 class TcpNodeTransport implements NodeTransport {
@@ -32,7 +32,7 @@ class TcpNodeTransport implements NodeTransport {
   readonly #tcp: TcpTransport
   readonly #connected = new Set<NodeId>()
   readonly #names = new Map<NodeId, string>()
-  /** Of the data directory that each peer had when it was connected last. */
+  /** The data directory UUID that each peer had when it last connected. */
   readonly #uuids = new Map<NodeId, string>()
   #peers = new Map<NodeId, NodeAddress>()
 
@@ -87,19 +87,22 @@ class TcpNodeTransport implements NodeTransport {
     return this.#tcp.close()
   }
 
-  /** A disk that was lost took votes and acknowledged entries with it (etcd #13509). */
+  /**
+   * Rejects a peer that lost its disk and cannot recover, because it has lost votes and acknowledged entries (etcd
+   * #13509).
+   */
   async #admit(hello: PeerHello): Promise<AdmitAnswer> {
     if (hello.role !== 'node') return undefined
     const recovers = (hello.version ?? 1) >= RECOVERS_SINCE_VERSION
     if (await this.#parts.peers.remember(hello.id, hello.uuid, recovers)) return undefined
     return {
       code: 'NODE_REPLACED',
-      message: `${hello.address} was known with another disk: remove it from the group, then add it again`,
+      message: `${hello.address} previously had a different data directory: remove it from the group, then add it again`,
     }
   }
 
   #bindError(cause: TransportError): BindError {
-    return new BindError(`${this.#parts.names.name} cannot be listened on: ${messageOf(cause)}`, { cause })
+    return new BindError(`cannot listen on ${this.#parts.names.name}: ${messageOf(cause)}`, { cause })
   }
 
   #up(peer: NodeId, hello: PeerHello): void {
@@ -173,7 +176,7 @@ function timingsOf(config: SyncObjectConfig): Partial<TransportTimings> {
   }
 }
 
-/** The largest command, alone in its frame, must pass. */
+/** Returns transport limits that allow a frame with the largest permitted command. */
 function limitsOf(config: SyncObjectConfig): Partial<TransportLimits> {
   const { frameBytesMax, queueBytesMax } = DEFAULT_TRANSPORT_LIMITS
   const needed = config.commandBytesMax + config.appendBatchBytesMax + COMMAND_OVERHEAD_BYTES

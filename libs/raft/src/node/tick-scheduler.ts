@@ -1,6 +1,6 @@
 import type { TurnScheduler } from '../host/turn-scheduler.js'
 
-/** Ticks by a timer of its own, or by hand, for everything in a node. */
+/** Drives all ticks of a node, either with timers or manually. */
 export class TickScheduler implements TurnScheduler {
   readonly #auto: boolean
   readonly #runs = new Set<() => void>()
@@ -22,7 +22,7 @@ export class TickScheduler implements TurnScheduler {
     }
   }
 
-  /** One tick for everybody, by hand. */
+  /** Runs every registered callback once. */
   tick(): void {
     for (const run of [...this.#runs]) run()
   }

@@ -1,28 +1,29 @@
 import { invariant, type Random, SeededRandom } from '@sluice/foundation'
 
-/** What a replicated method may know of the world: the same on every node. */
+/** Deterministic inputs for a replicated method. They are the same on every node. */
 export interface ApplyContext {
-  /** Position of the call in the log. */
+  /** Log index of the call. */
   readonly index: number
   readonly term: number
-  /** The leader's wall time when it took the call, milliseconds since 1970 UTC. Never goes back. */
+  /** The leader's wall-clock time when it accepted the call, in milliseconds since the epoch. Never decreases. */
   readonly timeMs: number
-  /** The same numbers on every node. */
+  /** A random number generator that yields the same sequence on every node. */
   readonly random: Random
 }
 
 let current: ApplyContext | undefined
 
 /**
- * For the body of a replicated method, in place of the clock and of chance, which differ from node to node.
- * @throws InvariantError outside of one
+ * Returns the context of the running replicated method. Use it instead of the clock and `Math.random`, which differ
+ * between nodes.
+ * @throws InvariantError outside a replicated method
  */
 export function applyContext(): ApplyContext {
-  invariant(current !== undefined, 'only a replicated method that is being carried out has a context')
+  invariant(current !== undefined, 'applyContext() can only be called inside a replicated method')
   return current
 }
 
-/** Runs one call; methods are synchronous, so there is one at a time. */
+/** Runs one call with its context. Replicated methods are synchronous, so only one call runs at a time. */
 export function withContext<T>(
   at: { readonly index: number; readonly term: number; readonly timeMs: number },
   run: () => T,

@@ -1,6 +1,8 @@
 import { ReplicatedMethodError, SessionExpiredError } from './errors.js'
 
-/** What became of a call, the same on every node. An error is a result: the replica goes on. */
+/**
+ * The outcome of a call, which is the same on every node. A thrown error is a result, and does not stop the replica.
+ */
 export type CallResult =
   | { readonly kind: 'value'; readonly value: unknown }
   | { readonly kind: 'thrown'; readonly name: string; readonly message: string }
@@ -11,7 +13,10 @@ export function thrownResult(error: unknown): CallResult {
   return { kind: 'thrown', name: typeof error, message: String(error) }
 }
 
-/** The value, or what was thrown. @throws ReplicatedMethodError, SessionExpiredError */
+/**
+ * Returns the value of a call, or throws its error.
+ * @throws ReplicatedMethodError, SessionExpiredError
+ */
 export function valueOf(result: CallResult): unknown {
   switch (result.kind) {
     case 'value':
@@ -20,7 +25,7 @@ export function valueOf(result: CallResult): unknown {
       throw new ReplicatedMethodError(result)
     case 'session-expired':
       throw new SessionExpiredError(
-        'the group has forgotten the session: whether the call was carried out is unknown',
+        'the session has expired, so it is unknown whether the call was applied',
       )
   }
 }

@@ -1,7 +1,7 @@
 import { ReplicatedDecodeError } from './errors.js'
 import { decodeValue, encodeValue } from './value-codec.js'
 
-/** What the log carries for replicated objects. */
+/** A command for replicated objects, as stored in the log. */
 export type ReplicatedCommand =
   | { readonly kind: 'call'; readonly method: number; readonly args: readonly unknown[] }
   | { readonly kind: 'version'; readonly version: number }
@@ -9,9 +9,9 @@ export type ReplicatedCommand =
   | {
       readonly kind: 'session-call'
       readonly session: number
-      /** From 1, one more for each call of the session. */
+      /** Sequence number of the call within its session, starting at 1. */
       readonly sequence: number
-      /** The session's calls below this one are answered: their answers may be forgotten. */
+      /** The session's oldest call that is still in flight. Cached results of earlier calls can be discarded. */
       readonly unansweredFrom: number
       readonly method: number
       readonly args: readonly unknown[]
@@ -22,7 +22,7 @@ export type ReplicatedCommand =
  *   CALL          method u32 | args, MessagePack
  *   VERSION       version u32
  *   OPEN_SESSION
- *   SESSION_CALL  session f64 | sequence f64 | unanswered from f64 | method u32 | args
+ *   SESSION_CALL  session f64 | sequence f64 | oldest sequence in flight f64 | method u32 | args
  */
 const VERSION = 1
 const Kind = { CALL: 1, VERSION: 2, OPEN_SESSION: 3, SESSION_CALL: 4 } as const
@@ -56,9 +56,9 @@ export function encodeCommand(command: ReplicatedCommand): Uint8Array {
 export function decodeCommand(bytes: Uint8Array): ReplicatedCommand {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   if (bytes.length < 2 || view.getUint8(0) !== VERSION)
-    throw new ReplicatedDecodeError('a command of another version')
+    throw new ReplicatedDecodeError('the command has an unsupported format version')
   const need = (count: number): void => {
-    if (bytes.length < 2 + count) throw new ReplicatedDecodeError('a command that ends too early')
+    if (bytes.length < 2 + count) throw new ReplicatedDecodeError('the command is truncated')
   }
   switch (view.getUint8(1)) {
     case Kind.CALL:
@@ -80,7 +80,7 @@ export function decodeCommand(bytes: Uint8Array): ReplicatedCommand {
         args: argsOf(bytes.subarray(30)),
       }
     default:
-      throw new ReplicatedDecodeError(`a command of unknown kind ${view.getUint8(1)}`)
+      throw new ReplicatedDecodeError(`unknown command kind ${view.getUint8(1)}`)
   }
 }
 
@@ -98,13 +98,13 @@ function start(
 
 function argsOf(bytes: Uint8Array): readonly unknown[] {
   const args = decodeValue(bytes)
-  if (!Array.isArray(args)) throw new ReplicatedDecodeError('arguments that are no list')
+  if (!Array.isArray(args)) throw new ReplicatedDecodeError('the arguments of the command are not an array')
   return args
 }
 
 function natural(view: DataView, at: number): number {
   const value = view.getFloat64(at, true)
   if (!Number.isSafeInteger(value) || value < 0)
-    throw new ReplicatedDecodeError(`${value} is no number of a call`)
+    throw new ReplicatedDecodeError(`${value} is not a valid session id or sequence number`)
   return value
 }

@@ -2,29 +2,29 @@ import { ReplicatedDefinitionError } from './errors.js'
 
 /** One version of a replicated method. */
 export interface MethodDefinition {
-  /** What callers call. */
+  /** The name that callers use. */
   readonly name: string
-  /** The method that carries it out; another one for each version. */
+  /** Name of the method that implements this version. */
   readonly implementation: string
-  /** The code version that brought it. */
+  /** The code version that introduced this implementation. */
   readonly version: number
 }
 
 export interface ReplicatedOptions {
-  /** The code version that brings this method. Default 0. */
+  /** The code version that introduces this method. Default 0. */
   readonly version?: number
-  /** The method that this is another version of: callers call that name. Default its own name. */
+  /** Name of the method that this one is a newer version of. Callers keep using that name. Default: its own name. */
   readonly of?: string
 }
 
 type AnyMethod = (this: never, ...args: never[]) => unknown
 
-/** By object, or by prototype where decorators are those of TypeScript's `experimentalDecorators`. */
+/** Method definitions by object, or by prototype with TypeScript's `experimentalDecorators`. */
 const definitions = new WeakMap<object, Map<string, MethodDefinition>>()
 
 /**
- * Marks a method as one that changes replicated state: called through a handle, it is carried out on all
- * nodes, in one order. It must be synchronous and depend on nothing but its arguments, the state and
+ * Marks a method that changes replicated state. When it is called through a handle, every node applies it in
+ * log order. The method must be synchronous, and depend only on its arguments, the object's state and
  * `applyContext()`.
  *
  *     class Counter {
@@ -48,7 +48,7 @@ export function replicated(
     mark(of, at, first as ReplicatedOptions)
 }
 
-/** Takes both kinds of decorators: the standard ones, and those of `experimentalDecorators`. */
+/** A decorator that supports both standard decorators and `experimentalDecorators`. */
 export interface ReplicatedDecorator {
   (method: AnyMethod, context: ClassMethodDecoratorContext): void
   (prototype: object, name: string, descriptor: PropertyDescriptor): void
@@ -62,7 +62,7 @@ function mark(
   const context = typeof at === 'object' ? at : { name: at, static: typeof of === 'function', private: false }
   const implementation = context.name
   if (typeof implementation !== 'string' || context.static || context.private)
-    throw new ReplicatedDefinitionError('only public methods of instances with plain names are replicated')
+    throw new ReplicatedDefinitionError('only public instance methods with string names can be replicated')
   const method = { name: options.of ?? implementation, implementation, version: options.version ?? 0 }
   if (typeof at !== 'object') define(of, [method])
   else
@@ -72,7 +72,7 @@ function mark(
 }
 
 /**
- * The same without decorators: names the replicated methods of an object.
+ * Marks the replicated methods of an object without using decorators.
  *
  *     defineReplicated(counter, { add: {}, addChecked: { version: 1, of: 'add' } })
  */
@@ -91,7 +91,10 @@ export function defineReplicated<T extends object>(
   return object
 }
 
-/** The replicated methods of an object, of all versions. @throws ReplicatedDefinitionError */
+/**
+ * Returns all versions of an object's replicated methods.
+ * @throws ReplicatedDefinitionError
+ */
 export function definitionsOf(object: object): readonly MethodDefinition[] {
   const byImplementation = new Map<string, MethodDefinition>()
   for (let of: object | null = object; of !== null; of = Object.getPrototypeOf(of) as object | null)
@@ -101,11 +104,11 @@ export function definitionsOf(object: object): readonly MethodDefinition[] {
   if (found.length === 0) throw new ReplicatedDefinitionError('the object has no replicated method')
   for (const { name, implementation, version } of found) {
     if (typeof (object as Record<string, unknown>)[implementation] !== 'function')
-      throw new ReplicatedDefinitionError(`${implementation} is no method of the object`)
+      throw new ReplicatedDefinitionError(`${implementation} is not a method of the object`)
     if (!Number.isInteger(version) || version < 0 || version > 0xffff_ffff)
-      throw new ReplicatedDefinitionError(`${implementation}: a version is an integer from 0`)
+      throw new ReplicatedDefinitionError(`${implementation}: the version must be a non-negative 32-bit integer`)
     const same = found.filter((other) => other.name === name && other.version === version)
-    if (same.length > 1) throw new ReplicatedDefinitionError(`${name} has version ${version} twice`)
+    if (same.length > 1) throw new ReplicatedDefinitionError(`${name} defines version ${version} twice`)
   }
   return found
 }

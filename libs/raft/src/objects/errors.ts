@@ -1,9 +1,9 @@
-/** A replicated method threw, on every node alike. Its message is that of what was thrown. */
+/** A replicated method threw an error, identically on every node. The message is that of the original error. */
 export class ReplicatedMethodError extends Error {
   override readonly name = 'ReplicatedMethodError'
-  /** The `name` of what was thrown. */
+  /** The `name` of the original error. */
   readonly thrownName: string
-  /** The call was carried out, as far as it went, and is not carried out again. */
+  /** The call was applied up to the point where it threw, and must not be retried. */
   readonly retriable = false
 
   constructor(thrown: { readonly name: string; readonly message: string }) {
@@ -13,8 +13,8 @@ export class ReplicatedMethodError extends Error {
 }
 
 /**
- * The group does not know the session any more, so nobody can tell whether the call was carried out
- * before. Trying again in another session may carry it out twice.
+ * The group has discarded the session, so it is unknown whether the call was applied. A retry in another session may
+ * apply it twice.
  */
 export class SessionExpiredError extends Error {
   override readonly name = 'SessionExpiredError'
@@ -22,22 +22,22 @@ export class SessionExpiredError extends Error {
   readonly retriable = false
 }
 
-/** The group runs code that this node does not have: it must not go on. */
+/** A code version is unavailable. If the group has enabled a version that this node lacks, the node must stop. */
 export class CodeVersionError extends Error {
   override readonly name = 'CodeVersionError'
 }
 
-/** A value would come out otherwise than it went in; nothing was sent. */
+/** A value cannot be serialised without changing it. Nothing was submitted. */
 export class UnsupportedValueError extends Error {
   override readonly name = 'UnsupportedValueError'
 }
 
-/** Bytes that are no command, value or snapshot of this version. */
+/** The bytes are not a valid command, value or snapshot in this format version. */
 export class ReplicatedDecodeError extends Error {
   override readonly name = 'ReplicatedDecodeError'
 }
 
-/** An object that cannot be replicated as it is; says what is missing. */
+/** An object cannot be replicated as it is defined. The message says what to change. */
 export class ReplicatedDefinitionError extends Error {
   override readonly name = 'ReplicatedDefinitionError'
 }

@@ -1,38 +1,41 @@
 import type { SessionClient } from './session-client.js'
 
 export interface CallOptions {
-  /** Ends the wait; whether the call is carried out all the same is unknown then. */
+  /** Cancels the wait. The call may still be applied. */
   readonly signal?: AbortSignal
-  /** The same after a time. Milliseconds. */
+  /** Timeout for the call, in milliseconds. The call may still be applied after it. */
   readonly timeoutMs?: number
-  /** Has the call carried out once, however often it is repeated. */
+  /** Retries the call automatically, and ensures that it is applied at most once. */
   readonly session?: SessionClient
 }
 
-/** A method as its callers see it: on all nodes, so later. */
+/** The asynchronous form of a method, as a handle exposes it. */
 type Asynchronous<F> = F extends (...args: infer A) => infer R ? (...args: A) => Promise<Awaited<R>> : never
 
 type MethodNames<T> = { [K in keyof T]: T[K] extends (...args: never[]) => unknown ? K : never }[keyof T]
 
 /**
- * A replicated object as its users see it. Methods that are marked as replicated are carried out on all
- * nodes; all others are reads, carried out on this node once it has everything that was done before the
- * call (linearizable). `local` is the object itself, to read what this node has at once.
+ * A handle to a replicated object. Methods that are marked as replicated are applied on all nodes. All other methods
+ * are linearizable reads: they run on this node once it has applied everything that completed before the call. `local`
+ * is the object itself, for immediate reads that may be stale.
  */
 export type Replicated<T> = {
   readonly [K in Exclude<MethodNames<T>, 'capture' | 'restore'>]: Asynchronous<T[K]>
 } & {
   readonly local: T
-  /** The same object; its calls take these options. */
+  /** Returns a handle to the same object whose calls use these options. */
   with(options: CallOptions): Replicated<T>
 }
 
-/** Who carries calls out. */
+/** Executes the calls made through a handle. */
 export interface Caller {
   call(object: string, method: string, args: readonly unknown[], options: CallOptions): Promise<unknown>
 }
 
-/** A handle is no promise, though `await` asks every object for `then`; the others are the machine's alone. */
+/**
+ * Names that a handle does not expose: `then`, which `await` looks for, and the methods that only the state machine
+ * calls.
+ */
 const NO_CALLS: ReadonlySet<string> = new Set(['then', 'capture', 'restore'])
 
 export function handleOf<T extends object>(

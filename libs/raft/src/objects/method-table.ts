@@ -6,8 +6,8 @@ export interface TableMethod extends MethodDefinition {
 }
 
 /**
- * The replicated methods of all objects with a number each. They are ordered by version first, so that
- * code that adds methods of a later version leaves the numbers of all earlier ones as they are.
+ * Assigns an id to each replicated method of all objects. Methods are ordered by version first, so adding methods in a
+ * later code version does not change the ids of existing ones.
  */
 export class MethodTable {
   readonly #methods: readonly TableMethod[]
@@ -37,19 +37,19 @@ export class MethodTable {
   }
 
   /**
-   * `undefined` for a number that nothing has. A node that is not stopped has all methods that the group
-   * may use, so such a call is nobody's, on every node alike.
+   * Returns the method with this id, or `undefined`. A running node has every method that the group may use, so an
+   * unknown id is unknown on every node.
    */
   at(id: number): TableMethod | undefined {
     return this.#methods[id]
   }
 
-  /** The number of the newest version of a method that the group may use; `undefined` when there is none. */
+  /** Returns the id of a method's latest implementation up to `version`, or `undefined` if there is none. */
   idOf(object: string, name: string, version: number): number | undefined {
     return this.#ids.get(keyOf(object, name))?.findLast((candidate) => candidate.version <= version)?.id
   }
 
-  /** Whether the object has a replicated method of this name, of any version. */
+  /** Returns true if the object has a replicated method with this name in any version. */
   has(object: string, name: string): boolean {
     return this.#ids.has(keyOf(object, name))
   }

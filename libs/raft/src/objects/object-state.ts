@@ -5,29 +5,30 @@ import { privateFieldOf } from './private-fields.js'
 import { copyOf } from './value-codec.js'
 
 /**
- * An object that says itself what its state is. Parts are values as `encodeValue` takes them, each small
- * enough to be encoded in a few milliseconds; `capture` must give the state of this moment, whatever
- * happens to the object while the parts are asked for.
+ * An object that serialises its own state as a series of parts. Each part must be a value that `encodeValue` accepts,
+ * and small enough to encode in a few milliseconds. `capture` must return a point-in-time copy that is unaffected by
+ * later changes to the object.
  */
 export interface Capturable {
   capture(): Iterable<unknown>
-  /** Checks all parts before anything changes. */
+  /** Replaces the state. It must validate all parts before it changes anything. */
   restore(parts: readonly unknown[]): void
 }
 
-/** How an object's state is taken and put back. */
+/** Captures and restores the state of one object. */
 export interface ObjectState {
-  /** The state as of now; the parts may be asked for later. */
+  /** Captures the current state. The parts may be iterated later. */
   capture(): Iterable<unknown>
-  /** Checks the parts; what it returns puts them in place and does not fail. */
+  /** Validates the parts, and returns a function that installs them. */
   prepare(parts: readonly unknown[]): () => void
 }
 
 /**
- * For an object without `capture` and `restore`: its own fields, all of them, captured as one value. The
- * fields hold plain data: what two of them share is two things after a restore.
+ * Returns the state accessor of an object. An object without `capture` and `restore` is captured as one value that
+ * holds all its own fields. The fields must hold plain data, and a value that two fields share is duplicated by a
+ * restore.
  *
- * @throws ReplicatedDefinitionError for an object that has state which would be missing from a snapshot
+ * @throws ReplicatedDefinitionError if the object has state that a snapshot would miss
  */
 export function stateOf(object: object): ObjectState {
   if (isCapturable(object))
@@ -41,7 +42,7 @@ export function stateOf(object: object): ObjectState {
     prepare: (parts) => {
       const [fields] = parts
       if (parts.length !== 1 || fields === null || typeof fields !== 'object')
-        throw new ReplicatedDecodeError('the state of an object is no record of fields')
+        throw new ReplicatedDecodeError('the snapshot state of an object is not a record of fields')
       return () => {
         for (const key of fieldsOf(object)) if (!(key in fields)) Reflect.deleteProperty(object, key)
         Object.assign(object, fields)
@@ -50,7 +51,9 @@ export function stateOf(object: object): ObjectState {
   }
 }
 
-/** A node that joins later has nothing but the snapshot: what is not in there would differ from node to node. */
+/**
+ * Checks that a snapshot captures all state. Anything that it misses would differ on a node restored from the snapshot.
+ */
 function checkAllIsSeen(object: object): void {
   const hidden = privateFieldOf(object) ?? hiddenPropertyOf(object) ?? contentOf(object)
   if (hidden !== undefined) throw notCaptured(`${hidden} would be missing from snapshots`)
@@ -69,7 +72,7 @@ function notCaptured(why: string, options?: ErrorOptions): ReplicatedDefinitionE
   )
 }
 
-/** An own property that `Object.keys` does not name. */
+/** Finds an own data property that `Object.keys` does not list. */
 function hiddenPropertyOf(object: object): string | undefined {
   const seen = new Set<string | symbol>(Object.keys(object))
   const hidden = Reflect.ownKeys(object).find(
@@ -78,12 +81,12 @@ function hiddenPropertyOf(object: object): string | undefined {
   return hidden === undefined ? undefined : `the property ${String(hidden)}`
 }
 
-/** What a class that extends a built-in one holds besides its fields. */
+/** Describes the internal contents of an object whose class extends a built-in such as Map. */
 function contentOf(object: object): string | undefined {
   const hasContent =
     types.isMap(object) || types.isSet(object) || types.isDate(object) || types.isBoxedPrimitive(object)
   return hasContent
-    ? `what the object holds as a ${Object.prototype.toString.call(object).slice(8, -1)}`
+    ? `the ${Object.prototype.toString.call(object).slice(8, -1)} contents of the object`
     : undefined
 }
 

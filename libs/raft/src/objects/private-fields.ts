@@ -1,25 +1,25 @@
 import type * as Inspector from 'node:inspector'
 import { createRequire } from 'node:module'
 
-/** A private member as the engine's inspector shows it; an accessor has no value. */
+/** A private member as reported by the V8 inspector. An accessor has no value. */
 interface PrivateMember {
   readonly name: string
   readonly value?: { readonly type: string }
 }
 
-/** What compilers make of a private field for older engines: an entry in a WeakMap. */
+/** Patterns of private fields that were compiled to WeakMap entries for older engines. */
 const COMPILED_FIELDS = [
   /\b_\w+\.set\(this, /, // TypeScript
   /\b__privateAdd\(this, (?!\w+_instances\))/, // esbuild
   /\b_class_?private_?field_?init(?:_?spec)?\(this, /i, // Babel and SWC
 ]
-/** A declaration, not a method: it ends, or is given a value. */
+/** Matches a private field declaration, with or without an initialiser, but not a private method. */
 const DECLARED_FIELD = /[{};\n]\s*(#[\w$]+)\s*(?:=(?!=)|;|\n)/
 
 /**
- * A private field of the object that holds data, by name; `undefined` when there is none. The language lets
- * nobody but the class see such fields, so that this asks the engine's inspector, or, where a build or a
- * permission has none, reads the source of the classes.
+ * Returns the name of a private data field of the object, or `undefined` if it has none. Private fields are invisible
+ * outside their class, so this uses the V8 inspector. If the inspector is unavailable, it scans the source code of the
+ * classes.
  */
 export function privateFieldOf(object: object): string | undefined {
   const sources = classSourcesOf(object)
@@ -39,14 +39,14 @@ function classSourcesOf(object: object): readonly string[] {
   return sources
 }
 
-/** Private fields and accessors; `undefined` when there is no inspector to ask. */
+/** Returns the private fields and accessors, or `undefined` if the inspector is unavailable. */
 function inspectedMembersOf(object: object): readonly PrivateMember[] | undefined {
   try {
     const inspector = createRequire(import.meta.url)('node:inspector') as typeof Inspector
     const session = new inspector.Session()
     session.connect()
     try {
-      // An object gets its id in the protocol by being logged to the inspector, which prints nothing.
+      // Logging an object to the inspector assigns it a protocol id, and prints nothing.
       let objectId: string | undefined
       session.on('Runtime.consoleAPICalled', ({ params }) => {
         objectId = params.args[0]?.objectId
@@ -54,12 +54,12 @@ function inspectedMembersOf(object: object): readonly PrivateMember[] | undefine
       session.post('Runtime.enable')
       inspector.console.debug(object)
       let members: readonly PrivateMember[] | undefined
-      // Answered before `post` returns, since the session is with this very thread.
+      // The callback runs before `post` returns, because the session is on the same thread.
       session.post('Runtime.getProperties', { objectId: objectId!, ownProperties: true }, (error, result) => {
         const { privateProperties = [] } = result as { readonly privateProperties?: readonly PrivateMember[] }
         if (error === null) members = privateProperties
       })
-      // What was logged would be kept alive.
+      // The inspector would otherwise keep the logged object alive.
       session.post('Runtime.discardConsoleEntries')
       return members
     } finally {

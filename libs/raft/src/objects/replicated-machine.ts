@@ -12,9 +12,9 @@ import { DEFAULT_SESSION_LIMITS, type SessionLimits, SessionTable } from './sess
 import { withDeadline } from '../transport/deadline.js'
 import { decodeRecords, encodeRecords, RecordKind, type SnapshotRecord } from './snapshot-records.js'
 
-/** The way of commands into the group's log, and of reads that see everything that was done before them. */
+/** Submits commands to the group's log, and provides barriers for linearizable reads. */
 export interface CommandSink {
-  /** Has a command carried out by the group; gives what `apply` gave on this very node. */
+  /** Submits a command, and resolves with the value that `apply` returned on this node. */
   submit(payload: Uint8Array, options?: { readonly signal?: AbortSignal }): Promise<unknown>
   barrier(options?: { readonly signal?: AbortSignal }): Promise<void>
 }
@@ -25,16 +25,16 @@ interface Registered {
 }
 
 /**
- * Replicated objects as the state machine of a group: the same calls in the same order give the same state
- * and results on every node. Objects are added before the node is opened, on every node the same ones in
+ * A state machine that consists of replicated objects. The same calls in the same order produce the same state
+ * and results on every node. Add the objects before the node is opened. Every node must add the same objects in
  * the same order.
  *
  *     const machine = new ReplicatedMachine()
  *     const counter = machine.add('visits', new ReplicatedCounter())
  *     await SyncObject.open({ self, others, machine })
- *     await counter.add(1)        // on all nodes
- *     await counter.get()         // sees everything that was done before
- *     counter.local.get()         // at once, and perhaps a little old
+ *     await counter.add(1)        // applied on all nodes
+ *     await counter.get()         // linearizable read
+ *     counter.local.get()         // immediate read, possibly stale
  */
 export class ReplicatedMachine implements Caller {
   readonly #objects = new Map<string, Registered>()
@@ -44,7 +44,7 @@ export class ReplicatedMachine implements Caller {
   #sink: CommandSink | undefined
   #sessions: SessionTable
   #codeVersion = 0
-  /** Told when the group's code version changed, by a command or a snapshot. */
+  /** Called when a command or a snapshot changes the group's code version. */
   onCodeVersionChanged: ((version: number, before: number) => void) | undefined
 
   constructor(options: { readonly sessions?: Partial<SessionLimits> } = {}) {
@@ -53,13 +53,13 @@ export class ReplicatedMachine implements Caller {
   }
 
   /**
-   * Replicates an object under a name; the handle's methods are carried out by the group.
+   * Registers an object under a name, and returns the handle through which to call it.
    * @throws ReplicatedDefinitionError
    */
   add<T extends object>(name: string, target: T): Replicated<T> {
     if (this.#table !== undefined)
-      throw new ReplicatedDefinitionError('objects are added before the node is opened')
-    if (this.#objects.has(name)) throw new ReplicatedDefinitionError(`there is an object ${name} already`)
+      throw new ReplicatedDefinitionError('objects must be added before the node is opened')
+    if (this.#objects.has(name)) throw new ReplicatedDefinitionError(`an object named ${name} already exists`)
     for (const method of definitionsOf(target)) this.#methods.push({ ...method, object: name, target })
     this.#objects.set(name, { target, state: stateOf(target) })
     return handleOf(this, name, target)
@@ -67,31 +67,31 @@ export class ReplicatedMachine implements Caller {
 
   /** Called once, when the node is opened. */
   attach(sink: CommandSink): void {
-    invariant(this.#sink === undefined, 'a machine belongs to one node')
+    invariant(this.#sink === undefined, 'a machine can be attached to only one node')
     this.#table = new MethodTable(this.#methods)
     this.#sink = sink
   }
 
-  /** The highest code version that this node can run. */
+  /** The highest code version that this node supports. */
   get selfCodeVersion(): number {
     return this.#methodTable.version
   }
 
-  /** The one that the group runs. */
+  /** The code version that the group has enabled. */
   get codeVersion(): number {
     return this.#codeVersion
   }
 
-  /** Has the group run a version of the methods, which every node must have by then. */
+  /** Enables a code version for the group. Every node must already support it. */
   async setCodeVersion(version: number): Promise<void> {
     if (!Number.isInteger(version) || version < 0 || version > this.selfCodeVersion)
-      throw new CodeVersionError(`this node has code of version ${this.selfCodeVersion}, not ${version}`)
+      throw new CodeVersionError(`cannot enable code version ${version}: this node supports versions 0 to ${this.selfCodeVersion}`)
     valueOf((await this.#theSink.submit(encodeCommand({ kind: 'version', version }))) as CallResult)
   }
 
-  /** Calls through it may be repeated, and are carried out once. */
+  /** Opens a client session. Calls in a session are retried automatically, and applied at most once. */
   async openSession(options: CallOptions & RetryOptions = {}): Promise<SessionClient> {
-    // One that was opened and not heard of is forgotten in time.
+    // Retrying is safe: a session whose id never reached the caller expires eventually.
     const payload = encodeCommand({ kind: 'open-session' })
     const result = await withRetries(
       () => withinLimits(options, (limits) => this.#theSink.submit(payload, limits)),
@@ -100,7 +100,9 @@ export class ReplicatedMachine implements Caller {
     return new SessionClient(valueOf(result as CallResult) as number, options)
   }
 
-  /** A replicated method through the log, another one after a barrier. For handles. */
+  /**
+   * Executes a call for a handle. A replicated method goes through the log, and any other method runs after a barrier.
+   */
   async call(object: string, name: string, args: readonly unknown[], options: CallOptions): Promise<unknown> {
     const sink = this.#theSink
     const { target } = this.#objects.get(object)!
@@ -110,7 +112,7 @@ export class ReplicatedMachine implements Caller {
     }
     const method = this.#methodTable.idOf(object, name, this.#codeVersion)
     if (method === undefined)
-      throw new CodeVersionError(`the group runs code of version ${this.#codeVersion}, which has no ${name}`)
+      throw new CodeVersionError(`the method ${name} is not available in the group's enabled code version ${this.#codeVersion}`)
     const { session } = options
     if (session === undefined) {
       const payload = encodeCommand({ kind: 'call', method, args })
@@ -125,15 +127,15 @@ export class ReplicatedMachine implements Caller {
   }
 
   /**
-   * Carries out a committed command. What makes no sense has that as its result, on every node alike.
-   * @throws CodeVersionError when the group is to run code that this node does not have: it must stop
+   * Applies a committed command. An invalid command produces the same error result on every node.
+   * @throws CodeVersionError if the command enables a code version that this node lacks. The node must then stop.
    */
   apply(
     payload: Uint8Array,
     at: { readonly index: number; readonly term: number; readonly timeMs: number },
   ): CallResult {
     const command = decodedOr(payload)
-    if (command === undefined) return { kind: 'thrown', name: 'ReplicatedDecodeError', message: 'no command' }
+    if (command === undefined) return { kind: 'thrown', name: 'ReplicatedDecodeError', message: 'cannot decode the command' }
     switch (command.kind) {
       case 'call':
         return this.#run(command, at)
@@ -148,7 +150,7 @@ export class ReplicatedMachine implements Caller {
     }
   }
 
-  /** The state as of now. */
+  /** Captures the current state. */
   capture(): { chunks(): AsyncIterable<Uint8Array>; release(): void } {
     const head = { format: 1, codeVersion: this.#codeVersion, sessions: this.#sessions.toState() }
     const objects = [...this.#objects].map(([name, { state }]) => ({ name, parts: state.capture() }))
@@ -163,29 +165,32 @@ export class ReplicatedMachine implements Caller {
     return { chunks: () => encodeRecords(records()), release: () => undefined }
   }
 
-  /** Replaces the state, once all of it is read and makes sense. @throws ReplicatedDecodeError, CodeVersionError */
+  /**
+   * Replaces the state, after the whole snapshot has been read and validated.
+   * @throws ReplicatedDecodeError, CodeVersionError
+   */
   async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {
     const parts = new Map<string, unknown[]>()
     let head: { readonly codeVersion: number; readonly sessions: SessionTable } | undefined
     let present: unknown[] | undefined
     let isWhole = false
     for await (const { kind, value } of decodeRecords(chunks)) {
-      if (isWhole) throw new ReplicatedDecodeError('a snapshot goes on behind its end')
+      if (isWhole) throw new ReplicatedDecodeError('the snapshot has records after its end marker')
       if ((kind === RecordKind.HEAD) !== (head === undefined))
-        throw new ReplicatedDecodeError('a snapshot has one head, at its start')
+        throw new ReplicatedDecodeError('the snapshot must have exactly one header, at its start')
       if (kind === RecordKind.HEAD) {
         head = this.#headOf(value)
       } else if (kind === RecordKind.OBJECT) {
         present = []
         parts.set(String(value), present)
       } else if (kind === RecordKind.PART) {
-        if (present === undefined) throw new ReplicatedDecodeError('a part that belongs to no object')
+        if (present === undefined) throw new ReplicatedDecodeError('the snapshot has a part that belongs to no object')
         present.push(value)
       } else {
         isWhole = true
       }
     }
-    if (head === undefined || !isWhole) throw new ReplicatedDecodeError('the snapshot is cut off')
+    if (head === undefined || !isWhole) throw new ReplicatedDecodeError('the snapshot is truncated')
     this.#replace(head, parts)
   }
 
@@ -195,14 +200,14 @@ export class ReplicatedMachine implements Caller {
   ): void {
     for (const name of parts.keys())
       if (!this.#objects.has(name))
-        throw new ReplicatedDecodeError(`the snapshot has an object ${name}, this node has not`)
+        throw new ReplicatedDecodeError(`the snapshot contains an object named ${name}, which this node has not added`)
     const puts = [...parts].map(([name, its]) => this.#objects.get(name)!.state.prepare(its))
     this.#putAll(puts)
     this.#sessions = head.sessions
     this.#enableVersion(head.codeVersion)
   }
 
-  /** All of them or none: an object that refuses its parts has the others keep what they had. */
+  /** Installs all states atomically. If one object rejects its parts, the others are rolled back. */
   #putAll(puts: readonly (() => void)[]): void {
     const before = [...this.#objects.values()].map(({ state }) => state.prepare([...state.capture()]))
     try {
@@ -220,7 +225,7 @@ export class ReplicatedMachine implements Caller {
       readonly sessions?: unknown
     } | null
     if (head === null || typeof head !== 'object' || head.format !== 1 || !Number.isInteger(head.codeVersion))
-      throw new ReplicatedDecodeError('a snapshot of another format')
+      throw new ReplicatedDecodeError('the snapshot has an unsupported format')
     return {
       codeVersion: head.codeVersion as number,
       sessions: SessionTable.fromState(head.sessions, this.#sessionLimits),
@@ -236,7 +241,7 @@ export class ReplicatedMachine implements Caller {
       return {
         kind: 'thrown',
         name: 'ReplicatedDefinitionError',
-        message: `there is no method ${call.method}`,
+        message: `unknown method id ${call.method}`,
       }
     const { target, implementation } = found
     const method = (target as Record<string, (...args: readonly unknown[]) => unknown>)[implementation]!
@@ -250,13 +255,13 @@ export class ReplicatedMachine implements Caller {
   #enableVersion(version: number): CallResult {
     if (version > this.selfCodeVersion)
       throw new CodeVersionError(
-        `the group runs code of version ${version}, this node has ${this.selfCodeVersion}`,
+        `the group has enabled code version ${version}, but this node only supports up to ${this.selfCodeVersion}`,
       )
     if (version < this.#codeVersion)
       return {
         kind: 'thrown',
         name: 'CodeVersionError',
-        message: `the group runs version ${this.#codeVersion} already`,
+        message: `cannot downgrade: the group has already enabled code version ${this.#codeVersion}`,
       }
     const before = this.#codeVersion
     this.#codeVersion = version
@@ -265,23 +270,23 @@ export class ReplicatedMachine implements Caller {
   }
 
   get #methodTable(): MethodTable {
-    invariant(this.#table !== undefined, 'the machine belongs to a node that is open')
+    invariant(this.#table !== undefined, 'the machine must be attached to an open node')
     return this.#table
   }
 
   get #theSink(): CommandSink {
-    invariant(this.#sink !== undefined, 'the machine belongs to a node that is open')
+    invariant(this.#sink !== undefined, 'the machine must be attached to an open node')
     return this.#sink
   }
 }
 
-/** Has a call end with the caller's signal, or after its time. */
+/** Runs a call with the caller's signal and timeout. */
 function withinLimits<T>(
   { signal, timeoutMs }: CallOptions,
   run: (limits: { readonly signal?: AbortSignal }) => Promise<T>,
 ): Promise<T> {
   if (timeoutMs === undefined) return run(signal === undefined ? {} : { signal })
-  const late = (): Error => new DOMException(`not done within ${timeoutMs} ms`, 'TimeoutError')
+  const late = (): Error => new DOMException(`the call timed out after ${timeoutMs} ms`, 'TimeoutError')
   return withDeadline({ timeoutMs, late, signal }, (limited) => run({ signal: limited }))
 }
 

@@ -1,6 +1,6 @@
 import { SessionExpiredError } from './errors.js'
 
-/** Where a call stands in its session. */
+/** The position of a call in its session. */
 export interface SessionPosition {
   readonly session: number
   readonly sequence: number
@@ -8,15 +8,15 @@ export interface SessionPosition {
 }
 
 export interface RetryOptions {
-  /** Attempts after the first one. Default 10. */
+  /** Maximum number of retries after the first attempt. Default 10. */
   readonly retriesMax?: number
-  /** Between two attempts. Milliseconds, default 100. */
+  /** Delay between attempts, in milliseconds. Default 100. */
   readonly pauseMs?: number
 }
 
 /**
- * A client's half of a session: numbers its calls, so that one whose answer was lost is sent again and
- * still carried out once (Raft thesis §6.3). Not to be shared between processes.
+ * The client side of a session (Raft thesis §6.3). It numbers its calls, so that a call whose response was lost can be
+ * retried and is still applied only once. A session must not be shared between processes.
  */
 export class SessionClient {
   readonly id: number
@@ -30,9 +30,9 @@ export class SessionClient {
   }
 
   /**
-   * Sends a call, again and again with the same number while its outcome is unknown.
-   * @param send rejects with an error that has an `outcome` where the command may not have got there
-   * @throws SessionExpiredError, or what the last attempt threw
+   * Sends a call, and retries it with the same sequence number until it is applied or the retries are exhausted.
+   * @param send must reject with an error that has an `outcome` if the command may not have been applied
+   * @throws SessionExpiredError, or the error of the last attempt
    */
   async call<T>(send: (at: SessionPosition) => Promise<T>): Promise<T> {
     const sequence = ++this.#lastSequence
@@ -48,7 +48,10 @@ export class SessionClient {
   }
 }
 
-/** For what may be carried out more than once without harm. @throws what the last attempt threw */
+/**
+ * Retries an operation that is safe to run more than once.
+ * @throws the error of the last attempt
+ */
 export async function withRetries<T>(run: () => Promise<T>, options: RetryOptions): Promise<T> {
   const { retriesMax = 10, pauseMs = 100 } = options
   for (let attempt = 0; ; attempt++) {
@@ -61,7 +64,7 @@ export async function withRetries<T>(run: () => Promise<T>, options: RetryOption
   }
 }
 
-/** A command that was refused or whose answer is lost is sent again, unless the caller gave up; one that was carried out is not. */
+/** Returns true for a command that was rejected or whose response was lost, unless the caller aborted it. */
 function mayHelp(error: unknown): boolean {
   if (!(error instanceof Error) || error instanceof SessionExpiredError || !('outcome' in error)) return false
   return !('reason' in error) || error.reason !== 'ABORTED'

@@ -3,13 +3,16 @@ import { ReplicatedDecodeError } from './errors.js'
 import { decodeValue, encodeValue } from './value-codec.js'
 
 export interface SessionLimits {
-  /** The one that was silent for longest goes when there is one more. Default 10,000. */
+  /** Maximum number of sessions. Opening one more evicts the least recently used. Default 10,000. */
   readonly sessionsMax: number
-  /** A session that was silent for so long, by the leader's time, is forgotten. Milliseconds, default an hour. */
+  /** A session expires after it has been idle for this many milliseconds, by the leader's clock. Default one hour. */
   readonly idleMsMax: number
-  /** Answers kept for one session; the oldest go, and a repeated call of theirs has an expired session. Default 1000. */
+  /**
+   * Maximum number of cached results per session. A retry of a call whose result was evicted fails with
+   * SessionExpiredError. Default 1000.
+   */
   readonly answersMax: number
-  /** The same in encoded bytes. Default 1 MiB. */
+  /** Maximum encoded size of the cached results per session. Default 1 MiB. */
   readonly answerBytesMax: number
 }
 
@@ -23,21 +26,21 @@ export const DEFAULT_SESSION_LIMITS: SessionLimits = {
 interface Session {
   readonly id: number
   lastActiveMs: number
-  /** Calls below this one are answered, or forgotten. */
+  /** Results of calls below this sequence number have been discarded. */
   knownFrom: number
-  /** Answers, encoded, by sequence. */
+  /** Encoded results by sequence number. */
   readonly answers: Map<number, Uint8Array>
   answerBytes: number
 }
 
 /**
- * Calls that clients may repeat (Raft thesis §6.3): each is carried out once, and its answer kept until
- * the client has it. Part of the replicated state: what is forgotten is the same on every node, because
- * only log order and the leader's time decide it.
+ * Deduplicates client calls (Raft thesis §6.3). Each call is applied once, and its result is cached until the client
+ * has received it. The table is part of the replicated state. Eviction depends only on log order and the leader's
+ * timestamps, so it is the same on every node.
  */
 export class SessionTable {
   readonly #limits: SessionLimits
-  /** The one that was silent for longest first. */
+  /** Sessions in least-recently-used order. */
   #sessions = new Map<number, Session>()
 
   constructor(limits: SessionLimits = DEFAULT_SESSION_LIMITS) {
@@ -48,7 +51,7 @@ export class SessionTable {
     return this.#sessions.size
   }
 
-  /** @param index of the log entry that opens it: that is its id */
+  /** @param index index of the log entry that opens the session, which becomes the session id */
   open(index: number, timeMs: number): number {
     this.#expire(timeMs)
     if (this.#sessions.size >= this.#limits.sessionsMax) this.#forgetOldest()
@@ -62,7 +65,7 @@ export class SessionTable {
     return index
   }
 
-  /** Carries a call out, unless it was carried out before. */
+  /** Applies a call, or returns its cached result if it was applied before. */
   call(
     call: { readonly session: number; readonly sequence: number; readonly unansweredFrom: number },
     timeMs: number,
@@ -92,19 +95,19 @@ export class SessionTable {
     ])
   }
 
-  /** @throws ReplicatedDecodeError; nothing has changed then */
+  /** @throws ReplicatedDecodeError */
   static fromState(state: unknown, limits: SessionLimits): SessionTable {
     const table = new SessionTable(limits)
-    if (!Array.isArray(state)) throw new ReplicatedDecodeError('sessions that are no list')
+    if (!Array.isArray(state)) throw new ReplicatedDecodeError('the session table in the snapshot is not an array')
     for (const item of state as readonly unknown[]) {
-      if (!Array.isArray(item) || item.length !== 4) throw new ReplicatedDecodeError('a session that is none')
+      if (!Array.isArray(item) || item.length !== 4) throw new ReplicatedDecodeError('the snapshot contains an invalid session')
       const [id, lastActiveMs, knownFrom, answers] = item as [unknown, unknown, unknown, unknown]
       if (!isNatural(id) || !isNatural(lastActiveMs) || !isNatural(knownFrom) || !Array.isArray(answers))
-        throw new ReplicatedDecodeError('a session that is none')
+        throw new ReplicatedDecodeError('the snapshot contains an invalid session')
       const session: Session = { id, lastActiveMs, knownFrom, answers: new Map(), answerBytes: 0 }
       for (const [sequence, bytes] of answers as [unknown, unknown][]) {
         if (!isNatural(sequence) || !(bytes instanceof Uint8Array))
-          throw new ReplicatedDecodeError('an answer that is none')
+          throw new ReplicatedDecodeError('the snapshot contains an invalid session result')
         session.answers.set(sequence, bytes)
         session.answerBytes += bytes.length
       }
@@ -155,11 +158,11 @@ function encodeAnswer(result: CallResult): Uint8Array {
   try {
     return encodeValue(result)
   } catch {
-    // The caller gets the value itself; who asks again learns at least that it was done.
+    // The first attempt still gets the real value. A retry at least learns that the call was applied.
     return encodeValue({
       kind: 'thrown',
       name: 'TypeError',
-      message: 'the value of this call cannot be kept',
+      message: 'the call was applied, but its result cannot be serialised',
     })
   }
 }

@@ -2,19 +2,19 @@ import { ReplicatedDecodeError } from './errors.js'
 import { decodeValue, encodeValue } from './value-codec.js'
 
 /*
- * A snapshot is a row of records: kind u8 | bytes u32, little endian | a MessagePack value
+ * A snapshot is a sequence of records: kind u8 | bytes u32, little endian | a MessagePack value
  *
  *   HEAD    { format: 1, codeVersion, sessions }        first
- *   OBJECT  the name of the object that the parts behind it belong to
- *   PART    a part of its state
- *   END     nothing                                      last, so that a cut is noticed
+ *   OBJECT  the name of the object that the following parts belong to
+ *   PART    a part of that object's state
+ *   END     null                                         last, so that truncation is detected
  */
 export const RecordKind = { HEAD: 1, OBJECT: 2, PART: 3, END: 4 } as const
 export type RecordKind = (typeof RecordKind)[keyof typeof RecordKind]
 
 const HEAD_BYTES = 5
 const CHUNK_BYTES = 256 * 1024
-/** No record is larger: parts are made small, and an object's fields are one part. */
+/** Maximum size of a record. Parts are normally small, but an object that is captured by its fields is one part. */
 const RECORD_BYTES_MAX = 1024 * 1024 * 1024
 
 export interface SnapshotRecord {
@@ -22,7 +22,7 @@ export interface SnapshotRecord {
   readonly value: unknown
 }
 
-/** Chunks of at most 256 KiB; between two of them others get their turn. */
+/** Encodes records into chunks of at most 256 KiB, and yields to the event loop as it goes. */
 export async function* encodeRecords(records: Iterable<SnapshotRecord>): AsyncIterable<Uint8Array> {
   let gathered: Uint8Array[] = []
   let bytes = 0
@@ -61,16 +61,16 @@ export async function* decodeRecords(chunks: AsyncIterable<Uint8Array>): AsyncIt
     waiting = [joined]
     have = joined.length
   }
-  if (have > 0) throw new ReplicatedDecodeError('the snapshot ends within a record')
+  if (have > 0) throw new ReplicatedDecodeError('the snapshot ends inside a record')
 }
 
-/** The first record, or how many bytes it needs. */
+/** Returns the first record, or the number of bytes needed to decode it. */
 function takeRecord(bytes: Buffer): { readonly record: SnapshotRecord; readonly sizeBytes: number } | number {
   if (bytes.length < HEAD_BYTES) return HEAD_BYTES
   const kind = bytes.readUInt8(0)
   const valueBytes = bytes.readUInt32LE(1)
-  if (!KINDS.has(kind)) throw new ReplicatedDecodeError(`a record of unknown kind ${kind}`)
-  if (valueBytes > RECORD_BYTES_MAX) throw new ReplicatedDecodeError('a record over the bound')
+  if (!KINDS.has(kind)) throw new ReplicatedDecodeError(`unknown snapshot record kind ${kind}`)
+  if (valueBytes > RECORD_BYTES_MAX) throw new ReplicatedDecodeError(`a snapshot record exceeds the limit of ${RECORD_BYTES_MAX} bytes`)
   const sizeBytes = HEAD_BYTES + valueBytes
   if (bytes.length < sizeBytes) return sizeBytes
   const value = decodeValue(bytes.subarray(HEAD_BYTES, sizeBytes))

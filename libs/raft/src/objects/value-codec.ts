@@ -4,24 +4,24 @@ import { UnsupportedValueError, ReplicatedDecodeError } from './errors.js'
 import { BIGINT_BYTES_MAX, Extension, scanValue, VALUE_DEPTH_MAX } from './value-scan.js'
 
 /*
- * MessagePack for arguments, results and state. What can be replicated is plain data:
+ * MessagePack encoding for arguments, results and state. Only plain data can be replicated:
  *
  *     null  undefined  boolean  number (NaN, Infinity and -0 too)  bigint  string  Uint8Array  Date
  *     arrays, plain objects, Map and Set of these, at most 64 deep (a Map or Set counts as two)
  *
- * A value comes back as it was: nothing is rounded, dropped or turned into something else. Whatever
- * would be altered (functions, instances of classes, symbols, unpaired surrogates) is refused.
+ * Values round-trip exactly: nothing is rounded, dropped or converted. A value that would be altered
+ * (a function, class instance, symbol or unpaired surrogate) is rejected.
  */
 
 const NOTHING = new Uint8Array(0)
 const UNDEFINED = new ExtData(Extension.UNDEFINED, NOTHING)
 const NEGATIVE_ZERO = new ExtData(Extension.NEGATIVE_ZERO, NOTHING)
-/** An encoder keeps its buffer; one that had to grow beyond this is let go. */
+/** An encoder retains its buffer, so it is replaced after it has encoded more than this. */
 const KEPT_BYTES_MAX = 1024 * 1024
 let encoder = newEncoder()
 
 /**
- * The bytes are the caller's.
+ * Encodes a value into a new buffer.
  * @throws UnsupportedValueError
  */
 export function encodeValue(value: unknown): Uint8Array {
@@ -31,16 +31,16 @@ export function encodeValue(value: unknown): Uint8Array {
 }
 
 /**
- * The value shares nothing with `bytes`, which are checked whole before anything is made of them.
+ * Validates the bytes, and then decodes them. The value shares no memory with `bytes`.
  * @throws ReplicatedDecodeError
  */
 export function decodeValue(bytes: Uint8Array): unknown {
-  // The decoder's byte arrays are views of what it reads, and that is the log's.
+  // Decoded byte arrays are views of the input, which belongs to the log, so copy the input first.
   return decodeChecked(scanValue(bytes).holdsBytes ? bytes.slice() : bytes)
 }
 
 /**
- * The value as another node would get it; it shares nothing with the original.
+ * Returns a deep copy of a value, exactly as another node would receive it.
  * @throws UnsupportedValueError
  */
 export function copyOf(value: unknown): unknown {
@@ -51,11 +51,11 @@ function newEncoder(): Encoder {
   return new Encoder({ maxDepth: VALUE_DEPTH_MAX + 1 })
 }
 
-/** The value in what MessagePack has; itself, where that is all there is in it. */
+/** Converts a value to MessagePack types. Returns the value itself if it needs no conversion. */
 function encodable(value: unknown, depth: number): unknown {
   switch (typeof value) {
     case 'string':
-      if (/\p{Surrogate}/u.test(value)) throw new UnsupportedValueError('a text with an unpaired surrogate')
+      if (/\p{Surrogate}/u.test(value)) throw new UnsupportedValueError('a string with an unpaired surrogate cannot be replicated')
       return value
     case 'number':
       return Object.is(value, -0) ? NEGATIVE_ZERO : value
@@ -74,7 +74,7 @@ function encodable(value: unknown, depth: number): unknown {
 
 function encodableObject(value: object, depth: number): unknown {
   if (depth > VALUE_DEPTH_MAX)
-    throw new UnsupportedValueError(`a value is nested more than ${VALUE_DEPTH_MAX} deep, or contains itself`)
+    throw new UnsupportedValueError(`a value is nested more than ${VALUE_DEPTH_MAX} levels deep, or contains itself`)
   if (value instanceof Uint8Array) return value
   if (Array.isArray(value)) return encodableArray(value, depth)
   if (value instanceof Map)
@@ -110,7 +110,7 @@ function encodableRecord(value: object, depth: number): object {
     throw new UnsupportedValueError(`an instance of ${classNameOf(value)} cannot be replicated`)
   let copy: Record<string, unknown> | undefined
   for (const [name, held] of Object.entries(value) as [string, unknown][]) {
-    if (name === '__proto__') throw new UnsupportedValueError('a property named __proto__')
+    if (name === '__proto__') throw new UnsupportedValueError('a property named __proto__ cannot be replicated')
     encodable(name, depth)
     const written = encodable(held, depth + 1)
     if (written !== held) copy ??= { ...(value as Record<string, unknown>) }
@@ -119,7 +119,7 @@ function encodableRecord(value: object, depth: number): object {
   return copy ?? value
 }
 
-/** For messages; objects may hide their class. */
+/** Returns the class name for error messages. An object may not expose one. */
 function classNameOf(value: object): string {
   const { constructor } = value as { constructor?: unknown }
   return typeof constructor === 'function' && constructor.name !== '' ? constructor.name : 'a class'
@@ -130,7 +130,7 @@ function bigintBytes(value: bigint): Uint8Array {
   const digits = (isNegative ? -value : value).toString(16)
   const magnitude = Buffer.from(digits.length % 2 === 0 ? digits : `0${digits}`, 'hex')
   if (magnitude.length > BIGINT_BYTES_MAX)
-    throw new UnsupportedValueError(`a bigint has more than ${BIGINT_BYTES_MAX} bytes`)
+    throw new UnsupportedValueError(`a bigint exceeds the limit of ${BIGINT_BYTES_MAX} bytes`)
   const bytes = new Uint8Array(magnitude.length + 1)
   bytes[0] = isNegative ? 1 : 0
   bytes.set(magnitude, 1)
@@ -138,7 +138,7 @@ function bigintBytes(value: bigint): Uint8Array {
 }
 
 function dateBytes(value: Date): Uint8Array {
-  if (Number.isNaN(value.getTime())) throw new UnsupportedValueError('a date that is none')
+  if (Number.isNaN(value.getTime())) throw new UnsupportedValueError('an invalid Date cannot be replicated')
   const bytes = new Uint8Array(8)
   new DataView(bytes.buffer).setFloat64(0, value.getTime())
   return bytes
@@ -149,7 +149,7 @@ function decodeChecked(bytes: Uint8Array): unknown {
     return new Decoder({ extensionCodec: EXTENSIONS }).decode(bytes)
   } catch (error) {
     if (error instanceof ReplicatedDecodeError) throw error
-    throw new ReplicatedDecodeError(`a value that cannot be read: ${messageOf(error)}`, { cause: error })
+    throw new ReplicatedDecodeError(`cannot decode a value: ${messageOf(error)}`, { cause: error })
   }
 }
 

@@ -1,12 +1,12 @@
 import { isUtf8 } from 'node:buffer'
 import { ReplicatedDecodeError } from './errors.js'
 
-/** Containers within containers; a Map or a Set counts twice. */
+/** Maximum nesting depth. A Map or a Set counts as two levels. */
 export const VALUE_DEPTH_MAX = 64
-/** Bytes of a bigint's magnitude. */
+/** Maximum size of a bigint's magnitude. */
 export const BIGINT_BYTES_MAX = 1024
 
-/** MessagePack extension types of what JSON has no word for. */
+/** MessagePack extension types for values that JSON cannot represent. */
 export const Extension = {
   UNDEFINED: 1,
   BIGINT: 2,
@@ -17,15 +17,15 @@ export const Extension = {
 } as const
 
 /**
- * Checks that bytes are exactly one well-formed value, before anything is allocated for it: a decoder
- * makes room for as many elements as a header promises, and this has counted that they are there.
+ * Checks that the bytes are exactly one well-formed value, without allocating memory for it. The decoder allocates as
+ * many elements as a header declares, so this first verifies that they exist.
  *
  * @throws ReplicatedDecodeError
  */
 export function scanValue(bytes: Uint8Array): { readonly holdsBytes: boolean } {
   const scan = new ValueScan(bytes)
   scan.value(bytes.length, 1)
-  if (scan.at !== bytes.length) throw new ReplicatedDecodeError('something follows the value')
+  if (scan.at !== bytes.length) throw new ReplicatedDecodeError('the encoded value has trailing bytes')
   return scan
 }
 
@@ -101,8 +101,8 @@ class ValueScan {
       case 0xdf:
         this.#map(this.#unsigned(head === 0xde ? 2 : 4, end), end, depth)
         return
-      default: // float 32, which is never written, and 0xc1, which is nothing
-        throw new ReplicatedDecodeError('a value of no known kind')
+      default: // float 32, which is never written, and 0xc1, which is unused
+        throw new ReplicatedDecodeError('unsupported MessagePack type')
     }
   }
 
@@ -123,7 +123,7 @@ class ValueScan {
     const head = this.#unsigned(1, end)
     if (head >= 0xa0 && head < 0xc0) this.#text(head & 0x1f, end)
     else if (head >= 0xd9 && head <= 0xdb) this.#text(this.#unsigned(1 << (head - 0xd9), end), end)
-    else throw new ReplicatedDecodeError('the name of a property is no text')
+    else throw new ReplicatedDecodeError('a property name is not a string')
   }
 
   #extension(sizeBytes: number, end: number, depth: number): void {
@@ -133,47 +133,47 @@ class ValueScan {
     switch (type) {
       case Extension.UNDEFINED:
       case Extension.NEGATIVE_ZERO:
-        if (sizeBytes !== 0) throw new ReplicatedDecodeError('a constant with content')
+        if (sizeBytes !== 0) throw new ReplicatedDecodeError('an encoded constant has a payload')
         return
       case Extension.BIGINT:
         if (sizeBytes < 2 || sizeBytes > BIGINT_BYTES_MAX + 1 || this.#bytes[start]! > 1)
-          throw new ReplicatedDecodeError('a bigint out of bounds')
+          throw new ReplicatedDecodeError('an encoded bigint is invalid or too large')
         return
       case Extension.DATE:
         if (sizeBytes !== 8 || !(Math.abs(this.#view.getFloat64(start)) <= DATE_MS_MAX))
-          throw new ReplicatedDecodeError('a date out of bounds')
+          throw new ReplicatedDecodeError('an encoded Date is out of range')
         return
       case Extension.MAP:
       case Extension.SET:
         this.#elements(start, start + sizeBytes, depth, type === Extension.MAP)
         return
       default:
-        throw new ReplicatedDecodeError('an extension of no known kind')
+        throw new ReplicatedDecodeError('unknown MessagePack extension type')
     }
   }
 
-  /** The content of a Map or Set is one array; a Map's holds keys and values in turn. */
+  /** Scans the content of a Map or Set, which is one array. In a Map, keys and values alternate. */
   #elements(start: number, end: number, depth: number, inPairs: boolean): void {
     this.at = start
     const head = this.#unsigned(1, end)
     let count: number
     if (head >= 0x90 && head < 0xa0) count = head & 0x0f
     else if (head === 0xdc || head === 0xdd) count = this.#unsigned(head === 0xdc ? 2 : 4, end)
-    else throw new ReplicatedDecodeError('a collection that is none')
-    if (inPairs && count % 2 !== 0) throw new ReplicatedDecodeError('a key without a value')
+    else throw new ReplicatedDecodeError('an encoded Map or Set does not contain an array')
+    if (inPairs && count % 2 !== 0) throw new ReplicatedDecodeError('an encoded Map has a key without a value')
     this.#array(count, end, depth + 1)
-    if (this.at !== end) throw new ReplicatedDecodeError('something follows a collection')
+    if (this.at !== end) throw new ReplicatedDecodeError('an encoded Map or Set has trailing bytes')
   }
 
   #text(sizeBytes: number, end: number): void {
     const start = this.at
     this.#skip(sizeBytes, end)
     if (!isUtf8(this.#bytes.subarray(start, this.at)))
-      throw new ReplicatedDecodeError('a text that is not UTF-8')
+      throw new ReplicatedDecodeError('a string is not valid UTF-8')
   }
 
   #skip(sizeBytes: number, end: number): void {
-    if (sizeBytes > end - this.at) throw new ReplicatedDecodeError('a value ends too soon')
+    if (sizeBytes > end - this.at) throw new ReplicatedDecodeError('the encoded value is truncated')
     this.at += sizeBytes
   }
 
@@ -189,5 +189,5 @@ function checkDepth(depth: number): void {
   if (depth > VALUE_DEPTH_MAX) throw new ReplicatedDecodeError('a value is nested too deeply')
 }
 
-/** The largest magnitude of a Date, by ECMAScript. */
+/** The largest magnitude of a Date that ECMAScript allows. */
 const DATE_MS_MAX = 8.64e15

@@ -1,13 +1,10 @@
-/**
- * Bytes that all transfers of a process may send together: so many come with each tick, and what is not used
- * is kept up to a bound.
- */
+/** A token bucket that limits the combined send rate of all snapshot transfers. It is refilled on every tick. */
 export class ByteBudget {
   readonly #bytesPerTick: number
   readonly #bytesMax: number
   #available: number
 
-  /** @param bounds `bytesMax` is at least the largest piece that is ever asked for */
+  /** @param bounds `bytesMax` must be at least the largest amount that is ever requested */
   constructor(bounds: { readonly bytesPerTick: number; readonly bytesMax: number }) {
     this.#bytesPerTick = bounds.bytesPerTick
     this.#bytesMax = Math.max(bounds.bytesPerTick, bounds.bytesMax)
@@ -18,14 +15,14 @@ export class ByteBudget {
     this.give(this.#bytesPerTick)
   }
 
-  /** False when there is not enough: then nothing is taken. */
+  /** Takes bytes from the budget. Returns false, and takes nothing, if there are not enough. */
   take(bytes: number): boolean {
     if (bytes > this.#available) return false
     this.#available -= bytes
     return true
   }
 
-  /** What was taken and not sent comes back. */
+  /** Returns bytes that were taken but not sent. */
   give(bytes: number): void {
     this.#available = Math.min(this.#available + bytes, this.#bytesMax)
   }

@@ -6,7 +6,7 @@ import type { StoredSnapshot } from './stored-snapshot.js'
 
 type Position = Pick<SnapshotMeta, 'index' | 'term'>
 
-/** A file whose name says that it is a snapshot, and which cannot be read. */
+/** A file that is named like a snapshot, but cannot be read. */
 interface DamagedSnapshot {
   readonly name: SnapshotFileName
   readonly path: string
@@ -14,23 +14,23 @@ interface DamagedSnapshot {
 }
 
 interface GroupFiles {
-  /** In the order of their positions; those of other incarnations among them. */
+  /** Complete snapshots in log order, including those of other incarnations of the group. */
   whole: StoredSnapshot[]
   damaged: DamagedSnapshot[]
 }
 
-/** Positive when `a` is the later one. The index decides; the same index has the same term, unless a file lies. */
+/** Compares two log positions, and returns a positive number if `a` is later. The index decides, then the term. */
 export function comparePositions(a: Position, b: Position): number {
   return a.index - b.index || a.term - b.term
 }
 
-/** The snapshot files of a directory that are not being written. */
+/** An index of the finished snapshot files in a directory. */
 export class Catalogue {
   readonly #groups = new Map<RaftGroupId, GroupFiles>()
-  /** Whose file has a path, also those that are forgotten and wait for their last reader. */
+  /** The snapshot that owns each path, including discarded snapshots that still have readers. */
   readonly #owners = new Map<string, StoredSnapshot>()
 
-  /** Takes the place of another one of the same name. */
+  /** Adds a snapshot, replacing any other with the same file name. */
   add(snapshot: StoredSnapshot): void {
     this.#owners.get(snapshot.path)?.replace()
     this.#owners.set(snapshot.path, snapshot)
@@ -43,7 +43,7 @@ export class Catalogue {
     files.whole.sort((a, b) => comparePositions(a.meta, b.meta))
   }
 
-  /** Its file is no more. */
+  /** Records that a snapshot's file was deleted. */
   gone(snapshot: StoredSnapshot): void {
     if (this.#owners.get(snapshot.path) === snapshot) this.#owners.delete(snapshot.path)
   }
@@ -55,8 +55,9 @@ export class Catalogue {
   }
 
   /**
-   * @throws SnapshotCorruptError when the newest one is damaged: an older one, or none, may lack what the log
-   * has given up since
+   * Returns the latest snapshot of a group's incarnation.
+   * @throws SnapshotCorruptError if the latest one is corrupt. Falling back to an older one could lose truncated
+   * entries.
    */
   latest(group: RaftGroupId, uuid: Uint8Array): StoredSnapshot | undefined {
     const files = this.#groups.get(group)
@@ -74,8 +75,9 @@ export class Catalogue {
   }
 
   /**
-   * Forgets all but the newest `keepCount` of the incarnation: those of others, and damaged files older than
-   * the newest whole one, go too. Nothing is forgotten as long as there is no whole one.
+   * Removes the obsolete snapshots from the catalogue, and returns them: all but the latest `keepCount` of this
+   * incarnation, all of other incarnations, and corrupt files older than the latest valid one. Removes nothing if there
+   * is no valid snapshot.
    */
   takeSuperfluous(
     group: RaftGroupId,
@@ -102,7 +104,7 @@ export class Catalogue {
     return superfluous
   }
 
-  /** Forgets everything about a group. */
+  /** Removes all files of a group from the catalogue, and returns them. */
   takeGroup(group: RaftGroupId): GroupFiles {
     const files = this.#groups.get(group) ?? { whole: [], damaged: [] }
     this.#groups.delete(group)

@@ -1,7 +1,7 @@
 import { SnapshotAbandonedError } from './errors.js'
 
 /**
- * Gives the chunks until the signal ends it, also in the middle of waiting for one.
+ * Yields the chunks until the signal is aborted, even if that happens while waiting for a chunk.
  * @throws SnapshotAbandonedError
  */
 export async function* untilAborted(
@@ -13,7 +13,7 @@ export async function* untilAborted(
   let abort: () => void = () => undefined
   const aborted = new Promise<never>((_, reject) => {
     abort = () =>
-      reject(new SnapshotAbandonedError('the snapshot is not wanted any more', { cause: signal.reason }))
+      reject(new SnapshotAbandonedError('the snapshot was cancelled', { cause: signal.reason }))
   })
   aborted.catch(() => undefined)
   signal.addEventListener('abort', abort)
@@ -29,12 +29,12 @@ export async function* untilAborted(
     }
   } finally {
     signal.removeEventListener('abort', abort)
-    // Whoever made the chunks may be stuck for ever: he is told, not waited for.
+    // Close the iterator without waiting for it, because it may be stuck forever.
     if (!isDone) iterator.return?.().catch(() => undefined)
   }
 }
 
-/** All bytes of something that is read by position. */
+/** Reads a random-access source from start to end, in chunks. */
 export async function* chunksOf(
   source: { readonly sizeBytes: number; read(offset: number, lengthMax: number): Promise<Uint8Array> },
   lengthMax: number,
@@ -42,7 +42,7 @@ export async function* chunksOf(
   for (let at = 0; at < source.sizeBytes;) {
     const chunk = await source.read(at, lengthMax)
     if (chunk.length === 0)
-      throw new SnapshotAbandonedError(`a snapshot of ${source.sizeBytes} bytes ends at ${at}`)
+      throw new SnapshotAbandonedError(`a snapshot of ${source.sizeBytes} bytes ended early, at byte ${at}`)
     yield chunk
     at += chunk.length
   }

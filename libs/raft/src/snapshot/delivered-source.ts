@@ -1,7 +1,7 @@
 import type { SnapshotMeta } from '../core/types.js'
 import type { ContentSource, SnapshotContent } from './snapshot-content.js'
 
-/** A source that tells when whoever got it is done with it. */
+/** Wraps a snapshot source, and calls back when its consumer closes it. */
 export class DeliveredSource implements ContentSource {
   readonly #source: ContentSource
   readonly #closed: () => void

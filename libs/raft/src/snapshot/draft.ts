@@ -17,23 +17,23 @@ import {
 } from './format.js'
 import type { SnapshotFileInfo } from './snapshot-file.js'
 
-/** What is written goes to the disk in steps, so that no sync has gigabytes to write while the log waits. */
+/** Bytes written between fsyncs, so that a single huge fsync does not delay the write-ahead log. */
 const SYNC_BYTES = 8 * 1024 * 1024
 
-/** What is whole in a file that was not finished. */
+/** The valid prefix of an unfinished file. */
 interface Salvage {
   readonly sizeBytes: number
   readonly contentCrc: number
 }
 
-/** A snapshot file that is being written, one call after the other. After an error it is worthless. */
+/** A snapshot file that is being written. Calls must not overlap. After an error, the draft must be discarded. */
 export class Draft {
   readonly path: string
   readonly #file: SnapshotFile
   readonly #header: SnapshotHeader
   readonly #layout: SnapshotLayout
   readonly #sizeBytesMax: number
-  /** One chunk with its header; data is gathered until it is full. */
+  /** Buffer for one chunk and its header. It is written when it is full. */
   readonly #chunk: Uint8Array
   #chunkNumber: number
   #gathered = 0
@@ -61,7 +61,7 @@ export class Draft {
   }
 
   /**
-   * In an empty file.
+   * Starts a snapshot in an empty file.
    * @throws SnapshotWriteError
    */
   static async begin(
@@ -77,10 +77,7 @@ export class Draft {
     return draft
   }
 
-  /**
-   * Goes on with a file that has a header already, behind the last chunk before the first one that is
-   * damaged or not full.
-   */
+  /** Resumes a file that already has a header, at the first chunk that is corrupt or incomplete. */
   static async goOn(
     file: SnapshotFile,
     path: string,
@@ -103,13 +100,13 @@ export class Draft {
     return new Draft(file, { path, header, layout, sizeBytesMax: sizeBytes, salvage })
   }
 
-  /** Data taken so far, bytes. */
+  /** Bytes of data appended so far. */
   get sizeBytes(): number {
     return this.#chunkNumber * this.#layout.chunkBytes + this.#gathered
   }
 
   /**
-   * Takes data of any length; it may change once the promise resolves.
+   * Appends data of any length. The caller may reuse the buffer once the promise resolves.
    * @throws SnapshotTooLargeError, SnapshotWriteError
    */
   async append(bytes: Uint8Array): Promise<void> {
@@ -127,9 +124,9 @@ export class Draft {
   }
 
   /**
-   * Writes what makes the file whole, and syncs it.
-   * @param expectedCrc of all data, where it is known
-   * @throws SnapshotCorruptError when the data has another one, SnapshotWriteError
+   * Writes the last chunk and the footer, and fsyncs the file.
+   * @param expectedCrc the checksum of all data, if it is known
+   * @throws SnapshotCorruptError if the checksum does not match, SnapshotWriteError
    */
   async finish(expectedCrc: number | undefined): Promise<SnapshotFileInfo> {
     const { sizeBytes } = this
@@ -139,7 +136,7 @@ export class Draft {
       throw new SnapshotCorruptError({
         file: this.path,
         offset: 0,
-        reason: 'the checksum of all data is not that of the snapshot it was to be',
+        reason: 'the checksum of the data does not match the expected checksum',
       })
     const position = footerPosition(this.#layout, sizeBytes)
     await this.#write(encodeFooter({ sizeBytes, contentCrc }, this.#layout), position)
@@ -156,7 +153,7 @@ export class Draft {
     finishChunk(chunk, this.#layout, this.#chunkNumber)
     await this.#write(chunk, chunkPosition(this.#layout, this.#chunkNumber))
     this.#contentCrc = crc32(chunk.subarray(CHUNK_HEADER_BYTES), this.#contentCrc)
-    invariant(this.#gathered > 0, 'no chunk is empty')
+    invariant(this.#gathered > 0, 'a chunk must not be empty')
     if (this.#gathered === this.#layout.chunkBytes) {
       this.#chunkNumber++
       this.#gathered = 0

@@ -1,54 +1,54 @@
 import { messageOf, toError } from '@sluice/foundation'
 
-/** Why a snapshot cannot be written, read or received. */
+/** Base class of the errors in writing, reading or receiving a snapshot. */
 export abstract class SnapshotError extends Error {}
 
-/** What is on disk is not what was written. Never answered by taking the group for an empty one. */
+/** A snapshot file is corrupt. The group must never be treated as empty because of this. */
 export class SnapshotCorruptError extends SnapshotError {
   override readonly name = 'SnapshotCorruptError'
   readonly file: string
-  /** Position in the file, bytes. */
+  /** Byte offset in the file. */
   readonly offset: number
   readonly reason: string
 
   constructor(at: { readonly file: string; readonly offset: number; readonly reason: string }) {
-    super(`${at.file} is damaged at byte ${at.offset}: ${at.reason}`)
+    super(`${at.file} is corrupt at byte ${at.offset}: ${at.reason}`)
     this.file = at.file
     this.offset = at.offset
     this.reason = at.reason
   }
 }
 
-/** The snapshot is not there (any more). */
+/** The snapshot does not exist, or no longer exists. */
 export class SnapshotMissingError extends SnapshotError {
   override readonly name = 'SnapshotMissingError'
 }
 
-/** A write, a sync or a rename failed. No snapshot came of it; those that were there still are. */
+/** A write, fsync or rename failed. No snapshot was created, and existing snapshots are unaffected. */
 export class SnapshotWriteError extends SnapshotError {
   override readonly name: string = 'SnapshotWriteError'
 }
 
-/** There is no space for the snapshot. What was written of it is removed again. */
+/** The disk has no space for the snapshot. The partial file is deleted. */
 export class SnapshotDiskFullError extends SnapshotWriteError {
   override readonly name = 'SnapshotDiskFullError'
 }
 
-/** The snapshot, or its configuration, is over its bound. */
+/** The snapshot or its configuration exceeds the size limit. */
 export class SnapshotTooLargeError extends SnapshotError {
   override readonly name = 'SnapshotTooLargeError'
 
   constructor(what: string, sizes: { readonly sizeBytes: number; readonly sizeBytesMax: number }) {
-    super(`${what} of ${sizes.sizeBytes} bytes is over the bound of ${sizes.sizeBytesMax} bytes`)
+    super(`${what} of ${sizes.sizeBytes} bytes exceeds the limit of ${sizes.sizeBytesMax} bytes`)
   }
 }
 
-/** As much as may go on at a time goes on already; trying again later can help. */
+/** A concurrency limit is reached. The operation can be retried later. */
 export class SnapshotBusyError extends SnapshotError {
   override readonly name = 'SnapshotBusyError'
 }
 
-/** Its caller, or the removal of its group, ended the work before it was done. */
+/** The operation was cancelled by its caller, or because its group was removed. */
 export class SnapshotAbandonedError extends SnapshotError {
   override readonly name = 'SnapshotAbandonedError'
 }
@@ -60,11 +60,11 @@ export class SnapshotClosedError extends SnapshotError {
 
 const NO_SPACE = new Set(['ENOSPC', 'EDQUOT'])
 
-/** What an error of the file system means for whoever writes `file`. */
+/** Converts a file system error from writing `file` into a SnapshotError. */
 export function toWriteError(file: string, error: unknown): SnapshotError {
   if (error instanceof SnapshotError) return error
   const code = (toError(error) as NodeJS.ErrnoException).code
   if (code !== undefined && NO_SPACE.has(code))
-    return new SnapshotDiskFullError(`no space is left for ${file}: ${messageOf(error)}`, { cause: error })
+    return new SnapshotDiskFullError(`no disk space is left for ${file}: ${messageOf(error)}`, { cause: error })
   return new SnapshotWriteError(`writing ${file} failed: ${messageOf(error)}`, { cause: error })
 }

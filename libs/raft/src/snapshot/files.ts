@@ -3,10 +3,10 @@ import type { WalFile, WalFiles } from '../wal/files.js'
 /** An open file of the store. */
 export type SnapshotFile = WalFile
 
-/** What the store asks of a file system; the seam where tests put faults. */
+/** The file system operations that the store uses. Tests inject faults here. */
 export type SnapshotFiles = Omit<WalFiles, 'lock'>
 
-/** Fills as much of `bytes` as the file has from `position` on; resolves with how much that is. */
+/** Reads at `position` until `bytes` is full or the file ends. Resolves with the number of bytes read. */
 export async function readFully(file: SnapshotFile, bytes: Uint8Array, position: number): Promise<number> {
   let have = 0
   while (have < bytes.length) {

@@ -17,28 +17,28 @@ export const SnapshotFrameKind = {
 } as const
 export type SnapshotFrameKind = (typeof SnapshotFrameKind)[keyof typeof SnapshotFrameKind]
 
-/** Why a receiver does not take a snapshot. */
+/** The reasons why a receiver rejects a snapshot. */
 export const SnapshotRefusal = {
-  /** The group is another incarnation there. */
+  /** The receiver has a different incarnation of the group. */
   FOREIGN_GROUP: 1,
   UNKNOWN_GROUP: 2,
-  /** A leader of a later term sends one already. */
+  /** A leader of a later term is already sending a snapshot. */
   STALE_TERM: 3,
-  /** As many as it takes at a time are on their way; asking again helps. */
+  /** The receiver is at its limit of concurrent transfers. The sender can retry. */
   BUSY: 4,
-  /** Another transfer took this one's place. */
+  /** Another transfer replaced this one. */
   SUPERSEDED: 5,
   TOO_LARGE: 6,
-  /** It was restarted, or has given the transfer up: another offer helps. */
+  /** The receiver restarted or dropped the transfer. The sender must offer the snapshot again. */
   UNKNOWN_TRANSFER: 7,
-  /** It cannot write it. */
+  /** The receiver cannot write the snapshot. */
   STORAGE: 8,
-  /** What arrived is not what was announced. */
+  /** The received data does not match the offer. */
   DAMAGED: 9,
 } as const
 export type SnapshotRefusal = (typeof SnapshotRefusal)[keyof typeof SnapshotRefusal]
 
-/** A transfer of one sender: `epoch` is random for each start of its process, `sequence` counts from 1. */
+/** Identifies a transfer of one sender. `epoch` is random for each process start, and `sequence` counts from 1. */
 export interface TransferId {
   readonly epoch: number
   readonly sequence: number
@@ -51,9 +51,9 @@ interface FrameHead {
 
 export interface OfferFrame extends FrameHead {
   readonly kind: typeof SnapshotFrameKind.OFFER
-  /** 16 bytes: the group's incarnation. */
+  /** The 16-byte UUID of the group's incarnation. */
   readonly uuid: Uint8Array
-  /** In which the sender leads. */
+  /** The term in which the sender is the leader. */
   readonly term: Term
   readonly meta: SnapshotMeta
   readonly content: SnapshotContent
@@ -66,7 +66,7 @@ export interface ChunkFrame extends FrameHead {
   readonly data: Uint8Array
 }
 
-/** Tells where the receiver goes on. */
+/** Accepts an offer, and tells the sender the offset to start or resume at. */
 interface AcceptFrame extends FrameHead {
   readonly kind: typeof SnapshotFrameKind.ACCEPT
   readonly offset: number
@@ -74,9 +74,9 @@ interface AcceptFrame extends FrameHead {
 
 interface AckFrame extends FrameHead {
   readonly kind: typeof SnapshotFrameKind.ACK
-  /** Everything before it is written. */
+  /** All data before this offset is written. */
   readonly offset: number
-  /** What came last does not follow: the sender goes on from `offset`. */
+  /** True if the last chunk left a gap. The sender must resend from `offset`. */
   readonly isGap: boolean
 }
 
@@ -93,9 +93,9 @@ interface DoneFrame extends FrameHead {
   readonly kind: typeof SnapshotFrameKind.DONE
 }
 
-/** From the one who has the snapshot. */
+/** A frame that the sender of a snapshot sends. */
 export type SenderFrame = OfferFrame | ChunkFrame | CancelFrame
-/** From the one who gets it. */
+/** A frame that the receiver of a snapshot sends. */
 export type ReceiverFrame = AcceptFrame | AckFrame | RefuseFrame | DoneFrame
 export type SnapshotFrame = SenderFrame | ReceiverFrame
 
@@ -107,17 +107,17 @@ export type SnapshotFrame = SenderFrame | ReceiverFrame
  *               configurationBytes u32 | configuration         flags 1: the content crc is known
  *   CHUNK       offset f64 | data
  *   ACCEPT, ACK offset f64                                      flags 1, ACK: gap
- *   REFUSE                                                      flags: the reason
+ *   `REFUSE`                                                    flags: the reason
  *   CANCEL, DONE
  *
- * The first byte tells it from the messages of the cores, which share the link (host/codec.ts).
+ * The first byte distinguishes it from Raft message frames, which use the same connection (host/codec.ts).
  */
 const VERSION = 0x21
 const HEAD_BYTES = 20
 const OFFER_BYTES = HEAD_BYTES + 32 + 4 * 8 + 8
 const OFFSET_FRAME_BYTES = HEAD_BYTES + 8
 
-/** Data of one CHUNK, so that what is urgent never waits long behind one. */
+/** Maximum data in one CHUNK, so that an urgent frame never waits long for one. */
 export const CHUNK_FRAME_BYTES_MAX = 128 * 1024
 
 const KINDS: ReadonlySet<number> = new Set(Object.values(SnapshotFrameKind))
@@ -137,8 +137,8 @@ export function encodeSnapshotFrame(frame: SnapshotFrame): Uint8Array {
       putOffer(bytes, view, frame)
       break
     case SnapshotFrameKind.CHUNK:
-      invariant(frame.data.length > 0, 'a chunk has data')
-      invariant(frame.data.length <= CHUNK_FRAME_BYTES_MAX, 'a chunk is bounded')
+      invariant(frame.data.length > 0, 'a chunk must not be empty')
+      invariant(frame.data.length <= CHUNK_FRAME_BYTES_MAX, 'a chunk must not exceed the size limit')
       view.setFloat64(HEAD_BYTES, frame.offset, true)
       bytes.set(frame.data, OFFSET_FRAME_BYTES)
       break
@@ -158,19 +158,19 @@ export function encodeSnapshotFrame(frame: SnapshotFrame): Uint8Array {
 }
 
 /**
- * A frame whose checksum is right. Data are views of `bytes`, which must not change afterwards.
+ * Verifies a frame's checksum, and decodes it. Chunk data is a view of `bytes`, which must not be modified afterwards.
  * @throws RaftDecodeError
  */
 export function decodeSnapshotFrame(bytes: Uint8Array): SnapshotFrame {
   if (bytes[0] !== VERSION) throw new RaftVersionError('snapshot frame', { found: bytes[0], known: VERSION })
-  if (bytes.length < HEAD_BYTES) throw new RaftDecodeError('the frame ends within its head')
+  if (bytes.length < HEAD_BYTES) throw new RaftDecodeError('the snapshot frame ends inside its header')
   const view = viewOf(bytes)
   if (view.getUint32(4, true) !== crcOf(bytes))
     throw new RaftDecodeError('the checksum of the snapshot frame does not match')
   const kind = view.getUint8(1)
   const flags = view.getUint8(2)
-  if (!isKind(kind)) throw new RaftDecodeError(`snapshot frame of unknown kind ${kind}`)
-  if (view.getUint8(3) !== 0) throw new RaftDecodeError('a byte of the frame is not 0')
+  if (!isKind(kind)) throw new RaftDecodeError(`unknown snapshot frame kind ${kind}`)
+  if (view.getUint8(3) !== 0) throw new RaftDecodeError('the reserved byte of the snapshot frame is not 0')
   const head = {
     group: view.getUint32(8, true) as RaftGroupId,
     transfer: { epoch: view.getUint32(12, true), sequence: view.getUint32(16, true) },
@@ -194,7 +194,7 @@ export function decodeSnapshotFrame(bytes: Uint8Array): SnapshotFrame {
       return { kind, ...head, offset: natural(view, HEAD_BYTES), isGap: flag(flags) }
     case SnapshotFrameKind.REFUSE:
       exactly(bytes, HEAD_BYTES)
-      if (!isRefusal(flags)) throw new RaftDecodeError(`refusal for unknown reason ${flags}`)
+      if (!isRefusal(flags)) throw new RaftDecodeError(`unknown snapshot rejection reason ${flags}`)
       return { kind, ...head, reason: flags }
     case SnapshotFrameKind.CANCEL:
     case SnapshotFrameKind.DONE:
@@ -235,8 +235,8 @@ function flagsOf(frame: SnapshotFrame): number {
 }
 
 function putOffer(bytes: Uint8Array, view: DataView, { uuid, term, meta, content }: OfferFrame): void {
-  invariant(uuid.length === 16 && content.id.length === 16, 'ids have 16 bytes')
-  invariant(meta.configuration.length <= CONFIGURATION_BYTES_MAX, 'a configuration is bounded')
+  invariant(uuid.length === 16 && content.id.length === 16, 'the group UUID and the content id must be 16 bytes each')
+  invariant(meta.configuration.length <= CONFIGURATION_BYTES_MAX, 'the configuration must not exceed the size limit')
   bytes.set(uuid, HEAD_BYTES)
   bytes.set(content.id, HEAD_BYTES + 16)
   view.setFloat64(HEAD_BYTES + 32, term, true)
@@ -253,15 +253,15 @@ function getOffer(
   view: DataView,
   isCrcKnown: boolean,
 ): Pick<OfferFrame, 'uuid' | 'term' | 'meta' | 'content'> {
-  if (bytes.length < OFFER_BYTES) throw new RaftDecodeError('the frame ends within an offer')
+  if (bytes.length < OFFER_BYTES) throw new RaftDecodeError('the snapshot frame ends inside an offer')
   const configurationBytes = view.getUint32(HEAD_BYTES + 68, true)
   if (configurationBytes > CONFIGURATION_BYTES_MAX)
-    throw new RaftDecodeError(`a configuration of ${configurationBytes} bytes is over the bound`)
+    throw new RaftDecodeError(`a configuration of ${configurationBytes} bytes exceeds the size limit`)
   exactly(bytes, OFFER_BYTES + configurationBytes)
   const crc = view.getUint32(HEAD_BYTES + 64, true)
-  if (!isCrcKnown && crc !== 0) throw new RaftDecodeError('an unknown checksum is 0')
+  if (!isCrcKnown && crc !== 0) throw new RaftDecodeError('the offer has a checksum that is flagged as unknown')
   return {
-    // Kept for long: copies, so that they do not hold the frame.
+    // Copy these long-lived values, so that they do not keep the frame in memory.
     uuid: Uint8Array.from(bytes.subarray(HEAD_BYTES, HEAD_BYTES + 16)),
     term: natural(view, HEAD_BYTES + 32),
     meta: {
@@ -277,28 +277,28 @@ function getOffer(
   }
 }
 
-/** Of everything but its own place. */
+/** Returns the CRC of a frame, excluding the CRC field. */
 function crcOf(bytes: Uint8Array): number {
   return crc32(bytes.subarray(8), crc32(bytes.subarray(0, 4)))
 }
 
 function exactly(bytes: Uint8Array, sizeBytes: number): void {
   if (bytes.length !== sizeBytes)
-    throw new RaftDecodeError(`a frame of ${bytes.length} bytes should have ${sizeBytes}`)
+    throw new RaftDecodeError(`the snapshot frame has ${bytes.length} bytes, expected ${sizeBytes}`)
 }
 
 function flag(flags: number): boolean {
-  if (flags > 1) throw new RaftDecodeError(`flags ${flags} are unknown`)
+  if (flags > 1) throw new RaftDecodeError(`unknown snapshot frame flags ${flags}`)
   return flags === 1
 }
 
 function none(flags: number): void {
-  if (flags !== 0) throw new RaftDecodeError(`flags ${flags} are unknown`)
+  if (flags !== 0) throw new RaftDecodeError(`unknown snapshot frame flags ${flags}`)
 }
 
 function natural(view: DataView, at: number): number {
   const value = view.getFloat64(at, true)
-  if (!Number.isSafeInteger(value) || value < 0) throw new RaftDecodeError(`${value} is no natural number`)
+  if (!Number.isSafeInteger(value) || value < 0) throw new RaftDecodeError(`${value} is not a non-negative integer`)
   return value
 }
 

@@ -1,6 +1,6 @@
 import { SnapshotBusyError } from './errors.js'
 
-/** Lets a number of pieces of work go on at a time; a number of others wait, first come, first served. */
+/** A semaphore with a bounded FIFO queue. */
 export class Gate {
   readonly #roomMax: number
   readonly #waitingMax: number
@@ -12,17 +12,17 @@ export class Gate {
     this.#waitingMax = bounds.waitingMax
   }
 
-  /** @throws SnapshotBusyError when too many wait already; the work is not begun then */
+  /** @throws SnapshotBusyError if the queue is full, in which case the work is not started */
   async run<T>(work: () => Promise<T>): Promise<T> {
     if (this.#inside === this.#roomMax) {
       if (this.#waiting.length >= this.#waitingMax)
-        throw new SnapshotBusyError(`${this.#waitingMax} others wait for a snapshot file already`)
+        throw new SnapshotBusyError(`too many snapshot file operations are waiting (${this.#waitingMax})`)
       await new Promise<void>((resolve) => this.#waiting.push(resolve))
     } else this.#inside++
     try {
       return await work()
     } finally {
-      // Whoever is next takes the place over, so that nobody slips in between.
+      // Pass the permit directly to the next waiter, so that a new caller cannot overtake it.
       const next = this.#waiting.shift()
       if (next === undefined) this.#inside--
       else next()

@@ -16,17 +16,17 @@ import { Turns } from './turns.js'
 
 type FileAction = Exclude<ReceiverAction, { readonly kind: 'send' }>
 
-/** What became of an action; called outside of the call that asked for it. */
+/** Receives the results of file actions. They are always called asynchronously. */
 interface IncomingFilesHandlers {
   opened(key: ReceptionKey, offset: number): void
   written(key: ReceptionKey, offset: number): void
   finished(key: ReceptionKey, source: ContentSource): void
   failed(key: ReceptionKey, reason: SnapshotRefusal, error: Error): void
-  /** A bug: nothing can be built on what is there now. */
+  /** Reports a bug, which is fatal. */
   broken(error: Error): void
 }
 
-/** Carries out what a receiver wants of the store: for a group one thing after the other. */
+/** Executes a receiver's file actions on the store, one at a time for each group. */
 export class IncomingFiles {
   readonly #store: SnapshotStore
   readonly #handlers: IncomingFilesHandlers
@@ -49,7 +49,7 @@ export class IncomingFiles {
     })
   }
 
-  /** Resolves when everything asked for is done. */
+  /** Resolves when all submitted actions have finished. */
   idle(): Promise<void> {
     return this.#turns.idle()
   }
@@ -76,7 +76,7 @@ export class IncomingFiles {
       return () => this.#handlers.opened(key, opened.receivedBytes)
     }
     const incoming = this.#open.get(key)
-    // It failed before, and that was reported.
+    // The transfer failed earlier, and that failure was already reported.
     if (incoming === undefined) return () => undefined
     switch (action.kind) {
       case 'write':

@@ -3,29 +3,28 @@ import type { Draft } from './draft.js'
 import type { ContentSource } from './snapshot-content.js'
 import type { SnapshotFileInfo } from './snapshot-file.js'
 
-/** A snapshot that another node sends, as far as it has arrived. Its calls are made one after the other. */
+/** A snapshot that is being received from another node. Calls must not overlap. */
 export interface IncomingSnapshot {
-  /** What is here already; the next write goes here. */
+  /** Bytes received so far, which is the offset of the next write. */
   readonly receivedBytes: number
   /**
-   * @throws RangeError when `offset` is not `receivedBytes`: then nothing changed
-   * @throws SnapshotTooLargeError, SnapshotWriteError: then what was received is gone
-   * @throws SnapshotAbandonedError when the group was removed meanwhile
+   * @throws RangeError if `offset` is not `receivedBytes`. Nothing is changed.
+   * @throws SnapshotTooLargeError, SnapshotWriteError. The received data is deleted.
+   * @throws SnapshotAbandonedError if the group was removed in the meantime
    */
   write(offset: number, bytes: Uint8Array): Promise<void>
   /**
-   * Makes it a snapshot of the store, durably, once all of it is here.
-   * @throws SnapshotCorruptError when it is not what its sender announced, SnapshotWriteError: then what was
-   * received is gone
+   * Durably adds the completely received snapshot to the store.
+   * @throws SnapshotCorruptError if it does not match the offer, SnapshotWriteError. The received data is deleted.
    */
   finish(): Promise<ContentSource>
-  /** Stops for now: another `receive` of the same content goes on from here, also after a restart. */
+  /** Suspends the transfer. A later `receive` of the same content resumes it, even after a restart. */
   suspend(): Promise<void>
-  /** Stops for good: what was received is gone. */
+  /** Cancels the transfer, and deletes the received data. */
   abort(): Promise<void>
 }
 
-/** One whose data goes into a file. */
+/** An incoming snapshot that is written to a file. */
 export class ReceivingSnapshot implements IncomingSnapshot {
   readonly #draft: Draft
   readonly #sizeBytes: number
@@ -40,11 +39,11 @@ export class ReceivingSnapshot implements IncomingSnapshot {
     readonly draft: Draft
     readonly sizeBytes: number
     readonly crc: number | undefined
-    /** The file is whole and closed: gives it its name, in a turn of the group, if it is wanted then. */
+    /** Renames the complete, closed file to its final name in a turn of the group, unless the group was removed. */
     readonly commit: (info: SnapshotFileInfo, checkWanted: () => void) => Promise<ContentSource>
-    /** Removes what was received. */
+    /** Deletes the received data. */
     readonly remove: () => Promise<void>
-    /** Called once, whatever comes of it. */
+    /** Called once when the transfer ends, whatever the outcome. */
     readonly ended: () => void
   }) {
     this.#draft = parts.draft
@@ -63,7 +62,7 @@ export class ReceivingSnapshot implements IncomingSnapshot {
     this.#checkOpen()
     if (offset !== this.receivedBytes)
       throw new RangeError(
-        `the next bytes of the snapshot are those from ${this.receivedBytes}, not ${offset}`,
+        `expected the snapshot to continue at byte ${this.receivedBytes}, not ${offset}`,
       )
     await this.#orRemove(() => this.#draft.append(bytes))
   }
@@ -71,7 +70,7 @@ export class ReceivingSnapshot implements IncomingSnapshot {
   async finish(): Promise<ContentSource> {
     this.#checkOpen()
     if (this.receivedBytes !== this.#sizeBytes)
-      throw new RangeError(`${this.receivedBytes} of ${this.#sizeBytes} bytes of the snapshot are here`)
+      throw new RangeError(`only ${this.receivedBytes} of the snapshot's ${this.#sizeBytes} bytes have been received`)
     const info = await this.#orRemove(() => this.#draft.finish(this.#crc))
     await this.#close()
     try {
@@ -97,7 +96,7 @@ export class ReceivingSnapshot implements IncomingSnapshot {
     }
   }
 
-  /** The group is being removed: whatever is under way, or called next, fails. */
+  /** Cancels the transfer because the group is being removed. In-flight and later calls fail. */
   async abandon(): Promise<void> {
     this.#isAbandoned = true
     await this.abort()
@@ -117,7 +116,7 @@ export class ReceivingSnapshot implements IncomingSnapshot {
 
   async #close(): Promise<void> {
     this.#isOpen = false
-    // What was not synced yet is not relied on.
+    // A close error can be ignored, because nothing relies on data that was not fsynced.
     await this.#draft.close().catch(() => undefined)
   }
 
@@ -131,7 +130,7 @@ export class ReceivingSnapshot implements IncomingSnapshot {
   }
 }
 
-/** One that the store has already, or a newer one: nothing needs to be sent. */
+/** An incoming snapshot that needs no data, because the store already has it or a newer one. */
 export class PresentSnapshot implements IncomingSnapshot {
   readonly receivedBytes: number
   readonly #open: () => ContentSource
@@ -142,7 +141,7 @@ export class PresentSnapshot implements IncomingSnapshot {
   }
 
   write(): Promise<void> {
-    return Promise.reject(new RangeError('nothing of the snapshot is missing'))
+    return Promise.reject(new RangeError('the snapshot is already complete'))
   }
 
   finish(): Promise<ContentSource> {

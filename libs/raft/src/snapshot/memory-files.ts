@@ -1,6 +1,6 @@
 import type { SnapshotFile, SnapshotFiles } from './files.js'
 
-/** A directory in memory, for a node that keeps nothing: what it has goes with the process. */
+/** An in-memory directory, for a node without a data directory. */
 export class MemoryFiles implements SnapshotFiles {
   readonly #files = new Map<string, { bytes: Buffer; sizeBytes: number }>()
 
@@ -54,5 +54,5 @@ export class MemoryFiles implements SnapshotFiles {
 }
 
 function missing(path: string): Error {
-  return Object.assign(new Error(`there is no file ${path}`), { code: 'ENOENT' })
+  return Object.assign(new Error(`no such file: ${path}`), { code: 'ENOENT' })
 }

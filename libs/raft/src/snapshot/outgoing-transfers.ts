@@ -2,14 +2,14 @@ import type { NodeId, RaftGroupId } from '../core/types.js'
 import type { SnapshotSource } from '../host/state-machine.js'
 import type { SnapshotSender } from './snapshot-sender.js'
 
-/** A snapshot on its way to a peer. */
+/** A snapshot transfer to a peer. */
 export interface Outgoing {
   readonly peer: NodeId
   readonly sender: SnapshotSender
   readonly source: SnapshotSource
 }
 
-/** At most one for a peer and group; given out in an order that begins elsewhere each time. */
+/** The outgoing transfers, at most one per group and peer. */
 export class OutgoingTransfers {
   readonly #byGroup = new Map<RaftGroupId, Map<NodeId, Outgoing>>()
   #count = 0
@@ -27,7 +27,7 @@ export class OutgoingTransfers {
     return [...(this.#byGroup.get(group)?.values() ?? [])]
   }
 
-  /** In a fair order: whoever was first now is last next time, and gets what the others leave. */
+  /** Returns all transfers. The order rotates with each call, so that they share the send budget fairly. */
   all(): readonly Outgoing[] {
     const all = [...this.#byGroup.values()].flatMap((peers) => [...peers.values()])
     const start = all.length === 0 ? 0 : this.#turn++ % all.length

@@ -2,32 +2,32 @@ import type { NodeId } from '../core/types.js'
 import { type OfferFrame, sameTransfer, type SenderFrame } from './frame.js'
 import { sameBytes } from './snapshot-content.js'
 
-/** One reception from its offer to the end; unique in a receiver. */
+/** Identifies one incoming transfer within a receiver. */
 export type ReceptionKey = number
 
 /**
  *     opening --> receiving --> finishing --> delivered --> (released)
  *
- * Until `finishing` another offer may take its place.
+ * Before `finishing`, another offer may replace the transfer.
  */
 export interface Reception {
   readonly key: ReceptionKey
   from: NodeId
-  /** Of the transfer that goes on: another sender of the same content may have taken over. */
+  /** The offer of the active transfer. Another sender of the same content may have taken over. */
   offer: OfferFrame
   phase: 'opening' | 'receiving' | 'finishing' | 'delivered'
-  // writtenTo <= receivedTo <= size; what is between the two waits for the disk
+  // writtenTo <= receivedTo <= size. The data between the first two is waiting to be written.
   receivedTo: number
   writtenTo: number
   silentTicks: number
 }
 
-/** The frame belongs to the transfer that goes on. */
+/** Returns true if the frame belongs to the active transfer. */
 export function isOf(reception: Reception, from: NodeId, { transfer }: SenderFrame): boolean {
   return reception.from === from && sameTransfer(reception.offer.transfer, transfer)
 }
 
-/** One transfer can go on where the other one ended. */
+/** Returns true if two offers are for identical data, so that one transfer can resume the other. */
 export function isSameSnapshot(a: OfferFrame, b: OfferFrame): boolean {
   return (
     sameBytes(a.uuid, b.uuid) &&

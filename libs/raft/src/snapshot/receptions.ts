@@ -11,21 +11,21 @@ import type { SnapshotDirectory } from './snapshot-directory.js'
 import type { SnapshotStoreEvent } from './snapshot-event.js'
 import { readHeader } from './snapshot-file.js'
 
-/** The snapshots that other nodes send, at most one for a group at a time. */
+/** Manages the files of incoming snapshots, at most one per group at a time. */
 export class Receptions {
   readonly #directory: SnapshotDirectory
   readonly #receptionsMax: number
   readonly #onEvent: (event: SnapshotStoreEvent) => void
-  /** Without a value while it is being opened. */
+  /** The active transfer of each group. The value is `undefined` while its file is being opened. */
   readonly #active = new Map<RaftGroupId, ReceivingSnapshot | undefined>()
-  /** Files with part of a snapshot, by their names. */
+  /** Partially received files, by group and file name. */
   readonly #partials = new Map<RaftGroupId, Map<string, SnapshotFileName>>()
 
   constructor(parts: {
     readonly directory: SnapshotDirectory
     readonly receptionsMax: number
     readonly onEvent: (event: SnapshotStoreEvent) => void
-    /** Left by the process before this one. */
+    /** Partial files left by an earlier process. */
     readonly partials: readonly SnapshotFileName[]
   }) {
     this.#directory = parts.directory
@@ -34,15 +34,15 @@ export class Receptions {
     for (const name of parts.partials) this.#remember(name)
   }
 
-  /** Within a turn of the group. */
+  /** Starts or resumes receiving a snapshot. Must run in a turn of the group. */
   async receive(header: SnapshotHeader, content: SnapshotContent): Promise<IncomingSnapshot> {
     const { group } = header
     const present = this.#present(header, content.sizeBytes)
     if (present !== undefined) return present
     if (this.#active.has(group))
-      throw new SnapshotBusyError(`a snapshot of group ${group} is being received already`)
+      throw new SnapshotBusyError(`a snapshot of Raft group ${group} is already being received`)
     if (this.#active.size >= this.#receptionsMax)
-      throw new SnapshotBusyError(`${this.#receptionsMax} snapshots are being received already`)
+      throw new SnapshotBusyError(`${this.#receptionsMax} snapshots are already being received`)
     this.#active.set(group, undefined)
     try {
       const incoming = await this.#open(header, content)
@@ -54,14 +54,14 @@ export class Receptions {
     }
   }
 
-  /** Removes what nobody goes on with: of the group, all up to `index`. Within a turn of the group. */
+  /** Deletes a group's partial files up to `index`, unless a transfer is active. Must run in a turn of the group. */
   async prune(group: RaftGroupId, index: number): Promise<void> {
     if (this.#active.has(group)) return
     for (const name of [...(this.#partials.get(group)?.values() ?? [])])
       if (name.index <= index) await this.#remove(name)
   }
 
-  /** Ends what goes on, and removes all of it. Within a turn of the group. */
+  /** Cancels a group's transfer, and deletes its partial files. Must run in a turn of the group. */
   async removeGroup(group: RaftGroupId): Promise<void> {
     await this.#active.get(group)?.abandon()
     for (const name of [...(this.#partials.get(group)?.values() ?? [])]) await this.#remove(name)
@@ -71,14 +71,17 @@ export class Receptions {
     for (const incoming of [...this.#active.values()]) await incoming?.suspend()
   }
 
-  /** What the store has already: a newer one does as well, since the state in it was committed too. */
+  /**
+   * Returns the stored snapshot if it is the offered one or newer. A newer one serves too, because it is also
+   * committed.
+   */
   #present({ group, uuid, meta }: SnapshotHeader, sizeBytes: number): IncomingSnapshot | undefined {
     try {
       const latest = this.#directory.catalogue.latest(group, uuid)
       if (latest === undefined || comparePositions(latest.meta, meta) < 0) return undefined
       return new PresentSnapshot(sizeBytes, () => latest.open())
     } catch (error) {
-      // The one that is sent takes the place of a damaged one.
+      // The incoming snapshot replaces the corrupt one.
       if (error instanceof SnapshotCorruptError) return undefined
       throw error
     }
@@ -118,7 +121,7 @@ export class Receptions {
     })
   }
 
-  /** What is whole of a file that is for the same content; `undefined` when it is for another one. */
+  /** Resumes a partial file with the same content. Otherwise deletes the file, and returns `undefined`. */
   async #goOn(
     name: SnapshotFileName,
     wanted: SnapshotHeader,
@@ -136,7 +139,7 @@ export class Receptions {
         sameBytes(header.meta.configuration, wanted.meta.configuration)
       const isWithin = (await file.size()) <= fileSizeBytes(header.layout, content.sizeBytes)
       if (isSame && isWithin) return await Draft.goOn(file, path, { header, sizeBytes: content.sizeBytes })
-      reason = 'it is part of another snapshot'
+      reason = 'the file belongs to a different snapshot'
     } catch (error) {
       reason = messageOf(error)
     }

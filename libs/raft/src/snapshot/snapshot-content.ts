@@ -1,20 +1,20 @@
 import type { SnapshotSource } from '../host/state-machine.js'
 
-/** What tells a snapshot's data from any other. */
+/** Identifies a snapshot's data. */
 export interface SnapshotContent {
-  /** 16 random bytes, made with the data and handed on with it: the same id is the same data, on every node. */
+  /** 16 random bytes that are generated with the data and sent with it. Equal ids mean equal data, on every node. */
   readonly id: Uint8Array
   readonly sizeBytes: number
-  /** CRC-32 of all of it; `undefined` when only its owner's word is known. */
+  /** CRC-32 of all data, or `undefined` if the source does not provide one. */
   readonly crc: number | undefined
 }
 
-/** A source whose data can be recognised: a transfer of it is gone on with where another one ended. */
+/** A snapshot source with identifiable data, so that an interrupted transfer of it can be resumed. */
 export interface ContentSource extends SnapshotSource {
   readonly content: SnapshotContent
 }
 
-/** Those of a snapshot store can be recognised; others, such as those in memory, cannot. */
+/** Returns a source's content identity. Sources from a snapshot store have one, and others may not. */
 export function contentOf(source: SnapshotSource): SnapshotContent | undefined {
   return 'content' in source ? (source as ContentSource).content : undefined
 }

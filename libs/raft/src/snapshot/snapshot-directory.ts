@@ -17,16 +17,16 @@ import type { SnapshotFileInfo } from './snapshot-file.js'
 import { type SnapshotReading, StoredSnapshot } from './stored-snapshot.js'
 import { Turns } from './turns.js'
 
-/** Reads that may wait for their turn. */
+/** Maximum number of queued reads. */
 const WAITING_READS_MAX = 100_000
-/** Files that are looked at together when the directory is opened. */
+/** Number of files that are inspected concurrently when the directory is opened. */
 const SCAN_BATCH = 64
 
-/** The files of a snapshot directory: their names, how they come to be, and how they go. */
+/** Names, creates and deletes the files in a snapshot directory. */
 export class SnapshotDirectory {
   readonly files: SnapshotFiles
   readonly catalogue = new Catalogue()
-  /** Names of a group's files change in these only. */
+  /** Serialises all renames and deletions of each group's files. */
   readonly turns = new Turns<RaftGroupId>()
   readonly #directory: string
   readonly #reading: SnapshotReading
@@ -52,10 +52,7 @@ export class SnapshotDirectory {
     }
   }
 
-  /**
-   * Makes itself acquainted with what is there, and removes what is worthless. Returns the files of
-   * snapshots that were being received.
-   */
+  /** Loads the existing snapshots, and deletes leftover temporary files. Returns the partially received files. */
   async scan(): Promise<readonly SnapshotFileName[]> {
     await this.files.makeDirectory(this.#directory)
     const names = (await this.files.list(this.#directory))
@@ -66,7 +63,7 @@ export class SnapshotDirectory {
         await this.remove(name)
         this.#onEvent({ kind: 'leftover-removed', file: this.path(name) })
       }
-    // A name that a process gave before it was killed need not be durable yet.
+    // A rename by a process that was killed may not be durable yet.
     await this.files.syncDirectory(this.#directory)
     const whole = names.filter(({ kind }) => kind === 'snap')
     for (let i = 0; i < whole.length; i += SCAN_BATCH)
@@ -79,7 +76,7 @@ export class SnapshotDirectory {
   }
 
   /**
-   * Begins a file that is no snapshot yet.
+   * Creates a temporary or partial snapshot file.
    * @throws SnapshotWriteError
    */
   async begin(kind: 'tmp' | 'part', header: SnapshotHeader, sizeBytesMax: number): Promise<Draft> {
@@ -99,8 +96,8 @@ export class SnapshotDirectory {
   }
 
   /**
-   * Gives a file that is whole, synced and closed its name, durably. Within a turn of the group.
-   * @throws SnapshotWriteError: then there is no file of either name
+   * Durably renames a complete, fsynced and closed file to its final name. Must run in a turn of the group.
+   * @throws SnapshotWriteError, in which case the file is deleted
    */
   async commit(kind: 'tmp' | 'part', info: SnapshotFileInfo): Promise<StoredSnapshot> {
     const { group, meta } = info
@@ -123,7 +120,7 @@ export class SnapshotDirectory {
     return snapshot
   }
 
-  /** Does what it can. */
+  /** Deletes a file. A failure is reported as an event. */
   async remove(name: SnapshotFileName): Promise<void> {
     try {
       await this.files.remove(this.path(name))
@@ -133,7 +130,7 @@ export class SnapshotDirectory {
     }
   }
 
-  /** Makes removals durable, if it can: a file that comes back is removed again, or belongs to nobody. */
+  /** Makes deletions durable, on a best-effort basis. A file that reappears is deleted again or ignored. */
   async syncRemovals(): Promise<void> {
     await this.files.syncDirectory(this.#directory).catch(() => undefined)
   }
@@ -146,7 +143,7 @@ export class SnapshotDirectory {
       const error =
         cause instanceof SnapshotCorruptError
           ? cause
-          : new SnapshotCorruptError({ file: path, offset: 0, reason: `it cannot be read: ${String(cause)}` })
+          : new SnapshotCorruptError({ file: path, offset: 0, reason: `the file cannot be read: ${String(cause)}` })
       this.catalogue.addDamaged({ name, path, error })
       this.#reportDamage(error)
     }

@@ -1,15 +1,15 @@
-/** What a snapshot store found or did by itself, for whoever keeps an operator's log. */
+/** Events of a snapshot store that are worth logging for an operator. */
 export type SnapshotStoreEvent =
-  /** A snapshot cannot be read; its group cannot start from it. */
+  /** A snapshot cannot be read, so its group cannot start from it. */
   | {
       readonly kind: 'snapshot-damaged'
       readonly file: string
       readonly offset: number
       readonly reason: string
     }
-  /** What a crash left of a snapshot that was being made is removed. */
+  /** An unfinished snapshot file, left by a crash, was deleted. */
   | { readonly kind: 'leftover-removed'; readonly file: string }
-  /** What was received of a snapshot is of no use for the one that is offered. */
+  /** A partially received file was deleted, because it cannot be used to resume the offered snapshot. */
   | { readonly kind: 'partial-discarded'; readonly file: string; readonly reason: string }
-  /** A file that is not needed could not be removed; it is tried again after the next start. */
+  /** An obsolete file could not be deleted. The deletion is retried after the next start. */
   | { readonly kind: 'file-not-removed'; readonly file: string; readonly error: Error }

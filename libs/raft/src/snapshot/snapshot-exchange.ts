@@ -24,28 +24,28 @@ import type { SnapshotStore } from './snapshot-store.js'
 import { SnapshotTransferError } from './transfer-error.js'
 
 export interface ExchangeLimits {
-  /** Of all transfers together, bytes. Default 8 Mi. */
+  /** Bytes that all transfers together may send per tick. Default 8 MiB. */
   readonly bytesPerTick: number
-  /** Snapshots that are sent at a time; more are refused. Default 1024. */
+  /** Maximum number of concurrent outgoing transfers. Further ones are rejected. Default 1024. */
   readonly transfersMax: number
-  /** Reads of snapshots to send that go on at a time. Default 4. */
+  /** Maximum number of concurrent disk reads for outgoing transfers. Default 4. */
   readonly readsMax: number
   readonly sender: Partial<SenderLimits>
   readonly receiver: Partial<ReceiverLimits>
 }
 
 export interface SnapshotExchangeOptions {
-  /** Where snapshots are received. */
+  /** The store for received snapshots. */
   readonly store: SnapshotStore
   readonly random: Random
   readonly limits?: Partial<ExchangeLimits>
-  /** False when the frame was dropped at once. It may wait for everything else that is sent. */
+  /** Sends a frame at low priority. Returns false if it was dropped immediately. */
   readonly send: (peer: NodeId, frame: Uint8Array) => boolean
-  /** The incarnation of a group that is open here; no other one's snapshots are taken. */
+  /** Returns the UUID of a group that is open on this node. Snapshots of other incarnations are rejected. */
   readonly uuidOf: (group: RaftGroupId) => Uint8Array | undefined
   /**
-   * A whole snapshot is here, durably; the store has it. Nothing else comes for the group until the source
-   * is closed. It may be one that was delivered before, or a newer one than the peer sent.
+   * Called when a complete snapshot is durable in the store. The group gets no other snapshot until the source is
+   * closed. The snapshot may have been delivered before, or be newer than the one that the peer sent.
    */
   readonly onReceived: (
     group: RaftGroupId,
@@ -54,19 +54,19 @@ export interface SnapshotExchangeOptions {
     meta: SnapshotMeta,
     source: SnapshotSource,
   ) => void
-  /** The peer has all of it, durably. */
+  /** Called when the peer has durably stored the whole snapshot. */
   readonly onSent: (group: RaftGroupId, peer: NodeId) => void
-  /** Also says what is wrong with a damaged snapshot here, as its cause. */
+  /** Called when an outgoing transfer fails. If the local snapshot is corrupt, the error's cause has the details. */
   readonly onFailed: (group: RaftGroupId, peer: NodeId, error: SnapshotTransferError) => void
-  /** A snapshot could not be taken in; its sender is told. */
+  /** Called when an incoming transfer fails. The sender is notified too. */
   readonly onReceiveFailed?: (group: RaftGroupId, from: NodeId, error: Error) => void
-  /** A bug, here or in a callback: the process must end. */
+  /** Called on a bug in the exchange or in a callback. The process must exit. */
   readonly onFatal: (error: Error) => void
 }
 
 /**
- * Brings snapshots to other processes and takes in theirs, for all groups of a process. Decisions are made
- * in `SnapshotSender` and `SnapshotReceiver`; here are the files and the frames.
+ * Sends and receives the snapshots of all groups of a process. `SnapshotSender` and `SnapshotReceiver` implement the
+ * protocol, and this class performs their file and network I/O.
  */
 export class SnapshotExchange implements SnapshotCarrier {
   readonly #options: SnapshotExchangeOptions
@@ -108,8 +108,8 @@ export class SnapshotExchange implements SnapshotCarrier {
   }
 
   /**
-   * Brings `source` to the peer and closes it in the end. A transfer to the same peer that is under way goes
-   * on when it is of this snapshot or a newer one, and makes place otherwise.
+   * Sends `source` to the peer, and closes it afterwards. A transfer in progress to the same peer continues if it has
+   * this snapshot or a newer one, and is replaced otherwise.
    */
   offer({ group: id, uuid, peer, term }: SnapshotTransfer, source: SnapshotSource): void {
     const group = id as RaftGroupId
@@ -145,8 +145,8 @@ export class SnapshotExchange implements SnapshotCarrier {
   }
 
   /**
-   * A frame of a peer's exchange.
-   * @throws RaftDecodeError when it is none; nothing of it has taken effect
+   * Processes a frame from a peer's exchange.
+   * @throws RaftDecodeError if the frame is invalid, in which case it has no effect
    */
   receive(from: NodeId, bytes: Uint8Array): void {
     const frame = decodeSnapshotFrame(bytes)
@@ -180,24 +180,24 @@ export class SnapshotExchange implements SnapshotCarrier {
     }
   }
 
-  /** What was on its way to the peer is lost; transfers go on from where it is when it answers again. */
+  /** Treats the frames in flight to a peer as lost. Transfers resume at the peer's offset when it responds again. */
   peerDown(peer: NodeId): void {
     for (const outgoing of this.#outgoing.all()) if (outgoing.peer === peer) outgoing.sender.linkLost()
   }
 
-  /** The group is gone here: its transfers end, without a word to the callbacks. */
+  /** Cancels the transfers of a group that was closed on this node, without calling the callbacks. */
   cancel(group: number): void {
     for (const outgoing of this.#outgoing.of(group as RaftGroupId)) this.#drop(outgoing)
     this.#receiver.cancel(group as RaftGroupId)
     this.#carryOut()
   }
 
-  /** Transfers that were offered in an earlier term end, without a word to the callbacks. */
+  /** Cancels the transfers that were offered in an earlier term, without calling the callbacks. */
   termChanged(group: RaftGroupId, term: Term): void {
     for (const outgoing of this.#outgoing.of(group)) if (outgoing.sender.term < term) this.#drop(outgoing)
   }
 
-  /** Ends everything; what has been received stays for the next start. May be called twice. */
+  /** Stops all transfers. Partially received data is kept for the next start. Idempotent. */
   async close(): Promise<void> {
     for (const outgoing of this.#outgoing.all()) this.#drop(outgoing)
     this.#receiver.close()
@@ -210,7 +210,7 @@ export class SnapshotExchange implements SnapshotCarrier {
   #answered(from: NodeId, frame: ReceiverFrame): void {
     const outgoing = this.#outgoing.get(frame.group, from)
     if (outgoing === undefined) {
-      // Its place there is free for others.
+      // Cancel the unknown transfer, so that the receiver frees its slot.
       if (frame.kind === SnapshotFrameKind.ACCEPT || frame.kind === SnapshotFrameKind.ACK) {
         const { group, transfer } = frame
         this.#send(from, { kind: SnapshotFrameKind.CANCEL, group, transfer })
@@ -221,7 +221,7 @@ export class SnapshotExchange implements SnapshotCarrier {
     this.#advance(outgoing)
   }
 
-  /** Carries out what the sender wants now. */
+  /** Executes the sender's pending actions. */
   #advance(outgoing: Outgoing): void {
     const { sender, peer } = outgoing
     for (;;) {
@@ -298,7 +298,7 @@ export class SnapshotExchange implements SnapshotCarrier {
   }
 }
 
-/** Closing only gives resources back: whether that worked concerns nobody who sends. */
+/** Closes a source. Closing only frees resources, so errors are ignored. */
 function discard(source: SnapshotSource): void {
   source.close().catch(() => undefined)
 }

@@ -15,7 +15,7 @@ import {
   type SnapshotLayout,
 } from './format.js'
 
-/** Enough for most headers, so that they take one read. */
+/** Large enough that most headers need only one read. */
 const FIRST_READ_BYTES = 1024
 
 export interface SnapshotFileInfo extends SnapshotHeader, SnapshotFooter {
@@ -23,7 +23,7 @@ export interface SnapshotFileInfo extends SnapshotHeader, SnapshotFooter {
 }
 
 /**
- * Reads where a file begins.
+ * Reads and validates a file's header.
  * @throws SnapshotCorruptError
  */
 export async function readHeader(
@@ -39,7 +39,7 @@ export async function readHeader(
 }
 
 /**
- * Reads where a file begins and ends, and checks that it is whole as far as that tells.
+ * Reads and validates a file's header and footer, but not its chunks.
  * @throws SnapshotCorruptError
  */
 export async function readInfo(file: SnapshotFile, path: string): Promise<SnapshotFileInfo> {
@@ -52,8 +52,8 @@ export async function readInfo(file: SnapshotFile, path: string): Promise<Snapsh
 }
 
 /**
- * Data of a whole file from `offset` on, which is within it: `lengthBytes`, or less where the data ends.
- * @throws SnapshotCorruptError when any chunk that has part of it is damaged
+ * Reads up to `lengthBytes` of data from a complete file. `offset` must be within the data.
+ * @throws SnapshotCorruptError if any chunk in the range is corrupt
  */
 export async function readContent(
   file: SnapshotFile,

@@ -15,13 +15,13 @@ import { isOf, isSameSnapshot, type Reception, type ReceptionKey } from './recep
 import { sameBytes } from './snapshot-content.js'
 
 export interface ReceiverLimits {
-  /** Snapshots that are received, or taken by their groups, at a time; others are asked to wait. */
+  /** Maximum number of snapshots that are being received or restored at a time. Further senders are told to wait. */
   readonly transfersMax: number
-  /** Data of one transfer that waits for the disk, bytes; what is over it is dropped and comes again. */
+  /** Maximum bytes per transfer that wait to be written. Excess data is dropped, and the sender retransmits it. */
   readonly bufferBytesMax: number
-  /** Ticks without a frame of the sender after which its place is given up; what has arrived stays. */
+  /** Ticks without a frame from the sender after which the transfer is suspended. The received data is kept. */
   readonly silentTicksMax: number
-  /** Data of one snapshot, bytes. */
+  /** Maximum data size of one snapshot, in bytes. */
   readonly snapshotBytesMax: number
 }
 
@@ -32,12 +32,12 @@ const DEFAULT_RECEIVER_LIMITS: ReceiverLimits = {
   snapshotBytesMax: 1024 ** 4,
 }
 
-/** What a receiver asks of the world, in this order; that of one group is done one after the other. */
+/** An I/O action that the receiver requests. The actions of one group must be executed in order, one at a time. */
 export type ReceiverAction =
   | { readonly kind: 'send'; readonly peer: NodeId; readonly frame: ReceiverFrame }
-  /** Answered with `opened` or `failed`. */
+  /** The result is reported through `opened` or `failed`. */
   | { readonly kind: 'open'; readonly key: ReceptionKey; readonly offer: OfferFrame }
-  /** Answered with `written` or `failed`. */
+  /** The result is reported through `written` or `failed`. */
   | {
       readonly kind: 'write'
       readonly key: ReceptionKey
@@ -45,21 +45,24 @@ export type ReceiverAction =
       readonly offset: number
       readonly data: Uint8Array
     }
-  /** Everything is there: answered with `finished` or `failed`. */
+  /** All data has arrived. The result is reported through `finished` or `failed`. */
   | { readonly kind: 'finish'; readonly key: ReceptionKey; readonly group: RaftGroupId }
-  /** Not gone on with now; what has arrived is kept or not. */
+  /** Stops the transfer. `keep` says whether the received data is kept. */
   | { readonly kind: 'end'; readonly key: ReceptionKey; readonly group: RaftGroupId; readonly keep: boolean }
 
-/** Who sent what has been received. */
+/** The sender and offer of a transfer that has ended. */
 interface FinishedReception {
   readonly from: NodeId
   readonly offer: OfferFrame
 }
 
-/** Finished transfers that are remembered, so that a sender who missed the answer gets it again. */
+/** Number of finished transfers to remember, so that DONE can be resent to a sender that missed it. */
 const FINISHED_MAX = 1024
 
-/** Takes in snapshots of all groups of a process, at most one for a group at a time. No I/O, no time of its own. */
+/**
+ * The receiving side of the snapshot protocol for all groups of a process, one transfer per group. It has no I/O or
+ * clock.
+ */
 export class SnapshotReceiver {
   readonly #uuidOf: (group: RaftGroupId) => Uint8Array | undefined
   readonly #limits: ReceiverLimits
@@ -69,7 +72,7 @@ export class SnapshotReceiver {
   #actions: ReceiverAction[] = []
 
   constructor(parts: {
-    /** The incarnation of a group that is open here. */
+    /** Returns the UUID of a group that is open on this node. */
     readonly uuidOf: (group: RaftGroupId) => Uint8Array | undefined
     readonly limits?: Partial<ReceiverLimits>
   }) {
@@ -77,7 +80,7 @@ export class SnapshotReceiver {
     this.#limits = { ...DEFAULT_RECEIVER_LIMITS, ...parts.limits }
   }
 
-  /** Receptions that hold a place. */
+  /** Number of transfers that occupy a slot. */
   get count(): number {
     return this.#receptions.size
   }
@@ -98,7 +101,7 @@ export class SnapshotReceiver {
     }
   }
 
-  /** The reception goes on from `offset`: what is before it is here already. */
+  /** Reports that the file is open, and already has the data before `offset`. */
   opened(key: ReceptionKey, offset: number): void {
     const reception = this.#byKey(key)
     if (reception === undefined) return
@@ -109,7 +112,7 @@ export class SnapshotReceiver {
     this.#finishIfWhole(reception)
   }
 
-  /** Everything before `offset` is written. */
+  /** Reports that all data before `offset` is written. */
   written(key: ReceptionKey, offset: number): void {
     const reception = this.#byKey(key)
     if (reception === undefined) return
@@ -118,7 +121,7 @@ export class SnapshotReceiver {
     this.#finishIfWhole(reception)
   }
 
-  /** The snapshot is whole and durable. `undefined`: the group does not want it any more. */
+  /** Reports that the snapshot is complete and durable. Returns `undefined` if the transfer was cancelled meanwhile. */
   finished(key: ReceptionKey): FinishedReception | undefined {
     const reception = this.#byKey(key)
     if (reception === undefined) return undefined
@@ -134,13 +137,13 @@ export class SnapshotReceiver {
     return { from, offer }
   }
 
-  /** The group has taken what was delivered to it: another snapshot may come. */
+  /** Reports that the group has finished with the delivered snapshot, so another one can be received. */
   released(key: ReceptionKey): void {
     const reception = this.#byKey(key)
     if (reception !== undefined) this.#receptions.delete(reception.offer.group)
   }
 
-  /** Opening, writing or finishing failed, and has been cleaned up. */
+  /** Reports that opening, writing or finishing failed, and that the file was cleaned up. */
   failed(key: ReceptionKey, reason: SnapshotRefusal): FinishedReception | undefined {
     const reception = this.#byKey(key)
     if (reception === undefined) return undefined
@@ -156,7 +159,7 @@ export class SnapshotReceiver {
         this.#end(reception, true)
   }
 
-  /** The group is gone here. What was delivered already is not taken back. */
+  /** Cancels the transfer of a group that was closed on this node. A delivered snapshot is not revoked. */
   cancel(group: RaftGroupId): void {
     const reception = this.#receptions.get(group)
     if (reception !== undefined) this.#end(reception, true)
@@ -203,7 +206,7 @@ export class SnapshotReceiver {
     this.#begin(from, offer)
   }
 
-  /** Why an offer of another transfer than the one that goes on, if any, is not taken. */
+  /** Returns the reason to reject the offer of a new transfer, if there is one. */
   #refusalOf(
     from: NodeId,
     offer: OfferFrame,
@@ -219,7 +222,7 @@ export class SnapshotReceiver {
     }
     const present = reception.offer
     if (offer.term < present.term) return SnapshotRefusal.STALE_TERM
-    // A frame of a transfer that its sender has given up, late.
+    // Ignore a delayed offer for a transfer that its sender has since replaced.
     const isOfSender = from === reception.from && offer.transfer.epoch === present.transfer.epoch
     if (isOfSender && offer.transfer.sequence < present.transfer.sequence) return 'ignore'
     if (reception.phase === 'finishing' || reception.phase === 'delivered') return SnapshotRefusal.BUSY
@@ -251,7 +254,7 @@ export class SnapshotReceiver {
 
   #keep(reception: Reception, data: Uint8Array): void {
     const offset = reception.receivedTo
-    // Dropped, it is asked for when what follows it arrives, or comes by itself when nothing else does.
+    // Dropped data is retransmitted when the next chunk reveals the gap, or after the sender's timeout.
     if (offset - reception.writtenTo + data.length > this.#limits.bufferBytesMax) return
     reception.receivedTo += data.length
     const { key, offer } = reception
@@ -261,7 +264,7 @@ export class SnapshotReceiver {
   #cancelled(from: NodeId, frame: CancelFrame): void {
     const reception = this.#receptions.get(frame.group)
     if (reception === undefined || !isOf(reception, from, frame)) return
-    // Another sender may have the same content: what has arrived of it is good.
+    // Keep the received data, because another sender may offer the same content.
     if (reception.phase === 'opening' || reception.phase === 'receiving') this.#end(reception, true)
   }
 
@@ -286,7 +289,7 @@ export class SnapshotReceiver {
     this.#actions.push({ kind: 'finish', key, group: offer.group })
   }
 
-  /** Tells the sender how far it is. */
+  /** Sends the transfer's progress to the sender. */
   #answer(reception: Reception): void {
     const { offer, writtenTo, phase, from } = reception
     switch (phase) {

@@ -13,17 +13,17 @@ import type { SnapshotContent } from './snapshot-content.js'
 import { failureOf, SnapshotTransferError, type TransferFailure } from './transfer-error.js'
 
 export interface SenderLimits {
-  /** Data of one frame, bytes; at most 128 KiB. */
+  /** Data bytes per frame, at most 128 KiB. */
   readonly chunkBytes: number
-  /** Data on its way that is not acknowledged, bytes; at least one chunk. */
+  /** Maximum unacknowledged bytes in flight. One chunk is always allowed. */
   readonly windowBytes: number
-  /** Ticks without progress before data is sent again, and without anything sent before an offer is. */
+  /** Ticks without progress before data is retransmitted. Also the interval of offers while no data is sent. */
   readonly retransmitTicks: number
-  /** Ticks before a receiver that is busy is asked again. */
+  /** Ticks before the offer to a busy receiver is retried. */
   readonly busyTicks: number
-  /** Ticks without an answer that end the transfer. */
+  /** Ticks without a response after which the transfer fails. */
   readonly silentTicksMax: number
-  /** Ticks for which a receiver may be busy. */
+  /** Ticks for which a receiver may stay busy before the transfer fails. */
   readonly busyTicksMax: number
 }
 
@@ -39,24 +39,24 @@ const DEFAULT_SENDER_LIMITS: SenderLimits = {
 type SendOutcome =
   { readonly kind: 'sent' } | { readonly kind: 'failed'; readonly error: SnapshotTransferError }
 
-/** What a sender asks of the world. */
+/** The I/O actions that a sender requests. */
 export interface SenderStep {
   readonly frames: readonly SenderFrame[]
-  /** Answered with `loaded` or `unreadable`. */
+  /** A read of the snapshot. The result is reported through `loaded` or `unreadable`. */
   readonly read: { readonly offset: number; readonly lengthBytes: number } | undefined
-  /** Said once, and nothing after it. */
+  /** The result of the transfer. It is reported once, in the last step. */
   readonly outcome: SendOutcome | undefined
 }
 
 /**
- * Brings one snapshot to one peer. No I/O, no time of its own.
+ * The sending side of the snapshot protocol, for one snapshot and one peer. It has no I/O or clock.
  *
  *     offering --ACCEPT--> streaming --all acknowledged--> finishing --DONE--> ended
- *        ^------- link lost, transfer unknown there -------'
+ *        ^---- link lost, or UNKNOWN_TRANSFER -------------'
  *
- * What is lost is sent again from where the receiver is (go back N): the link keeps the order of what it
- * does not lose. While nothing else is to be sent an offer is now and then: the answer tells where the
- * receiver is, and that it is there.
+ * Lost data is retransmitted from the receiver's offset (go-back-N), because the connection preserves the order
+ * of the frames that it delivers. When there is no data to send, the offer is repeated periodically. The
+ * response gives the receiver's offset, and shows that it is alive.
  */
 export class SnapshotSender {
   readonly group: RaftGroupId
@@ -69,26 +69,26 @@ export class SnapshotSender {
   #term: Term
 
   #phase: 'offering' | 'streaming' | 'finishing' | 'ended' = 'offering'
-  // acked <= sent <= size; what is between the two is on its way
+  // acked <= sent <= size. The data between the first two is in flight.
   #ackedTo = 0
   #sentTo = 0
-  /** Being read, for which the budget has paid. */
+  /** The read in progress. Its bytes have been taken from the budget. */
   #reading: { readonly offset: number; readonly lengthBytes: number } | undefined
-  /** The link took no more; until the next tick. */
+  /** Set until the next tick when the connection rejects a frame. */
   #isBlocked = false
-  /** What was lost is being sent again since the last tick. */
+  /** Set until the next tick when a retransmission has started. */
   #wentBack = false
   #ticksToOffer = 0
   #ticksWithoutProgress = 0
   #silentTicks = 0
-  /** Since the receiver said that it is busy, and nothing else. */
+  /** Ticks for which the receiver has only responded that it is busy. */
   #busyTicks: number | undefined
   #frames: SenderFrame[] = []
   #outcome: SendOutcome | undefined
 
   constructor(parts: {
     readonly group: RaftGroupId
-    /** 16 bytes: the group's incarnation. */
+    /** The 16-byte UUID of the group's incarnation. */
     readonly uuid: Uint8Array
     readonly term: Term
     readonly meta: SnapshotMeta
@@ -108,7 +108,7 @@ export class SnapshotSender {
     this.#offer()
   }
 
-  /** In which the sender leads. */
+  /** The term in which the sender is the leader. */
   get term(): Term {
     return this.#term
   }
@@ -117,7 +117,7 @@ export class SnapshotSender {
     return this.#phase === 'ended'
   }
 
-  /** The same snapshot is sent in a later term. */
+  /** Continues sending the same snapshot in a later term. */
   advanceTerm(term: Term): void {
     this.#term = Math.max(this.#term, term)
   }
@@ -127,7 +127,7 @@ export class SnapshotSender {
     this.#isBlocked = false
     this.#wentBack = false
     const isWaiting = this.#phase !== 'streaming' || this.#sentTo > this.#ackedTo
-    // A transfer that waits for the budget waits for nobody else.
+    // A transfer that is only waiting for the send budget does not time out.
     this.#silentTicks = isWaiting ? this.#silentTicks + 1 : 0
     this.#ticksWithoutProgress = isWaiting ? this.#ticksWithoutProgress + 1 : 0
     if (this.#busyTicks !== undefined) this.#busyTicks++
@@ -144,7 +144,7 @@ export class SnapshotSender {
     if (--this.#ticksToOffer <= 0) this.#offer()
   }
 
-  /** A frame of the peer about this group; one about another transfer has no effect. */
+  /** Processes a frame from the peer. A frame of another transfer is ignored. */
   receive(frame: ReceiverFrame): void {
     if (this.isEnded || !sameTransfer(frame.transfer, this.transfer)) return
     if ('offset' in frame && frame.offset > this.content.sizeBytes) return
@@ -165,13 +165,16 @@ export class SnapshotSender {
     }
   }
 
-  /** What `read` asked for. The bytes must not change afterwards; fewer than asked for are fine, none is not. */
+  /**
+   * Supplies the bytes that `read` requested. A short read is allowed, but an empty one is not. The bytes must not be
+   * modified afterwards.
+   */
   loaded(bytes: Uint8Array): void {
     const reading = this.#takeReading()
     if (reading === undefined) return
     const { offset, lengthBytes } = reading
     if (bytes.length === 0 || bytes.length > lengthBytes) {
-      const cause = new Error(`a read of ${lengthBytes} bytes at ${offset} gave ${bytes.length}`)
+      const cause = new Error(`a read of ${lengthBytes} bytes at offset ${offset} returned ${bytes.length} bytes`)
       this.#fail('source-unreadable', { cause })
       return
     }
@@ -185,13 +188,13 @@ export class SnapshotSender {
     this.#frames.push({ ...this.#head(), kind: SnapshotFrameKind.CHUNK, offset, data: bytes })
   }
 
-  /** What `read` asked for cannot be had. */
+  /** Reports that the read requested by `read` failed. */
   unreadable(cause: Error): void {
     if (this.#takeReading() === undefined) return
     this.#fail('source-unreadable', { cause })
   }
 
-  /** The link did not take a frame: nothing more goes to it before the next tick. */
+  /** Reports that the connection rejected a frame. No more data is sent until the next tick. */
   unsent(frame: SenderFrame): void {
     this.#isBlocked = true
     if (frame.kind !== SnapshotFrameKind.CHUNK) return
@@ -199,14 +202,14 @@ export class SnapshotSender {
     this.#sentTo = Math.max(Math.min(this.#sentTo, frame.offset), this.#ackedTo)
   }
 
-  /** What is on its way is lost. */
+  /** Reports that the in-flight frames were lost. */
   linkLost(): void {
     if (this.isEnded) return
     this.#phase = 'offering'
     this.#ticksToOffer = 1
   }
 
-  /** Ends the transfer without an outcome; the peer is told. */
+  /** Ends the transfer without an outcome, and notifies the peer. */
   cancel(): void {
     if (this.isEnded) return
     this.#phase = 'ended'
@@ -264,7 +267,7 @@ export class SnapshotSender {
       this.#fail(failure)
       return
     }
-    // Every chunk that was on its way is refused: one offer answers all of them.
+    // The receiver rejects each in-flight chunk separately, and one new offer covers all of them.
     if (this.#phase === 'offering' && reason === SnapshotRefusal.UNKNOWN_TRANSFER) return
     this.#phase = 'offering'
     if (reason === SnapshotRefusal.BUSY) {
@@ -273,7 +276,7 @@ export class SnapshotSender {
     } else this.#offer()
   }
 
-  /** The receiver has everything before `offset`, and nothing is on its way. */
+  /** Continues from `offset`, with all earlier data acknowledged and nothing in flight. */
   #goTo(offset: number): void {
     this.#ackedTo = offset
     this.#sentTo = offset

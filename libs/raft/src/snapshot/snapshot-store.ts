@@ -30,20 +30,20 @@ import type { SnapshotFileInfo } from './snapshot-file.js'
 import type { StoredSnapshotSource } from './stored-snapshot.js'
 
 export interface SnapshotStoreOptions {
-  /** Made when it is not there. One process at a time may have it open: its owner sees to that. */
+  /** The directory, which is created if necessary. The caller must ensure that only one process opens it. */
   readonly directory: string
   readonly files?: SnapshotFiles
-  /** Data of one chunk of a file, with a checksum of its own. Bytes, 16 to 1 Mi. Default 64 Ki. */
+  /** Data bytes per checksummed chunk, from 16 bytes to 1 MiB. Default 64 KiB. */
   readonly chunkBytes?: number
-  /** Data of one snapshot, bytes. Default 1 Ti. */
+  /** Maximum data size of one snapshot, in bytes. Default 1 TiB. */
   readonly snapshotBytesMax?: number
-  /** Snapshots that are written together; others wait. Default 4. */
+  /** Maximum number of snapshots that are written concurrently. Further writes wait. Default 4. */
   readonly writersMax?: number
-  /** Snapshots that are received together; more are refused. Default 16. */
+  /** Maximum number of snapshots that are received concurrently. Further ones are rejected. Default 16. */
   readonly receptionsMax?: number
-  /** Files that are open for reading together; other reads wait. Default 16. */
+  /** Maximum number of concurrent file reads. Further reads wait. Default 16. */
   readonly readsMax?: number
-  /** Makes 16 bytes that nobody else makes. */
+  /** Generates a unique 16-byte content id. */
   readonly contentId?: () => Uint8Array
   readonly onEvent?: (event: SnapshotStoreEvent) => void
 }
@@ -53,8 +53,8 @@ const WAITING_WRITERS_MAX = 100_000
 const COPY_BYTES = 256 * 1024
 
 /**
- * Opens a directory of snapshots. A damaged file does not keep it from opening: `latest` of its group says so.
- * @throws what the file system throws
+ * Opens a snapshot directory. A corrupt file does not prevent opening, but makes `latest` throw for its group.
+ * @throws file system errors
  */
 export async function openSnapshotStore(options: SnapshotStoreOptions): Promise<SnapshotStore> {
   const { files = nodeFiles, readsMax = 16, receptionsMax = 16, onEvent = () => undefined } = options
@@ -70,8 +70,8 @@ interface Writing {
 }
 
 /**
- * The snapshots of all groups of a process, in one directory. Only whole ones are ever seen: a file gets its
- * name when all of it is durable. Everything that is read is checked against its checksums.
+ * Stores the snapshots of all groups of a process in one directory. Only complete snapshots are visible, because a file
+ * gets its final name once it is durable. All reads are verified against checksums.
  */
 export class SnapshotStore {
   readonly #directory: SnapshotDirectory
@@ -80,7 +80,7 @@ export class SnapshotStore {
   readonly #writing = new Map<RaftGroupId, Writing>()
   readonly #chunkBytes: number
   readonly #contentId: () => Uint8Array
-  /** Data of one snapshot, bytes. */
+  /** Maximum data size of one snapshot, in bytes. */
   readonly snapshotBytesMax: number
   #isClosed = false
 
@@ -88,7 +88,7 @@ export class SnapshotStore {
   constructor(options: SnapshotStoreOptions, directory: SnapshotDirectory, receptions: Receptions) {
     const { chunkBytes = 64 * 1024, snapshotBytesMax = 1024 ** 4, writersMax = 4 } = options
     if (!(chunkBytes >= CHUNK_BYTES_MIN && chunkBytes <= CHUNK_BYTES_MAX))
-      throw new RangeError(`chunks of ${chunkBytes} bytes are out of bounds`)
+      throw new RangeError(`chunkBytes must be from ${CHUNK_BYTES_MIN} to ${CHUNK_BYTES_MAX}, not ${chunkBytes}`)
     this.#directory = directory
     this.#receptions = receptions
     this.#writers = new Gate({ roomMax: writersMax, waitingMax: WAITING_WRITERS_MAX })
@@ -98,20 +98,20 @@ export class SnapshotStore {
   }
 
   /**
-   * The newest snapshot of this incarnation of the group.
-   * @throws SnapshotCorruptError when it is known to be damaged: the group is not empty, and an older
-   * snapshot may lack what the log has given up since
+   * Returns the latest snapshot of this incarnation of the group.
+   * @throws SnapshotCorruptError if it is known to be corrupt. Treating the group as empty, or using an older snapshot,
+   * could lose truncated entries.
    */
   latest(group: RaftGroupId, uuid: Uint8Array): SnapshotMeta | undefined {
     return this.#directory.catalogue.latest(group, uuid)?.meta
   }
 
   /**
-   * Makes a snapshot of the chunks, whatever their lengths; durable when the promise resolves. One that is
-   * there already, and not known to be damaged, stays as it is, and the chunks are not asked for.
-   * @throws SnapshotWriteError, SnapshotTooLargeError, SnapshotBusyError when one of the group is being
-   * written, SnapshotAbandonedError by the signal or when the group is removed, and what `chunks` throws:
-   * nothing is left of it then
+   * Writes a snapshot from chunks of any length, and resolves once it is durable. If the snapshot already exists and is
+   * not known to be corrupt, the chunks are not read. A failed write leaves no file.
+   * @throws SnapshotWriteError, SnapshotTooLargeError, or any error from `chunks`
+   * @throws SnapshotBusyError if a snapshot of the group is already being written
+   * @throws SnapshotAbandonedError if the signal is aborted or the group is removed
    */
   async write(
     group: RaftGroupId,
@@ -124,7 +124,7 @@ export class SnapshotStore {
     const known = this.#directory.catalogue.find(group, uuid, meta)
     if (known !== undefined && known.damage === undefined) return
     if (this.#writing.has(group))
-      throw new SnapshotBusyError(`a snapshot of group ${group} is being written already`)
+      throw new SnapshotBusyError(`a snapshot of Raft group ${group} is already being written`)
     const controller = new AbortController()
     const signals = [controller.signal, ...(options.signal === undefined ? [] : [options.signal])]
     const done = this.#writers.run(() => this.#write(header, chunks, AbortSignal.any(signals)))
@@ -136,14 +136,14 @@ export class SnapshotStore {
     }
   }
 
-  /** Keeps a snapshot that came from elsewhere; one that was received by this store is here already. */
+  /** Copies a snapshot from another source into the store. Has no effect if the store already has it. */
   async adopt(group: RaftGroupId, uuid: Uint8Array, source: SnapshotSource): Promise<void> {
     await this.write(group, uuid, source.meta, chunksOf(source, COPY_BYTES))
   }
 
   /**
-   * Opens a snapshot that `latest` told of. Its file stays until the source is closed.
-   * @throws SnapshotMissingError, SnapshotCorruptError when it is known to be damaged
+   * Opens a snapshot that `latest` returned. Its file is kept until the source is closed.
+   * @throws SnapshotMissingError, or SnapshotCorruptError if it is known to be corrupt
    */
   open(
     group: RaftGroupId,
@@ -154,15 +154,15 @@ export class SnapshotStore {
       this.#checkOpen()
       const snapshot = this.#directory.catalogue.find(group, uuid, meta)
       if (snapshot === undefined)
-        throw new SnapshotMissingError(`there is no snapshot ${meta.index}/${meta.term} of group ${group}`)
+        throw new SnapshotMissingError(`Raft group ${group} has no snapshot at index ${meta.index}, term ${meta.term}`)
       if (snapshot.damage !== undefined) throw snapshot.damage
       return snapshot.open()
     })
   }
 
   /**
-   * Begins to take in a snapshot that another node sends, or goes on where it ended. When this one or a newer
-   * one is here already, nothing is missing, and `finish` gives that.
+   * Starts or resumes receiving a snapshot from another node. If the store already has this snapshot or a newer one, no
+   * data is needed, and `finish` returns the stored one.
    * @throws SnapshotBusyError, SnapshotTooLargeError, SnapshotWriteError
    */
   receive(
@@ -173,7 +173,7 @@ export class SnapshotStore {
   ): Promise<IncomingSnapshot> {
     return this.#directory.turns.run(group, async () => {
       const { sizeBytes } = content
-      if (!Number.isSafeInteger(sizeBytes) || sizeBytes < 0) throw new RangeError(`${sizeBytes} is no size`)
+      if (!Number.isSafeInteger(sizeBytes) || sizeBytes < 0) throw new RangeError(`${sizeBytes} is not a valid snapshot size`)
       if (sizeBytes > this.snapshotBytesMax)
         throw new SnapshotTooLargeError('a snapshot', { sizeBytes, sizeBytesMax: this.snapshotBytesMax })
       return this.#receptions.receive(this.#header(group, uuid, meta, content.id), content)
@@ -181,12 +181,11 @@ export class SnapshotStore {
   }
 
   /**
-   * Removes what is older than the newest `keepCount` snapshots of this incarnation of the group, everything
-   * of other incarnations, and what was received of snapshots that nobody needs any more. Those that are
-   * in use go when they are closed.
+   * Deletes all but the latest `keepCount` snapshots of this incarnation of the group, all snapshots of other
+   * incarnations, and obsolete partial files. An open snapshot is deleted when it is closed.
    */
   prune(group: RaftGroupId, uuid: Uint8Array, keepCount: number): Promise<void> {
-    invariant(Number.isInteger(keepCount) && keepCount >= 1, 'the newest snapshot is kept')
+    invariant(Number.isInteger(keepCount) && keepCount >= 1, 'keepCount must be a positive integer')
     return this.#directory.turns.run(group, async () => {
       const { catalogue } = this.#directory
       const { whole, damaged, newest } = catalogue.takeSuperfluous(group, uuid, keepCount)
@@ -196,9 +195,9 @@ export class SnapshotStore {
     })
   }
 
-  /** Removes everything of a group, of all its incarnations, and ends what goes on. */
+  /** Cancels a group's writes and transfers, and deletes the snapshots of all its incarnations. */
   removeGroup(group: RaftGroupId): Promise<void> {
-    this.#writing.get(group)?.controller.abort(new SnapshotAbandonedError(`group ${group} was removed`))
+    this.#writing.get(group)?.controller.abort(new SnapshotAbandonedError(`Raft group ${group} was removed`))
     return this.#directory.turns.run(group, async () => {
       await this.#receptions.removeGroup(group)
       const { whole, damaged } = this.#directory.catalogue.takeGroup(group)
@@ -208,7 +207,7 @@ export class SnapshotStore {
     })
   }
 
-  /** Ends what goes on; what was received is gone on with after the next start. May be called twice. */
+  /** Cancels writes, and suspends incoming transfers so that they can resume after the next start. Idempotent. */
   async close(): Promise<void> {
     this.#isClosed = true
     const writing = [...this.#writing.values()]
@@ -249,10 +248,10 @@ export class SnapshotStore {
 
   #header(group: RaftGroupId, uuid: Uint8Array, meta: SnapshotMeta, contentId: Uint8Array): SnapshotHeader {
     this.#checkOpen()
-    invariant(uuid.length === UUID_BYTES, 'the uuid of a group has 16 bytes')
-    invariant(contentId.length === CONTENT_ID_BYTES, 'the id of a content has 16 bytes')
-    invariant(Number.isSafeInteger(meta.index) && meta.index >= 0, 'an index is a natural number')
-    invariant(Number.isSafeInteger(meta.term) && meta.term >= 0, 'a term is a natural number')
+    invariant(uuid.length === UUID_BYTES, 'a group UUID must be 16 bytes')
+    invariant(contentId.length === CONTENT_ID_BYTES, 'a content id must be 16 bytes')
+    invariant(Number.isSafeInteger(meta.index) && meta.index >= 0, 'the snapshot index must be a non-negative integer')
+    invariant(Number.isSafeInteger(meta.term) && meta.term >= 0, 'the snapshot term must be a non-negative integer')
     const sizeBytes = meta.configuration.length
     if (sizeBytes > CONFIGURATION_BYTES_MAX)
       throw new SnapshotTooLargeError('a configuration', { sizeBytes, sizeBytesMax: CONFIGURATION_BYTES_MAX })
@@ -266,5 +265,5 @@ export class SnapshotStore {
 
 function throwIfAborted(signal: AbortSignal): void {
   if (signal.aborted)
-    throw new SnapshotAbandonedError('the snapshot is not wanted any more', { cause: signal.reason })
+    throw new SnapshotAbandonedError('the snapshot was cancelled', { cause: signal.reason })
 }

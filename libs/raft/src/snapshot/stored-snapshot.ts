@@ -9,29 +9,29 @@ import type { ContentSource, SnapshotContent } from './snapshot-content.js'
 import { readContent, readInfo, type SnapshotFileInfo } from './snapshot-file.js'
 import type { Turns } from './turns.js'
 
-/** One read gives no more than this. */
+/** Maximum number of bytes that one read returns. */
 const READ_BYTES_MAX = 1024 * 1024
 
-/** How the files of a store are read: a few at a time, and open no longer than a read takes. */
+/** Shared state for reading a store's files. Concurrency is limited, and a file is open only during a read. */
 export interface SnapshotReading {
   readonly directory: string
   readonly files: SnapshotFiles
   readonly gate: Gate
-  /** Names of a group's files change in these only. */
+  /** Serialises all renames and deletions of each group's files. */
   readonly turns: Turns<RaftGroupId>
   readonly onDamaged: (error: SnapshotCorruptError) => void
   readonly onNotRemoved: (path: string, error: Error) => void
-  /** The file is removed, or cannot be. */
+  /** Called after the attempt to delete a snapshot's file, whether or not it succeeded. */
   readonly onGone: (snapshot: StoredSnapshot) => void
 }
 
-/** A whole snapshot file. It stays while somebody uses it, also when it is no longer wanted. */
+/** A complete snapshot file. It is kept while it has readers, even after it is discarded. */
 export class StoredSnapshot {
   readonly info: SnapshotFileInfo
   readonly path: string
   readonly #reading: SnapshotReading
   #users = 0
-  /** The name is another file's now, or nobody's. */
+  /** True once the file was deleted, or replaced by another with the same name. */
   #isReplaced = false
   #isUnwanted = false
   #damage: SnapshotCorruptError | undefined
@@ -43,7 +43,7 @@ export class StoredSnapshot {
   }
 
   /**
-   * Reads where a file begins and ends.
+   * Loads a snapshot by reading its header and footer.
    * @throws SnapshotCorruptError
    */
   static async load(path: string, reading: SnapshotReading): Promise<StoredSnapshot> {
@@ -57,7 +57,7 @@ export class StoredSnapshot {
     })
     const snapshot = new StoredSnapshot(info, reading)
     if (snapshot.path !== path)
-      throw new SnapshotCorruptError({ file: path, offset: 0, reason: 'it is the file of another snapshot' })
+      throw new SnapshotCorruptError({ file: path, offset: 0, reason: 'the header does not match the file name' })
     return snapshot
   }
 
@@ -69,7 +69,7 @@ export class StoredSnapshot {
     return this.info.meta
   }
 
-  /** What is known to be wrong with it, since it was read. */
+  /** The corruption that a read has detected, if any. */
   get damage(): SnapshotCorruptError | undefined {
     return this.#damage
   }
@@ -87,7 +87,7 @@ export class StoredSnapshot {
     const { gate, files, onDamaged } = this.#reading
     try {
       return await gate.run(async () => {
-        if (this.#isReplaced) throw new SnapshotMissingError(`${this.path} is gone`)
+        if (this.#isReplaced) throw new SnapshotMissingError(`${this.path} no longer exists`)
         const file = await files.open(this.path, 'existing')
         try {
           return await readContent(file, this.path, this.info, { offset, lengthBytes })
@@ -104,12 +104,12 @@ export class StoredSnapshot {
     }
   }
 
-  /** Its name is given to another file. */
+  /** Records that another file has replaced this one. */
   replace(): void {
     this.#isReplaced = true
   }
 
-  /** Removes the file, now or when nobody uses it any more. Within a turn of the group. */
+  /** Deletes the file now, or when its last reader closes it. Must run in a turn of the group. */
   async discard(): Promise<void> {
     this.#isUnwanted = true
     await this.#removeUnused()
@@ -121,14 +121,14 @@ export class StoredSnapshot {
     try {
       await this.#reading.files.remove(this.path)
     } catch (error) {
-      // It is found again, and removed, after the next start.
+      // The file is found and deleted again after the next start.
       this.#reading.onNotRemoved(this.path, toError(error))
     }
     this.#reading.onGone(this)
   }
 }
 
-/** Reads a stored snapshot. Positions count its data only. */
+/** Reads a stored snapshot. Offsets refer to its data, not to the file. */
 export class StoredSnapshotSource implements ContentSource {
   readonly meta: SnapshotMeta
   readonly content: SnapshotContent
@@ -149,14 +149,14 @@ export class StoredSnapshotSource implements ContentSource {
   }
 
   /**
-   * Up to `lengthMax` bytes, no more than 1 MiB; none only at the end.
-   * @throws SnapshotCorruptError when what is on disk is not what was written
+   * Reads up to `lengthMax` bytes, and at most 1 MiB. The result is empty only at the end.
+   * @throws SnapshotCorruptError if a checksum does not match
    * @throws SnapshotClosedError, SnapshotBusyError
    */
   async read(offset: number, lengthMax: number): Promise<Uint8Array> {
     if (this.#isClosed) throw new SnapshotClosedError('the snapshot source is closed')
     if (!Number.isSafeInteger(offset) || offset < 0 || !(lengthMax >= 0))
-      throw new RangeError(`${offset} and ${lengthMax} are no range of a snapshot`)
+      throw new RangeError(`invalid snapshot range: offset ${offset}, length ${lengthMax}`)
     const lengthBytes = Math.min(lengthMax, READ_BYTES_MAX, this.sizeBytes - offset)
     return lengthBytes > 0 ? this.#snapshot.read(offset, lengthBytes) : new Uint8Array(0)
   }

@@ -1,40 +1,40 @@
 import { SnapshotRefusal } from './frame.js'
 
-/** Why a snapshot did not get to a peer. */
+/** The reasons why a snapshot transfer to a peer fails. */
 export type TransferFailure =
-  /** Nothing was heard of it for the longest time that is waited. */
+  /** The peer did not respond within the timeout. */
   | 'peer-silent'
-  /** It takes other snapshots, and has done so for the longest time that is waited. */
+  /** The peer was busy with other snapshots for longer than the timeout. */
   | 'peer-busy'
-  /** The snapshot cannot be read here. */
+  /** The local snapshot cannot be read. */
   | 'source-unreadable'
-  /** As many transfers as may be are under way. */
+  /** This node is at its limit of concurrent transfers. */
   | 'overloaded'
-  /** The peer does not know the group, or another incarnation of it. */
+  /** The peer does not have the group. `foreign-group` means that it has a different incarnation. */
   | 'unknown-group'
   | 'foreign-group'
-  /** Somebody leads in a later term. */
+  /** The peer is receiving a snapshot from a leader of a later term. */
   | 'stale-term'
-  /** The peer takes another snapshot instead. */
+  /** The peer is receiving another snapshot instead. */
   | 'superseded'
   | 'too-large'
-  /** The peer cannot write it. */
+  /** The peer cannot write the snapshot. */
   | 'receiver-storage'
-  /** The peer got all of it, and it is not what was announced. */
+  /** The data that the peer received does not match the offer. */
   | 'damaged'
 
-/** A snapshot did not get to a peer; trying again later is for the caller to decide. */
+/** A snapshot transfer to a peer failed. The caller decides whether to retry. */
 export class SnapshotTransferError extends Error {
   override readonly name = 'SnapshotTransferError'
   readonly reason: TransferFailure
 
   constructor(reason: TransferFailure, options: ErrorOptions = {}) {
-    super(`the snapshot did not arrive: ${reason}`, options)
+    super(`the snapshot transfer failed: ${reason}`, options)
     this.reason = reason
   }
 }
 
-/** `undefined` for refusals that end nothing: another offer helps. */
+/** Maps a rejection to a transfer failure. Returns `undefined` if the sender should offer the snapshot again. */
 export function failureOf(refusal: SnapshotRefusal): TransferFailure | undefined {
   return FAILURES[refusal]
 }

@@ -1,8 +1,8 @@
-/** Work on one thing (a group) is done one piece after the other; different things do not wait for each other. */
+/** Runs tasks one at a time for each key, such as a group id. Tasks with different keys run concurrently. */
 export class Turns<K> {
   readonly #last = new Map<K, Promise<unknown>>()
 
-  /** Begins when everything before it for `key` has ended, one way or the other. */
+  /** Runs a task after all earlier tasks for `key` have succeeded or failed. */
   run<T>(key: K, work: () => T | Promise<T>): Promise<T> {
     const before = this.#last.get(key)
     const turn = before === undefined ? begin(work) : before.then(work, work)
@@ -14,7 +14,7 @@ export class Turns<K> {
     return turn
   }
 
-  /** Resolves when nothing is going on. */
+  /** Resolves when no task is running or queued. */
   async idle(): Promise<void> {
     while (this.#last.size > 0) await Promise.allSettled(this.#last.values())
   }

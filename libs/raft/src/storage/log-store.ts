@@ -1,28 +1,30 @@
 import type { Entry, HardState, LogIndex, LogView, RaftGroupId, SnapshotMeta, Term } from '../core/types.js'
 
-/** What one group wants stored, in this order; all of it or nothing survives a crash. */
+/** One group's write. It is atomic across a crash. */
 export interface LogWrite {
   readonly group: RaftGroupId
   readonly hardState?: HardState | undefined
-  /** The log is emptied and starts behind this. */
+  /** If set, the log is emptied and restarts after this snapshot. */
   readonly snapshot?: SnapshotMeta | undefined
-  /** The log loses everything from here on before `entries` are added. */
+  /** If set, entries from this index on are discarded before `entries` are appended. */
   readonly truncateFrom?: LogIndex | undefined
-  /** Follow the last entry without gaps. Neither they nor their data may change afterwards: they are kept. */
+  /**
+   * Entries that directly follow the last entry. The store keeps them, so neither they nor their data may be modified.
+   */
   readonly entries?: readonly Entry[]
 }
 
-/** One group's log as it will be once everything handed to the store is durable. */
+/** One group's log, including submitted writes that are not durable yet. */
 export interface GroupStorage extends LogView {
   readonly id: RaftGroupId
-  /** 16 bytes that tell this group from any other that ever had its id. */
+  /** 16 bytes that distinguish this group from any other group that ever had the same id. */
   readonly uuid: Uint8Array
   readonly name: string
   readonly hardState: HardState
   readonly compactedTerm: Term
-  /** Entries from memory, both ends included; `undefined` when some of them are not there (any more). */
+  /** Returns the entries from `from` to `to`, inclusive, or `undefined` if any of them is not in memory. */
   slice(from: LogIndex, to: LogIndex): readonly Entry[] | undefined
-  /** The first of the range up to `bytesMax` of data, at least one, from memory or from disk. */
+  /** Reads entries from memory or disk, starting at `from`: at least one, and more up to `to` or `bytesMax` of data. */
   read(from: LogIndex, to: LogIndex, bytesMax: number): Promise<readonly Entry[]>
 }
 
@@ -31,13 +33,13 @@ export interface LogStore {
   group(id: RaftGroupId): GroupStorage | undefined
   createGroup(id: RaftGroupId, uuid: Uint8Array, name: string): GroupStorage
   /**
-   * The groups' logs show the writes at once; `done` is called when they are durable, in the order of the calls.
-   * Without it nobody waits for them: they are durable before whatever is appended later, and go with that.
+   * Submits writes, which are visible in the groups' logs immediately. `done` is called when they are durable, in
+   * submission order. Writes without `done` are flushed with a later write, and become durable no later than it.
    */
   append(writes: readonly LogWrite[], done?: () => void): void
-  /** Forgets a group's entries up to `index`. */
+  /** Truncates a group's log prefix up to `index`. */
   compact(id: RaftGroupId, index: LogIndex): void
   removeGroup(id: RaftGroupId): void
-  /** How long the oldest write under way has been waiting; 0 when none is. Milliseconds. */
+  /** How long the oldest in-flight write has been waiting for the disk, in milliseconds. 0 if there is none. */
   readonly stalledMs: number
 }

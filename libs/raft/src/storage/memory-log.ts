@@ -8,14 +8,14 @@ import {
   type Term,
 } from '../core/types.js'
 
-/** What a log is told to change, in this order. */
+/** A change to a log. The fields are applied in order. */
 export interface LogChange {
   readonly snapshot?: SnapshotMeta | undefined
   readonly truncateFrom?: LogIndex | undefined
   readonly entries?: readonly Entry[] | undefined
 }
 
-/** A log in memory, as a storage shows it to the core. */
+/** An in-memory log that implements the core's `LogView`. */
 export class MemoryLog implements LogView {
   #entries: Entry[] = []
   #configurations: Entry[] = []
@@ -56,7 +56,7 @@ export class MemoryLog implements LogView {
 
   sizeBytes(index: LogIndex): number {
     const entry = this.entry(index)
-    invariant(entry !== undefined, `entry ${index} exists`)
+    invariant(entry !== undefined, `entry ${index} must exist`)
     return entry.data.length
   }
 
@@ -64,9 +64,9 @@ export class MemoryLog implements LogView {
     return this.#entries[index - this.#compactedIndex - 1]
   }
 
-  /** Both ends included; all of them must exist. */
+  /** Returns the entries from `from` to `to`, inclusive. All of them must exist. */
   slice(from: LogIndex, to: LogIndex): readonly Entry[] {
-    invariant(from > this.#compactedIndex && to <= this.lastIndex, `entries ${from} to ${to} exist`)
+    invariant(from > this.#compactedIndex && to <= this.lastIndex, `entries ${from} to ${to} must exist`)
     return this.#entries.slice(from - this.#compactedIndex - 1, to - this.#compactedIndex)
   }
 
@@ -76,7 +76,7 @@ export class MemoryLog implements LogView {
     if (truncateFrom !== undefined) this.#truncate(truncateFrom)
     if (entries.length > 0) this.#changedFrom = Math.min(this.#changedFrom, entries[0]!.index)
     for (const entry of entries) {
-      invariant(entry.index === this.lastIndex + 1, 'a log has no gaps')
+      invariant(entry.index === this.lastIndex + 1, 'a log must not have gaps')
       this.#entries.push(entry)
       if (entry.kind === EntryKind.CONFIGURATION) this.#configurations.push(entry)
     }
@@ -85,7 +85,7 @@ export class MemoryLog implements LogView {
   compact(index: LogIndex): void {
     if (index <= this.#compactedIndex) return
     const term = this.term(index)
-    invariant(term !== undefined, 'only what is there is compacted')
+    invariant(term !== undefined, 'the truncation point must be an entry in the log')
     this.#baseConfiguration =
       this.#configurations.findLast((entry) => entry.index <= index)?.data ?? this.#baseConfiguration
     this.#configurations = this.#configurations.filter((entry) => entry.index > index)
@@ -94,7 +94,7 @@ export class MemoryLog implements LogView {
     this.#compactedTerm = term
   }
 
-  /** A copy with the same entries, all of them counted as changed. */
+  /** Returns a copy in which all entries count as changed. */
   clone(): MemoryLog {
     const copy = new MemoryLog()
     copy.#entries = [...this.#entries]
@@ -106,7 +106,7 @@ export class MemoryLog implements LogView {
     return copy
   }
 
-  /** The lowest index that was written or cut since the last call; infinite when none was. */
+  /** Returns the lowest index that was written or discarded since the last call, or Infinity. */
   takeChangedFrom(): number {
     const from = this.#changedFrom
     this.#changedFrom = Number.POSITIVE_INFINITY
@@ -123,7 +123,7 @@ export class MemoryLog implements LogView {
   }
 
   #truncate(from: LogIndex): void {
-    invariant(from > this.#compactedIndex, 'what is compacted is never truncated')
+    invariant(from > this.#compactedIndex, 'a discarded suffix must not reach into the truncated prefix')
     this.#entries.length = Math.min(this.#entries.length, from - this.#compactedIndex - 1)
     this.#configurations = this.#configurations.filter((entry) => entry.index < from)
     this.#changedFrom = Math.min(this.#changedFrom, from)

@@ -64,15 +64,15 @@ export class VolatileLog implements GroupStorage {
 }
 
 /**
- * Logs that live as long as their process. A group of nodes that use it loses nothing while a majority
- * of them keeps running; a process that ends must not come back as the same node.
+ * Keeps logs in memory only. A group that uses it loses nothing while a majority of its nodes keeps running. A
+ * restarted process has lost its log, and must not rejoin as the same node without recovery.
  */
 export class VolatileStore implements LogStore {
   readonly stalledMs: number = 0
   readonly #groups = new Map<RaftGroupId, VolatileLog>()
   readonly #soon: (run: () => void) => void
 
-  /** @param soon runs what it is given soon, but not within the call */
+  /** @param soon schedules a callback to run asynchronously */
   constructor(soon: (run: () => void) => void = queueMicrotask) {
     this.#soon = soon
   }
@@ -82,7 +82,7 @@ export class VolatileStore implements LogStore {
   }
 
   createGroup(id: RaftGroupId, uuid: Uint8Array, name: string): VolatileLog {
-    invariant(!this.#groups.has(id), `group ${id} is new`)
+    invariant(!this.#groups.has(id), `Raft group ${id} already exists`)
     const log = new VolatileLog(id, uuid, name)
     this.#groups.set(id, log)
     return log
@@ -90,7 +90,7 @@ export class VolatileStore implements LogStore {
 
   append(writes: readonly LogWrite[], done?: () => void): void {
     for (const write of writes) this.#known(write.group).write(write)
-    // Never within the call: the caller's turn comes to its end first.
+    // Call back asynchronously, so that the caller's turn finishes first.
     if (done !== undefined) this.#soon(done)
   }
 
@@ -104,7 +104,7 @@ export class VolatileStore implements LogStore {
 
   #known(id: RaftGroupId): VolatileLog {
     const log = this.#groups.get(id)
-    invariant(log !== undefined, `the store has a group ${id}`)
+    invariant(log !== undefined, `the store has no Raft group ${id}`)
     return log
   }
 }

@@ -1,6 +1,6 @@
 import { onAbort, toError } from '@sluice/foundation'
 
-/** The promise's outcome, or the signal's reason when it aborts first; the promise itself goes on. */
+/** Waits for the promise, or rejects with the signal's reason. Aborting does not cancel the underlying work. */
 export async function abortable<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   if (signal === undefined) return promise
   let stopListening = (): void => undefined

@@ -1,6 +1,6 @@
 import { createHash, createHmac, hkdfSync, scrypt, timingSafeEqual } from 'node:crypto'
 
-/** Which end of a connection: the one that dialled, or the one that took the call. */
+/** The end of a connection: the one that dialled, or the one that accepted. */
 export type Side = 'dialer' | 'acceptor'
 
 /** One AES-256 key per direction. */
@@ -10,11 +10,11 @@ export interface SessionKeys {
 }
 
 const KEY_BYTES = 32
-/** 16 MiB and some 50 ms once for each cluster: guessing secrets costs that for each guess. */
+/** Costs 16 MiB and about 50 ms, once per cluster. An attacker pays that for every guess of the secret. */
 const SCRYPT = { N: 16_384, r: 8, p: 1 } as const
 const LABEL = 'sluice raft transport 1'
 
-/** Both hellos, and with them both nonces, identities and roles, as one hash. */
+/** Hashes both hellos, which include both nonces, identities and roles. */
 export function transcriptOf(dialerHello: Uint8Array, acceptorHello: Uint8Array): Uint8Array {
   const lengths = Buffer.alloc(8)
   lengths.writeUInt32LE(dialerHello.length, 0)
@@ -23,10 +23,10 @@ export function transcriptOf(dialerHello: Uint8Array, acceptorHello: Uint8Array)
 }
 
 /**
- * What the members of a cluster know. The secret itself never travels: each side proves it by an
- * HMAC-SHA-256 over the transcript under its own side's name, so that no proof can be replayed or
- * reflected. Without TLS the same key, salted by the transcript, encrypts the connection; whoever learns
- * the secret later can then read what he recorded (no forward secrecy: use TLS where that matters).
+ * Keys derived from the cluster's shared secret. The secret itself is never sent. Each side proves that it knows the
+ * secret with an HMAC-SHA-256 over the transcript and its own side's name, so a proof cannot be replayed or reflected.
+ * Without TLS, keys derived from the secret and the transcript encrypt the connection. That has no forward secrecy: an
+ * attacker who learns the secret later can decrypt recorded traffic. Use TLS if that matters.
  */
 export class ClusterKey {
   readonly #authKey: Uint8Array
@@ -46,18 +46,18 @@ export class ClusterKey {
     })
   }
 
-  /** 32 bytes. */
+  /** Returns the 32-byte proof of one side. */
   proof(side: Side, transcript: Uint8Array): Uint8Array {
     return createHmac('sha256', this.#authKey).update(`${LABEL} ${side}`).update(transcript).digest()
   }
 
-  /** In constant time. */
+  /** Verifies a proof in constant time. */
   isProof(side: Side, transcript: Uint8Array, proof: Uint8Array): boolean {
     const right = this.proof(side, transcript)
     return proof.length === right.length && timingSafeEqual(proof, right)
   }
 
-  /** Of one connection: the transcript holds fresh nonces of both sides. */
+  /** Derives the keys of one connection. They are unique, because the transcript has fresh nonces from both sides. */
   sessionKeys(side: Side, transcript: Uint8Array): SessionKeys {
     const ofDialer = expand(this.#sealKey, transcript, 'dialer to acceptor')
     const ofAcceptor = expand(this.#sealKey, transcript, 'acceptor to dialer')

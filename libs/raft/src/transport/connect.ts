@@ -11,15 +11,15 @@ export interface ConnectParts {
   readonly names: NameCache
   readonly tls: TransportTls | undefined
   readonly timings: TransportTimings
-  /** Told of every socket as soon as it is made. */
+  /** Called with every socket as soon as it is created. */
   readonly onSocket: (socket: Socket) => void
 }
 
 /**
- * A socket to an address, by TCP or TLS, paused. The addresses of a name are tried in turn, one for each attempt.
+ * Opens a paused TCP or TLS socket. If a host name has several addresses, each attempt uses the next one.
  *
- * @param attempt number of the attempt, from 0
- * @param signal ends the attempt
+ * @param attempt number of the attempt, starting at 0
+ * @param signal cancels the attempt
  * @throws TransportError CONNECT_FAILED, RefusedError CERTIFICATE, or the signal's reason
  */
 export async function connect(
@@ -70,7 +70,7 @@ function openTls(to: PeerAddress, address: string, parts: ConnectParts, material
       return mistake === undefined ? undefined : new RefusedError(mistake, 'self')
     },
   })
-  // `tls.connect` hands these on to its socket in some versions of Node only.
+  // Only some Node versions pass these options from `tls.connect` to the socket.
   socket.setNoDelay(true)
   socket.setKeepAlive(parts.timings.tcpKeepAliveMs > 0, parts.timings.tcpKeepAliveMs)
   return socket
@@ -92,7 +92,7 @@ async function connected(
   await abortable(
     new Promise<void>((resolve, reject) => {
       socket.once(event, () => resolve())
-      // Stays for as long as the socket lives: an error that comes late has nobody else who takes it.
+      // Keep this listener for the life of the socket, so that a late error is not unhandled.
       socket.on('error', reject)
       socket.once('close', () => reject(new Error('the connection closed')))
     }),

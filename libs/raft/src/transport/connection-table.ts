@@ -4,7 +4,7 @@ import type { PeerHello } from './hello.js'
 import type { Peer } from './peer.js'
 import type { Refusal } from './refusal.js'
 
-/** Who is known, and who is connected: peers, and guests, which are observers and administrators. */
+/** Tracks the known peers and the open connections. Observers and administrators are called guests. */
 export class ConnectionTable {
   readonly #guestsMax: number
   readonly #peers = new Map<NodeId, Peer>()
@@ -35,7 +35,7 @@ export class ConnectionTable {
     this.#peers.delete(id)
   }
 
-  /** Of a peer or an observer. */
+  /** Returns the connection of a peer or an observer. */
   connection(id: NodeId): Connection | undefined {
     return this.#peers.get(id)?.connection ?? this.#observers.get(id)
   }
@@ -45,7 +45,7 @@ export class ConnectionTable {
     return [...ofPeers, ...this.#observers.values(), ...this.#admins]
   }
 
-  /** True as long as the connection is the one through which its peer is reached. */
+  /** Returns true while this is the active connection to its peer. */
   isCurrent(connection: Connection): boolean {
     if (connection.peer.role === 'admin') return this.#admins.has(connection)
     return this.connection(connection.peer.id) === connection
@@ -61,34 +61,34 @@ export class ConnectionTable {
     if (this.#observers.get(connection.peer.id) === connection) this.#observers.delete(connection.peer.id)
   }
 
-  /** Why there is no place for this one, if there is none. Asked again when its handshake is over. */
+  /** Returns the reason to reject a hello, if there is one. It is checked again when the handshake completes. */
   conflict(hello: PeerHello): Refusal | undefined {
     const { id, role, uuid } = hello
     const peer = this.#peers.get(id)
     if (role === 'node') {
       if (peer === undefined)
-        return { code: 'UNKNOWN_NODE', message: `node ${id} is no peer of the node that it called` }
+        return { code: 'UNKNOWN_NODE', message: `node ${id} is not a peer of the node that it dialled` }
       const known = peer.settings.uuid
       if (known !== undefined && Buffer.compare(known, uuid) !== 0)
         return {
           code: 'NODE_REPLACED',
-          message: `node ${id} has another uuid than the one that is known: its data was replaced`,
+          message: `node ${id} has a different UUID than before: its data directory was replaced`,
         }
     } else {
       if (role === 'observer' && peer !== undefined)
-        return { code: 'DUPLICATE', message: `the id ${id} is that of a node` }
+        return { code: 'DUPLICATE', message: `the observer's id ${id} is already used by a node` }
       const isFull = this.#observers.size + this.#admins.size >= this.#guestsMax
       if (isFull && !this.#observers.has(id))
-        return { code: 'TOO_MANY_CONNECTIONS', message: `${this.#guestsMax} guests are connected` }
+        return { code: 'TOO_MANY_CONNECTIONS', message: `the limit of ${this.#guestsMax} observer and admin connections is reached` }
     }
     return role === 'admin' ? undefined : duplicate(hello, this.connection(id)?.peer)
   }
 }
 
 /**
- * A dialler has one connection at a time: a second one from the same process, or from a later start of
- * the same node, means that the first is dead, even where this side has not noticed yet. An earlier
- * start, or another disk, is a copy of the node and must not take its place.
+ * Rejects a connection from a duplicate of a connected node. A dialler has one connection at a time, so a second one
+ * from the same process or a later start means that the first is dead. A connection from an earlier start or a
+ * different disk comes from a copy of the node, and must not replace it.
  */
 function duplicate(hello: PeerHello, connected: PeerHello | undefined): Refusal | undefined {
   if (connected === undefined) return undefined
@@ -96,6 +96,6 @@ function duplicate(hello: PeerHello, connected: PeerHello | undefined): Refusal 
     return undefined
   return {
     code: 'DUPLICATE',
-    message: `${hello.role} ${hello.id} is connected from a process that was started later, or has another uuid`,
+    message: `${hello.role} ${hello.id} is already connected from a process that started later or has a different UUID`,
   }
 }

@@ -19,22 +19,22 @@ export interface RequestOptions {
 }
 
 export interface ConnectionEvents {
-  /** Both sides take each other; called before anything else of the peer is heard. */
+  /** Called when the handshake is complete, before any message from the peer. */
   onReady(): void
-  /** What it throws closes the connection, a broken invariant excepted. */
+  /** Handles a message. An exception closes the connection, except for an InvariantError, which is rethrown. */
   onMessage(frame: Uint8Array): void
-  /** What it throws, or rejects with, is told to the one that asked. */
+  /** Handles a request. An exception or rejection is sent to the requester as an error. */
   onRequest(payload: Uint8Array): Uint8Array | Promise<Uint8Array>
-  /** Called once, whoever closed. */
+  /** Called once, whichever side closed the connection. */
   onClose(error: TransportError): void
 }
 
 interface ConnectionParts extends LinkParts {
-  /** Who is at the other end, proven as far as it can be. */
+  /** The peer's identity, authenticated as far as the configuration allows. */
   readonly peer: PeerHello
 }
 
-/** A connection between two that have introduced themselves: messages, requests and their answers. */
+/** A connection after the exchange of hellos. It carries one-way messages, requests and responses. */
 export class Connection {
   readonly peer: PeerHello
   readonly remoteAddress: string
@@ -69,7 +69,7 @@ export class Connection {
     return this.#link.queuedBytes
   }
 
-  /** The dialler's start: it is the last to agree, and both are up. */
+  /** Starts the dialler's side: sends READY, which completes the handshake. */
   startReady(events: ConnectionEvents): void {
     this.#attach(events)
     this.#link.send({ kind: FrameKind.READY, payload: EMPTY }, 'urgent')
@@ -78,7 +78,7 @@ export class Connection {
     this.#link.read()
   }
 
-  /** The acceptor's start: nothing but the dialler's READY is heard at first. */
+  /** Starts the acceptor's side, which waits for the dialler's READY. */
   startUnready(events: ConnectionEvents): void {
     this.#attach(events)
     this.#link.frameBytesMax = HANDSHAKE_FRAME_BYTES_MAX
@@ -96,7 +96,7 @@ export class Connection {
     })
   }
 
-  /** False when it was dropped at once: too large, or too much of its priority waits. */
+  /** Sends a message. Returns false if it was dropped, because it is too large or the queue of its priority is full. */
   send(frame: Uint8Array, priority: FramePriority): boolean {
     const { frameBytesMax, bulkFrameBytesMax } = this.#parts.limits
     if (frameSizeBytes(frame) > (priority === 'bulk' ? bulkFrameBytesMax : frameBytesMax)) return false
@@ -114,7 +114,7 @@ export class Connection {
     if (refusal !== undefined) throw refusal
     const { id, answer } = this.#pending.add(timeoutMs)
     if (!this.#sendNumbered(FrameKind.REQUEST, id, payload))
-      this.#pending.reject(id, new TransportError('OVERLOADED', 'too much waits for the network'))
+      this.#pending.reject(id, new TransportError('OVERLOADED', 'the send queue of the connection is full'))
     if (signal === undefined) return answer
     const onAbort = (): void => this.#pending.reject(id, toError(signal.reason))
     signal.addEventListener('abort', onAbort, { once: true })
@@ -125,13 +125,13 @@ export class Connection {
     }
   }
 
-  /** Tells the peer why, then ends. */
+  /** Sends the reason for the rejection to the peer, and ends the connection. */
   refuse(refusal: Refusal): void {
     this.#link.send({ kind: FrameKind.REFUSAL, payload: encodeRefusal(refusal) }, 'urgent')
     this.#link.end(new RefusedError(refusal, 'self'))
   }
 
-  /** Sends what it can, then ends. */
+  /** Sends as much queued data as possible, and ends the connection. */
   end(error: TransportError): void {
     this.#link.end(error)
   }
@@ -147,10 +147,10 @@ export class Connection {
     if (payload.length > payloadBytesMax)
       return new TransportError(
         'TOO_LARGE',
-        `a request of ${payload.length} bytes is over the bound of ${payloadBytesMax} bytes`,
+        `a request of ${payload.length} bytes exceeds the limit of ${payloadBytesMax} bytes`,
       )
     if (this.#pending.size >= requestsInFlightMax)
-      return new TransportError('OVERLOADED', `${requestsInFlightMax} requests await their answers`)
+      return new TransportError('OVERLOADED', `too many requests are in flight (${requestsInFlightMax})`)
     return undefined
   }
 
@@ -158,7 +158,7 @@ export class Connection {
     if (frame.kind === FrameKind.REFUSAL) {
       this.#link.close(new RefusedError(decodeRefusal(frame.payload), 'peer'))
     } else if (!this.#isReady) {
-      if (frame.kind !== FrameKind.READY) throw malformed('a frame before the handshake was over')
+      if (frame.kind !== FrameKind.READY) throw malformed('received a frame before the handshake was complete')
       this.#isReady = true
       this.#link.frameBytesMax = this.#parts.limits.frameBytesMax
       this.#events?.onReady()
@@ -169,23 +169,23 @@ export class Connection {
 
   #takeReady({ kind, payload }: Frame): void {
     if (kind === FrameKind.MESSAGE) {
-      if (this.peer.role === 'admin') throw malformed('administrators only ask')
+      if (this.peer.role === 'admin') throw malformed('an admin connection may only send requests')
       this.#events?.onMessage(payload)
       return
     }
-    if (payload.length < ID_BYTES) throw malformed(`a frame of kind ${kind} that is too short`)
+    if (payload.length < ID_BYTES) throw malformed(`a frame of kind ${kind} is too short`)
     const id = new DataView(payload.buffer, payload.byteOffset).getUint32(0, true)
     const body = payload.subarray(ID_BYTES)
     if (kind === FrameKind.REQUEST) void this.#answer(id, body)
     else if (kind === FrameKind.RESPONSE) this.#pending.resolve(id, body)
     else if (kind === FrameKind.ERROR) this.#pending.reject(id, decodeRemoteFailure(body))
-    else throw malformed(`a frame of kind ${kind} after the handshake`)
+    else throw malformed(`unexpected frame of kind ${kind} after the handshake`)
   }
 
   async #answer(id: number, payload: Uint8Array): Promise<void> {
     const { requestsInFlightMax, frameBytesMax } = this.#parts.limits
     if (this.#answering >= requestsInFlightMax) {
-      const why = `${requestsInFlightMax} requests of this connection are being answered`
+      const why = `too many requests are in flight on this connection (${requestsInFlightMax})`
       this.#sendFailure(id, new TransportError('OVERLOADED', why))
       return
     }
@@ -194,8 +194,8 @@ export class Connection {
       const answer = await this.#events!.onRequest(payload)
       const isTooLarge = answer.length > frameBytesMax - FRAME_HEADER_BYTES - ID_BYTES
       if (isTooLarge)
-        throw new TransportError('TOO_LARGE', `an answer of ${answer.length} bytes`, { outcome: 'unknown' })
-      // Dropped when too much waits: the one that asked has a time limit.
+        throw new TransportError('TOO_LARGE', `a response of ${answer.length} bytes exceeds the frame size limit`, { outcome: 'unknown' })
+      // The response is dropped if the queue is full. The requester then times out.
       this.#sendNumbered(FrameKind.RESPONSE, id, answer)
     } catch (error) {
       if (error instanceof InvariantError) throw error
@@ -217,7 +217,10 @@ export class Connection {
   }
 }
 
-/** For requests that were sent: they may have been acted on. */
+/**
+ * Returns the error for requests that were in flight. Their outcome is unknown, because the peer may have processed
+ * them.
+ */
 function lostWith(cause: TransportError): TransportError {
   if (cause.outcome === 'unknown') return cause
   return new TransportError(cause.code, cause.message, { outcome: 'unknown', cause })

@@ -1,8 +1,8 @@
 import { onAbort, toError } from '@sluice/foundation'
 
 /**
- * Does some work under a signal of its own, which aborts with `late()` after `timeoutMs`, or with the
- * reason of `signal`. The work must heed its signal.
+ * Runs work with a signal that aborts with `late()` after `timeoutMs`, or with the reason of `signal`. The work must
+ * observe that signal.
  */
 export async function withDeadline<T>(
   limit: { readonly timeoutMs: number; readonly late: () => Error; readonly signal: AbortSignal | undefined },

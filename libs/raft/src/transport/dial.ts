@@ -14,25 +14,25 @@ import type { PeerAddress, TransportLimits } from './transport-options.js'
 
 export interface DialParts extends ConnectParts {
   readonly identity: PeerHello
-  /** The key of a cluster for whoever has its secret; undefined without a secret. */
+  /** Derives a cluster's key from the shared secret. `undefined` if no secret is configured. */
   readonly keyOf: ((clusterId: Uint8Array) => Promise<ClusterKey>) | undefined
   readonly limits: TransportLimits
   readonly clock: Clock
-  /** Why the node that answers is not taken, if it is not. */
+  /** Returns the reason to reject the dialled node, if there is one. */
   readonly admit: (peer: PeerHello) => Promise<Refusal | undefined>
   readonly eventsOf: (connection: Connection) => ConnectionEvents
 }
 
 interface DialTarget {
   readonly address: PeerAddress
-  /** The node that must answer; 0 is any. */
+  /** The id of the node expected at this address, or 0 for any. */
   readonly id: NodeId | 0
-  /** Number of the attempt, from 0. */
+  /** Number of the attempt, starting at 0. */
   readonly attempt: number
 }
 
 /**
- * A connection that is up: both sides have introduced themselves and taken each other.
+ * Connects to a node, and completes the handshake.
  * @throws TransportError, RefusedError, or the signal's reason
  */
 export async function dial(target: DialTarget, parts: DialParts, signal: AbortSignal): Promise<Connection> {
@@ -41,7 +41,7 @@ export async function dial(target: DialTarget, parts: DialParts, signal: AbortSi
   const notConnected = (): Error =>
     new TransportError(
       'CONNECT_FAILED',
-      `cannot connect to ${address.host}:${address.port} in ${connectTimeoutMs} ms`,
+      `cannot connect to ${address.host}:${address.port} within ${connectTimeoutMs} ms`,
     )
   const socket = await withDeadline(
     { timeoutMs: connectTimeoutMs, late: notConnected, signal },
@@ -67,15 +67,15 @@ export async function dial(target: DialTarget, parts: DialParts, signal: AbortSi
   )
 }
 
-/** A reason to end a handshake that takes too long. */
+/** Creates the error for a handshake that timed out. */
 export function handshakeTimeout(): RefusedError {
   return new RefusedError(
-    { code: 'HANDSHAKE_TIMEOUT', message: 'the introduction was not over in time' },
+    { code: 'HANDSHAKE_TIMEOUT', message: 'the handshake timed out' },
     'self',
   )
 }
 
-/** After a failure: tells the peer what this side refuses, and lets go of the socket. */
+/** Closes the socket after a failed handshake. If this side rejected the peer, it sends the reason first. */
 export function endHandshake(channel: HandshakeChannel, error: unknown, graceMs: number): void {
   if (channel.detached) return
   if (error instanceof RefusedError && error.by === 'self') channel.refuse(error.refusal, graceMs)
@@ -87,7 +87,7 @@ async function agree(connection: Connection, parts: DialParts, signal: AbortSign
     const refusal = await abortable(parts.admit(connection.peer), signal)
     if (refusal !== undefined) throw new RefusedError(refusal, 'self')
     connection.startReady(parts.eventsOf(connection))
-    if (connection.closed) throw new TransportError('CLOSED', 'nobody wants this connection any more')
+    if (connection.closed) throw new TransportError('CLOSED', 'the connection was closed at the end of the handshake')
     return connection
   } catch (error) {
     if (error instanceof RefusedError && error.by === 'self') connection.refuse(error.refusal)

@@ -7,8 +7,8 @@ import { malformed } from './transport-error.js'
  *
  *   length u32 (bytes after it) | kind u8 | 0 u8 | check u16 | crc u32 | payload
  *
- * `check` folds length and kind, so that a length that was changed on its way is noticed before the
- * stream waits for bytes that never come; `crc` is the CRC-32 of the payload.
+ * `check` is a checksum of the length and kind, so that a corrupted length is detected before the parser waits
+ * for bytes that never arrive. `crc` is the CRC-32 of the payload.
  */
 export const FrameKind = {
   HELLO: 1,
@@ -28,21 +28,24 @@ const LENGTH_BYTES = 4
 export const FRAME_HEADER_BYTES = 12
 const KIND_MAX = FrameKind.ERROR
 const CHECK_MASK = 0xa55a
-/** A payload from here on is written from where it is; a smaller one is copied next to its header. */
+/** Payloads of at least this size are written without copying. Smaller ones are copied next to their header. */
 const COPY_BYTES_MAX = 32 * 1024
 
 export interface Frame {
   readonly kind: FrameKind
-  /** Must not change until it was sent; received, it is a view of memory that is never written again. */
+  /**
+   * A sent payload must not be modified until it is written. A received payload is a view of memory that is never
+   * reused.
+   */
   readonly payload: Uint8Array
 }
 
-/** Bytes that a frame with this payload takes on the wire. */
+/** Returns the size on the wire of a frame with this payload. */
 export function frameSizeBytes(payload: Uint8Array): number {
   return FRAME_HEADER_BYTES + payload.length
 }
 
-/** The frames as few pieces of memory, in order, to be written one after the other. */
+/** Encodes frames into as few buffers as possible, which must be written in order. */
 export function encodeFrames(frames: readonly Frame[]): Uint8Array[] {
   let copiedBytes = 0
   for (const { payload } of frames)
@@ -75,13 +78,13 @@ function writeHeader(into: Buffer, at: number, kind: FrameKind, payload: Uint8Ar
   into.writeUInt32LE(crc32(payload), at + 8)
 }
 
-/** Every bit of the length and of the kind decides at least one bit of it. */
+/** Returns the header checksum. Every bit of the length and the kind affects at least one bit of it. */
 function checkOf(length: number, kind: number): number {
   return ((length & 0xffff) ^ (length >>> 16) ^ (kind << 8) ^ CHECK_MASK) & 0xffff
 }
 
 /**
- * The size of the frame that begins at `at`, where its whole header is.
+ * Validates the complete header at `at`, and returns the size of its frame.
  * @throws TransportError MALFORMED
  */
 export function frameSizeAt(bytes: Uint8Array, at: number, frameBytesMax: number): number {
@@ -89,31 +92,31 @@ export function frameSizeAt(bytes: Uint8Array, at: number, frameBytesMax: number
   const length = view.getUint32(0, true)
   const kind = view.getUint8(4)
   if (kind < 1 || kind > KIND_MAX || view.getUint8(5) !== 0)
-    throw malformed(`a frame of unknown kind ${kind}`)
-  if (view.getUint16(6, true) !== checkOf(length, kind)) throw malformed('a frame with a damaged header')
+    throw malformed(`unknown frame kind ${kind}`)
+  if (view.getUint16(6, true) !== checkOf(length, kind)) throw malformed('a frame has a corrupt header')
   const size = LENGTH_BYTES + length
   if (size < FRAME_HEADER_BYTES || size > frameBytesMax)
-    throw malformed(`a frame of ${size} bytes is not taken; the limit is ${frameBytesMax}`)
+    throw malformed(`invalid frame size of ${size} bytes: the limit is ${frameBytesMax}`)
   return size
 }
 
 /**
- * The frame of `size` bytes at `at`, as a view.
+ * Verifies the frame of `size` bytes at `at`, and returns it as a view.
  * @throws TransportError MALFORMED
  */
 export function frameAt(bytes: Uint8Array, at: number, size: number): Frame {
   const payload = bytes.subarray(at + FRAME_HEADER_BYTES, at + size)
   const view = new DataView(bytes.buffer, bytes.byteOffset + at, FRAME_HEADER_BYTES)
-  if (view.getUint32(8, true) !== crc32(payload)) throw malformed('a frame that was damaged on its way')
+  if (view.getUint32(8, true) !== crc32(payload)) throw malformed('a frame was corrupted in transit: its checksum does not match')
   return { kind: view.getUint8(4) as FrameKind, payload }
 }
 
 /**
- * Cuts a stream into frames, wherever the chunks begin and end. Holds at most one frame that is not
- * whole, in memory that grows with the bytes that arrived, not with the length that was announced.
+ * Splits a byte stream into frames, regardless of chunk boundaries. It buffers at most one incomplete frame. The buffer
+ * grows with the bytes received, not with the declared length.
  */
 export class FrameParser {
-  /** Of a whole frame, bytes. */
+  /** Maximum size of a frame, including its header. */
   frameBytesMax: number
   readonly #onFrame: (frame: Frame) => void
   #partial: Uint8Array = new Uint8Array(0)
@@ -124,26 +127,26 @@ export class FrameParser {
     this.#onFrame = onFrame
   }
 
-  /** True between the first byte of a frame and its last. */
+  /** True while an incomplete frame is buffered. */
   get isInsideFrame(): boolean {
     return this.#filled > 0
   }
 
-  /** Bytes of memory held for a frame that is not whole. */
+  /** Size of the buffer for the incomplete frame. */
   get heldBytes(): number {
     return this.#partial.length
   }
 
   /**
-   * @param chunk is handed out in views: it must not change afterwards
-   * @throws TransportError MALFORMED; the stream is lost then
+   * @param chunk must not be modified afterwards, because payloads are views of it
+   * @throws TransportError MALFORMED, after which the stream is unusable
    */
   push(chunk: Uint8Array): void {
     let at = 0
     while (at < chunk.length) at = this.#filled > 0 ? this.#continue(chunk, at) : this.#begin(chunk, at)
   }
 
-  /** At the start of a frame: hands out every frame that is whole in the chunk, keeps the rest. */
+  /** Emits every complete frame in the chunk, starting at a frame boundary, and buffers the rest. */
   #begin(chunk: Uint8Array, start: number): number {
     let at = start
     while (chunk.length - at >= FRAME_HEADER_BYTES) {
@@ -159,7 +162,7 @@ export class FrameParser {
     return chunk.length
   }
 
-  /** Inside a frame: fills it up; returns how far the chunk is used. */
+  /** Continues the buffered frame, and returns the new position in the chunk. */
   #continue(chunk: Uint8Array, start: number): number {
     if (this.#filled < FRAME_HEADER_BYTES) {
       const at = this.#fill(chunk, start, FRAME_HEADER_BYTES)
@@ -180,7 +183,7 @@ export class FrameParser {
     return at
   }
 
-  /** Takes bytes until `size` of the frame are there. */
+  /** Copies bytes from the chunk until the buffer has `size` bytes. */
   #fill(chunk: Uint8Array, at: number, size: number): number {
     const taken = Math.min(size - this.#filled, chunk.length - at)
     const needed = this.#filled + taken

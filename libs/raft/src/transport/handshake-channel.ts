@@ -7,19 +7,19 @@ import { decodeRefusal, encodeRefusal, type Refusal } from './refusal.js'
 import { malformed, RefusedError, TransportError } from './transport-error.js'
 
 /**
- * A socket while its ends introduce themselves: small frames, strictly by turns. No byte behind the
- * frame that is read is looked at. Whatever fails rejects the read that waits, or the next one.
+ * A socket during the handshake, in which the two sides take turns to send small frames. It never parses beyond the
+ * requested frame. Any failure rejects the pending read, or the next one.
  */
 export class HandshakeChannel {
   readonly socket: Socket
   readonly #signal: AbortSignal
-  /** What arrived and was not read: at most a chunk of the socket and a frame. */
+  /** Received bytes that have not been read: at most one socket chunk plus one frame. */
   #bytes: Uint8Array = new Uint8Array(0)
   #failure: Error | undefined
   #reader: Deferred<Frame> | undefined
   #detached = false
 
-  /** @param signal ends the handshake */
+  /** @param signal cancels the handshake */
   constructor(socket: Socket, signal: AbortSignal) {
     this.socket = socket
     this.#signal = signal
@@ -32,7 +32,7 @@ export class HandshakeChannel {
     if (socket.destroyed) this.#onEnd()
   }
 
-  /** The socket is somebody else's. */
+  /** True once the channel has released the socket. */
   get detached(): boolean {
     return this.#detached
   }
@@ -42,20 +42,20 @@ export class HandshakeChannel {
   }
 
   /**
-   * The payload of the next frame, which must be of this kind.
-   * @throws RefusedError when the peer refuses, TransportError otherwise, or the signal's reason
+   * Reads the next frame, which must be of this kind, and returns its payload.
+   * @throws RefusedError if the peer rejects the connection, TransportError otherwise, or the signal's reason
    */
   async read(kind: FrameKind): Promise<Uint8Array> {
     const frame = await this.#next()
     if (frame.kind === FrameKind.REFUSAL) throw new RefusedError(decodeRefusal(frame.payload), 'peer')
-    if (frame.kind !== kind) throw malformed(`a frame of kind ${frame.kind} during the handshake`)
+    if (frame.kind !== kind) throw malformed(`unexpected frame of kind ${frame.kind} during the handshake`)
     return frame.payload
   }
 
-  /** Leaves the socket, which is paused, to somebody else; with it go the bytes that were not read. */
+  /** Pauses and releases the socket, and returns the unread bytes. */
   detach(): Uint8Array {
     this.#detached = true
-    // Until somebody listens, an error has nobody else who takes it.
+    // Prevent an unhandled error until the next owner adds its listener.
     this.socket.on('error', ignore)
     this.socket.pause()
     this.socket.off('data', this.#onData)
@@ -66,7 +66,10 @@ export class HandshakeChannel {
     return this.#bytes
   }
 
-  /** Tells the peer why, then ends; a peer that does not end in turn is cut off after the grace. */
+  /**
+   * Sends the reason for the rejection, and ends the socket. It is destroyed if the peer does not close within
+   * `graceMs`.
+   */
   refuse(refusal: Refusal, graceMs: number): void {
     this.write(FrameKind.REFUSAL, encodeRefusal(refusal))
     this.detach()
@@ -86,7 +89,7 @@ export class HandshakeChannel {
     return promise
   }
 
-  /** Gives the reader what it waits for, if that is there. */
+  /** Completes the pending read if its frame has arrived. */
   #advance(): void {
     if (this.#reader === undefined) {
       this.socket.pause()
@@ -128,7 +131,7 @@ export class HandshakeChannel {
 
   readonly #onError = (cause: NodeJS.ErrnoException): void => {
     const { code, message } = cause
-    // The server of TLS 1.3 looks at our certificate after the connection is up.
+    // In TLS 1.3, the server checks the client certificate after the client considers itself connected.
     if (code?.startsWith('ERR_SSL_') === true && code.includes('ALERT'))
       this.#fail(new RefusedError({ code: 'TLS', message }, 'peer'))
     else
@@ -150,5 +153,5 @@ export class HandshakeChannel {
 }
 
 function ignore(): void {
-  // The close that follows an error is what is acted on.
+  // The close event that follows an error is handled instead.
 }

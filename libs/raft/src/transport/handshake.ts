@@ -8,34 +8,35 @@ import type { Refusal } from './refusal.js'
 import { malformed, RefusedError } from './transport-error.js'
 
 /*
- * dialer ── HELLO ──▶ acceptor     who I am, whom I mean, a nonce
+ * dialer ── HELLO ──▶ acceptor     own identity, expected node, nonce
  *        ◀─ HELLO ───              the same
  *        ── PROOF ──▶              HMAC over both hellos; empty in a cluster without a secret
  *        ◀─ PROOF ───              the same; the acceptor has admitted the dialer
- *        ── READY ──▶              the dialer has admitted the acceptor: both are up
+ *        ── READY ──▶              the dialer has admitted the acceptor, and the connection is up
  *
- * Either side may say REFUSAL instead, and end. Without TLS, all that follows a side's PROOF is encrypted.
+ * Either side may send `REFUSAL` instead, and close. With a secret and without TLS, everything that a side sends
+ * after its PROOF is encrypted.
  */
 
 interface HandshakeParts {
   readonly channel: HandshakeChannel
   readonly identity: PeerHello
-  /** The key of a cluster for whoever has its secret; undefined without a secret. */
+  /** Derives a cluster's key from the shared secret. `undefined` if no secret is configured. */
   readonly keyOf: ((clusterId: Uint8Array) => Promise<ClusterKey>) | undefined
-  /** False under TLS, which encrypts already. */
+  /** False with TLS, which already encrypts the connection. */
   readonly encrypts: boolean
 }
 
-/** The other end, as proven. */
+/** The result of a handshake: the authenticated peer and the session keys. */
 interface Introduction {
   readonly peer: PeerHello
-  /** None when the connection is not encrypted, or by TLS. */
+  /** `undefined` if the connection is unencrypted or uses TLS. */
   readonly keys: SessionKeys | undefined
 }
 
 /**
- * The dialler's part up to the acceptor's proof; admitting the acceptor and READY are left.
- * @param target the node that must answer; 0 is any
+ * Runs the dialler's side of the handshake up to the acceptor's proof. The caller then admits the peer and sends READY.
+ * @param target the id of the expected node, or 0 for any
  * @throws RefusedError or TransportError
  */
 export async function introduceDialer(parts: HandshakeParts, target: NodeId | 0): Promise<Introduction> {
@@ -50,14 +51,14 @@ export async function introduceDialer(parts: HandshakeParts, target: NodeId | 0)
   const transcript = transcriptOf(own, theirs)
   channel.write(FrameKind.PROOF, proofOf(key, 'dialer', transcript))
   const proof = await channel.read(FrameKind.PROOF)
-  // An acceptor that has just accepted the proof of this key, but cannot give its own, was never one.
+  // A real acceptor has just verified this key's proof, so it cannot have a different secret.
   if (!isProof(key, 'acceptor', transcript, proof)) throw malformed('the acceptor does not know the secret')
   return introduction(parts, key, 'dialer', { peer, transcript })
 }
 
 /**
- * The acceptor's part up to its proof; the dialler's READY is left.
- * @param admit asked when the dialler has proven that it is of the cluster
+ * Runs the acceptor's side of the handshake up to its proof. The caller then waits for the dialler's READY.
+ * @param admit called once the dialler is authenticated
  * @throws RefusedError or TransportError
  */
 export async function introduceAcceptor(
@@ -75,7 +76,7 @@ export async function introduceAcceptor(
   const transcript = transcriptOf(theirs, own)
   const proof = await channel.read(FrameKind.PROOF)
   if (!isProof(key, 'dialer', transcript, proof))
-    refuseFor({ code: 'SECRET_WRONG', message: 'the proof is not that of the secret here' })
+    refuseFor({ code: 'SECRET_WRONG', message: 'the shared secrets do not match' })
   refuseFor(await admit(peer))
   channel.write(FrameKind.PROOF, proofOf(key, 'acceptor', transcript))
   return introduction(parts, key, 'acceptor', { peer, transcript })
@@ -102,30 +103,30 @@ function clusterMistake(own: PeerHello, peer: PeerHello): Refusal | undefined {
   const isAnyAdmin = [own, peer].some(({ role, clusterId }) => role === 'admin' && isZero(clusterId))
   if (isAnyAdmin || Buffer.compare(own.clusterId, peer.clusterId) === 0) return undefined
   const hex = Buffer.from(own.clusterId).toString('hex')
-  return { code: 'CLUSTER', message: `this is a ${own.role} of cluster ${hex}` }
+  return { code: 'CLUSTER', message: `the cluster ids differ: this ${own.role} belongs to cluster ${hex}` }
 }
 
 function secretMistake(peer: Hello, hasSecret: boolean): Refusal | undefined {
   if (peer.hasSecret === hasSecret) return undefined
-  const message = hasSecret ? 'this cluster has a secret' : 'this cluster has no secret'
+  const message = hasSecret ? 'this node requires the cluster secret' : 'this node has no cluster secret'
   return { code: 'SECRET_MISSING', message }
 }
 
-/** What is wrong with who answers, if anything. */
+/** Returns the reason to reject the acceptor's hello, if there is one. */
 function answerMistake(peer: Hello, target: NodeId | 0): Refusal | undefined {
   if (target !== 0 && peer.id !== target)
-    return { code: 'WRONG_NODE', message: `node ${peer.id} answers where node ${target} should` }
-  if (peer.role !== 'node') return { code: 'DIRECTION', message: `a peer of role ${peer.role} answers` }
+    return { code: 'WRONG_NODE', message: `expected node ${target} at this address, but found node ${peer.id}` }
+  if (peer.role !== 'node') return { code: 'DIRECTION', message: `expected a node at this address, but found the role ${peer.role}` }
   return undefined
 }
 
-/** What is wrong with who calls, if anything. */
+/** Returns the reason to reject the dialler's hello, if there is one. */
 function callMistake(own: PeerHello, peer: Hello): Refusal | undefined {
-  if (peer.id === own.id) return { code: 'SELF', message: `node ${own.id} is this one` }
+  if (peer.id === own.id) return { code: 'SELF', message: `node ${own.id} dialled itself, or another node has the same id` }
   if (peer.target !== 0 && peer.target !== own.id)
     return { code: 'WRONG_NODE', message: `this is node ${own.id}, not node ${peer.target}` }
   if (peer.role === 'node' && peer.id < own.id)
-    return { code: 'DIRECTION', message: `node ${own.id} dials node ${peer.id}, not the other way round` }
+    return { code: 'DIRECTION', message: `node ${own.id} must dial node ${peer.id}, not the other way round` }
   return undefined
 }
 

@@ -1,31 +1,33 @@
 import type { NodeId } from '../core/types.js'
 import { RefusedError, malformed } from './transport-error.js'
 
-/** `node`: a member or one to be; `observer`: reads along and dials out only; `admin`: only asks. */
+/**
+ * `node` is a current or future member. `observer` receives the log and only dials out. `admin` only sends requests.
+ */
 export type PeerRole = 'node' | 'observer' | 'admin'
 
-/** Who speaks on a connection. */
+/** The identity of one end of a connection. */
 export interface PeerHello {
-  /** 0 for administrators alone. */
+  /** The node id. It is 0 for administrators only. */
   readonly id: NodeId
   readonly role: PeerRole
-  /** 16 bytes; all zero, "whichever it is", from administrators alone. */
+  /** 16 bytes. An administrator may send all zeros, which matches any cluster. */
   readonly clusterId: Uint8Array
-  /** 16 bytes, of the data directory: another one under the same id is another disk. */
+  /** The 16-byte UUID of the data directory. A different UUID under the same id means a different disk. */
   readonly uuid: Uint8Array
-  /** Larger at each start of the same node. */
+  /** Increases with each start of the same node. */
   readonly bootEpoch: number
-  /** `host:port` where the others reach it, or a name when nobody does; at most 512 bytes. */
+  /** The advertised `host:port`, or a name if the peer accepts no connections. At most 512 bytes. */
   readonly address: string
-  /** The latest protocol version that both sides speak; set in what a peer said. */
+  /** The highest protocol version that both sides support. Set only in a hello received from a peer. */
   readonly version?: number
 }
 
-/** What both sides send first. */
+/** The first message that each side sends. */
 export interface Hello extends PeerHello {
-  /** The node that is meant; 0 is any. */
+  /** The id of the expected peer, or 0 for any. */
   readonly target: NodeId | 0
-  /** Whether it proves that it knows the cluster's secret, and wants the same proof. */
+  /** True if the sender has a shared secret. It then sends a proof, and requires one. */
   readonly hasSecret: boolean
   /** 32 random bytes. */
   readonly nonce: Uint8Array
@@ -33,7 +35,7 @@ export interface Hello extends PeerHello {
 
 const PROTOCOL_VERSION_MIN = 1
 const PROTOCOL_VERSION_MAX = 2
-/** From this version on a node whose data is gone recovers before it takes part; one of before just took part. */
+/** From this protocol version on, a node that lost its data recovers before it takes part. Earlier versions do not. */
 export const RECOVERS_SINCE_VERSION = 2
 export const CLUSTER_ID_BYTES = 16
 export const UUID_BYTES = 16
@@ -41,8 +43,8 @@ export const NONCE_BYTES = 32
 export const ADDRESS_BYTES_MAX = 512
 
 /*
- * Little endian. The first three fields are the same in every version, so that an old node can tell a
- * new one, and the other way round, that they do not understand each other:
+ * Little endian. The first three fields are the same in every version, so that incompatible nodes can always
+ * detect the mismatch:
  *
  *   magic u32 | versionMin u16 | versionMax u16 |
  *   role u8 | hasSecret u8 | id u32 | target u32 | clusterId 16 | uuid 16 | bootEpoch u64 | nonce 32 |
@@ -53,7 +55,7 @@ const PREFIX_BYTES = 8
 const FIXED_BYTES = PREFIX_BYTES + 2 + 8 + CLUSTER_ID_BYTES + UUID_BYTES + 8 + NONCE_BYTES + 2
 const ROLES: readonly PeerRole[] = ['node', 'observer', 'admin']
 
-/** No frame of a handshake is larger. */
+/** Maximum size of a handshake frame. */
 export const HANDSHAKE_FRAME_BYTES_MAX = 1024
 
 export function encodeHello(hello: Hello): Uint8Array {
@@ -76,13 +78,13 @@ export function encodeHello(hello: Hello): Uint8Array {
 }
 
 /**
- * The only gate from bytes to a hello. What it holds is a copy.
+ * Validates and decodes a hello. The result shares no memory with the payload.
  * @throws TransportError MALFORMED, or RefusedError VERSION
  */
 export function decodeHello(payload: Uint8Array): Hello {
   const bytes = Buffer.from(payload)
   if (bytes.length < PREFIX_BYTES || bytes.readUInt32LE(0) !== MAGIC)
-    throw malformed('what was sent is no hello of this protocol')
+    throw malformed('the peer did not send a hello of the Raft transport protocol')
   checkVersions(bytes.readUInt16LE(4), bytes.readUInt16LE(6))
   if (bytes.length < FIXED_BYTES) throw malformed(`a hello of ${bytes.length} bytes is too short`)
   const role = ROLES[bytes[8]! - 1]
@@ -91,13 +93,13 @@ export function decodeHello(payload: Uint8Array): Hello {
   const clusterId = bytes.subarray(18, 34)
   const bootEpoch = Number(bytes.readBigUInt64LE(50))
   const addressBytes = bytes.readUInt16LE(90)
-  if (role === undefined) throw malformed('a hello of an unknown role')
-  if (hasSecret > 1) throw malformed('a hello with unknown flags')
-  if ((id === 0) !== (role === 'admin')) throw malformed(`a hello of role ${role} with id ${id}`)
-  if (isZero(clusterId) && role !== 'admin') throw malformed('a hello without a cluster')
-  if (!Number.isSafeInteger(bootEpoch)) throw malformed('a hello with an impossible boot epoch')
+  if (role === undefined) throw malformed('the hello has an unknown role')
+  if (hasSecret > 1) throw malformed('the hello has unknown flags')
+  if ((id === 0) !== (role === 'admin')) throw malformed(`the hello has id ${id}, which is invalid for the role ${role}`)
+  if (isZero(clusterId) && role !== 'admin') throw malformed('the hello has no cluster id')
+  if (!Number.isSafeInteger(bootEpoch)) throw malformed('the hello has an invalid boot epoch')
   if (addressBytes > ADDRESS_BYTES_MAX || bytes.length !== FIXED_BYTES + addressBytes)
-    throw malformed('a hello with an address of another length than announced')
+    throw malformed('the hello has an invalid address length')
   return {
     id,
     role,
@@ -117,12 +119,12 @@ export function isZero(bytes: Uint8Array): boolean {
 }
 
 function checkVersions(min: number, max: number): void {
-  if (min > max) throw malformed('a hello with an empty range of versions')
+  if (min > max) throw malformed('the hello has an empty version range')
   if (min > PROTOCOL_VERSION_MAX || max < PROTOCOL_VERSION_MIN)
     throw new RefusedError(
       {
         code: 'VERSION',
-        message: `versions ${min} to ${max} are not spoken here, but ${PROTOCOL_VERSION_MIN} to ${PROTOCOL_VERSION_MAX}`,
+        message: `protocol versions ${min} to ${max} are not supported: this side supports ${PROTOCOL_VERSION_MIN} to ${PROTOCOL_VERSION_MAX}`,
       },
       'self',
     )
@@ -133,8 +135,8 @@ function decodeText(bytes: Uint8Array): string {
   try {
     text = new TextDecoder('utf-8', { fatal: true }).decode(bytes)
   } catch (cause) {
-    throw malformed('a hello with an address that is no text', cause)
+    throw malformed('the address in the hello is not valid UTF-8', cause)
   }
-  if (/\p{C}/u.test(text)) throw malformed('a hello with an address of unprintable characters')
+  if (/\p{C}/u.test(text)) throw malformed('the address in the hello contains unprintable characters')
   return text
 }

@@ -12,7 +12,7 @@ const EMPTY = new Uint8Array(0)
 
 export interface LinkParts {
   readonly socket: Socket
-  /** What was read from the socket already and belongs to the link. */
+  /** Bytes that were read from the socket during the handshake, but belong to the link. */
   readonly head: Uint8Array
   /** Encrypts and authenticates both directions. */
   readonly keys: SessionKeys | undefined
@@ -22,15 +22,18 @@ export interface LinkParts {
 }
 
 interface LinkEvents {
-  /** Everything but pings and pongs. What it throws closes the link, a broken invariant excepted. */
+  /**
+   * Called for every frame except pings and pongs. An exception closes the link, except for an InvariantError, which is
+   * rethrown.
+   */
   readonly onFrame: (frame: Frame) => void
-  /** Called once, whoever closed. */
+  /** Called once, whichever side closed the link. */
   readonly onClose: (error: TransportError) => void
 }
 
 /**
- * One socket after the handshake: frames in; frames out by priority, those of a turn of the event loop
- * in one write; and a watch over silence.
+ * A socket after the handshake. It parses incoming frames, sends outgoing frames by priority with one write per event
+ * loop turn, and closes when the peer is silent for too long.
  */
 export class Link {
   readonly #parts: LinkParts
@@ -73,17 +76,17 @@ export class Link {
     return this.#bytesOut
   }
 
-  /** Bytes that wait here; those in the socket are not counted. */
+  /** Queued bytes by priority, excluding the socket's own buffer. */
   get queuedBytes(): QueueBounds {
     return this.#queues.bytes
   }
 
-  /** Of a frame that is received from now on. */
+  /** Sets the size limit for frames that are received from now on. */
   set frameBytesMax(bytes: number) {
     this.#parser.frameBytesMax = bytes
   }
 
-  /** Takes the socket over; reads nothing yet. */
+  /** Takes ownership of the socket, without starting to read. */
   attach(events: LinkEvents): void {
     this.#events = events
     const socket = this.#socket
@@ -95,7 +98,7 @@ export class Link {
     this.#timer = setInterval(() => this.#watch(), this.#parts.timings.pingMs)
   }
 
-  /** Begins to read. */
+  /** Starts reading. */
   read(): void {
     if (this.#closed) return
     if (this.#parts.head.length > 0) this.#receive(this.#parts.head)
@@ -103,7 +106,7 @@ export class Link {
     else this.#socket.resume()
   }
 
-  /** False: the bound of this priority is reached, or the link is closed; nothing was queued. */
+  /** Queues a frame. Returns false if the queue of this priority is full or the link is closed. */
   send(frame: Frame, priority: FramePriority): boolean {
     if (this.#closed || !this.#queues.offer(frame, priority)) return false
     this.#schedule()
@@ -111,7 +114,7 @@ export class Link {
   }
 
   /**
-   * Resolves when at most half of what may wait of priority bulk does.
+   * Resolves when the bulk queue is less than half full.
    * @throws TransportError CONNECTION_LOST
    */
   whenBulkWritable(): Promise<void> {
@@ -121,11 +124,11 @@ export class Link {
     return this.#bulkRoom.promise
   }
 
-  /** Sends what it can, then ends; a peer that does not end in turn is cut off after the grace. */
+  /** Sends as much queued data as possible, and ends the socket. It is destroyed if the peer does not close in time. */
   end(error: TransportError): void {
     if (this.#closed) return
     this.#write(this.#queues.take(this.#parts.limits.socketBytesMax))
-    // Read on, to see the peer's end; what still comes is dropped.
+    // Keep reading, to see the peer's end of stream. Any further data is dropped.
     this.#socket.resume()
     endWithin(this.#socket, this.#parts.timings.closeGraceMs)
     this.close(error)
@@ -150,14 +153,14 @@ export class Link {
 
   readonly #flush = (): void => {
     this.#scheduled = false
-    // What the kernel does not take yet waits here, where urgent frames still overtake it.
+    // While the socket is full, frames stay in the queues, where urgent frames can still overtake them.
     if (this.#closed || this.#socket.writableNeedDrain) return
     this.#write(this.#queues.take(this.#parts.limits.socketBytesMax))
     if (this.#bulkRoom !== undefined && this.#queues.hasBulkRoom) {
       this.#bulkRoom.resolve(undefined)
       this.#bulkRoom = undefined
     }
-    // Where the socket wants to be drained first, its event goes on.
+    // If the socket is full, the next flush does nothing, and the drain event resumes sending.
     if (!this.#queues.isEmpty) this.#schedule()
   }
 
@@ -184,12 +187,15 @@ export class Link {
       this.close(
         error instanceof TransportError
           ? error
-          : malformed(`what arrived is not understood: ${toError(error).message}`, error),
+          : malformed(`cannot process the received data: ${toError(error).message}`, error),
       )
     }
   }
 
-  /** Encrypted, only whole records are signs of life: a changed length would else wait for ever. */
+  /**
+   * Processes plaintext. With encryption, only complete records count as activity, or a corrupted length could stall
+   * the link forever.
+   */
   #opened(plain: Uint8Array): void {
     if (this.#closed) return
     this.#lastHeard = this.#parts.clock.monotonic()
@@ -197,7 +203,7 @@ export class Link {
   }
 
   #take(frame: Frame): void {
-    // A frame of the same chunk may have closed the link.
+    // An earlier frame in the same chunk may have closed the link.
     if (this.#closed) return
     if (frame.kind === FrameKind.PING) this.send({ kind: FrameKind.PONG, payload: EMPTY }, 'urgent')
     else if (frame.kind !== FrameKind.PONG) this.#events?.onFrame(frame)
@@ -216,16 +222,16 @@ export class Link {
   #watch(): void {
     const { clock, timings } = this.#parts
     const now = clock.monotonic()
-    // While this process stood still it could not hear anything: that says nothing about the peer.
+    // If this process was stalled, it could not receive anything, so the silence does not count against the peer.
     if (now - this.#lastWatched > timings.silentMs / 2) this.#lastHeard = now
     this.#lastWatched = now
     const silentMs = now - this.#lastHeard
-    if (silentMs > timings.silentMs) this.#lost(`nothing was heard for ${Math.round(silentMs)} ms`)
+    if (silentMs > timings.silentMs) this.#lost(`received nothing from the peer for ${Math.round(silentMs)} ms`)
     else this.send({ kind: FrameKind.PING, payload: EMPTY }, 'urgent')
   }
 }
 
-/** Ends a socket, and destroys it when it is not closed in time, so that a peer that hangs keeps nothing open. */
+/** Ends a socket, and destroys it if it has not closed within `graceMs`, so that a hung peer cannot keep it open. */
 export function endWithin(socket: Socket, graceMs: number): void {
   const timer = setTimeout(() => socket.destroy(), graceMs)
   socket.once('close', () => clearTimeout(timer))

@@ -7,28 +7,28 @@ import { type TransportTls, tlsMaterial } from './tls.js'
 import { RefusedError, TransportError } from './transport-error.js'
 import type { PeerAddress, TransportLimits, TransportTimings } from './transport-options.js'
 
-/** Of these another attempt may end better: the address may become free, appear, or resolve. */
+/** Bind errors that are worth a retry: the address may become free, be assigned, or start to resolve. */
 const TRANSIENT: ReadonlySet<unknown> = new Set(['EADDRINUSE', 'EADDRNOTAVAIL', 'ENOTFOUND', 'EAI_AGAIN'])
 
 interface ListenerParts {
   readonly tls: TransportTls | undefined
   readonly timings: TransportTimings
   readonly limits: TransportLimits
-  /** An attempt to listen failed, and another one follows. */
+  /** Called when an attempt to listen fails and will be retried. */
   readonly onBindRetry: (error: TransportError) => void
-  /** Every connection, before TLS. */
+  /** Called for every new connection, before TLS. */
   readonly onRaw: (socket: Socket) => void
-  /** A connection that can be talked on. */
+  /** Called when a connection is ready for the transport's handshake. */
   readonly onSocket: (socket: Socket) => void
-  /** A connection that did not get through TLS. */
+  /** Called when a connection fails the TLS handshake. */
   readonly onTlsError: (error: RefusedError, remoteAddress: string) => void
 }
 
-/** Takes connections, by TCP or TLS. */
+/** Accepts TCP or TLS connections. */
 export class Listener {
   readonly #parts: ListenerParts
   #server: net.Server | undefined
-  /** Connections whose TLS handshake is not over, by their other end, in the order in which they came. */
+  /** Connections that have not completed the TLS handshake, by remote address, oldest first. */
   readonly #beforeTls = new Map<string, Socket>()
 
   constructor(parts: ListenerParts) {
@@ -36,8 +36,8 @@ export class Listener {
   }
 
   /**
-   * Listens, and tries again while the address is in use.
-   * @returns where it listens
+   * Starts listening, and retries while the address is unavailable.
+   * @returns the bound address
    * @throws TransportError BIND_FAILED, or the signal's reason
    */
   async listen(
@@ -66,7 +66,7 @@ export class Listener {
     }
   }
 
-  /** Takes no more connections; those that are open are their owners'. Resolves when all of them are closed. */
+  /** Stops accepting connections. Resolves once the owners of the open connections have closed them. */
   close(): Promise<void> {
     const server = this.#server
     this.#server = undefined
@@ -83,7 +83,7 @@ export class Listener {
       server.once('error', reject)
       server.listen({ port: at.port, ...(at.host === undefined ? {} : { host: at.host }) }, () => {
         server.off('error', reject)
-        // A connection that could not be accepted is that connection's trouble alone.
+        // A failure to accept one connection must not affect the server.
         server.on('error', () => undefined)
         const { address, port } = server.address() as net.AddressInfo
         resolve({ host: address, port })
@@ -117,7 +117,7 @@ export class Listener {
     })
     server.on('tlsClientError', ({ message }: Error, socket: Socket) => {
       const from = remoteAddressOf(socket)
-      // After a handshake that took too long it would stay open.
+      // After a TLS handshake timeout, the socket would otherwise stay open.
       socket.destroy()
       onTlsError(new RefusedError({ code: 'TLS', message }, 'self'), from)
     })
@@ -137,7 +137,7 @@ export class Listener {
   }
 }
 
-/** Closes a server in whatever state; one that is still about to listen closes as soon as it does. */
+/** Closes a server in any state. A server that is about to listen is closed as soon as it does. */
 function shut(server: net.Server, closed: () => void): void {
   server.on('error', () => undefined)
   server.once('listening', () => server.close())

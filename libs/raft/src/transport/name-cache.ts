@@ -3,7 +3,7 @@ import { isIP } from 'node:net'
 import { type Clock, messageOf } from '@sluice/foundation'
 import { TransportError } from './transport-error.js'
 
-/** Which addresses of a name are used; those of the other family only where there are no others. */
+/** The preferred address family. The other family is used only if a name has no address of this one. */
 export type AddressFamily = 'ipv4' | 'ipv6' | 'any'
 
 export interface ResolvedAddress {
@@ -12,11 +12,11 @@ export interface ResolvedAddress {
   readonly family: number
 }
 
-/** All addresses of a name; rejects when it has none. */
+/** Resolves a host name to all its addresses. Rejects if it has none. */
 export type LookupFunction = (host: string) => Promise<readonly ResolvedAddress[]>
 
 interface Answer {
-  /** Empty while the name was never resolved. */
+  /** Empty if the name has never been resolved. */
   readonly addresses: readonly ResolvedAddress[]
   readonly error: TransportError | undefined
   readonly expiresAt: number
@@ -27,8 +27,8 @@ const NAMES_MAX = 1024
 export const systemLookup: LookupFunction = (host) => dns.lookup(host, { all: true, verbatim: true })
 
 /**
- * Addresses of names, believed for a while. A name that stops resolving keeps the addresses it had: a
- * name server that is away must not part nodes that are there.
+ * A DNS cache. A name that stops resolving keeps its last addresses, so that a DNS outage does not partition the
+ * cluster.
  */
 export class NameCache {
   readonly #lookup: LookupFunction
@@ -54,7 +54,7 @@ export class NameCache {
   }
 
   /**
-   * The addresses to try, at least one. An IP address is its own answer.
+   * Returns at least one address for a host. An IP address is returned as it is.
    * @throws TransportError CONNECT_FAILED
    */
   async resolve(host: string): Promise<readonly ResolvedAddress[]> {
@@ -66,7 +66,7 @@ export class NameCache {
     return answer.addresses
   }
 
-  /** Nobody answers at what the name resolved to: ask again soon, it may have moved. */
+  /** Shortens the cache time of a name after a failed connection, because the host may have moved. */
   doubt(host: string): void {
     const answer = this.#answers.get(host)
     if (answer === undefined) return
@@ -95,7 +95,7 @@ export class NameCache {
     } catch (cause) {
       const error = new TransportError(
         'CONNECT_FAILED',
-        `the name ${host} cannot be resolved: ${messageOf(cause)}`,
+        `cannot resolve the host name ${host}: ${messageOf(cause)}`,
         { cause },
       )
       return {

@@ -1,11 +1,11 @@
 import type { Socket } from 'node:net'
 
-/** `ip:port` of the other end. */
+/** Returns the remote end's `ip:port`. */
 export function remoteAddressOf(socket: Socket): string {
   return `${socket.remoteAddress ?? '?'}:${socket.remotePort ?? 0}`
 }
 
-/** Every socket of a transport, whatever state it is in, so that closing leaves none behind. */
+/** Tracks every socket of a transport, in any state, so that none is left open after closing. */
 export class OpenSockets {
   readonly #sockets = new Set<Socket>()
   #onEmpty: (() => void)[] = []
@@ -20,7 +20,7 @@ export class OpenSockets {
     })
   }
 
-  /** Resolves when all are closed; those that still are open after the grace are destroyed. */
+  /** Resolves when all sockets are closed. Sockets that are still open after `graceMs` are destroyed. */
   async closed(graceMs: number): Promise<void> {
     if (this.#sockets.size === 0) return
     const timer = setTimeout(() => {

@@ -4,15 +4,15 @@ import { TransportError } from './transport-error.js'
 import type { TransportTimings } from './transport-options.js'
 
 interface PeerDialerParts {
-  /** Makes a connection that is up, or rejects. */
+  /** Connects to the peer, and completes the handshake. */
   readonly dial: (attempt: number, signal: AbortSignal) => Promise<Connection>
-  /** An attempt failed; another one follows. */
+  /** Called when an attempt fails and will be retried. */
   readonly onFailed: (error: Error) => void
   readonly timings: TransportTimings
   readonly random: Random
 }
 
-/** Keeps one peer connected: attempts with growing, jittered pauses, until it is stopped. */
+/** Keeps one peer connected until it is stopped, reconnecting with exponential backoff and jitter. */
 export class PeerDialer {
   readonly #parts: PeerDialerParts
   #attempts = 0
@@ -29,9 +29,9 @@ export class PeerDialer {
     if (!this.#stopped) void this.#attempt()
   }
 
-  /** The connection that an attempt has made is gone, `livedMs` after it was up. */
+  /** Schedules a reconnect after a connection that lasted `livedMs` was lost. */
   lost(livedMs: number): void {
-    // A connection that breaks as soon as it is up is as bad as none: the pauses grow on.
+    // A connection that breaks immediately counts as a failed attempt, so the backoff keeps growing.
     if (livedMs >= this.#backOffMs) this.#retries = 0
     this.#schedule()
   }
@@ -39,7 +39,7 @@ export class PeerDialer {
   stop(): void {
     this.#stopped = true
     clearTimeout(this.#timer)
-    this.#underWay?.abort(new TransportError('CLOSED', 'the peer is not dialled any more'))
+    this.#underWay?.abort(new TransportError('CLOSED', 'connecting to the peer was cancelled'))
   }
 
   async #attempt(): Promise<void> {

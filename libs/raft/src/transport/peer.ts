@@ -6,39 +6,39 @@ import type { PeerDialer } from './peer-dialer.js'
 import type { QueueBounds } from './priority-queues.js'
 import type { PeerAddress } from './transport-options.js'
 
-/** A node that this one is to be connected with. */
+/** A node to keep a connection with. */
 export interface PeerSettings {
   readonly id: NodeId
   readonly address: PeerAddress
-  /** 16 bytes, where it is known: the peer is refused with another one. */
+  /** The peer's 16-byte UUID, if it is known. A peer that presents a different one is rejected. */
   readonly uuid?: Uint8Array
 }
 
 export interface PeerStatus {
   readonly id: NodeId
   readonly address: PeerAddress
-  /** True: this side dials. */
+  /** True if this side dials. */
   readonly dials: boolean
   readonly connected: boolean
-  /** Wall clock, milliseconds; undefined without a connection. */
+  /** Wall-clock time at which the connection was established, in milliseconds. `undefined` if there is none. */
   readonly since: number | undefined
-  /** What the peer said of itself on the present connection. */
+  /** The peer's hello on the current connection. */
   readonly hello: PeerHello | undefined
-  /** On the wire, of all connections since the peer was added. */
+  /** Bytes on the wire, over all connections since the peer was added. */
   readonly bytesIn: number
   readonly bytesOut: number
-  /** Bytes that wait for the present connection. */
+  /** Bytes queued on the current connection, by priority. */
   readonly queued: QueueBounds
-  /** The last one, with the wall clock's time of it in milliseconds. */
+  /** The last error, and its wall-clock time in milliseconds. */
   readonly lastError: { readonly at: number; readonly error: Error } | undefined
 }
 
 const NOTHING_QUEUED: QueueBounds = { urgent: 0, normal: 0, bulk: 0 }
 
-/** What is known of one peer, through all of its connections. */
+/** The state of one peer across all its connections. */
 export class Peer {
   readonly settings: PeerSettings
-  /** Undefined where the peer dials. */
+  /** `undefined` if the peer dials this node. */
   dialer: PeerDialer | undefined
   readonly #clock: Clock
   #connection: Connection | undefined
@@ -63,7 +63,7 @@ export class Peer {
     this.#upAt = this.#clock.monotonic()
   }
 
-  /** @returns for how long it was up, milliseconds */
+  /** @returns how long the connection was up, in milliseconds */
   down(error: Error): number {
     this.#bytesIn += this.#connection?.bytesIn ?? 0
     this.#bytesOut += this.#connection?.bytesOut ?? 0

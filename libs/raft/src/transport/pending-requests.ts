@@ -9,14 +9,14 @@ interface Pending {
 
 const SWEEP_MS = 25
 
-/** Requests of one connection that await their answers; one timer for all of them. */
+/** The in-flight requests of one connection. One timer handles all their timeouts. */
 export class PendingRequests {
   readonly #byId = new TurnoverMap<number, Pending>()
   readonly #now: () => number
   #nextId = 1
   #sweeper: NodeJS.Timeout | undefined
 
-  /** @param now monotonic, milliseconds */
+  /** @param now returns the monotonic time in milliseconds */
   constructor(now: () => number) {
     this.#now = now
   }
@@ -25,7 +25,7 @@ export class PendingRequests {
     return this.#byId.size
   }
 
-  /** A free id, and the promise of its answer. */
+  /** Registers a request, and returns its id and the promise of its response. */
   add(timeoutMs: number): { readonly id: number; readonly answer: Promise<Uint8Array> } {
     while (this.#byId.has(this.#nextId)) this.#nextId = (this.#nextId + 1) >>> 0
     const id = this.#nextId
@@ -37,7 +37,7 @@ export class PendingRequests {
     return { id, answer }
   }
 
-  /** An answer that nobody waits for any more is dropped. */
+  /** Completes a request. A response to a request that is no longer pending is dropped. */
   resolve(id: number, payload: Uint8Array): void {
     this.#take(id)?.resolve(payload)
   }
@@ -63,7 +63,7 @@ export class PendingRequests {
     const now = this.#now()
     for (const [id, request] of this.#byId)
       if (request.deadline <= now)
-        this.reject(id, new TransportError('TIMEOUT', 'no answer in time', { outcome: 'unknown' }))
+        this.reject(id, new TransportError('TIMEOUT', 'the request timed out', { outcome: 'unknown' }))
   }
 
   #rest(): void {

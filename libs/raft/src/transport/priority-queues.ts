@@ -1,17 +1,17 @@
 import type { FramePriority } from '../host/outbox.js'
 import { type Frame, frameSizeBytes } from './frame.js'
 
-/** Bytes that may wait, of each priority on its own. */
+/** A byte count for each priority. */
 export type QueueBounds = Readonly<Record<FramePriority, number>>
 
-/** After so many bytes of those before it, a frame of a priority leaves although more of them wait. */
+/** A queue sends one frame after this many bytes from other queues have overtaken it, which prevents starvation. */
 const PATIENCE_BYTES = 1024 * 1024
 
-/** First in, first out; taking does not move what is left. */
+/** A FIFO queue of frames with constant-time removal. */
 class FrameQueue {
   readonly bytesMax: number
   bytes = 0
-  /** Bytes that others were given before the frame at the head. */
+  /** Bytes that other queues have sent while the first frame was waiting. */
   passedBytes = 0
   #frames: Frame[] = []
   #head = 0
@@ -41,7 +41,7 @@ class FrameQueue {
   }
 }
 
-/** What waits for one connection: urgent before normal before bulk, none of them for ever. */
+/** The send queues of one connection: urgent before normal before bulk, without starving any of them. */
 export class PriorityQueues {
   readonly #urgent: FrameQueue
   readonly #normal: FrameQueue
@@ -63,12 +63,12 @@ export class PriorityQueues {
     return { urgent: this.#urgent.bytes, normal: this.#normal.bytes, bulk: this.#bulk.bytes }
   }
 
-  /** Less than half of the bound of bulk waits. */
+  /** True if the bulk queue is less than half full. */
   get hasBulkRoom(): boolean {
     return this.#bulk.bytes * 2 < this.#bulk.bytesMax
   }
 
-  /** False: the bound of this priority is reached, and nothing was queued. */
+  /** Queues a frame. Returns false if the queue of this priority is full. */
   offer(frame: Frame, priority: FramePriority): boolean {
     const queue = this.#queue(priority)
     if (queue.bytes + frameSizeBytes(frame.payload) > queue.bytesMax) return false
@@ -76,7 +76,7 @@ export class PriorityQueues {
     return true
   }
 
-  /** The next frames, at least one if any waits, until they have `bytesMax` bytes or more. */
+  /** Takes the next frames until they total at least `bytesMax`, or the queues are empty. */
   take(bytesMax: number): Frame[] {
     const frames: Frame[] = []
     let bytes = 0

@@ -14,24 +14,24 @@ import type { TransportLimits, TransportTimings } from './transport-options.js'
 
 interface ReceptionParts {
   readonly identity: PeerHello
-  /** The key of a cluster for whoever has its secret; undefined without a secret. */
+  /** Derives a cluster's key from the shared secret. `undefined` if no secret is configured. */
   readonly keyOf: ((clusterId: Uint8Array) => Promise<ClusterKey>) | undefined
-  /** False under TLS, which encrypts already. */
+  /** False with TLS, which already encrypts the connection. */
   readonly encrypts: boolean
   readonly limits: TransportLimits
   readonly timings: TransportTimings
   readonly clock: Clock
-  /** Why a caller is not taken, if it is not. */
+  /** Returns the reason to reject a dialler, if there is one. */
   readonly admit: (peer: PeerHello, socket: Socket) => Promise<Refusal | undefined>
   readonly eventsOf: (connection: Connection) => ConnectionEvents
-  /** A caller that did not get through; `peer` as far as it is known. */
+  /** Called when an incoming handshake fails. `peer` is set if the dialler was authenticated. */
   readonly onFailed: (error: Error, caller: { readonly socket: Socket; readonly peer?: PeerHello }) => void
 }
 
-/** Takes connections from the first byte until both sides are ready; as many at a time as the bound allows. */
+/** Runs the handshake on incoming connections, and limits the number of concurrent handshakes. */
 export class Reception {
   readonly #parts: ReceptionParts
-  /** In the order in which they came. */
+  /** The handshakes in progress, oldest first. */
   readonly #waiting = new Set<AbortController>()
 
   constructor(parts: ReceptionParts) {
@@ -39,18 +39,18 @@ export class Reception {
   }
 
   take(socket: Socket): void {
-    // An honest caller is through in milliseconds: who has waited longest is the least likely to be one.
+    // A legitimate handshake takes milliseconds, so the oldest one is the least likely to be legitimate.
     const [oldest] = this.#waiting
     if (oldest !== undefined && this.#waiting.size >= this.#parts.limits.handshakesMax) {
       this.#waiting.delete(oldest)
-      refuseAll([oldest], 'TOO_MANY_CONNECTIONS', 'too many connections introduce themselves at a time')
+      refuseAll([oldest], 'TOO_MANY_CONNECTIONS', 'too many handshakes are in progress')
     }
     void this.#introduce(socket)
   }
 
-  /** Refuses all who wait. */
+  /** Rejects all handshakes in progress. */
   close(): void {
-    refuseAll([...this.#waiting], 'CLOSING', 'this node is being closed')
+    refuseAll([...this.#waiting], 'CLOSING', 'this node is shutting down')
   }
 
   async #introduce(socket: Socket): Promise<void> {

@@ -1,46 +1,46 @@
-/** Why a connection is not taken. The order is the number on the wire, from 1: append only. */
+/** The reasons for rejecting a connection. The position in the list, from 1, is the wire code, so only append to it. */
 const CODES = [
-  /** The hello cannot be read. */
+  /** The hello cannot be parsed. */
   'MALFORMED',
-  /** No version of the protocol that both speak. */
+  /** The two sides have no protocol version in common. */
   'VERSION',
-  /** A member of another cluster. */
+  /** The peer belongs to another cluster. */
   'CLUSTER',
-  /** One side has a secret, the other has none. */
+  /** Only one side has a shared secret. */
   'SECRET_MISSING',
   /** The secrets differ. */
   'SECRET_WRONG',
   /** The certificate does not cover the peer's address. */
   'CERTIFICATE',
-  /** The node is no peer of this one (yet, or any more). */
+  /** The node is not currently a peer of this node. */
   'UNKNOWN_NODE',
-  /** Another node than the one that was dialled answers. */
+  /** The node at the dialled address is not the expected one. */
   'WRONG_NODE',
-  /** The node dialled itself, or another has its id. */
+  /** The node dialled itself, or another node has the same id. */
   'SELF',
-  /** Of two nodes the one with the higher id dials; observers and administrators are not dialled at all. */
+  /** The wrong side dialled. The node with the higher id dials, and observers and administrators are never dialled. */
   'DIRECTION',
-  /** The id is known with another uuid: the node lost its disk and must not come back as itself. */
+  /** The node id is known with a different UUID. The node lost its disk, and must not rejoin as if it still had it. */
   'NODE_REPLACED',
-  /** The same node is connected, by a process that was started later or that has another uuid. */
+  /** The same node is already connected, from a process that started later or has a different UUID. */
   'DUPLICATE',
-  /** The caller's `admit` said no. */
+  /** The application's `admit` callback rejected the peer. */
   'NOT_ADMITTED',
   'TOO_MANY_CONNECTIONS',
-  /** The hello, or what follows it, did not come in time. */
+  /** The handshake did not complete in time. */
   'HANDSHAKE_TIMEOUT',
-  /** This side is being closed. */
+  /** The rejecting side is shutting down. */
   'CLOSING',
-  /** No TLS connection, or none with a certificate that is trusted. */
+  /** The TLS handshake failed, or the certificate is not trusted. */
   'TLS',
 ] as const
 
 export type RefusalCode = (typeof CODES)[number]
 
-/** A reason that both sides can read. */
+/** The reason for rejecting a connection, as it is sent to the peer. */
 export interface Refusal {
   readonly code: RefusalCode
-  /** For people; may be cut on its way. */
+  /** A human-readable message. It may be truncated in transit. */
   readonly message: string
 }
 
@@ -54,10 +54,10 @@ export function encodeRefusal(refusal: Refusal): Uint8Array {
   return bytes.subarray(0, 1 + written)
 }
 
-/** Never throws: a reason that a later version invented is still a refusal. */
+/** Decodes a rejection. Never throws: an unknown code from a later version becomes NOT_ADMITTED. */
 export function decodeRefusal(payload: Uint8Array): Refusal {
   const code = CODES[(payload[0] ?? 0) - 1] ?? 'NOT_ADMITTED'
   const text = new TextDecoder().decode(payload.subarray(1, 1 + MESSAGE_BYTES_MAX))
-  // A message ends up in logs and terminals: nothing there may be steered by a stranger.
+  // Remove control characters, because the untrusted message ends up in logs and terminals.
   return { code, message: text.replace(/[^\P{C}]/gu, '?') }
 }

@@ -5,12 +5,12 @@ const CODE_BYTES_MAX = 64
 const MESSAGE_BYTES_MAX = 1024
 
 /*
- * The payload of an ERROR frame, behind the request's id:
+ * The payload of an ERROR frame, after the request id:
  *
  *   outcome u8 (0 unknown, 1 no) | codeBytes u8 | code | message
  */
 
-/** What the caller of a request is told of what its handler threw: text, `code` and `outcome`, no more. */
+/** Encodes a request handler's error for the requester. Only its message, `code` and `outcome` are sent. */
 export function encodeRemoteFailure(error: unknown): Uint8Array {
   const { code, outcome } = (typeof error === 'object' && error !== null ? error : {}) as Record<
     string,
@@ -29,7 +29,7 @@ export function encodeRemoteFailure(error: unknown): Uint8Array {
   return bytes.subarray(0, at + written)
 }
 
-/** Never throws. */
+/** Decodes a remote error. Never throws. */
 export function decodeRemoteFailure(payload: Uint8Array): RemoteError {
   const outcome: TransportOutcome = payload[0] === 1 ? 'no' : 'unknown'
   const codeEnd = 2 + (payload[1] ?? 0)

@@ -7,22 +7,22 @@ import { malformed } from './transport-error.js'
  *
  *   length u32, little endian (bytes after it) | ciphertext | tag 16
  *
- * The nonce is the record's number, so that a record that is missing, repeated, or in another place does
- * not open; the length is authenticated as well. Frames begin and end anywhere in records.
+ * The nonce is the record's sequence number, so a missing, repeated or reordered record fails authentication.
+ * The length is authenticated too. Frame boundaries are independent of record boundaries.
  */
 const LENGTH_BYTES = 4
 const TAG_BYTES = 16
 export const RECORD_PLAIN_BYTES_MAX = 64 * 1024
 const RECORD_LENGTH_MAX = RECORD_PLAIN_BYTES_MAX + TAG_BYTES
 
-/** Numbers of records in order, as nonces. */
+/** Generates nonces from consecutive record numbers. */
 class NonceCounter {
   readonly #nonce = Buffer.alloc(12)
   #count = 0
 
-  /** A view that is valid until the next call. */
+  /** Returns the next nonce, which is valid until the next call. */
   next(): Uint8Array {
-    invariant(this.#count < Number.MAX_SAFE_INTEGER, 'a connection never uses up its nonces')
+    invariant(this.#count < Number.MAX_SAFE_INTEGER, 'a connection must not exhaust its nonces')
     this.#nonce.writeUInt32LE(this.#count >>> 0, 4)
     this.#nonce.writeUInt32LE(Math.floor(this.#count / 0x1_0000_0000), 8)
     this.#count++
@@ -34,12 +34,12 @@ export class RecordSealer {
   readonly #key: Uint8Array
   readonly #nonces = new NonceCounter()
 
-  /** @param key 32 bytes, of this direction and connection alone */
+  /** @param key a 32-byte key that is unique to this direction of this connection */
   constructor(key: Uint8Array) {
     this.#key = key
   }
 
-  /** The bytes as records, which must be sent in this order. */
+  /** Encrypts bytes into records, which must be sent in order. */
   seal(plain: Uint8Array): Uint8Array[] {
     const records: Uint8Array[] = []
     for (let at = 0; at < plain.length; at += RECORD_PLAIN_BYTES_MAX)
@@ -63,11 +63,11 @@ export class RecordOpener {
   readonly #key: Uint8Array
   readonly #nonces = new NonceCounter()
   readonly #onPlain: (plain: Uint8Array) => void
-  /** A record that is not whole; its memory is at most that of one record. */
+  /** Buffer for the incomplete record. It is never larger than one record. */
   #partial: Uint8Array = new Uint8Array(LENGTH_BYTES)
   #filled = 0
 
-  /** @param onPlain is given authenticated bytes, in memory of their own */
+  /** @param onPlain receives authenticated plaintext in a newly allocated buffer */
   constructor(key: Uint8Array, onPlain: (plain: Uint8Array) => void) {
     this.#key = key
     this.#onPlain = onPlain
@@ -77,7 +77,7 @@ export class RecordOpener {
     return this.#filled > 0
   }
 
-  /** @throws TransportError MALFORMED when a record is not the one that comes next; the stream is lost then */
+  /** @throws TransportError MALFORMED if a record fails authentication, after which the stream is unusable */
   push(chunk: Uint8Array): void {
     let at = 0
     while (at < chunk.length) {
@@ -93,7 +93,7 @@ export class RecordOpener {
     if (this.#filled === LENGTH_BYTES) {
       const length = new DataView(this.#partial.buffer).getUint32(0, true)
       if (length <= TAG_BYTES || length > RECORD_LENGTH_MAX)
-        throw malformed(`an encrypted record of ${length} bytes is not taken`)
+        throw malformed(`an encrypted record has an invalid length of ${length} bytes`)
       const whole = new Uint8Array(LENGTH_BYTES + length)
       whole.set(this.#partial)
       this.#partial = whole
@@ -113,7 +113,7 @@ export class RecordOpener {
     try {
       decipher.final()
     } catch (cause) {
-      throw malformed('an encrypted record was changed, repeated or left out on its way', cause)
+      throw malformed('an encrypted record was modified, repeated or dropped in transit', cause)
     }
     return plain
   }

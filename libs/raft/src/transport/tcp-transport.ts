@@ -30,38 +30,38 @@ import {
   type TransportTimings,
 } from './transport-options.js'
 
-/** A connection that did not come about because one side did not want it, or could not read the other. */
+/** Describes a connection that one side rejected, or on which it received malformed data. */
 export interface RefusalReport {
   readonly by: 'self' | 'peer'
   readonly code: RefusalCode
   readonly message: string
-  /** As far as it is known. */
+  /** The peer's id, if it is known. */
   readonly peer: NodeId | undefined
-  /** `ip:port` of a caller, `host:port` of a peer that was dialled. */
+  /** `ip:port` for an incoming connection, or `host:port` for a dialled peer. */
   readonly remoteAddress: string
 }
 
-/** What happens on the network. But for `onMessage` and `onRequest` none of these may throw. */
+/** The callbacks of a transport. Only `onMessage` and `onRequest` may throw. */
 export interface TransportEvents {
-  /** A peer or an observer is connected; before any message of it. */
+  /** Called when a peer or an observer connects, before any of its messages. */
   onUp(peer: NodeId, hello: PeerHello): void
-  /** No message of this connection comes any more. */
+  /** Called when a connection closes. No further message from it is delivered. */
   onDown(peer: NodeId, error: TransportError): void
   /**
-   * @param frame a view of memory that nobody else writes; whoever keeps a little of it for long copies
-   * that. What this throws closes the connection.
+   * Handles a message. An exception closes the connection.
+   * @param frame a view of a buffer that is never reused. Copy any small part that is kept for long.
    */
   onMessage(peer: NodeId, frame: Uint8Array): void
-  /** A request of a peer, an observer or an administrator. What this throws goes back as a RemoteError. */
+  /** Handles a request from a peer, an observer or an administrator. An exception is returned as a RemoteError. */
   onRequest(from: PeerHello, payload: Uint8Array): Uint8Array | Promise<Uint8Array>
   onRefused(report: RefusalReport): void
-  /** The address cannot be listened on; that is tried again. */
+  /** Called when an attempt to listen fails and will be retried. */
   onBindRetry?(error: TransportError): void
 }
 
 /**
- * The network between the nodes of a cluster, by TCP or TLS: one connection for each pair of nodes, which
- * the node with the higher id dials; observers dial every node and are dialled by none.
+ * Connects the nodes of a cluster over TCP or TLS. Each pair of nodes has one connection, which the node with the
+ * higher id dials. Observers dial every node, and are never dialled.
  */
 export class TcpTransport implements RaftTransport {
   readonly #options: TcpTransportOptions
@@ -118,18 +118,18 @@ export class TcpTransport implements RaftTransport {
     })
   }
 
-  /** Where this node listens; undefined before `start` and for observers. */
+  /** The bound address. `undefined` before `start`, and for observers. */
   get address(): PeerAddress | undefined {
     return this.#address
   }
 
   /**
-   * Listens, if that is wanted, and begins to dial. Resolves as soon as others can connect.
-   * @throws TransportError BIND_FAILED or CLOSED, or the signal's reason; then the transport is closed
+   * Starts listening, if configured, and starts dialling. Resolves as soon as other nodes can connect.
+   * @throws TransportError BIND_FAILED or CLOSED, or the signal's reason. The transport is then closed.
    */
   async start(events: TransportEvents, signal?: AbortSignal): Promise<void> {
     if (this.#events !== undefined || this.#closed !== undefined)
-      throw new TransportError('CLOSED', 'a transport is started once')
+      throw new TransportError('CLOSED', 'a transport can be started only once')
     this.#events = events
     const until =
       signal === undefined ? this.#closing.signal : AbortSignal.any([signal, this.#closing.signal])
@@ -147,20 +147,20 @@ export class TcpTransport implements RaftTransport {
   }
 
   /**
-   * Adds a peer, or gives one another address or uuid; where those are the same, nothing changes.
-   * @throws TransportError INVALID_OPTION, OVERLOADED when there are too many, or CLOSED
+   * Adds a peer, or changes its address or UUID. Has no effect if the settings are unchanged.
+   * @throws TransportError INVALID_OPTION, CLOSED, or OVERLOADED if the peer limit is reached
    */
   addPeer(settings: PeerSettings): void {
     const { id, address } = settings
     const { identity } = this.#options
     checkAddress(address)
-    if (id === identity.id) throw new TransportError('INVALID_OPTION', 'a node is no peer of itself')
+    if (id === identity.id) throw new TransportError('INVALID_OPTION', 'a node cannot be its own peer')
     if (this.#closed !== undefined) throw new TransportError('CLOSED', 'the transport is closed')
     const known = this.#table.peer(id)
     if (known !== undefined && isSame(known.settings, settings)) return
     if (known === undefined && this.#table.peerCount >= this.#limits.peersMax)
-      throw new TransportError('OVERLOADED', `there are ${this.#limits.peersMax} peers already`)
-    this.#disconnect(id, 'the peer was given another address')
+      throw new TransportError('OVERLOADED', `the limit of ${this.#limits.peersMax} peers is reached`)
+    this.#disconnect(id, "the peer's address or UUID changed")
     const peer = new Peer(settings, this.#clock)
     this.#table.addPeer(peer)
     if (identity.role !== 'observer' && identity.id < id) return
@@ -168,38 +168,40 @@ export class TcpTransport implements RaftTransport {
     if (this.#isDialling) peer.dialer.start()
   }
 
-  /** Forgets a peer: it is cut off and refused from now on. */
+  /** Removes a peer. Its connection is closed, and new connections from it are rejected. */
   dropPeer(id: NodeId): void {
-    this.#disconnect(id, 'the peer was dropped')
+    this.#disconnect(id, 'the peer was removed')
   }
 
-  /** Never throws. False when the frame, which must not change any more, was dropped at once. */
+  /**
+   * Sends a frame, which must not be modified afterwards. Returns false if it was dropped immediately. Never throws.
+   */
   send(peer: NodeId, frame: Uint8Array, priority: FramePriority = 'normal'): boolean {
     return this.#table.connection(peer)?.send(frame, priority) ?? false
   }
 
   /**
-   * Asks a connected peer or observer.
-   * @throws TransportError, RemoteError for what its handler threw, or the signal's reason
+   * Sends a request to a connected peer or observer, and returns the response.
+   * @throws TransportError, RemoteError if the peer's handler threw, or the signal's reason
    */
   async request(peer: NodeId, payload: Uint8Array, options: RequestOptions): Promise<Uint8Array> {
     return this.#connected(peer).request(payload, options)
   }
 
   /**
-   * Resolves when more frames of priority bulk may be sent to a peer or observer.
+   * Resolves when the bulk queue of a peer or observer has room for more frames.
    * @throws TransportError NOT_CONNECTED or CONNECTION_LOST, or the signal's reason
    */
   async whenWritable(peer: NodeId, signal?: AbortSignal): Promise<void> {
     await abortable(this.#connected(peer).whenBulkWritable(), signal)
   }
 
-  /** Of every peer, in the order in which they were added. */
+  /** Returns the status of every peer, in the order in which they were added. */
   status(): readonly PeerStatus[] {
     return this.#table.peers().map((peer) => peer.status())
   }
 
-  /** Sends what the sockets still take within the grace, then leaves no handle behind. May be called twice. */
+  /** Flushes what it can within the grace period, and closes all sockets and timers. Idempotent. */
   close(): Promise<void> {
     this.#closed ??= this.#close()
     return this.#closed
@@ -251,13 +253,15 @@ export class TcpTransport implements RaftTransport {
     })
   }
 
-  /** @param socket of a caller; undefined for a peer that was dialled */
+  /** @param socket the socket of an incoming connection, or `undefined` for a dialled peer */
   async #admit(hello: PeerHello, socket: Socket | undefined): Promise<Refusal | undefined> {
     const refusal = this.#table.conflict(hello) ?? this.#certificateMistake(hello, socket)
     return refusal ?? refusalOf(await this.#options.admit?.(hello))
   }
 
-  /** The certificate of who is dialled was compared with its address when the connection was made. */
+  /**
+   * Checks the certificate of an incoming connection against the peer's address. A dialled peer is checked on connect.
+   */
   #certificateMistake(hello: PeerHello, socket: Socket | undefined): Refusal | undefined {
     const address = this.#table.peer(hello.id)?.settings.address
     const isChecked = this.#options.tls?.checkAddress === true && hello.role === 'node'
@@ -280,8 +284,8 @@ export class TcpTransport implements RaftTransport {
     if (this.#conflict(hello) === undefined && hello.role !== 'admin')
       this.#table
         .connection(hello.id)
-        ?.end(new TransportError('CONNECTION_LOST', 'the peer has connected anew', { outcome: 'unknown' }))
-    // Asked after the end of the former connection, of which the owner was told and may have acted on.
+        ?.end(new TransportError('CONNECTION_LOST', 'the peer opened a new connection', { outcome: 'unknown' }))
+    // Check again, because the owner was told that the old connection closed, and may have changed the peers.
     const conflict = this.#conflict(hello)
     if (conflict !== undefined) {
       connection.refuse(conflict)
@@ -294,7 +298,7 @@ export class TcpTransport implements RaftTransport {
 
   #conflict(hello: PeerHello): Refusal | undefined {
     if (this.#closed === undefined) return this.#table.conflict(hello)
-    return { code: 'CLOSING', message: 'this node is being closed' }
+    return { code: 'CLOSING', message: 'this node is shutting down' }
   }
 
   #down(connection: Connection, error: TransportError): void {
@@ -308,7 +312,7 @@ export class TcpTransport implements RaftTransport {
     if (livedMs !== undefined) peer?.dialer?.lost(livedMs)
   }
 
-  /** A peer or an observer of this id has no place here any more. */
+  /** Disconnects and removes the peer or observer with this id. */
   #disconnect(id: NodeId, why: string): void {
     const connection = this.#table.connection(id)
     const peer = this.#table.peer(id)
@@ -322,7 +326,7 @@ export class TcpTransport implements RaftTransport {
     this.#report(error, { peer: hello?.id, remoteAddress: remoteAddressOf(socket) })
   }
 
-  /** Tells of refusals, and of what could not be read; other failures are in the peers' status. */
+  /** Reports rejections and malformed data. Other failures appear only in the peer's status. */
   #report(error: Error, who: { readonly peer: NodeId | undefined; readonly remoteAddress: string }): void {
     if (this.#closed !== undefined) return
     if (error instanceof RefusedError) this.#events?.onRefused({ by: error.by, ...error.refusal, ...who })

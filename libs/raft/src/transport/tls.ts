@@ -3,17 +3,17 @@ import { checkPrivateKey, messageOf, parseCertificates } from '@sluice/foundatio
 import type { Refusal } from './refusal.js'
 import { TransportError } from './transport-error.js'
 
-/** Both ends show a certificate of one of the authorities (mutual TLS 1.3). PEM. */
+/** PEM material for mutual TLS 1.3. Both ends must present a certificate signed by one of the authorities. */
 export interface TransportTls {
-  /** Authorities that may have signed the peers' certificates. */
+  /** The certificate authorities that are trusted to sign peers' certificates. */
   readonly ca: string | Uint8Array
   readonly cert: string | Uint8Array
   readonly key: string | Uint8Array
-  /** Whether a node's certificate must name the host of its address (subject alternative name). Default false. */
+  /** Requires a node's certificate to list the host of its address as a subject alternative name. Default false. */
   readonly checkAddress?: boolean
 }
 
-/** @throws TransportError INVALID_OPTION when a part is empty or damaged, or the key does not match the certificate */
+/** @throws TransportError INVALID_OPTION if a part is empty or invalid, or the key does not match the certificate */
 export function checkTls(material: TransportTls | undefined): void {
   if (material === undefined) return
   const textOf = (pem: string | Uint8Array): string => Buffer.from(pem).toString()
@@ -26,14 +26,14 @@ export function checkTls(material: TransportTls | undefined): void {
   }
 }
 
-/** What both `tls.connect` and `tls.createServer` are given. */
+/** Returns the options that `tls.connect` and `tls.createServer` share. */
 export function tlsMaterial({ ca, cert, key }: TransportTls): tls.SecureContextOptions {
   const bytes = (pem: string | Uint8Array): string | Buffer =>
     typeof pem === 'string' ? pem : Buffer.from(pem)
   return { ca: bytes(ca), cert: bytes(cert), key: bytes(key), minVersion: 'TLSv1.3' }
 }
 
-/** Why a certificate is not that of a host, if it is not. A common name alone covers nothing (RFC 9525). */
+/** Returns a rejection if the certificate is not valid for the host. A common name alone is not accepted (RFC 9525). */
 export function certificateMistake(host: string, certificate: tls.PeerCertificate): Refusal | undefined {
   const covered =
     typeof certificate.subjectaltname === 'string' && tls.checkServerIdentity(host, certificate) === undefined

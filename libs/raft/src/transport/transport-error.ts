@@ -1,30 +1,30 @@
 import type { Refusal } from './refusal.js'
 
 export type TransportErrorCode =
-  /** There is no connection to the peer now. */
+  /** There is currently no connection to the peer. */
   | 'NOT_CONNECTED'
-  /** Too much waits already, here or at the peer. */
+  /** A queue or an in-flight limit is full, on this side or on the peer. */
   | 'OVERLOADED'
   | 'TIMEOUT'
-  /** The connection broke, or nothing was heard on it for too long. */
+  /** The connection broke, or was silent for too long. */
   | 'CONNECTION_LOST'
   /** This side was closed. */
   | 'CLOSED'
-  /** The peer's handler failed. */
+  /** The peer's request handler failed. */
   | 'REMOTE'
-  /** What arrived is no frame, no hello, or was changed on its way. */
+  /** The received data is not a valid frame or hello, or was corrupted in transit. */
   | 'MALFORMED'
-  /** One of the two sides does not want the other. */
+  /** One side rejected the connection. */
   | 'REFUSED'
   | 'CONNECT_FAILED'
   | 'BIND_FAILED'
   | 'TOO_LARGE'
   | 'INVALID_OPTION'
 
-/** 'no': the peer has certainly not acted on it. 'unknown': it may have. */
+/** 'no' means that the peer certainly did not process the request. 'unknown' means that it may have. */
 export type TransportOutcome = 'no' | 'unknown'
 
-/** A failure of the network or of a peer. Callers branch on `code` and `outcome`, never on the text. */
+/** A network or peer failure. Callers should branch on `code` and `outcome`, never on the message. */
 export class TransportError extends Error {
   override readonly name: string = 'TransportError'
   readonly code: TransportErrorCode
@@ -41,27 +41,27 @@ export class TransportError extends Error {
   }
 }
 
-/** A connection that one of its sides refused; both know why. */
+/** One side rejected the connection, and sent the reason to the other. */
 export class RefusedError extends TransportError {
   override readonly name = 'RefusedError'
   readonly refusal: Refusal
-  /** Which side refused. */
+  /** The side that rejected the connection. */
   readonly by: 'self' | 'peer'
 
   constructor(refusal: Refusal, by: 'self' | 'peer') {
     super(
       'REFUSED',
-      `${by === 'self' ? 'refused' : 'the peer refused'} (${refusal.code}): ${refusal.message}`,
+      `${by === 'self' ? 'rejected the connection' : 'the peer rejected the connection'} (${refusal.code}): ${refusal.message}`,
     )
     this.refusal = refusal
     this.by = by
   }
 }
 
-/** What the peer's request handler threw. */
+/** An error that the peer's request handler threw. */
 export class RemoteError extends TransportError {
   override readonly name = 'RemoteError'
-  /** The `code` of what was thrown there; empty when it had none. */
+  /** The `code` of the original error, or an empty string if it had none. */
   readonly remoteCode: string
 
   constructor(message: string, remote: { readonly code: string; readonly outcome: TransportOutcome }) {

@@ -6,30 +6,30 @@ import type { Refusal } from './refusal.js'
 import { checkTls, type TransportTls } from './tls.js'
 import { TransportError } from './transport-error.js'
 
-/** Milliseconds, if not said otherwise. */
+/** The timeouts and intervals of a transport, in milliseconds unless stated otherwise. */
 export interface TransportTimings {
-  /** Name lookup, TCP and TLS together. */
+  /** Timeout for the DNS lookup, TCP connect and TLS handshake together. */
   readonly connectTimeoutMs: number
-  /** From the connection to the last message of the handshake. */
+  /** Timeout for the transport's handshake, from connecting to its last message. */
   readonly handshakeTimeoutMs: number
-  /** A peer from which nothing is heard for so long is gone. */
+  /** A connection that receives nothing for this long is closed. */
   readonly silentMs: number
-  /** How often a ping is sent; less than half of `silentMs`. */
+  /** Ping interval. Must be less than half of `silentMs`. */
   readonly pingMs: number
-  /** Before the first new attempt to connect; doubles with each up to `retryMsMax`, with jitter. */
+  /** Initial reconnect delay. It doubles with each attempt up to `retryMsMax`, with jitter. */
   readonly retryMs: number
   readonly retryMsMax: number
-  /** Between two attempts to listen on an address that is in use or not there yet. */
+  /** Delay between attempts to listen on an address that is in use or not available yet. */
   readonly bindRetryMs: number
-  /** Attempts to listen after the first one, count. 0 or Infinity: without end. */
+  /** Maximum number of bind retries after the first attempt. 0 and Infinity both mean unlimited. */
   readonly bindRetriesMax: number
-  /** How long a name's addresses are believed. */
+  /** How long a successful DNS lookup is cached. */
   readonly dnsCacheTimeMs: number
-  /** How long a name's failure to resolve is believed. */
+  /** How long a failed DNS lookup is cached. */
   readonly dnsFailCacheTimeMs: number
-  /** Silence after which the kernel probes a connection; 0 never. */
+  /** Idle time before the kernel sends TCP keepalive probes. 0 disables them. */
   readonly tcpKeepAliveMs: number
-  /** What still waits when a connection is ended has so long to leave. */
+  /** Time allowed for sending queued data when a connection is closed. */
   readonly closeGraceMs: number
 }
 
@@ -48,23 +48,26 @@ export const DEFAULT_TRANSPORT_TIMINGS: TransportTimings = {
   closeGraceMs: 500,
 }
 
-/** The bounds of one process. */
+/** The size and count limits of a transport. */
 export interface TransportLimits {
-  /** Of one frame with its 12 bytes of header; larger ones are not sent, and received close the connection. */
+  /**
+   * Maximum size of a frame, including its 12-byte header. A larger frame is not sent, and receiving one closes the
+   * connection.
+   */
   readonly frameBytesMax: number
-  /** Of one frame of priority bulk with its header: what liveness may have to wait for. */
+  /** Maximum size of a bulk frame, including its header. It limits how long a heartbeat can be delayed by one. */
   readonly bulkFrameBytesMax: number
-  /** What may wait for one connection, of each priority; one byte more is refused. */
+  /** Maximum queued bytes per connection and priority. A frame that would exceed it is rejected. */
   readonly queueBytesMax: QueueBounds
-  /** What one connection gives to the kernel at a time: its order is fixed from then on. */
+  /** Bytes that a connection passes to the kernel at a time. After that they can no longer be reordered by priority. */
   readonly socketBytesMax: number
-  /** Requests of one connection that await their answers, in either direction, count. */
+  /** Maximum number of in-flight requests per connection, in each direction. */
   readonly requestsInFlightMax: number
-  /** Connections that were not introduced yet, count; the oldest gives way. */
+  /** Maximum number of concurrent handshakes. The oldest one is dropped to make room. */
   readonly handshakesMax: number
-  /** Observers and administrators together, count. */
+  /** Maximum number of observer and administrator connections together. */
   readonly guestsMax: number
-  /** Peers that may be added, count. */
+  /** Maximum number of peers. */
   readonly peersMax: number
 }
 
@@ -73,7 +76,7 @@ const MIB = 1024 * KIB
 
 export const DEFAULT_TRANSPORT_LIMITS: TransportLimits = {
   frameBytesMax: 16 * MIB,
-  // A chunk of 128 KiB and what its owner writes around it.
+  // A 128 KiB snapshot chunk plus its headers.
   bulkFrameBytesMax: 129 * KIB,
   queueBytesMax: { urgent: 4 * MIB, normal: 64 * MIB, bulk: MIB },
   socketBytesMax: 256 * KIB,
@@ -83,27 +86,27 @@ export const DEFAULT_TRANSPORT_LIMITS: TransportLimits = {
   peersMax: 1024,
 }
 
-/** Where somebody can be dialled. */
+/** An address that can be dialled. */
 export interface PeerAddress {
-  /** A name or an IP address, without brackets. */
+  /** A host name or an IP address, without brackets. */
   readonly host: string
   readonly port: number
 }
 
-/** No: why; a refusal, or a sentence that is sent with the code NOT_ADMITTED. */
+/** `undefined` admits the peer. Anything else rejects it, and a string is sent with the code NOT_ADMITTED. */
 export type AdmitAnswer = string | Refusal | undefined
 
 export interface TcpTransportOptions {
-  /** Who this process is; `role` is 'node' or 'observer'. */
+  /** The identity of this process. `role` must be 'node' or 'observer'. */
   readonly identity: PeerHello
-  /** Where to listen, also where that is not the public address; port 0 is any. Nodes only. */
+  /** The address to listen on, which may differ from the advertised one. Port 0 picks a free port. For nodes only. */
   readonly listen?: { readonly host?: string; readonly port: number }
-  /** What the members of the cluster alone know. Without TLS it also encrypts the connections. */
+  /** The cluster's shared secret. Without TLS, it is also used to encrypt the connections. */
   readonly secret?: string | Uint8Array
   readonly tls?: TransportTls
   /**
-   * Asked once a peer, observer or administrator has proven what there is to prove, and before anything
-   * else of it is read. The place to compare its uuid with the one that was seen first.
+   * Decides whether to admit a peer, observer or administrator. It is called after authentication, and before any of
+   * the peer's messages is read. Use it to compare the peer's UUID with the known one.
    */
   readonly admit?: (hello: PeerHello) => AdmitAnswer | Promise<AdmitAnswer>
   readonly random: Random
@@ -114,15 +117,15 @@ export interface TcpTransportOptions {
   readonly limits?: Partial<TransportLimits>
 }
 
-/** @throws TransportError INVALID_OPTION, for the first thing that is wrong */
+/** @throws TransportError INVALID_OPTION for the first invalid option */
 export function checkOptions(
   options: TcpTransportOptions,
   bounds: { readonly timings: TransportTimings; readonly limits: TransportLimits },
 ): void {
   checkIdentity(options.identity)
   const { role } = options.identity
-  check(role !== 'admin', 'role', 'is node or observer; administrators open a utility connection')
-  check(role === 'node' || options.listen === undefined, 'listen', 'is for nodes only')
+  check(role !== 'admin', 'role', 'must be node or observer; administrators use a UtilityConnection')
+  check(role === 'node' || options.listen === undefined, 'listen', 'is only valid for nodes')
   checkSecret(options.secret)
   checkTls(options.tls)
   checkBounds(bounds)
@@ -132,24 +135,24 @@ export function checkOptions(
 export function checkIdentity(identity: PeerHello): void {
   const { id, role, clusterId, uuid, bootEpoch, address } = identity
   const idMin = role === 'admin' ? 0 : 1
-  check(isWhole(id, idMin) && id <= (role === 'admin' ? 0 : 0xffff_ffff), 'id', 'is a positive u32')
-  check(clusterId.length === CLUSTER_ID_BYTES, 'clusterId', `has ${CLUSTER_ID_BYTES} bytes`)
-  check(role === 'admin' || !isZero(clusterId), 'clusterId', 'is not all zero')
-  check(uuid.length === UUID_BYTES, 'uuid', `has ${UUID_BYTES} bytes`)
-  check(isWhole(bootEpoch, 0), 'bootEpoch', 'is a whole number of at least 0')
-  check(Buffer.byteLength(address) <= ADDRESS_BYTES_MAX, 'address', `has ${ADDRESS_BYTES_MAX} bytes at most`)
-  check(!/\p{C}/u.test(address), 'address', 'is printable')
+  check(isWhole(id, idMin) && id <= (role === 'admin' ? 0 : 0xffff_ffff), 'id', 'must be a positive 32-bit integer')
+  check(clusterId.length === CLUSTER_ID_BYTES, 'clusterId', `must be ${CLUSTER_ID_BYTES} bytes`)
+  check(role === 'admin' || !isZero(clusterId), 'clusterId', 'must not be all zeros')
+  check(uuid.length === UUID_BYTES, 'uuid', `must be ${UUID_BYTES} bytes`)
+  check(isWhole(bootEpoch, 0), 'bootEpoch', 'must be a non-negative integer')
+  check(Buffer.byteLength(address) <= ADDRESS_BYTES_MAX, 'address', `must be at most ${ADDRESS_BYTES_MAX} bytes`)
+  check(!/\p{C}/u.test(address), 'address', 'must contain only printable characters')
 }
 
 /** @throws TransportError INVALID_OPTION */
 export function checkSecret(secret: string | Uint8Array | undefined): void {
-  check(secret === undefined || secret.length > 0, 'secret', 'is not empty')
+  check(secret === undefined || secret.length > 0, 'secret', 'must not be empty')
 }
 
 /** @throws TransportError INVALID_OPTION */
 export function checkAddress({ host, port }: PeerAddress): void {
-  check(host !== '' && host.length <= ADDRESS_BYTES_MAX, 'host', 'is a name or an IP address')
-  check(isWhole(port, 1) && port <= 65_535, 'port', 'is a number from 1 to 65535')
+  check(host !== '' && host.length <= ADDRESS_BYTES_MAX, 'host', 'must be a host name or an IP address')
+  check(isWhole(port, 1) && port <= 65_535, 'port', 'must be an integer from 1 to 65535')
 }
 
 function checkBounds({
@@ -161,23 +164,23 @@ function checkBounds({
 }): void {
   const { bindRetriesMax, ...times } = timings
   for (const [name, ms] of Object.entries(times))
-    check(Number.isFinite(ms) && ms >= 0 && ms < 2 ** 31, name, 'is a time in milliseconds')
+    check(Number.isFinite(ms) && ms >= 0 && ms < 2 ** 31, name, 'must be a non-negative number of milliseconds below 2^31')
   for (const name of ['connectTimeoutMs', 'handshakeTimeoutMs', 'silentMs', 'pingMs', 'bindRetryMs'] as const)
-    check(timings[name] > 0, name, 'is not 0')
-  check(timings.pingMs * 2 < timings.silentMs, 'pingMs', 'is less than half of silentMs')
-  check(timings.retryMsMax >= timings.retryMs, 'retryMsMax', 'is at least retryMs')
+    check(timings[name] > 0, name, 'must be greater than 0')
+  check(timings.pingMs * 2 < timings.silentMs, 'pingMs', 'must be less than half of silentMs')
+  check(timings.retryMsMax >= timings.retryMs, 'retryMsMax', 'must be at least retryMs')
   check(
     bindRetriesMax === Number.POSITIVE_INFINITY || isWhole(bindRetriesMax, 0),
     'bindRetriesMax',
-    'is a count',
+    'must be a non-negative integer or Infinity',
   )
   const { queueBytesMax, ...counts } = limits
   for (const [name, count] of Object.entries({ ...counts, ...queueBytesMax }))
-    check(isWhole(count, 1) && count <= 2 ** 31, name, 'is a positive whole number')
-  check(limits.frameBytesMax >= 4 * KIB, 'frameBytesMax', 'is at least 4 KiB')
-  check(queueBytesMax.urgent >= KIB, 'queueBytesMax.urgent', 'is at least 1 KiB')
-  check(queueBytesMax.normal >= limits.frameBytesMax, 'queueBytesMax.normal', 'holds at least one frame')
-  check(queueBytesMax.bulk >= 2 * limits.bulkFrameBytesMax, 'queueBytesMax.bulk', 'holds at least two frames')
+    check(isWhole(count, 1) && count <= 2 ** 31, name, 'must be an integer from 1 to 2^31')
+  check(limits.frameBytesMax >= 4 * KIB, 'frameBytesMax', 'must be at least 4 KiB')
+  check(queueBytesMax.urgent >= KIB, 'queueBytesMax.urgent', 'must be at least 1 KiB')
+  check(queueBytesMax.normal >= limits.frameBytesMax, 'queueBytesMax.normal', 'must be at least frameBytesMax')
+  check(queueBytesMax.bulk >= 2 * limits.bulkFrameBytesMax, 'queueBytesMax.bulk', 'must be at least twice bulkFrameBytesMax')
 }
 
 function isWhole(value: number, min: number): boolean {

@@ -20,11 +20,11 @@ import {
 
 export interface UtilityOptions {
   readonly address: PeerAddress
-  /** 16 bytes; whichever cluster the node is of when it is left out. */
+  /** The 16-byte cluster id. If it is omitted, a node of any cluster is accepted. */
   readonly clusterId?: Uint8Array
   readonly secret?: string | Uint8Array
   readonly tls?: TransportTls
-  /** How the administrator calls itself, for the node's log. */
+  /** The administrator's name, for the node's log. */
   readonly name?: string
   readonly addressFamily?: AddressFamily
   readonly lookup?: LookupFunction
@@ -33,7 +33,7 @@ export interface UtilityOptions {
   readonly signal?: AbortSignal
 }
 
-/** An administrator's connection to one node: it asks, and nothing else. */
+/** An administrator's connection to one node. It can only send requests. */
 export class UtilityConnection {
   readonly #connection: Connection
   readonly #sockets: OpenSockets
@@ -45,7 +45,10 @@ export class UtilityConnection {
     this.#timings = timings
   }
 
-  /** @throws TransportError, RefusedError, or the signal's reason; one attempt is made */
+  /**
+   * Connects once, without retries.
+   * @throws TransportError, RefusedError, or the signal's reason
+   */
   static async open(options: UtilityOptions): Promise<UtilityConnection> {
     const { address, secret } = options
     const identity = adminIdentity(options)
@@ -77,7 +80,7 @@ export class UtilityConnection {
         eventsOf: () => ({
           onReady: () => undefined,
           onMessage: () => undefined,
-          onRequest: () => Promise.reject(new TransportError('REFUSED', 'administrators answer nothing')),
+          onRequest: () => Promise.reject(new TransportError('REFUSED', 'an admin connection does not accept requests')),
           onClose: () => undefined,
         }),
       },
@@ -86,17 +89,17 @@ export class UtilityConnection {
     return new UtilityConnection(connection, sockets, timings)
   }
 
-  /** The node that answers. */
+  /** The identity of the connected node. */
   get peer(): PeerHello {
     return this.#connection.peer
   }
 
-  /** @throws TransportError, RemoteError for what the node's handler threw, or the signal's reason */
+  /** @throws TransportError, RemoteError if the node's handler threw, or the signal's reason */
   request(payload: Uint8Array, options: RequestOptions): Promise<Uint8Array> {
     return this.#connection.request(payload, options)
   }
 
-  /** Leaves no handle behind. May be called twice. */
+  /** Closes the connection and its timers. Idempotent. */
   async close(): Promise<void> {
     this.#connection.end(new TransportError('CLOSED', 'this side closed the connection'))
     await this.#sockets.closed(this.#timings.closeGraceMs)

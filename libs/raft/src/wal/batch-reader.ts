@@ -11,21 +11,21 @@ export interface WantedEntry extends EntryLocation {
   readonly term: Term
 }
 
-/** Read batches kept for the next read: whoever catches up asks for one batch several times. */
+/** Number of batches to cache, because a follower that is catching up reads the same batch several times. */
 const KEPT_BATCHES_MAX = 4
 const KEPT_BYTES_MAX = 16 * 1024 * 1024
 const UNCHECKED_BYTES_MAX = 1024 * 1024
 
 interface KeptBatch {
   readonly batch: Promise<Uint8Array>
-  /** 0 until the read ends. */
+  /** 0 until the read completes. */
   sizeBytes: number
 }
 
-/** Reads entries back from the segment files; every batch that comes from disk has its CRC checked. */
+/** Reads entries from the segment files, and verifies the CRC of every batch that it reads. */
 export class BatchReader {
   readonly #segments: SegmentStore
-  /** The most recently used last. */
+  /** Cached batches, least recently used first. */
   readonly #kept = new Map<string, KeptBatch>()
   #keptBytes = 0
 
@@ -34,8 +34,8 @@ export class BatchReader {
   }
 
   /**
-   * The entries, in the order given. Their data are views of whole batches.
-   * @throws WalCorruptError when a batch is not what was written
+   * Reads entries in the given order. Their data are views of whole batches.
+   * @throws WalCorruptError if a batch is corrupt
    */
   async readEntries(wanted: readonly WantedEntry[]): Promise<Entry[]> {
     const seqs = new Set(wanted.map((entry) => entry.segmentSeq))
@@ -51,7 +51,7 @@ export class BatchReader {
         }
         const { index, term, kind } = entry
         const start = entry.dataAt - entry.batchAt
-        invariant(start + entry.lengthBytes <= batch.length, 'an entry is within its batch')
+        invariant(start + entry.lengthBytes <= batch.length, 'an entry must lie within its batch')
         entries.push({ index, term, kind, data: batch.subarray(start, start + entry.lengthBytes) })
       }
       return entries
@@ -60,7 +60,7 @@ export class BatchReader {
     }
   }
 
-  /** Concurrent reads of a batch share one. */
+  /** Returns a batch from the cache or the disk. Concurrent requests for a batch share one read. */
   #batch(segment: Segment, at: number): Promise<Uint8Array> {
     const key = `${segment.seq}:${at}`
     const kept = this.#kept.get(key) ?? { batch: this.#fetch(key, segment, at), sizeBytes: 0 }
@@ -69,7 +69,7 @@ export class BatchReader {
     return kept.batch
   }
 
-  /** A batch counts from when its size is known; a failure is not kept. */
+  /** Reads a batch, and counts it towards the cache size once that is known. Failures are not cached. */
   async #fetch(key: string, segment: Segment, at: number): Promise<Uint8Array> {
     try {
       const batch = await readBatch(segment, at)
@@ -88,7 +88,7 @@ export class BatchReader {
     this.#keptBytes += sizeBytes
     for (const [oldest, { sizeBytes: freed }] of this.#kept) {
       if (this.#keptBytes <= KEPT_BYTES_MAX && this.#kept.size <= KEPT_BATCHES_MAX) break
-      if (freed === 0) continue // still on its way
+      if (freed === 0) continue // still being read
       this.#kept.delete(oldest)
       this.#keptBytes -= freed
     }
@@ -97,10 +97,10 @@ export class BatchReader {
 
 async function readBatch(segment: Segment, at: number): Promise<Uint8Array> {
   const refuse = (reason: string): WalCorruptError =>
-    new WalCorruptError({ file: segment.path, offset: at, reason: `reading an entry back: ${reason}` })
+    new WalCorruptError({ file: segment.path, offset: at, reason: `cannot read an entry: ${reason}` })
   const head = new Uint8Array(BATCH_HEADER_BYTES)
   if ((await readWhole(segment.file, head, at)) < head.length) throw refuse('the file ends before its batch')
-  // Of a large batch the file must have as much as its header claims, before memory is taken for it.
+  // Before allocating memory for a large batch, check that the file is as long as the header claims.
   let header = decodeBatchHeader(viewOf(head), 0, Number.MAX_SAFE_INTEGER)
   if (typeof header !== 'string' && header.sizeBytes > UNCHECKED_BYTES_MAX)
     header = decodeBatchHeader(viewOf(head), 0, (await segment.file.size()) - at)
@@ -112,7 +112,7 @@ async function readBatch(segment: Segment, at: number): Promise<Uint8Array> {
   return batch
 }
 
-/** Reads until the bytes are full or the file ends; returns how many there were. */
+/** Reads until the buffer is full or the file ends, and returns the number of bytes read. */
 export async function readWhole(file: WalFile, bytes: Uint8Array, position: number): Promise<number> {
   let filled = 0
   while (filled < bytes.length) {

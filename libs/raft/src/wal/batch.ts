@@ -18,7 +18,7 @@ import {
 } from './record.js'
 import { Slab } from './slab.js'
 
-/** An empty batch that says that the next segment exists. */
+/** Encodes the empty END batch, which records that the next segment exists. */
 export function endBatch(
   place: BatchPlace,
   chain: { readonly prevCrc: number; readonly salt: number },
@@ -26,11 +26,11 @@ export function endBatch(
   return new Batch(place, new Slab(BATCH_HEADER_BYTES), BatchFlag.END).finish(chain.prevCrc, chain.salt).bytes
 }
 
-/** The batch that starts a segment: every group, so that no earlier segment is needed to know it. */
+/** Creates the first batch of a segment. It summarises every group, so that earlier segments can be deleted. */
 export function checkpointBatch(summaries: readonly GroupSummary[], place: BatchPlace): Batch {
   let bodyBytes = checkpointBytes(summaries)
   for (const { base } of summaries) bodyBytes += baseBytes(base)
-  invariant(bodyBytes < BATCH_BODY_BYTES_MAX, 'a checkpoint fits into a batch')
+  invariant(bodyBytes < BATCH_BODY_BYTES_MAX, 'a checkpoint must fit into one batch')
   const batch = new Batch(place, new Slab(padded(BATCH_HEADER_BYTES + bodyBytes)), BatchFlag.CHECKPOINT)
   batch.addCheckpoint(summaries)
   for (const { id, base } of summaries) if (base !== undefined) batch.addBase(id, base)
@@ -39,14 +39,14 @@ export function checkpointBatch(summaries: readonly GroupSummary[], place: Batch
 
 export interface BatchPlace {
   readonly segmentSeq: number
-  /** Where in the segment's file the batch starts, bytes. */
+  /** Byte offset of the batch in the segment file. */
   readonly offset: number
   readonly lsn: number
 }
 
 /**
- * Records on their way to the disk: written with one write, durable with one sync, there as a whole or
- * not at all after a crash. Whoever adds a record has made sure that the slab holds it.
+ * A set of records that is written with one write and one fsync, and is atomic across a crash. The caller must check
+ * that a record fits before adding it.
  */
 export class Batch {
   readonly segmentSeq: number
@@ -54,7 +54,7 @@ export class Batch {
   readonly lsn: number
   readonly flags: BatchFlag
   readonly slab: Slab
-  /** Called in order once the batch is durable. */
+  /** Callbacks that run in order once the batch is durable. */
   readonly callbacks: (() => void)[] = []
   #length = BATCH_HEADER_BYTES
   #recordCount = 0
@@ -67,7 +67,7 @@ export class Batch {
     this.slab = slab
   }
 
-  /** Of everything so far, with header and padding. Bytes. */
+  /** Current size in bytes, including the header and padding. */
   get sizeBytes(): number {
     return padded(this.#length)
   }
@@ -115,8 +115,8 @@ export class Batch {
   }
 
   /**
-   * Adds entries [start, end) of the array, all of one term.
-   * @returns where in the segment's file the first entry's data starts; the others follow without gaps
+   * Adds the entries [start, end) of the array, which must have the same term.
+   * @returns the file offset of the first entry's data. The data of the other entries follows without gaps.
    */
   addEntries(group: RaftGroupId, entries: readonly Entry[], start: number, end: number): number {
     const count = end - start
@@ -144,7 +144,7 @@ export class Batch {
     return this.offset + dataAt
   }
 
-  /** Like `addEntries`, for entries that the log has already, of any terms. */
+  /** Like `addEntries`, but for copies of existing entries, which may have different terms. */
   addCopies(group: RaftGroupId, copies: readonly Entry[]): number {
     const count = copies.length
     const at = this.#record(RecordType.COPIES, group, copiesBytes(copies) - RECORD_HEADER_BYTES)
@@ -187,7 +187,7 @@ export class Batch {
     }
   }
 
-  /** The bytes to write at `offset`, and their CRC; nothing can be added afterwards. */
+  /** Completes the batch, and returns the bytes to write at `offset` and their CRC. Nothing can be added afterwards. */
   finish(prevCrc: number, salt: number): { readonly bytes: Uint8Array; readonly crc: number } {
     const bytes = this.slab.bytes.subarray(0, this.sizeBytes)
     bytes.fill(0, this.#length)
@@ -202,11 +202,11 @@ export class Batch {
     return { bytes, crc }
   }
 
-  /** Starts a record and returns where in the slab its payload goes. */
+  /** Writes a record header, and returns the offset of its payload in the slab. */
   #record(type: RecordType, group: RaftGroupId | 0, payloadBytes: number): number {
     const at = this.#length
     const { view } = this.slab
-    view.setUint32(at, type, true) // and flags and padding, which are 0
+    view.setUint32(at, type, true) // also writes the flags and padding, which are 0
     view.setUint32(at + 4, group, true)
     view.setUint32(at + 8, payloadBytes, true)
     this.#length = at + RECORD_HEADER_BYTES + payloadBytes

@@ -12,43 +12,42 @@ export interface CopyForwardOptions {
   readonly store: SegmentStore
   readonly writer: LogWriter
   readonly groups: ReadonlyMap<RaftGroupId, GroupLog>
-  /** So far behind a group is slow, and once more so far its entries are copied. Segments. */
+  /** A group that is this many segments behind is reported as slow. At twice this distance, its entries are copied. */
   readonly slowGroupSegments: number
   readonly onEvent: (event: WalEvent) => void
-  /** Entries are durable in a newer segment. */
+  /** Called when copied entries are durable in a newer segment. */
   readonly onCopied: () => void
 }
 
-/** The oldest entries of one group, which are to be copied. */
+/** The oldest entries of one group, selected for copying. */
 interface Copying {
   readonly log: GroupLog
-  /** Of the log when the entries were chosen. */
+  /** The log's `cuts` counter when the entries were selected. */
   readonly cuts: number
   readonly last: LogIndex
-  /** A rough figure. */
+  /** Approximate size of the entries. */
   readonly sizeBytes: number
 }
 
-/** A segment is worth emptying when no more than this part of it is copied for that. */
+/** A segment is emptied only if at most 1/SEGMENT_SHARE of its capacity has to be copied. */
 const SEGMENT_SHARE = 4
-/** What one group may have copied at once, as its copies must be in one batch. Bytes. */
+/** Maximum bytes copied for one group, because its copies must fit into one batch. */
 const GROUP_BYTES_MAX = 4 * 1024 * 1024
-/** What is copied before the disk is waited for. Bytes, and groups. */
+/** Maximum bytes and groups that are copied before waiting for an fsync. */
 const STEP_BYTES_MAX = 1024 * 1024
 const STEP_GROUPS_MAX = 256
 const REPORTS_MAX = 100
 
 /**
- * Keeps slow groups from holding old segments for ever: reports them, and when that does not help copies
- * the few entries they have there into the newest segment. The record that holds the copies also says
- * that they are the log's entries from now on, so that a crash leaves both or neither; the old ones are
- * read until the new ones are durable, and their segment stays until then.
+ * Prevents slow groups from pinning old segments forever. It reports them first. If that does not help, it copies their
+ * few remaining entries into the newest segment. One record both holds the copies and makes them the log's entries, so
+ * the move is atomic across a crash. The originals are used, and their segment is kept, until the copies are durable.
  */
 export class CopyForward {
   readonly #options: CopyForwardOptions
   #lookedAt = 0
   #oldest = { segmentSeq: 0, reportedAt: 0, isUnreadable: false, reported: new Set<RaftGroupId>() }
-  /** Being read, or not durable yet. */
+  /** True while copies are being read, or are not durable yet. */
   #isCopying = false
   #reading: Promise<void> = Promise.resolve()
   #isClosed = false
@@ -57,7 +56,7 @@ export class CopyForward {
     this.#options = options
   }
 
-  /** A batch is on disk. */
+  /** Checks for slow groups, once per segment. Called after each durable batch. */
   durable(): void {
     const { segmentSeq } = this.#options.writer
     if (this.#isCopying || this.#isClosed || this.#lookedAt === segmentSeq) return
@@ -65,7 +64,7 @@ export class CopyForward {
     this.#look(segmentSeq)
   }
 
-  /** Starts no more copies, and waits for what is being read. */
+  /** Stops starting new copies, and waits for the reads in progress. */
   async close(): Promise<void> {
     this.#isClosed = true
     await this.#reading
@@ -80,7 +79,7 @@ export class CopyForward {
     this.#report(oldest)
     const { reportedAt, isUnreadable } = this.#oldest
     if (newest - oldest < 2 * slowGroupSegments || newest === reportedAt || isUnreadable) return
-    // Everything that is old, so that it is copied once and not again for the next segment; else the oldest.
+    // Prefer to copy from all old segments at once, to avoid copying again for the next one. Otherwise take the oldest.
     const chosen = this.#choose(newest - slowGroupSegments) ?? this.#choose(oldest)
     if (chosen === undefined || chosen.length === 0) return
     this.#isCopying = true
@@ -99,7 +98,9 @@ export class CopyForward {
     }
   }
 
-  /** What of all groups must be copied for this segment and older ones to go; `undefined` when it is much. */
+  /**
+   * Selects the entries to copy so that this segment and older ones can be deleted. `undefined` if there are too many.
+   */
   #choose(segmentSeq: number): Copying[] | undefined {
     const budget = this.#options.writer.capacityBytes / SEGMENT_SHARE
     const chosen: Copying[] = []
@@ -118,7 +119,7 @@ export class CopyForward {
     return chosen
   }
 
-  /** One step: some of the groups, then a look again when that is durable. */
+  /** Copies the entries of some groups, and checks again once they are durable. */
   async #copy(chosen: readonly Copying[]): Promise<void> {
     const read: { readonly copying: Copying; readonly entries: readonly Entry[] }[] = []
     let stepBytes = 0
@@ -139,7 +140,7 @@ export class CopyForward {
       this.#options.onCopied()
       this.durable()
     }
-    // From here on nothing is waited for: what is still the log's when it is looked at goes into the batch.
+    // The rest is synchronous, so an entry that is still in the log when it is checked is also current in the batch.
     for (const { copying, entries } of read) {
       const live = this.#isUnchanged(copying)
         ? entries.filter((entry) => entry.index > copying.log.compactedIndex)
@@ -174,7 +175,7 @@ export class CopyForward {
       dataAt: batch.addCopies(log.id, copies),
     }
     batch.callbacks.push(() => {
-      // The old entries stay good for a log that was cut meanwhile.
+      // If the log's suffix was discarded in the meantime, keep using the original entries.
       if (this.#isUnchanged(copying)) log.copied(copies, place)
       copied()
     })

@@ -6,27 +6,27 @@ import { fillWithZeros } from './zero-fill.js'
 export interface DiskReserveOptions {
   readonly directory: string
   readonly files: WalDisk
-  /** Size of the log's next segment. */
+  /** Returns the size of the log's next segment. */
   readonly sizeBytes: () => number
-  /** False while the room is needed for something else. */
+  /** Returns false while the disk space is needed for something else. */
   readonly isWanted: () => boolean
 }
 
 const RESERVE_FILE = 'wal-reserve'
-/** Until the file is whole. */
+/** Name of the reserve file until it is complete. */
 const DRAFT_FILE = 'wal-reserve.tmp'
 
 /**
- * A disk with less room is nearly full, bytes: there must be some for the log's next segments, and for the reserves of other
- * logs on the same disk, which are given up one after the other.
+ * Returns the free space below which a disk counts as nearly full. It allows for the log's next segments, and for the
+ * reserves of other logs on the same disk, which are released one after another.
  */
 export function nearlyFullBytes(segmentBytes: number): number {
   return 4 * segmentBytes
 }
 
 /**
- * Removes the reserve of a log that nobody has open, if its disk is nearly full: what must start before the log is opened,
- * such as a database on the same disk, may need the room.
+ * Deletes the reserve of a log that is not open, if its disk is nearly full. A service that starts before the log is
+ * opened, such as a database on the same disk, may need the space.
  */
 export async function freeReserveOfFullDisk(directory: string): Promise<void> {
   const path = join(directory, RESERVE_FILE)
@@ -40,8 +40,8 @@ export async function freeReserveOfFullDisk(directory: string): Promise<void> {
 }
 
 /**
- * A file that only takes up room. A log that met a full disk gives it up as it ends, so that the next
- * start has room for one more segment: enough to recover, to compact and so to let old segments go.
+ * A file that only reserves disk space. When the disk fills up, the log deletes it before it stops. The next start then
+ * has room for one more segment, which is enough to recover, truncate the log and delete old segments.
  */
 export class DiskReserve {
   readonly #options: DiskReserveOptions
@@ -57,30 +57,28 @@ export class DiskReserve {
     return this.#isThere
   }
 
-  /**
-   * Creates or enlarges the file in the background, unless the disk lacks room for it. Removes it while it is not wanted.
-   */
+  /** Creates or enlarges the file in the background if the disk has room. Deletes it if it is not wanted. */
   prepare(): void {
     this.#work = this.#work.then(() => this.#prepare()).catch(() => undefined)
   }
 
-  /** Lets go of the room for good; what cannot be removed stays. */
+  /** Releases the reserve permanently. A failure to delete it is ignored. */
   async free(): Promise<void> {
     this.#isClosed = true
     await this.#work
-    // The log is about to say that the disk is full, which is what matters.
+    // Ignore the error, because the log is about to report the more important one: that the disk is full.
     await this.#remove().catch(() => undefined)
   }
 
-  /** Ends what is under way. */
+  /** Stops the background work, and waits for it. */
   async close(): Promise<void> {
     this.#isClosed = true
     await this.#work
   }
 
   /**
-   * With room for one segment only, that is for the log's next one: a reserve in its place would make
-   * the disk full. A reserve that is too small stays until the larger one replaces it.
+   * Creates the reserve only if the disk also has room for the next segment, or else the reserve itself would fill the
+   * disk. A reserve that is too small is kept until the larger one replaces it.
    */
   async #prepare(): Promise<void> {
     const { directory, files, isWanted } = this.#options

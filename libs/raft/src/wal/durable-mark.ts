@@ -3,7 +3,7 @@ import { crc32 } from 'node:zlib'
 import { type WalFile, type WalFiles, writeWhole } from './files.js'
 
 /*
- * The file, little endian: magic u32 | crc32 u32 over what follows | lsn f64 | node uuid 16 bytes.
+ * File format, little endian: magic u32 | crc32 u32 of the rest | lsn f64 | node uuid 16 bytes.
  */
 const FILE_NAME = 'wal-durable'
 const MAGIC = 0x4b_52_4d_57
@@ -12,8 +12,9 @@ const HEAD_BYTES = 8
 const UUID_BYTES = 16
 
 /**
- * How far the log was durable, noted beside it after every sync and never synced itself: it may lag, but what it
- * says was true. A log that ends before it has lost something; without it that would look like a torn end.
+ * A side file that records how far the log is durable. It is written after every fsync, but never fsynced itself, so it
+ * may lag but never overstates. A log that ends before the mark has lost data, which would otherwise look like a torn
+ * write.
  */
 export class DurableMark {
   readonly #directory: string
@@ -36,12 +37,12 @@ export class DurableMark {
     this.#mark.set(parts.nodeUuid, MARK_BYTES - UUID_BYTES)
   }
 
-  /** What the file says; 0 when there is none that can be believed. */
+  /** Returns the recorded LSN, or 0 if the file is missing or invalid. */
   async read(): Promise<number> {
     const names = await this.#files.list(this.#directory)
     const path = join(this.#directory, FILE_NAME)
     if (!names.includes(FILE_NAME)) {
-      // A disk that has no room for it may yet have some for the log.
+      // Continue without the file if it cannot be created, because the disk may still have room for the log.
       this.#file = await this.#files.open(path, 'create').catch(() => undefined)
       return 0
     }
@@ -56,7 +57,7 @@ export class DurableMark {
     return isOurs ? bytes.readDoubleLE(HEAD_BYTES) : 0
   }
 
-  /** Everything up to this batch is durable. The disk may refuse the note without harm. */
+  /** Records that all batches up to `lsn` are durable. A failure to write the mark is harmless. */
   durable(lsn: number): void {
     this.#lsn = lsn
     if (this.#file === undefined || this.#isClosed) return
@@ -67,7 +68,7 @@ export class DurableMark {
     try {
       this.#file.writeAtOnce(this.#encoded(), 0)
     } catch {
-      // The file only says less than it could.
+      // A mark that lags is still correct.
     }
   }
 
@@ -90,7 +91,7 @@ export class DurableMark {
         await writeWhole(file, this.#encoded(), 0)
       }
     } catch {
-      // It only says less than it could.
+      // A mark that lags is still correct.
     } finally {
       this.#writing = undefined
     }

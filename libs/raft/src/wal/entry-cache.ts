@@ -1,10 +1,10 @@
 import type { Entry, LogIndex } from '../core/types.js'
 import { cachedBytes, type EntryTail } from './entry-tail.js'
 
-/** Entries of one tail that were added with one batch. */
+/** The entries of one group's tail that were added in one batch. */
 interface Chunk {
   readonly tail: EntryTail
-  /** The chunk is gone when the tail was cut since. */
+  /** The tail's `cuts` counter at that time. The chunk is obsolete once the counter has changed. */
   readonly cuts: number
   upTo: LogIndex
   readonly lsn: number
@@ -13,14 +13,14 @@ interface Chunk {
 const CHUNKS_SWEPT_MIN = 1024
 
 /**
- * Bounds the entries in memory over all groups: the oldest leave first. Entries that are not durable
- * yet stay, because they can be read from nowhere else; until they are, the bound may be exceeded.
+ * Limits the memory of cached entries across all groups, evicting the oldest first. Entries that are not durable yet
+ * cannot be read from anywhere else, so they are never evicted, and may exceed the limit.
  */
 export class EntryCache {
   readonly #bytesMax: number
   #bytes = 0
   #durableLsn = 0
-  /** In the order of their batches; some are gone already. */
+  /** Chunks in batch order. Some may be obsolete. */
   #chunks: Chunk[] = []
   #head = 0
   #sweepAt = CHUNKS_SWEPT_MIN
@@ -29,12 +29,12 @@ export class EntryCache {
     this.#bytesMax = bytesMax
   }
 
-  /** Of the data, and a fixed figure per entry. */
+  /** Size of the cached data, plus a fixed overhead per entry. */
   get bytes(): number {
     return this.#bytes
   }
 
-  /** Adds entries [start, end) of the array, which are part of the batch with this lsn. */
+  /** Adds the entries [start, end) of the array, which belong to the batch with this LSN. */
   add(tail: EntryTail, entries: readonly Entry[], start: number, end: number, lsn: number): void {
     for (let i = start; i < end; i++) {
       tail.push(entries[i]!)
@@ -52,7 +52,7 @@ export class EntryCache {
     this.#bytes -= tail.dropTo(index)
   }
 
-  /** Everything up to this batch is on disk. */
+  /** Records that all batches up to `lsn` are durable, and evicts entries if the cache is over its limit. */
   durable(lsn: number): void {
     this.#durableLsn = lsn
     while (this.#bytes > this.#bytesMax && this.#head < this.#chunks.length) {
@@ -74,7 +74,7 @@ export class EntryCache {
     if (this.#chunks.length >= this.#sweepAt) this.#sweep()
   }
 
-  /** Forgets the chunks that are gone; at most once per doubling, so that it costs nothing per chunk. */
+  /** Drops obsolete chunks. It runs at most once per doubling of the list, so its amortised cost is constant. */
   #sweep(): void {
     this.#chunks = this.#chunks.slice(this.#head).filter(isHeld)
     this.#head = 0

@@ -1,28 +1,28 @@
 import { invariant } from '@sluice/foundation'
 import type { EntryKind, LogIndex } from '../core/types.js'
 
-/** Where the data of one entry is. */
+/** The location of an entry's data on disk. */
 export interface EntryLocation {
   readonly segmentSeq: number
-  /** Start of its batch in the segment's file, bytes. */
+  /** Byte offset of the entry's batch in the segment file. */
   readonly batchAt: number
-  /** Start of its data in the segment's file, bytes. */
+  /** Byte offset of the entry's data in the segment file. */
   readonly dataAt: number
   readonly lengthBytes: number
   readonly kind: EntryKind
 }
 
 const WORDS = 5
-/** An array so small is on the heap; a larger one costs a group at rest several times its size. */
+/** A typed array this small stays on the heap. A larger one would cost an idle group several times its size. */
 const CAPACITY_MIN = 2
-/** Of an index that never held anything; never written to. */
+/** Shared by all indexes that have never held an entry. Never modified. */
 const NO_WORDS = new Uint32Array(0)
-/** A ring that is this many times too large shrinks. */
+/** A ring shrinks when its capacity is this many times its content. */
 const SLACK = 8
 
 /**
- * Locations of the entries in (base, last], 20 bytes each, in a ring that grows and shrinks.
- * An entry is always written after the one before it: segments never descend.
+ * The locations of the entries in (base, last], at 20 bytes each, in a ring buffer that grows and shrinks. Entries are
+ * written in order, so their segment numbers never decrease.
  */
 export class EntryIndex {
   #base: LogIndex
@@ -43,7 +43,7 @@ export class EntryIndex {
     return this.#last
   }
 
-  /** Adds the entry after the last one. Five numbers instead of a location: an object per entry would cost more. */
+  /** Appends an entry's location. It takes five numbers to avoid allocating an object per entry. */
   push(segmentSeq: number, batchAt: number, dataAt: number, lengthBytes: number, kind: EntryKind): void {
     const count = this.#last - this.#base
     if (count === this.#capacity) this.#resize(Math.max(CAPACITY_MIN, this.#capacity * 2))
@@ -73,16 +73,16 @@ export class EntryIndex {
     return this.#words[this.#held(index) + 3]!
   }
 
-  /** The oldest segment that holds an entry; `undefined` when there are none. */
+  /** Returns the oldest segment that holds an entry, or `undefined` if there are no entries. */
   firstSegmentSeq(): number | undefined {
     return this.#last === this.#base ? undefined : this.#words[this.#at(this.#base + 1)]!
   }
 
-  /** The highest entry in this segment or an older one; `undefined` when none is there. */
+  /** Returns the highest index that is stored in this segment or an older one, or `undefined`. */
   lastUpTo(segmentSeq: number): LogIndex | undefined {
     let low = this.#base
     let high = this.#last
-    // Entries up to `low` are there, those over `high` are not.
+    // Entries up to `low` are in those segments, and entries after `high` are not.
     while (low < high) {
       const middle = Math.ceil((low + high) / 2)
       if (this.#words[this.#at(middle)]! <= segmentSeq) low = middle
@@ -91,14 +91,14 @@ export class EntryIndex {
     return low === this.#base ? undefined : low
   }
 
-  /** Forgets everything from `index` on; may go below the base. */
+  /** Removes the entries from `index` on. The index may be below the base. */
   truncateFrom(index: LogIndex): void {
     this.#last = Math.min(this.#last, index - 1)
     this.#base = Math.min(this.#base, this.#last)
     this.#shrink()
   }
 
-  /** Forgets everything up to `index`, which may be over the last one. */
+  /** Removes the entries up to `index`, which may be beyond the last entry. */
   dropTo(index: LogIndex): void {
     this.#base = Math.max(this.#base, index)
     this.#last = Math.max(this.#last, this.#base)
@@ -106,7 +106,7 @@ export class EntryIndex {
   }
 
   #held(index: LogIndex): number {
-    invariant(index > this.#base && index <= this.#last, `the log holds no entry ${index}`)
+    invariant(index > this.#base && index <= this.#last, `entry ${index} is not in the log`)
     return this.#at(index)
   }
 

@@ -2,19 +2,19 @@ import type { EntryKind, LogIndex } from '../core/types.js'
 import { EntryIndex, type EntryLocation } from './entry-index.js'
 
 /**
- * Where the entries of one group's log are. Entries are written in order, so that their segments never
- * descend, except once the oldest ones were copied forward:
+ * The disk locations of one group's entries. Entries are written in order, so their segment numbers never
+ * decrease, unless the oldest entries were copied forward:
  *
- *   compacted | copied: a newer segment | rest: in order | last
+ *   truncated | copied: a newer segment | rest: in order | last
  *
- * While a log is replayed there may be a gap between the two: entries whose segments are gone, because a
- * record that is still to come copies, compacts or truncates them.
+ * During replay there may be a gap between the two parts. It consists of entries whose segments were deleted,
+ * because a later record copies, truncates or discards them.
  */
 export class EntryPlaces {
   #copied: EntryIndex | undefined
   readonly #rest: EntryIndex
 
-  /** Of a log that ends with `last`; none of its entries is found yet. */
+  /** Creates the locations for a log that ends at `last`. No location is known yet. */
   constructor(last: LogIndex) {
     this.#rest = new EntryIndex(last)
   }
@@ -23,7 +23,7 @@ export class EntryPlaces {
     return this.#rest.last
   }
 
-  /** The highest entry whose place is not known; at most `compactedIndex` when there is none. */
+  /** Returns the highest index whose location is unknown, or `compactedIndex` if all are known. */
   missingTo(compactedIndex: LogIndex): LogIndex {
     const { base } = this.#rest
     return (this.#copied?.last ?? compactedIndex) < base ? base : compactedIndex
@@ -34,7 +34,7 @@ export class EntryPlaces {
     return index > this.#rest.base && index <= this.#rest.last
   }
 
-  /** Adds the entry after the last one. */
+  /** Appends an entry's location. */
   push(segmentSeq: number, batchAt: number, dataAt: number, lengthBytes: number, kind: EntryKind): void {
     this.#rest.push(segmentSeq, batchAt, dataAt, lengthBytes, kind)
   }
@@ -47,31 +47,31 @@ export class EntryPlaces {
     return this.#holderOf(index).lengthBytes(index)
   }
 
-  /** The oldest segment that holds an entry; `undefined` when there are none. */
+  /** Returns the oldest segment that holds an entry, or `undefined` if there are no entries. */
   firstSegmentSeq(): number | undefined {
     const rest = this.#rest.firstSegmentSeq()
     const copied = this.#copied?.firstSegmentSeq()
     return copied === undefined || (rest !== undefined && rest < copied) ? rest : copied
   }
 
-  /** The highest entry in this segment or an older one; `undefined` when none is there. */
+  /** Returns the highest index that is stored in this segment or an older one, or `undefined`. */
   lastUpTo(segmentSeq: number): LogIndex | undefined {
     return this.#rest.lastUpTo(segmentSeq) ?? this.#copied?.lastUpTo(segmentSeq)
   }
 
-  /** The oldest entries are here now: all up to the last of these. */
+  /** Records the new locations of the oldest entries, after they were copied forward. */
   copied(places: EntryIndex): void {
     this.#copied = places
     this.#rest.dropTo(places.last)
   }
 
-  /** Forgets everything from `index` on. */
+  /** Removes the entries from `index` on. */
   truncateFrom(index: LogIndex): void {
     this.#copied?.truncateFrom(index)
     this.#rest.truncateFrom(index)
   }
 
-  /** Forgets everything up to `index`. */
+  /** Removes the entries up to `index`. */
   dropTo(index: LogIndex): void {
     if (this.#copied !== undefined && index >= this.#copied.last) this.#copied = undefined
     this.#copied?.dropTo(index)

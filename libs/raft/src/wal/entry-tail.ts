@@ -1,18 +1,21 @@
 import { invariant } from '@sluice/foundation'
 import type { Entry, LogIndex } from '../core/types.js'
 
-/** What an entry in memory takes besides its data, bytes; a rough figure. */
+/** Approximate memory overhead of a cached entry, in bytes. */
 const ENTRY_OVERHEAD_BYTES = 128
 
 const CAPACITY_MIN = 4
 const SLACK = 8
 
-/** @param dataBytes of the entry */
+/** Returns the approximate memory size of a cached entry with `dataBytes` of data. */
 export function cachedBytes(dataBytes: number): number {
   return dataBytes + ENTRY_OVERHEAD_BYTES
 }
 
-/** The newest entries of one group, [first, next), in a ring. The entries are the caller's own objects. */
+/**
+ * The cached latest entries of one group, [first, next), in a ring buffer. It keeps the caller's objects without
+ * copying.
+ */
 export class EntryTail {
   #first: LogIndex
   #next: LogIndex
@@ -24,7 +27,7 @@ export class EntryTail {
     this.#next = next
   }
 
-  /** The lowest index held; equals `next` when nothing is. */
+  /** The lowest cached index. Equals `next` if the tail is empty. */
   get first(): LogIndex {
     return this.#first
   }
@@ -33,35 +36,35 @@ export class EntryTail {
     return this.#next
   }
 
-  /** How often the end was cut off: the same index before and after a cut is not the same entry. */
+  /** Counts how often a suffix was discarded. After that, the same index refers to a different entry. */
   get cuts(): number {
     return this.#cuts
   }
 
   push(entry: Entry): void {
-    invariant(entry.index === this.#next, 'entries are kept without gaps')
+    invariant(entry.index === this.#next, 'cached entries must not have gaps')
     const count = this.#next - this.#first
     if (count === this.#ring.length) this.#resize(Math.max(CAPACITY_MIN, count * 2))
     this.#ring[this.#at(entry.index)] = entry
     this.#next += 1
   }
 
-  /** What comes next has this index; nothing is held. */
+  /** Sets the next index of an empty tail. */
   skipTo(next: LogIndex): void {
-    invariant(this.#first === this.#next, 'only an empty tail skips')
+    invariant(this.#first === this.#next, 'only an empty tail can skip entries')
     this.#first = next
     this.#next = next
   }
 
-  /** Both ends included and held; nothing when `to` is below `from`. */
+  /** Returns the entries from `from` to `to`, inclusive, which must be cached. Empty if `to` is below `from`. */
   slice(from: LogIndex, to: LogIndex): Entry[] {
-    invariant(from >= this.#first && to < this.#next, 'a slice is of what is held')
+    invariant(from >= this.#first && to < this.#next, 'a slice must lie within the cached entries')
     const entries: Entry[] = []
     for (let index = from; index <= to; index++) entries.push(this.#ring[this.#at(index)]!)
     return entries
   }
 
-  /** Drops everything from `index` on; returns the bytes freed. What comes next has that index. */
+  /** Removes the entries from `index` on, which becomes the next index. Returns the bytes freed. */
   truncateFrom(index: LogIndex): number {
     let freed = 0
     for (let i = Math.max(index, this.#first); i < this.#next; i++) freed += this.#clear(i)
@@ -71,7 +74,7 @@ export class EntryTail {
     return freed
   }
 
-  /** Drops everything up to `index`; returns the bytes freed. */
+  /** Removes the entries up to `index`, and returns the bytes freed. */
   dropTo(index: LogIndex): number {
     let freed = 0
     while (this.#first <= index && this.#first < this.#next) freed += this.#clear(this.#first++)

@@ -1,18 +1,18 @@
 import { BUILD_VERSION } from '@sluice/foundation'
 
-/** Why the log cannot be opened, written or read. None of these is repaired by trying again. */
+/** Base class of the errors in opening, writing or reading the log. A retry does not fix any of them. */
 export abstract class WalError extends Error {}
 
-/** What is on disk contradicts itself: data that may have been acknowledged is gone or damaged. */
+/** The log on disk is inconsistent. Data that may have been acknowledged is missing or corrupt. */
 export class WalCorruptError extends WalError {
   override readonly name = 'WalCorruptError'
   readonly file: string
-  /** Position in the file, bytes. */
+  /** Byte offset in the file. */
   readonly offset: number
   readonly reason: string
 
   constructor(at: { readonly file: string; readonly offset: number; readonly reason: string }) {
-    super(`${at.file} is damaged at byte ${at.offset}: ${at.reason}`)
+    super(`${at.file} is corrupt at byte ${at.offset}: ${at.reason}`)
     this.file = at.file
     this.offset = at.offset
     this.reason = at.reason
@@ -20,8 +20,8 @@ export class WalCorruptError extends WalError {
 }
 
 /**
- * What is on disk is whole and of a form that this version does not know: a later one wrote it. It is no damage,
- * and must never be set aside as such.
+ * The log is intact, but was written in an unknown format by a later version. It must never be treated as corrupt and
+ * moved aside.
  */
 export class WalVersionError extends WalError {
   override readonly name = 'WalVersionError'
@@ -30,20 +30,20 @@ export class WalVersionError extends WalError {
 
   constructor(file: string, reason: string) {
     super(
-      `${file} was written by a later version than ${BUILD_VERSION}: ${reason}; start that one, the log is left as it is`,
+      `${file} was written by a later version than ${BUILD_VERSION}: ${reason}. The log was not changed; start the later version`,
     )
     this.file = file
   }
 }
 
-/** The directory holds the log of another node. */
+/** The directory contains the log of another node. */
 export class WalForeignError extends WalError {
   override readonly name = 'WalForeignError'
   readonly file: string
 
   constructor(file: string, uuids: { readonly expected: Uint8Array; readonly found: Uint8Array }) {
     const hex = (uuid: Uint8Array): string => Buffer.from(uuid).toString('hex')
-    super(`${file} belongs to node ${hex(uuids.found)}, this node is ${hex(uuids.expected)}`)
+    super(`${file} belongs to node ${hex(uuids.found)}, but this node is ${hex(uuids.expected)}`)
     this.file = file
   }
 }
@@ -56,20 +56,20 @@ export class WalLockedError extends WalError {
 
   constructor(file: string, pid: number) {
     super(
-      `process ${pid} has this log open (lock file ${file}, same boot and same start time as the process ` +
-        `that made it): stop that process first`,
+      `process ${pid} has this log open (its boot id and start time match the lock file ${file}): ` +
+        'stop that process first',
     )
     this.file = file
     this.pid = pid
   }
 }
 
-/** A write or a sync failed; what it held was not acknowledged. The process must end and recover. */
+/** A write or an fsync failed, and its data was not acknowledged. The process must exit and restart. */
 export class WalFailedError extends WalError {
   override readonly name: string = 'WalFailedError'
 }
 
-/** There is no space for the next write. */
+/** The disk has no space for the next write. */
 export class WalDiskFullError extends WalFailedError {
   override readonly name = 'WalDiskFullError'
 }
@@ -79,20 +79,20 @@ export class WalClosedError extends WalError {
   override readonly name = 'WalClosedError'
 
   constructor() {
-    super('the log is closed')
+    super('the write-ahead log is closed')
   }
 }
 
-/** One group's write is more than a batch can hold; nothing of it took effect. */
+/** One group's write is larger than a batch can hold. It had no effect. */
 export class WalWriteTooLargeError extends WalError {
   override readonly name = 'WalWriteTooLargeError'
 
   constructor(sizes: { readonly sizeBytes: number; readonly sizeBytesMax: number }) {
-    super(`a write of ${sizes.sizeBytes} bytes is over the bound of ${sizes.sizeBytesMax} bytes`)
+    super(`a write of ${sizes.sizeBytes} bytes exceeds the limit of ${sizes.sizeBytesMax} bytes`)
   }
 }
 
-/** Entries were asked for that the log does not hold (any more). */
+/** The requested entries are not in the log, or no longer are. */
 export class WalRangeError extends WalError {
   override readonly name = 'WalRangeError'
 }

@@ -3,11 +3,11 @@ import { WalDiskFullError, WalError, WalFailedError } from './errors.js'
 
 const NO_SPACE = new Set(['ENOSPC', 'EDQUOT'])
 
-/** What a failed write, sync or callback means for the log. */
+/** Converts the error of a failed write, fsync or callback into the log's fatal error. */
 export function toFailure(error: unknown): Error {
   if (error instanceof WalError || error instanceof InvariantError) return error
   const code = (toError(error) as NodeJS.ErrnoException).code
   if (code !== undefined && NO_SPACE.has(code))
-    return new WalDiskFullError(`no space is left for the log: ${messageOf(error)}`, { cause: error })
-  return new WalFailedError(`the log failed: ${messageOf(error)}`, { cause: error })
+    return new WalDiskFullError(`no disk space is left for the write-ahead log: ${messageOf(error)}`, { cause: error })
+  return new WalFailedError(`the write-ahead log failed: ${messageOf(error)}`, { cause: error })
 }

@@ -5,52 +5,52 @@ import { type DirectoryLock, lockDirectory } from './lock.js'
 
 /** An open file of the log. */
 export interface WalFile {
-  /** Resolves with the number of bytes written. Fewer than given is no error yet: use `writeWhole`. */
+  /** Resolves with the number of bytes written. A short write is not an error, so most callers need `writeWhole`. */
   write(bytes: Uint8Array, position: number): Promise<number>
   /**
-   * Like `write`; what was written is durable when it resolves. One step in place of two, which halves the switches
-   * between threads. A file without it is written and synced.
+   * Like `write`, but the data is durable when it resolves. One call instead of two halves the thread switches. Without
+   * this method, the log calls `write` and then `sync`.
    */
   writeThrough?(bytes: Uint8Array, position: number): Promise<number>
-  /** Like `write`, on the calling thread: for a few bytes, which cost less to write than to hand to another thread. */
+  /** Like `write`, but synchronous. For a few bytes, that is cheaper than using the thread pool. */
   writeAtOnce?(bytes: Uint8Array, position: number): number
-  /** Fills `bytes` from `position` on; resolves with the number of bytes read, 0 at the end of the file. */
+  /** Reads into `bytes` at `position`. Resolves with the number of bytes read, which is 0 at the end of the file. */
   read(bytes: Uint8Array, position: number): Promise<number>
-  /** Makes everything written before durable, the file's size included. */
+  /** Makes all earlier writes durable, including the file size. */
   sync(): Promise<void>
-  /** Bytes. */
+  /** Returns the file size in bytes. */
   size(): Promise<number>
   close(): Promise<void>
 }
 
-/** What is asked of a file system; the seam where tests put faults. */
+/** The file system operations that the log uses. Tests inject faults here. */
 export interface WalFiles {
   makeDirectory(directory: string): Promise<void>
-  /** File names, in any order. */
+  /** Returns the file names, in any order. */
   list(directory: string): Promise<string[]>
-  /** `create` makes the file or empties it. */
+  /** Opens a file. The mode `create` creates the file, or empties an existing one. */
   open(path: string, mode: 'create' | 'existing'): Promise<WalFile>
   rename(from: string, to: string): Promise<void>
   remove(path: string): Promise<void>
-  /** Makes creations, renames and removals in the directory durable. */
+  /** Makes file creations, renames and deletions in the directory durable. */
   syncDirectory(directory: string): Promise<void>
   /**
-   * Keeps other processes out until released.
-   * @throws WalLockedError when one is in
+   * Locks the directory against other processes.
+   * @throws WalLockedError if another process holds the lock
    */
   lock(directory: string): Promise<DirectoryLock>
 }
 
-/** Besides files, the room for them. */
+/** File system operations, plus a query for free space. */
 export interface WalDisk extends WalFiles {
-  /** What may still be written to the directory's disk, bytes. Infinite if the file system does not report its size. */
+  /** Returns the free bytes on the directory's disk, or Infinity if the file system does not report its size. */
   freeBytes(directory: string): Promise<number>
 }
 
 /**
- * Writes all of `bytes`. A disk that is nearly full takes a part and reports no error; only the write of the rest
- * tells the reason, such as ENOSPC.
- * @throws what the file system reports, or an error when the file takes nothing and gives no reason
+ * Writes all of `bytes`. A nearly full disk accepts a short write without an error, and only reports the reason, such
+ * as ENOSPC, on the next write.
+ * @throws the file system's error, or an Error if a write makes no progress
  */
 export async function writeWhole(
   file: Pick<WalFile, 'write'>,
@@ -59,14 +59,14 @@ export async function writeWhole(
 ): Promise<void> {
   for (let written = 0; written < bytes.length;) {
     const count = await file.write(written === 0 ? bytes : bytes.subarray(written), position + written)
-    if (count === 0) throw new Error(`the disk took ${written} of ${bytes.length} bytes at ${position}`)
+    if (count === 0) throw new Error(`the disk accepted only ${written} of ${bytes.length} bytes at offset ${position}`)
     written += count
   }
 }
 
 /**
- * Like `writeWhole`; the bytes are durable when it resolves.
- * @throws as `writeWhole`, and what a failed sync reports
+ * Like `writeWhole`, but the bytes are durable when it resolves.
+ * @throws the errors of `writeWhole`, or the error of a failed fsync
  */
 export async function writeDurably(file: WalFile, bytes: Uint8Array, position: number): Promise<void> {
   if (file.writeThrough === undefined) {
@@ -109,9 +109,9 @@ class NodeFile implements WalFile {
   }
 }
 
-/** A file of Linux, where a write to a descriptor opened with O_DSYNC is a write and an `fdatasync` of its bytes. */
+/** A file on Linux, where a write to a descriptor opened with O_DSYNC includes an `fdatasync` of its bytes. */
 class LinuxFile extends NodeFile {
-  /** The file by its descriptor, since it may have been renamed. */
+  /** Path of the file through its descriptor, because the file may have been renamed. */
   readonly #path: string
   #through: FileHandle | undefined
   #opening: Promise<void> | undefined
@@ -136,7 +136,7 @@ class LinuxFile extends NodeFile {
     await super.close()
   }
 
-  /** Without `/proc`, as in a bare chroot, the file is written and synced in two steps. */
+  /** Opens the O_DSYNC descriptor. Without `/proc`, as in a bare chroot, writes use a separate fsync instead. */
   async #open(): Promise<void> {
     this.#through = await open(this.#path, constants.O_WRONLY | constants.O_DSYNC).catch(() => undefined)
   }
@@ -158,7 +158,7 @@ export const nodeFiles: WalDisk = {
   async makeDirectory(directory) {
     const first = await mkdir(directory, { recursive: true, mode: 0o700 })
     if (first === undefined) return
-    // A directory that its parent forgets takes everything in it along.
+    // Fsync each new directory's parent. If a directory entry is lost, so is everything in the directory.
     const top = resolve(first)
     for (let made = resolve(directory); made.length >= top.length; made = dirname(made))
       await syncDirectory(dirname(made))

@@ -8,19 +8,19 @@ import { crc32 } from 'node:zlib'
  *                 (32 B), then the body, zeros up to a multiple of 8
  *   zeros up to the end of the file
  *
- * A batch's CRC continues its segment's header CRC (the salt) over the batch from magic to padding, with
- * zeros in place of itself: a batch is valid in no other file, and nobody who sends us bytes can make any
- * that look like one, because nobody knows the nonce.
- * `lsn` counts batches from 1 without gaps. The first batch of a segment is a checkpoint; an END batch
- * says that the next segment exists, and has the lsn of that one's checkpoint.
+ * A batch's CRC is seeded with its segment's header CRC (the salt), and covers the batch from magic to padding,
+ * with zeros in place of the CRC. A batch is therefore valid in no other file. A client cannot craft entry data
+ * that looks like a valid batch, because it does not know the nonce.
+ * `lsn` numbers the batches from 1 without gaps. The first batch of a segment is a checkpoint. An END batch
+ * records that the next segment exists, and has the lsn of that segment's checkpoint.
  */
 
 export const SEGMENT_HEADER_BYTES = 64
 export const BATCH_HEADER_BYTES = 32
-/** Body of one batch, bytes; more is a sign of damage. */
+/** Maximum size of a batch body, in bytes. A larger value indicates corruption. */
 export const BATCH_BODY_BYTES_MAX = 256 * 1024 * 1024
 
-/** Of one segment's file with whatever it may hold, bytes. */
+/** Upper bound on the size of any segment file, in bytes. */
 export const SEGMENT_FILE_BYTES_MAX = 5 * 256 * 1024 * 1024
 
 export const BatchFlag = { NONE: 0, CHECKPOINT: 1, SEAL: 2, END: 4 } as const
@@ -31,7 +31,7 @@ const FLAGS: ReadonlySet<number> = new Set(Object.values(BatchFlag))
 const SEGMENT_MAGIC = 0x4c41_5752
 const BATCH_MAGIC = 0xb47c_a11e
 const FORMAT = 1
-/** CRC-32 (IEEE) by zlib. 1 is kept for CRC-32C. */
+/** CRC-32 (IEEE) from zlib. The value 1 is reserved for CRC-32C. */
 const CRC_ALGORITHM = 2
 const U32 = 0x1_0000_0000
 const HEADER_CRC_AT = 56
@@ -41,7 +41,7 @@ const ZEROS_4 = new Uint8Array(4)
 export interface SegmentHeader {
   readonly seq: number
   readonly nodeUuid: Uint8Array
-  /** Of the segment before this one; 0 when there never was one. */
+  /** The last LSN of the previous segment, or 0 for the first segment of a log. */
   readonly prevSegmentLastLsn: number
   readonly createdMs: number
   /** 8 random bytes. */
@@ -55,7 +55,7 @@ export interface BatchHeader {
   readonly flags: number
   readonly crc: number
   readonly bodyBytes: number
-  /** With header and padding. */
+  /** Size including the header and padding. */
   readonly sizeBytes: number
 }
 
@@ -67,13 +67,13 @@ export function padded(sizeBytes: number): number {
   return Math.ceil(sizeBytes / 8) * 8
 }
 
-/** Two u32: many times faster than a BigInt; the value is a safe integer. */
+/** Writes a safe integer as two u32, which is many times faster than using a BigInt. */
 export function putU64(view: DataView, at: number, value: number): void {
   view.setUint32(at, value >>> 0, true)
   view.setUint32(at + 4, Math.floor(value / U32), true)
 }
 
-/** May be over the safe integers when the bytes are not ours. */
+/** Reads a u64. For corrupt input, the result may not be a safe integer. */
 export function getU64(view: DataView, at: number): number {
   return view.getUint32(at + 4, true) * U32 + view.getUint32(at, true)
 }
@@ -91,7 +91,7 @@ export function parseSegmentFileName(name: string): number | undefined {
   return match === null ? undefined : Number.parseInt(match[1]!, 16)
 }
 
-/** Also returns the salt of the segment's batches. */
+/** Encodes a segment header, and returns it with the salt for the segment's batches. */
 export function encodeSegmentHeader(header: SegmentHeader): { bytes: Uint8Array; salt: number } {
   const bytes = new Uint8Array(SEGMENT_HEADER_BYTES)
   const view = viewOf(bytes)
@@ -109,8 +109,8 @@ export function encodeSegmentHeader(header: SegmentHeader): { bytes: Uint8Array;
 }
 
 /**
- * Why the bytes, which are a whole segment header, are one of a later version. Whatever its format, a header
- * begins with magic, format and checksum algorithm and has its checksum where it has it now.
+ * Returns a description if the bytes are an intact segment header of a later version. In every format, a header starts
+ * with the magic, format and checksum algorithm, and has its checksum at the same offset.
  */
 export function unknownFormatOf(bytes: Uint8Array): string | undefined {
   if (bytes.length < SEGMENT_HEADER_BYTES) return undefined
@@ -120,17 +120,17 @@ export function unknownFormatOf(bytes: Uint8Array): string | undefined {
     view.getUint32(HEADER_CRC_AT, true) === crc32(bytes.subarray(0, HEADER_CRC_AT))
   if (!isWhole) return undefined
   const [format, algorithm] = [view.getUint16(4, true), view.getUint8(6)]
-  if (format !== FORMAT) return `the segment has format ${format}, known is ${FORMAT}`
+  if (format !== FORMAT) return `the segment has format ${format}, but only ${FORMAT} is supported`
   return algorithm === CRC_ALGORITHM
     ? undefined
-    : `its checksum algorithm is ${algorithm}, known is ${CRC_ALGORITHM}`
+    : `the segment has checksum algorithm ${algorithm}, but only ${CRC_ALGORITHM} is supported`
 }
 
-/** Returns the reason as a string when the bytes are no header that this version reads. */
+/** Decodes a segment header. Returns the reason as a string if it is invalid or unsupported. */
 export function decodeSegmentHeader(bytes: Uint8Array): (SegmentHeader & { salt: number }) | string {
   if (bytes.length < SEGMENT_HEADER_BYTES) return 'the file is shorter than a segment header'
   const view = viewOf(bytes)
-  if (view.getUint32(0, true) !== SEGMENT_MAGIC) return 'this is no segment header'
+  if (view.getUint32(0, true) !== SEGMENT_MAGIC) return 'the segment header has the wrong magic number'
   const salt = crc32(bytes.subarray(0, HEADER_CRC_AT))
   if (view.getUint32(HEADER_CRC_AT, true) !== salt) return 'the checksum of the segment header does not match'
   if (view.getUint16(4, true) !== FORMAT) return `format ${view.getUint16(4, true)} is unknown`
@@ -145,7 +145,7 @@ export function decodeSegmentHeader(bytes: Uint8Array): (SegmentHeader & { salt:
   }
 }
 
-/** Writes the header in front of a body that is in place and padded; returns the CRC. */
+/** Writes the header of a batch whose padded body is already in place, and returns the CRC. */
 export function finishBatch(
   batch: Uint8Array,
   view: DataView,
@@ -164,15 +164,15 @@ export function finishBatch(
 }
 
 /**
- * Reads a batch's header without checking its CRC. Returns the reason as a string when it cannot be one.
- * @param bytesMax what the file holds from `at` on
+ * Decodes a batch header without checking the CRC. Returns the reason as a string if it is invalid.
+ * @param bytesMax the number of bytes in the file from `at` on
  */
 export function decodeBatchHeader(view: DataView, at: number, bytesMax: number): BatchHeader | string {
   if (bytesMax < BATCH_HEADER_BYTES) return 'the file ends within a batch header'
   if (view.getUint32(at, true) !== BATCH_MAGIC) return 'there is no batch header'
   const bodyBytes = view.getUint32(at + 4, true)
   const sizeBytes = BATCH_HEADER_BYTES + padded(bodyBytes)
-  if (bodyBytes > BATCH_BODY_BYTES_MAX) return `a batch body of ${bodyBytes} bytes is over the bound`
+  if (bodyBytes > BATCH_BODY_BYTES_MAX) return `a batch body of ${bodyBytes} bytes exceeds the size limit`
   if (sizeBytes > bytesMax) return 'the file ends within a batch'
   return {
     lsn: getU64(view, at + 8),
@@ -185,14 +185,14 @@ export function decodeBatchHeader(view: DataView, at: number, bytesMax: number):
   }
 }
 
-/** True when the CRC of a whole batch, header to padding, matches. */
+/** Returns true if the CRC of a whole batch, from header to padding, matches. */
 export function isBatchIntact(batch: Uint8Array, salt: number): boolean {
   const head = crc32(ZEROS_4, crc32(batch.subarray(0, CRC_AT), salt))
   const crc = crc32(batch.subarray(CRC_AT + 4), head)
   return viewOf(batch).getUint32(CRC_AT, true) === crc
 }
 
-/** Position of the next four bytes that start a batch, at a multiple of 8; -1 when there is none. */
+/** Returns the next 8-byte-aligned offset that has the batch magic number, or -1. */
 export function findBatchMagic(bytes: Buffer, from: number): number {
   const magic = Buffer.alloc(4)
   magic.writeUInt32LE(BATCH_MAGIC)

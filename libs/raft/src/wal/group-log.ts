@@ -17,22 +17,19 @@ import { WalRangeError } from './errors.js'
 import { EMPTY_HARD_STATE, type GroupDefinition, type GroupSummary } from './group-definition.js'
 import { TermRuns } from './term-runs.js'
 
-/** Where entries that are next to each other were written. */
+/** The disk location of consecutive entries. */
 export interface EntriesPlace {
   readonly segmentSeq: number
   readonly batchAt: number
-  /** Of the first entry's data. */
+  /** Byte offset of the first entry's data. */
   readonly dataAt: number
 }
 
 const NO_ENTRIES: readonly Entry[] = []
-/** A term that a checkpoint does not tell; gone when recovery ends. */
+/** Placeholder for a term that a checkpoint does not record. None remains after recovery. */
 const UNKNOWN_TERM = -1
 
-/**
- * One group's log as it will be once everything handed to the WAL is on disk. The WAL alone changes it;
- * everybody else reads.
- */
+/** One group's log, including submitted writes that are not durable yet. Only the WAL may modify it. */
 export class GroupLog implements GroupStorage {
   readonly id: RaftGroupId
   readonly uuid: Uint8Array
@@ -44,11 +41,13 @@ export class GroupLog implements GroupStorage {
   readonly #reader: BatchReader
   #hardState: HardState
   #base: Uint8Array | undefined
-  /** The CONFIGURATION entries in the log: few, so that a list of just their number is made anew for one more. */
+  /** The CONFIGURATION entries in the log. They are rare, so the array is copied on each change to keep it small. */
   #configurations: readonly Entry[] = NO_ENTRIES
   #isDefined: boolean
 
-  /** @param from a definition for a new group, a checkpoint's summary for one whose records may be gone */
+  /**
+   * @param from the definition of a new group, or the checkpoint summary of a group whose early records may be deleted
+   */
   constructor(
     from: GroupDefinition | GroupSummary,
     parts: { readonly cache: EntryCache; readonly reader: BatchReader },
@@ -104,26 +103,26 @@ export class GroupLog implements GroupStorage {
     return this.#places.lengthBytes(index)
   }
 
-  /** Entries from memory, both ends included; `undefined` when some of them are not there (any more). */
+  /** Returns the entries from `from` to `to`, inclusive, or `undefined` if any of them is not in memory. */
   slice(from: LogIndex, to: LogIndex): readonly Entry[] | undefined {
     return from < this.#tail.first || to >= this.#tail.next ? undefined : this.#tail.slice(from, to)
   }
 
   /**
-   * Entries as they are now, both ends included, from memory or from disk: the first of the range up to
-   * `bytesMax` of data, and at least one. What is truncated or compacted meanwhile is still returned.
+   * Reads entries from memory or disk, starting at `from`: at least one, and more up to `to` or `bytesMax` of data.
+   * Entries that are truncated or discarded during the read are still returned.
    *
-   * @throws WalRangeError when the range is empty or reaches outside (compactedIndex, lastIndex]
-   * @throws WalCorruptError when the disk does not give back what was written
+   * @throws WalRangeError if the range is empty or outside (compactedIndex, lastIndex]
+   * @throws WalCorruptError if the data on disk is corrupt
    */
   async read(from: LogIndex, to: LogIndex, bytesMax: number): Promise<readonly Entry[]> {
     if (from > to || from <= this.compactedIndex || to > this.lastIndex)
       throw new WalRangeError(
-        `entries ${from} to ${to} of group ${this.id} are not in ` +
+        `entries ${from} to ${to} of Raft group ${this.id} are outside the log's range ` +
           `(${this.compactedIndex}, ${this.lastIndex}]`,
       )
     const last = this.#lastWithin(from, to, bytesMax)
-    // Everything is looked up before the first wait.
+    // Look up all locations before the first await, because the log may change during the read.
     const recent = this.#tail.slice(Math.max(from, this.#tail.first), last)
     const older: (EntryLocation & { readonly index: LogIndex; readonly term: Term })[] = []
     for (let index = from; index <= last && index < this.#tail.first; index++)
@@ -144,39 +143,39 @@ export class GroupLog implements GroupStorage {
     return last
   }
 
-  // What follows is for the WAL.
+  // The members below are internal: only the WAL uses them.
 
-  /** False until the record that defines the group is in a batch. */
+  /** True once the group's definition record has been added to a batch. */
   get isDefined(): boolean {
     return this.#isDefined
   }
 
-  /** The oldest segment that is needed for this group's entries. */
+  /** The oldest segment that holds an entry of this group. */
   get firstSegmentSeq(): number | undefined {
     return this.#places.firstSegmentSeq()
   }
 
-  /** Up to where the log must be copied for it to need neither this segment nor an older one. */
+  /** Returns the index up to which entries must be copied to free this segment and older ones. */
   lastUpTo(segmentSeq: number): LogIndex | undefined {
     return this.#places.lastUpTo(segmentSeq)
   }
 
-  /** How often the end was cut off: the same index before and after a cut is not the same entry. */
+  /** Counts how often a suffix was discarded. After that, the same index refers to a different entry. */
   get cuts(): number {
     return this.#tail.cuts
   }
 
-  /** The highest entry that is in none of the segments replayed; equals `compactedIndex` in a sound log. */
+  /** The highest index that is in none of the replayed segments. Equals `compactedIndex` in an intact log. */
   get missingTo(): LogIndex {
     return this.#places.missingTo(this.compactedIndex)
   }
 
-  /** False while the last entry is one that was not found yet. */
+  /** False during replay until the last entry has been found. */
   get isLastFound(): boolean {
     return this.lastIndex === this.compactedIndex || this.#places.isKnown(this.lastIndex)
   }
 
-  /** What a checkpoint says; `lastTerm` is meaningless while the last entry is not found. */
+  /** The group's state for a checkpoint. `lastTerm` is only valid if `isLastFound` is true. */
   get summary(): GroupSummary {
     const { id, uuid, name, hardState, compactedIndex, compactedTerm, lastIndex } = this
     const lastTerm = this.#terms.lastTerm
@@ -192,49 +191,49 @@ export class GroupLog implements GroupStorage {
     this.#hardState = state
   }
 
-  /** Why entries cannot follow, or `undefined`. */
+  /** Returns the reason why this entry cannot be appended, or `undefined`. */
   refusalOfEntry(index: LogIndex, term: Term): string | undefined {
     if (index !== this.lastIndex + 1) return `entry ${index} does not follow entry ${this.lastIndex}`
-    if (term < this.#terms.lastTerm) return `term ${term} of entry ${index} is below the term before it`
+    if (term < this.#terms.lastTerm) return `term ${term} of entry ${index} is lower than the term of the previous entry`
     return undefined
   }
 
-  /** Why the log cannot be cut there, or `undefined`. */
+  /** Returns the reason why the suffix starting at `from` cannot be discarded, or `undefined`. */
   refusalOfTruncate(from: LogIndex): string | undefined {
     if (from > this.compactedIndex && from <= this.lastIndex) return undefined
-    return `entry ${from}, to cut from, is not in (${this.compactedIndex}, ${this.lastIndex}]`
+    return `cannot discard entries from ${from} on: the index is not in (${this.compactedIndex}, ${this.lastIndex}]`
   }
 
-  /** Why the log cannot be compacted there, or `undefined`. */
+  /** Returns the reason why the log prefix cannot be truncated up to `index`, or `undefined`. */
   refusalOfCompact(index: LogIndex, term: Term): string | undefined {
     if (index <= this.compactedIndex || index > this.lastIndex)
-      return `entry ${index}, to compact to, is not in (${this.compactedIndex}, ${this.lastIndex}]`
+      return `cannot truncate the log up to ${index}: the index is not in (${this.compactedIndex}, ${this.lastIndex}]`
     const known = this.#terms.at(index)
     return known === term || known === UNKNOWN_TERM
       ? undefined
       : `entry ${index} has term ${known}, not ${term}`
   }
 
-  /** Why the log cannot restart behind that, or `undefined`. */
+  /** Returns the reason why the log cannot restart after this snapshot, or `undefined`. */
   refusalOfSnapshot({ index, term }: SnapshotMeta): string | undefined {
     if (!Number.isSafeInteger(index) || index < 1 || index < this.compactedIndex)
-      return `a snapshot of entry ${index} is older than the log, which starts behind ${this.compactedIndex}`
-    if (term < this.compactedTerm) return `term ${term} of the snapshot is below the term before it`
+      return `a snapshot at index ${index} is older than the log, which starts after ${this.compactedIndex}`
+    if (term < this.compactedTerm) return `term ${term} of the snapshot is lower than the term at the log's truncation point`
     return undefined
   }
 
-  /** Why these cannot be the log's oldest entries, copied, or `undefined`. */
+  /** Returns the reason why these are not valid copies of the log's oldest entries, or `undefined`. */
   refusalOfCopies(copies: readonly Entry[]): string | undefined {
     const last = copies.at(-1)
-    if (last === undefined || last.index > this.lastIndex) return `copies are of the log's entries`
+    if (last === undefined || last.index > this.lastIndex) return 'the copies are empty or extend beyond the end of the log'
     let { compactedTerm: term } = this
     for (const [i, copy] of copies.entries()) {
-      if (copy.index !== this.compactedIndex + 1 + i) return `copies start with the log's oldest entry`
+      if (copy.index !== this.compactedIndex + 1 + i) return "the copies are not consecutive from the log's oldest entry"
       const known = this.#terms.at(copy.index)
       if (copy.term < term || (known !== UNKNOWN_TERM && known !== copy.term))
-        return `the copy of entry ${copy.index} has another term`
+        return `the copy of entry ${copy.index} has a different term`
       if (this.#places.isKnown(copy.index) && this.#places.lengthBytes(copy.index) !== copy.data.length)
-        return `the copy of entry ${copy.index} has another length`
+        return `the copy of entry ${copy.index} has a different length`
       term = copy.term
     }
     return undefined
@@ -252,8 +251,8 @@ export class GroupLog implements GroupStorage {
   }
 
   /**
-   * The log's oldest entries are in this place now, too, durable.
-   * @param copies may reach back to entries that are compacted
+   * Records that the log's oldest entries are now also durable at this location.
+   * @param copies may start with entries that have since been truncated
    */
   copied(copies: readonly Entry[], place: EntriesPlace): void {
     const { segmentSeq, batchAt } = place
@@ -266,7 +265,7 @@ export class GroupLog implements GroupStorage {
     if (places.last > this.compactedIndex) this.#places.copied(places)
   }
 
-  /** Like `copied`, in a replay: there the copies may be all that is left of the entries. */
+  /** Like `copied`, but during replay, where the copies may be all that remains of the entries. */
   recoverCopies(copies: readonly Entry[], place: EntriesPlace): void {
     this.#terms.setFirst(
       copies.map((copy) => copy.term),
@@ -280,12 +279,12 @@ export class GroupLog implements GroupStorage {
     this.copied(copies, place)
   }
 
-  /** The base configuration once the log is compacted to `index`. */
+  /** Returns the base configuration that the log would have after truncation up to `index`. */
   baseAt(index: LogIndex): Uint8Array | undefined {
     return this.#configurations.findLast((entry) => entry.index <= index)?.data ?? this.#base
   }
 
-  /** Empties the log; it goes on behind the snapshot. */
+  /** Empties the log, and restarts it after the snapshot. */
   restart(snapshot: SnapshotMeta, lsn: number): void {
     const { index, term, configuration } = snapshot
     this.#cache.truncateFrom(this.#tail, Math.min(this.compactedIndex + 1, this.#tail.next), lsn)
@@ -296,7 +295,9 @@ export class GroupLog implements GroupStorage {
     this.#base = Uint8Array.from(configuration)
   }
 
-  /** Adds entries [start, end) of the array, all of one term, written to `place` with batch `lsn`. */
+  /**
+   * Appends the entries [start, end) of the array, which have the same term and were written to `place` in batch `lsn`.
+   */
   append(entries: readonly Entry[], start: number, end: number, place: EntriesPlace, lsn: number): void {
     let { dataAt } = place
     const { segmentSeq, batchAt } = place
@@ -311,8 +312,8 @@ export class GroupLog implements GroupStorage {
   }
 
   /**
-   * Adds one entry whose data stays on disk.
-   * @param data a view; a copy is kept of that of a configuration
+   * Appends one entry during replay, without caching its data.
+   * @param data a view, which is copied only for a configuration entry
    */
   recover(term: Term, location: EntryLocation, data: Uint8Array): void {
     const { segmentSeq, batchAt, dataAt, lengthBytes, kind } = location
@@ -331,7 +332,7 @@ export class GroupLog implements GroupStorage {
     this.#cache.dropTo(this.#tail, index)
   }
 
-  /** Frees the memory of a group that was removed. */
+  /** Frees the cached entries of a removed group. */
   release(): void {
     this.#cache.dropTo(this.#tail, this.lastIndex)
   }
@@ -341,7 +342,7 @@ export class GroupLog implements GroupStorage {
   }
 }
 
-/** The data may be a view of much more, which it would keep in memory. */
+/** Copies an entry's data if it is a view, which would keep a much larger buffer in memory. */
 function withOwnData(entry: Entry): Entry {
   if (entry.data.length === entry.data.buffer.byteLength) return entry
   return { ...entry, data: Uint8Array.from(entry.data) }

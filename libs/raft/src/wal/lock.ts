@@ -4,39 +4,39 @@ import { join } from 'node:path'
 import { processStat } from '@sluice/foundation'
 import { WalLockedError } from './errors.js'
 
-/** Held while the log is open. */
+/** The lock that is held while the log is open. */
 export interface DirectoryLock {
-  /** @throws WalLockedError when another process took the lock over all the same */
+  /** @throws WalLockedError if another process has taken over the lock */
   verify(): Promise<void>
   release(): Promise<void>
 }
 
-/** Which process: a pid alone comes back after a restart of the machine or of a container. */
+/** Identifies a process. A pid alone is reused after a machine or container restarts. */
 interface ProcessIdentity {
   readonly pid: number
-  /** Linux: of this boot of the kernel; elsewhere empty. */
+  /** The kernel's boot id on Linux, and empty elsewhere. */
   readonly bootId: string
-  /** Linux: start of the process in clock ticks since boot; elsewhere empty. */
+  /** The process start time in clock ticks since boot on Linux, and empty elsewhere. */
   readonly startTicks: string
 }
 
 interface LockContent extends ProcessIdentity {
-  /** Tells two holders apart that are the same process. */
+  /** Distinguishes two lock owners in the same process. */
   readonly token: string
 }
 
 const LOCK_FILE = 'wal.lock'
 const ATTEMPTS_MAX = 10
-/** The kernel may hide other users' processes; one that is hidden counts as running. */
+/** The kernel may hide other users' processes. A hidden process counts as running. */
 const UNREADABLE = 'unreadable'
 
 /**
- * Locks a directory with a file that names its holder. The file appears whole, through a hard link, so
- * that one that cannot be parsed is what a crash left. A holder that is no longer running loses it.
+ * Locks a directory with a file that identifies its owner. The file is created atomically through a hard link, so an
+ * unparsable one was left by a crash. A lock whose owner is no longer running is taken over.
  *
- * A process in another pid namespace cannot be seen: a directory must not be shared between containers.
+ * Processes in other pid namespaces are invisible, so a directory must not be shared between containers.
  *
- * @throws WalLockedError when the holder runs, also when it is this very process
+ * @throws WalLockedError if the owner is running, even if it is this process
  */
 export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   const path = join(directory, LOCK_FILE)
@@ -66,7 +66,7 @@ async function take(files: { readonly path: string; readonly draft: string }): P
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     if (await linked(files.draft, files.path)) return
     const text = await readText(files.path)
-    if (text === undefined) continue // released in between
+    if (text === undefined) continue // released in the meantime
     const holder = parseLock(text)
     pid = holder?.pid ?? 0
     if (holder !== undefined && (await isRunning(holder))) throw new WalLockedError(files.path, pid)
@@ -75,7 +75,7 @@ async function take(files: { readonly path: string; readonly draft: string }): P
   throw new WalLockedError(files.path, pid)
 }
 
-/** Moves the lock away; only one process can. What moved was another's, taken meanwhile: back it goes. */
+/** Removes a stale lock by renaming it, which only one process can do. Restores it if it turns out to be a new lock. */
 async function removeStale(
   files: { readonly path: string; readonly draft: string },
   stale: string,
@@ -128,11 +128,11 @@ function isKnownToKernel(pid: number): boolean {
     process.kill(pid, 0)
     return true
   } catch (error) {
-    return codeOf(error) === 'EPERM' // it runs as another user
+    return codeOf(error) === 'EPERM' // the process belongs to another user
   }
 }
 
-/** A zombie, which runs nothing any more, has no start: it equals no holder. */
+/** Returns the identity of a process. A zombie gets no start time, so it never matches a lock owner. */
 async function identify(pid: number): Promise<ProcessIdentity> {
   if (process.platform !== 'linux') return { pid, bootId: '', startTicks: '' }
   const bootId = (await readText('/proc/sys/kernel/random/boot_id'))?.trim() ?? ''

@@ -16,7 +16,7 @@ import {
 const TRUNCATE_BYTES = RECORD_HEADER_BYTES + 8
 
 /**
- * What a group's write takes in a batch, bytes.
+ * Returns the size of a group's write in a batch, in bytes.
  * @throws WalWriteTooLargeError
  */
 export function measureWrite(log: GroupLog, write: LogWrite): number {
@@ -31,7 +31,7 @@ export function measureWrite(log: GroupLog, write: LogWrite): number {
   return sizeBytes
 }
 
-/** Adds a group's write to a batch that has room for it, and changes the group's log. */
+/** Adds a group's write to a batch that has room for it, and applies it to the group's in-memory log. */
 export function addWrite(batch: Batch, log: GroupLog, write: LogWrite): void {
   if (!log.isDefined) {
     batch.addDefinition(log)
@@ -57,7 +57,7 @@ export function addWrite(batch: Batch, log: GroupLog, write: LogWrite): void {
   }
 }
 
-/** A record per term. */
+/** Adds the entries with one record per term. */
 function addEntries(batch: Batch, log: GroupLog, entries: readonly Entry[]): void {
   let start = 0
   while (start < entries.length) {
@@ -66,7 +66,7 @@ function addEntries(batch: Batch, log: GroupLog, entries: readonly Entry[]): voi
     invariant(refusal === undefined, `group ${log.id}: ${refusal ?? ''}`)
     let end = start + 1
     while (end < entries.length && entries[end]!.term === term) {
-      invariant(entries[end]!.index === index + end - start, `group ${log.id}: entries have no gaps`)
+      invariant(entries[end]!.index === index + end - start, `group ${log.id}: entries must not have gaps`)
       end += 1
     }
     const dataAt = batch.addEntries(log.id, entries, start, end)

@@ -7,30 +7,33 @@ import type { WalOptions } from './wal-options.js'
 
 export interface OpenedLog {
   readonly wal: Wal
-  /** What the log has lost, as long as not all of its groups have recovered; undefined when nothing is missing. */
+  /** Describes the data loss until all groups have recovered. `undefined` if nothing was lost. */
   readonly lost: string | undefined
-  /** All groups have recovered: the next start is one like any other. */
+  /** Records that all groups have recovered, so that the next start is a normal one. */
   recovered(): Promise<void>
 }
 
 /**
- * Opens the log; one that is damaged, or gone although there was one, is set aside as `<directory>.damaged`, in
- * place of one that all groups have recovered from, and an empty one begins. One of a loss that is not repaired yet
- * stays beside it, as `<directory>.damaged-2` and so on: it may hold what no other disk does. Its groups must then be opened as recovering, until
- * `recovered`: a file `<directory>.recovering` says so over restarts.
+ * Opens the log, or starts an empty one if it is corrupt or unexpectedly missing. After such a loss, the groups must be
+ * opened as recovering until `recovered` is called. The file `<directory>.recovering` preserves that state across
+ * restarts.
  *
- * @param options.isUsed there was a log in this directory: it is missed when it is not there
- * @throws as `openWal`, but for WalCorruptError
+ * A corrupt log is moved to `<directory>.damaged`, replacing one from an earlier, completed recovery. If that earlier
+ * recovery is incomplete, its log is kept, because it may hold the only copy of some entries. The new one is then moved
+ * to `<directory>.damaged-2`, and so on.
+ *
+ * @param options.isUsed true if the directory had a log before, so that a missing log counts as data loss
+ * @throws the errors of `openWal`, except WalCorruptError
  */
 export async function openOrReplaceWal(
   options: WalOptions & { readonly isUsed: boolean },
 ): Promise<OpenedLog> {
   const { directory, isUsed } = options
   const marker = `${directory}.recovering`
-  if (isUsed && !(await hasSegments(directory))) await note(marker, `${directory} is gone`)
+  if (isUsed && !(await hasSegments(directory))) await note(marker, `${directory} is missing`)
   const wal = await openWal(options).catch(async (error: unknown) => {
     if (!(error instanceof WalCorruptError)) throw error
-    // Before anything is moved: a crash in between must not make it a log that was never used.
+    // Write the marker before moving anything, so that a crash in between does not make the log look new.
     const isFirst = (await textOf(marker)) === undefined
     await note(marker, error.message)
     await setAside(directory, isFirst)

@@ -4,18 +4,18 @@ import type { SegmentStore } from './segment-store.js'
 export interface PurgeOptions {
   readonly store: SegmentStore
   readonly groups: () => Iterable<GroupLog>
-  /** The segment that the disk is at: it and later ones stay. */
+  /** Returns the segment that is being written. It and all later segments are kept. */
   readonly currentSegmentSeq: () => number
-  /** Of the newest batch, on disk or not. */
+  /** Returns the LSN of the latest batch, whether or not it is durable. */
   readonly lastLsn: () => number
   readonly onRemoved: (seq: number) => void
   readonly onFailure: (error: unknown) => void
 }
 
 /**
- * Removes segments that no group's entries are in any more. Whatever else they hold, a later segment's
- * checkpoint says as well. What makes a segment superfluous may itself still be on its way to the disk:
- * a segment goes only once everything is durable that had been added when that was found out.
+ * Deletes segments that no longer hold any group's entries. A later segment's checkpoint covers their other records.
+ * The record that makes a segment obsolete may not be durable yet, so a segment is deleted only once all batches that
+ * existed at the time of the decision are durable.
  */
 export class Purger {
   readonly #options: PurgeOptions
@@ -30,28 +30,28 @@ export class Purger {
     this.#options = options
   }
 
-  /** Entries were compacted, removed or copied forward. */
+  /** Requests a check, after entries were truncated, deleted or copied forward. */
   want(): void {
     this.#isWanted = true
   }
 
-  /** `want`, and looks at once. */
+  /** Like `want`, but checks immediately. */
   wantNow(): void {
     this.#isWanted = true
     this.durable(this.#durableLsn)
   }
 
-  /** Everything up to this batch is on disk. */
+  /** Records that all batches up to `lsn` are durable, and deletes the segments that are due. */
   durable(lsn: number): void {
     this.#durableLsn = lsn
     for (let below = this.#due(); below !== undefined; below = this.#due()) {
-      if ((this.#options.store.firstSeq ?? below) >= below) continue // what was found out since comes next
+      if ((this.#options.store.firstSeq ?? below) >= below) continue // nothing to delete; try the next plan
       this.#isRemoving = true
       this.#removing = this.#remove(below)
     }
   }
 
-  /** Segments below this one can go now. */
+  /** Returns the sequence number below which segments can be deleted now. */
   #due(): number | undefined {
     const segment = this.#options.currentSegmentSeq()
     if (this.#plan === undefined && (this.#isWanted || segment !== this.#plannedAtSegment)) {
@@ -65,7 +65,7 @@ export class Purger {
     return below
   }
 
-  /** Waits for what is being removed. */
+  /** Waits for the deletions in progress. */
   async close(): Promise<void> {
     for (let seen: unknown; seen !== this.#removing;) {
       seen = this.#removing
@@ -77,7 +77,7 @@ export class Purger {
     let first = this.#options.currentSegmentSeq()
     const oldest = this.#options.store.firstSeq ?? first
     for (const log of this.#options.groups()) {
-      // Nothing can be removed then, whatever the other groups need.
+      // No segment can be deleted then, whatever the other groups need.
       if (first <= oldest) break
       first = Math.min(first, log.firstSegmentSeq ?? first)
     }
@@ -96,6 +96,6 @@ export class Purger {
       return
     }
     this.#isRemoving = false
-    this.durable(this.#durableLsn) // a plan may have waited
+    this.durable(this.#durableLsn) // another plan may be waiting
   }
 }

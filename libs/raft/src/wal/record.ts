@@ -19,13 +19,13 @@ import { type GroupDefinition, type GroupSummary, NAME_BYTES_MAX, UUID_BYTES } f
  *   ENTRIES     term u64 | first index u64 | count u32 | length u32 × count | kind u8 × count | data
  *   TRUNCATE    from u64
  *   COMPACT     up to u64 | term u64
- *   SNAPSHOT    index u64 | term u64 | configuration           the group's log restarts behind it
+ *   SNAPSHOT    index u64 | term u64 | configuration           the group's log restarts after it
  *   GROUP_DEL   nothing
  *   CHECKPOINT  count u32 | per group: id u32 | uuid 16 B | term u64 | commit u64 | vote u32 |
- *               compacted index u64 | its term u64 | last index u64 | its term u64 | nameBytes u16 | name
+ *               truncation index u64 | its term u64 | last index u64 | its term u64 | nameBytes u16 | name
  *   COPIES      first index u64 | count u32 | term u64 × count | length u32 × count | kind u8 × count | data
- *               the log's oldest entries once more, so that older segments are not needed for them
- *   BASE        configuration at the compacted index; behind a COMPACT that changed it, and behind
+ *               copies of the log's oldest entries, so that older segments can be deleted
+ *   BASE        configuration at the truncation point; follows a COMPACT that changed it, and follows
  *               every CHECKPOINT for each group that has one
  */
 
@@ -46,13 +46,13 @@ export type RecordType = (typeof RecordType)[keyof typeof RecordType]
 export const RECORD_HEADER_BYTES = 12
 export const HARD_STATE_BYTES = 20
 export const ENTRIES_HEAD_BYTES = 20
-/** Length and kind of one entry. */
+/** Size of the length and kind fields of one entry. */
 export const ENTRY_HEAD_BYTES = 5
 export const COPIES_HEAD_BYTES = 12
-/** Term, length and kind of one copied entry. */
+/** Size of the term, length and kind fields of one copied entry. */
 export const COPY_HEAD_BYTES = 13
 export const SNAPSHOT_HEAD_BYTES = 16
-/** Of one group in a checkpoint, without its name. */
+/** Size of one group's summary in a checkpoint, excluding its name. */
 export const SUMMARY_HEAD_BYTES = 74
 
 export type WalRecord =
@@ -63,11 +63,11 @@ export type WalRecord =
       readonly group: RaftGroupId
       readonly term: Term
       readonly first: LogIndex
-      /** Data size of each entry, bytes. */
+      /** Data size of each entry, in bytes. */
       readonly lengths: Uint32Array
-      /** Of each entry, an `EntryKind`. */
+      /** The `EntryKind` of each entry. */
       readonly kinds: Uint8Array
-      /** Where the first entry's data starts, from the start of the batch; the others follow. Bytes. */
+      /** Byte offset of the first entry's data within the batch. The data of the other entries follows it. */
       readonly dataAt: number
     }
   | { readonly type: typeof RecordType.TRUNCATE; readonly group: RaftGroupId; readonly from: LogIndex }
@@ -90,47 +90,47 @@ export type WalRecord =
   | {
       readonly type: typeof RecordType.COPIES
       readonly group: RaftGroupId
-      /** Their data are views of the batch. */
+      /** The copied entries. Their data are views of the batch. */
       readonly copies: readonly Entry[]
-      /** Where the first one's data starts, from the start of the batch; the others follow. Bytes. */
+      /** Byte offset of the first copy's data within the batch. The data of the other copies follows it. */
       readonly dataAt: number
     }
   | { readonly type: typeof RecordType.GROUP_DEL; readonly group: RaftGroupId }
   | { readonly type: typeof RecordType.CHECKPOINT; readonly summaries: readonly GroupSummary[] }
 
-/** The record is whole, by its checksum, but says what no version of this code would write. */
+/** A record has a valid checksum, but content that no version of this library writes. */
 export class RecordError extends Error {
   override readonly name = 'RecordError'
 }
 
-/** The record is whole, and of a kind that came with a later version. */
+/** A record is intact, but of a type that a later version introduced. */
 export class UnknownRecordError extends RecordError {}
 
-/** What a CHECKPOINT record takes, bytes. */
+/** Returns the size of a CHECKPOINT record, in bytes. */
 export function checkpointBytes(summaries: readonly GroupSummary[]): number {
   let sizeBytes = RECORD_HEADER_BYTES + 4
   for (const { name } of summaries) sizeBytes += SUMMARY_HEAD_BYTES + Buffer.byteLength(name)
   return sizeBytes
 }
 
-/** What a BASE record takes, bytes. */
+/** Returns the size of a BASE record, in bytes. */
 export function baseBytes(configuration: Uint8Array | undefined): number {
   return configuration === undefined ? 0 : RECORD_HEADER_BYTES + configuration.length
 }
 
-/** What a GROUP_DEF record takes, bytes. */
+/** Returns the size of a GROUP_DEF record, in bytes. */
 export function definitionBytes(name: string): number {
   return RECORD_HEADER_BYTES + UUID_BYTES + 2 + Buffer.byteLength(name)
 }
 
-/** What a COPIES record takes, bytes. */
+/** Returns the size of a COPIES record, in bytes. */
 export function copiesBytes(copies: readonly Entry[]): number {
   let sizeBytes = RECORD_HEADER_BYTES + COPIES_HEAD_BYTES
   for (const { data } of copies) sizeBytes += COPY_HEAD_BYTES + data.length
   return sizeBytes
 }
 
-/** What entries take, in records of one term each, bytes. */
+/** Returns the size of the ENTRIES records for these entries, one record per term, in bytes. */
 export function entriesBytes(entries: readonly Entry[]): number {
   let sizeBytes = 0
   let term = 0
@@ -143,8 +143,8 @@ export function entriesBytes(entries: readonly Entry[]): number {
 }
 
 /**
- * Reads the records of an intact batch, in order.
- * @param bodyAt where they start in `batch`
+ * Decodes the records of an intact batch, in order.
+ * @param bodyAt offset of the first record in `batch`
  * @throws RecordError
  */
 export function* decodeRecords(
@@ -228,7 +228,7 @@ function decodeCopies(group: RaftGroupId, payload: PayloadReader): WalRecord {
 
 const KINDS: ReadonlySet<number> = new Set(Object.values(EntryKind))
 
-/** Reads forward, never past its end. */
+/** Reads fields sequentially, with bounds checks. */
 class PayloadReader {
   position: number
   readonly #bytes: Uint8Array
@@ -256,18 +256,18 @@ class PayloadReader {
 
   u64(): number {
     const value = getU64(this.#view, this.#take(8))
-    if (!Number.isSafeInteger(value)) throw new RecordError('a number is over the safe integers')
+    if (!Number.isSafeInteger(value)) throw new RecordError('a number in a record is not a safe integer')
     return value
   }
 
-  /** A count of things that take at least `bytesEach`: never more than there is room for. */
+  /** Reads a count of items of at least `bytesEach` bytes, and checks that they fit into the record. */
   count(bytesEach: number): number {
     const count = this.u32()
-    if (count * bytesEach > this.#end - this.position) throw new RecordError('a count is over the record')
+    if (count * bytesEach > this.#end - this.position) throw new RecordError('a count exceeds the size of its record')
     return count
   }
 
-  /** A copy. */
+  /** Reads bytes into a new buffer. */
   bytes(count: number): Uint8Array {
     const at = this.#take(count)
     return Uint8Array.from(this.#bytes.subarray(at, at + count))
@@ -285,14 +285,14 @@ class PayloadReader {
     return kinds
   }
 
-  /** A copy of everything that is left. */
+  /** Reads all remaining bytes into a new buffer. */
   rest(): Uint8Array {
     return this.bytes(this.#end - this.position)
   }
 
   name(): string {
     const lengthBytes = this.u16()
-    if (lengthBytes > NAME_BYTES_MAX) throw new RecordError('a name is over the bound')
+    if (lengthBytes > NAME_BYTES_MAX) throw new RecordError('a group name exceeds the size limit')
     return Buffer.from(this.bytes(lengthBytes)).toString('utf8')
   }
 
@@ -323,12 +323,12 @@ class PayloadReader {
   }
 
   finish(): void {
-    if (this.position !== this.#end) throw new RecordError('bytes are left over behind a record')
+    if (this.position !== this.#end) throw new RecordError('a record has trailing bytes')
   }
 
   #take(sizeBytes: number): number {
     const at = this.position
-    if (sizeBytes > this.#end - at) throw new RecordError('a record ends too early')
+    if (sizeBytes > this.#end - at) throw new RecordError('a record is truncated')
     this.position = at + sizeBytes
     return at
   }

@@ -27,20 +27,20 @@ import {
 } from './segment-scan.js'
 import type { Segment, SegmentStore } from './segment-store.js'
 
-/** Where the log goes on. */
+/** The position at which writing resumes. */
 export interface LogPosition {
   readonly segmentSeq: number
-  /** Where in the last segment the next batch goes, bytes. */
+  /** Byte offset of the next batch in the last segment. */
   readonly offset: number
   readonly lastLsn: number
   readonly lastCrc: number
-  /** The last batch is a seal. */
+  /** True if the last batch is a seal. */
   readonly isSealed: boolean
-  /** The last segment holds nothing but its checkpoint. */
+  /** True if the last segment contains only its checkpoint. */
   readonly isSegmentFresh: boolean
 }
 
-/** Bytes behind the last valid batch that a crash left, now zeros. */
+/** A torn write that a crash left after the last valid batch. Recovery has overwritten it with zeros. */
 interface TornTail {
   readonly file: string
   readonly offset: number
@@ -49,7 +49,7 @@ interface TornTail {
 
 export interface RecoveredLog {
   readonly groups: Map<RaftGroupId, GroupLog>
-  /** `undefined` for a directory without segments. */
+  /** `undefined` if the directory has no segments. */
   readonly position: LogPosition | undefined
   readonly batches: number
   readonly tornTail: TornTail | undefined
@@ -70,19 +70,18 @@ interface FoundSegment {
 }
 
 interface LoadedSegment extends FoundSegment {
-  /** Good until the next segment is loaded. */
+  /** Valid until the next segment is loaded. */
   readonly image: SegmentImage
 }
 
 /**
- * Reads every segment, oldest first, into the groups' logs and the store.
+ * Replays every segment, oldest first, into the groups' logs and the segment store.
  *
- * A batch that is not valid was torn by a crash only if it is in the last segment and no valid one comes
- * after it; everything else is damage, and is never cut.
+ * An invalid batch counts as a torn write only if it is in the last segment and no valid batch follows it. Anything
+ * else is corruption, and is never discarded.
  *
- * What is found is synced again before anything is built on it: a process that was killed may have left
- * a batch that never reached the disk, and a sync that failed may have left one that the system wrongly
- * takes for written.
+ * The end of the log is rewritten and fsynced before it is used. A killed process may have left a batch that never
+ * reached the disk, and after a failed fsync the kernel may wrongly consider a batch written.
  *
  * @throws WalCorruptError, WalForeignError, WalVersionError
  */
@@ -160,18 +159,21 @@ async function load(
   }
 }
 
-/** Holds one file after the other, so that a long log takes no more memory than its largest segment. */
+/** A reusable buffer for one file at a time, so that recovery needs no more memory than the largest segment. */
 class FileBuffer {
   #bytes = Buffer.alloc(0)
 
-  /** What was read before is gone. @throws WalCorruptError when the file is larger than any segment */
+  /**
+   * Reads a file, overwriting the previous one.
+   * @throws WalCorruptError if the file is too large to be a segment
+   */
   async read(path: string, file: WalFile): Promise<Buffer> {
     const sizeBytes = await file.size()
     if (sizeBytes > SEGMENT_FILE_BYTES_MAX)
       throw new WalCorruptError({
         file: path,
         offset: SEGMENT_FILE_BYTES_MAX,
-        reason: 'no segment is so large',
+        reason: 'the file is too large to be a segment',
       })
     if (sizeBytes > this.#bytes.length) this.#bytes = Buffer.allocUnsafeSlow(sizeBytes)
     const bytes = this.#bytes.subarray(0, sizeBytes)
@@ -196,14 +198,14 @@ function checkHeader(
   if (Buffer.compare(header.nodeUuid, options.nodeUuid) !== 0)
     throw new WalForeignError(path, { expected: options.nodeUuid, found: header.nodeUuid })
   if (header.seq !== seq)
-    throw new WalCorruptError({ file: path, offset: 8, reason: `the header says segment ${header.seq}` })
+    throw new WalCorruptError({ file: path, offset: 8, reason: `the header belongs to segment ${header.seq}` })
   if (previous === undefined) return header
   const { end, lastLsn, reason } = previous.scan
   if (header.prevSegmentLastLsn < lastLsn)
     throw new WalCorruptError({
       file: path,
       offset: 32,
-      reason: `a stale segment: it follows batch ${header.prevSegmentLastLsn}, yet the one before it ends with ${lastLsn}`,
+      reason: `stale segment: it follows batch ${header.prevSegmentLastLsn}, but the previous segment ends with batch ${lastLsn}`,
     })
   if (header.prevSegmentLastLsn > lastLsn)
     throw new WalCorruptError({
@@ -233,7 +235,7 @@ function orCorrupt(file: string, offset: number, run: () => void): void {
 
 const ZERO_CHUNK = new Uint8Array(1024 * 1024)
 
-/** Cuts what was torn, and makes what is left durable. */
+/** Erases a torn write at the end of the last segment, and makes the rest durable. */
 async function settle({ image, segment, scan }: LoadedSegment): Promise<TornTail | undefined> {
   const dataEnd = endOfData(image.bytes, scan.end)
   if (dataEnd > scan.end) {
@@ -242,7 +244,7 @@ async function settle({ image, segment, scan }: LoadedSegment): Promise<TornTail
       throw new WalCorruptError({
         file: image.path,
         offset: scan.end,
-        reason: `${scan.reason}, yet a later batch is whole at byte ${valid}`,
+        reason: `${scan.reason}, but a later batch at byte ${valid} is intact`,
       })
   }
   for (let at = scan.end; at < dataEnd; at += ZERO_CHUNK.length)
@@ -254,7 +256,7 @@ async function settle({ image, segment, scan }: LoadedSegment): Promise<TornTail
   return { file: image.path, offset: scan.end, sizeBytes: dataEnd - scan.end }
 }
 
-/** A crash may have come between the making of the last segment and the word of it in the one before. */
+/** Writes the previous segment's END batch, which is missing after a crash just after the last segment was created. */
 async function markEnd({ segment, scan }: FoundSegment): Promise<void> {
   const place = { segmentSeq: segment.seq, offset: scan.end, lsn: scan.lastLsn + 1 }
   const end = endBatch(place, { prevCrc: scan.lastCrc, salt: segment.salt })

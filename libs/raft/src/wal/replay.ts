@@ -10,37 +10,37 @@ import type { FoundBatch } from './segment-scan.js'
 
 export interface BatchSource extends FoundBatch {
   readonly segmentSeq: number
-  /** The segment's file in memory. */
+  /** The contents of the segment file. */
   readonly bytes: Buffer
 }
 
 type RecordOf<T extends RecordType> = Extract<WalRecord, { readonly type: T }>
 
-/** Builds the groups' logs again from the records of one batch after the other, oldest first. */
+/** Rebuilds the groups' logs from the records of successive batches, oldest first. */
 export class Replay {
   readonly groups = new Map<RaftGroupId, GroupLog>()
   readonly #parts: { readonly cache: EntryCache; readonly reader: BatchReader }
   #hasBase = false
-  /** The whole batch of the first checkpoint is replayed. */
+  /** True once the whole batch of the first checkpoint has been replayed. */
   #isBaseRead = false
 
   constructor(parts: { readonly cache: EntryCache; readonly reader: BatchReader }) {
     this.#parts = parts
   }
 
-  /** @throws RecordError when the batch, though whole, cannot follow what was replayed */
+  /** @throws RecordError if the batch is intact, but inconsistent with the batches before it */
   apply(source: BatchSource, isFirstOfSegment: boolean): void {
     const { header } = source
     if (!isBatchFlag(header.flags)) throw new UnknownRecordError(`batch flags ${header.flags} are unknown`)
     if (isFirstOfSegment !== (header.flags === BatchFlag.CHECKPOINT))
-      throw new RecordError('a checkpoint starts a segment, and nothing else does')
+      throw new RecordError('a segment must start with a checkpoint, and contain no other')
     const batch = source.bytes.subarray(source.at, source.at + header.sizeBytes)
     for (const record of decodeRecords(batch, BATCH_HEADER_BYTES, header.recordCount, header.bodyBytes))
       this.#record(record, source)
     this.#isBaseRead = true
   }
 
-  /** @throws RecordError when entries that must be there were in no segment */
+  /** @throws RecordError if required entries were not found in any segment */
   finish(): void {
     for (const log of this.groups.values())
       if (log.missingTo > log.compactedIndex)
@@ -123,17 +123,17 @@ export class Replay {
     }
   }
 
-  /** Behind a checkpoint other than the first it says what the replay has come to by itself. */
+  /** Applies a BASE record. After any checkpoint but the first, it must match the replayed state. */
   #base(record: RecordOf<typeof RecordType.BASE>, source: BatchSource): void {
     const log = this.#group(record.group)
     const known = log.baseConfiguration
     const isCheck = source.header.flags === BatchFlag.CHECKPOINT && this.#isBaseRead
     if (isCheck && (known === undefined || Buffer.compare(known, record.configuration) !== 0))
-      throw new RecordError(`the checkpoint has another configuration for group ${record.group}`)
+      throw new RecordError(`the checkpoint has a different configuration for group ${record.group}`)
     log.setBase(record.configuration)
   }
 
-  /** The first one is the base; each later one must say what the replay has come to by itself. */
+  /** Applies a checkpoint. The first one initialises the state, and each later one must match the replayed state. */
   #checkpoint(summaries: readonly GroupSummary[]): void {
     if (!this.#hasBase) {
       this.#hasBase = true
@@ -143,12 +143,12 @@ export class Replay {
       }
       return
     }
-    if (summaries.length !== this.groups.size) throw new RecordError('the checkpoint has other groups')
+    if (summaries.length !== this.groups.size) throw new RecordError('the checkpoint has a different number of groups')
     for (const summary of summaries) {
       const log = this.#group(summary.id)
       const difference = differenceOf(summary, log.summary, log.isLastFound)
       if (difference !== undefined)
-        throw new RecordError(`the checkpoint has another ${difference} for group ${summary.id}`)
+        throw new RecordError(`the checkpoint has a different ${difference} for group ${summary.id}`)
     }
   }
 
@@ -163,14 +163,14 @@ function refuse(reason: string | undefined): void {
   if (reason !== undefined) throw new RecordError(reason)
 }
 
-/** @param isLastTermKnown false while the last entry itself is one that was not found yet */
+/** @param isLastTermKnown false if the last entry has not been found yet */
 function differenceOf(said: GroupSummary, found: GroupSummary, isLastTermKnown: boolean): string | undefined {
   if (Buffer.compare(said.uuid, found.uuid) !== 0 || said.name !== found.name) return 'identity'
   if (said.hardState.term !== found.hardState.term) return 'term'
   if (said.hardState.vote !== found.hardState.vote) return 'vote'
   if (said.hardState.commit !== found.hardState.commit) return 'commit index'
-  if (said.compactedIndex !== found.compactedIndex) return 'compacted index'
-  if (said.compactedTerm !== found.compactedTerm) return 'compacted term'
+  if (said.compactedIndex !== found.compactedIndex) return 'truncation index'
+  if (said.compactedTerm !== found.compactedTerm) return 'truncation term'
   if (said.lastIndex !== found.lastIndex) return 'last index'
   if (isLastTermKnown && said.lastTerm !== found.lastTerm) return 'last term'
   return undefined

@@ -10,7 +10,7 @@ import {
   viewOf,
 } from './format.js'
 
-/** One segment's file in memory. */
+/** The contents of one segment file. */
 export interface SegmentImage {
   readonly path: string
   readonly bytes: Buffer
@@ -19,31 +19,31 @@ export interface SegmentImage {
 
 export interface FoundBatch {
   readonly header: BatchHeader
-  /** Where in the file it starts, bytes. */
+  /** Byte offset of the batch in the file. */
   readonly at: number
 }
 
 export interface ScannedSegment {
   readonly batches: readonly FoundBatch[]
-  /** Where the last batch ends, bytes; an END batch does not count. */
+  /** Byte offset of the end of the last batch, not counting an END batch. */
   readonly end: number
   readonly lastLsn: number
   readonly lastCrc: number
-  /** The next segment was made before this one was left. */
+  /** True if the segment has an END batch, which means that the next segment was created. */
   readonly hasEnd: boolean
-  /** What is wrong with the bytes at `end`; says nothing when they are zeros. */
+  /** The reason why the bytes at `end` are not a valid batch. It is irrelevant if they are zeros. */
   readonly reason: string
 }
 
-/** What the first batch must be chained to; `prevCrc` is unknown for the oldest segment that is left. */
+/** The LSN and previous CRC that the first batch must have. `prevCrc` is unknown for the oldest remaining segment. */
 export interface ScanStart {
   readonly lsn: number
   readonly prevCrc: number | undefined
 }
 
 /**
- * Reads batches until one is not valid.
- * @throws WalCorruptError when a valid batch is not the one that must come there
+ * Reads batches up to the first invalid one.
+ * @throws WalCorruptError if a valid batch is out of sequence
  */
 export function scanSegment(image: SegmentImage, start: ScanStart): ScannedSegment {
   const view = viewOf(image.bytes)
@@ -60,9 +60,9 @@ export function scanSegment(image: SegmentImage, start: ScanStart): ScannedSegme
     }
     const refuse = (why: string): WalCorruptError =>
       new WalCorruptError({ file: image.path, offset: at, reason: why })
-    if (header.lsn !== lsn) throw refuse(`batch ${header.lsn} is in place of batch ${lsn}`)
+    if (header.lsn !== lsn) throw refuse(`expected batch ${lsn}, but found batch ${header.lsn}`)
     if (prevCrc !== undefined && header.prevCrc !== prevCrc)
-      throw refuse('the batch does not follow the one before it')
+      throw refuse('the batch does not chain to the previous one')
     if (header.flags === BatchFlag.END) {
       hasEnd = true
       break
@@ -82,14 +82,15 @@ function intactBatch(image: SegmentImage, view: DataView, at: number): BatchHead
   return isBatchIntact(batch, image.salt) ? header : 'the checksum of the batch does not match'
 }
 
-/** How many times the file may go through the checksum before the search gives up. */
+/** The search gives up after it has checksummed this many times the size of the file. */
 const SEARCH_FACTOR_MAX = 64
 
 /**
- * A batch is written only after the one before it was synced: behind a torn one there is nothing valid.
+ * Searches for a valid batch after an invalid one. A batch is written only after the previous one is durable, so no
+ * valid batch can follow a torn write.
  *
- * @returns where a valid batch of this or a later lsn starts behind `after`; -1 when there is none
- * @throws WalCorruptError when too many bytes look like batches to tell: guessing is no option
+ * @returns the offset of a valid batch after `after` with this LSN or a later one, or -1
+ * @throws WalCorruptError if there are too many candidates to check
  */
 export function findValidBatch(image: SegmentImage, after: number, lsn: number): number {
   const { bytes, path } = image
@@ -101,7 +102,7 @@ export function findValidBatch(image: SegmentImage, after: number, lsn: number):
     if (typeof header === 'string' || header.lsn < lsn || header.lsn > lsnMax) continue
     budget -= header.sizeBytes
     if (budget < 0)
-      throw new WalCorruptError({ file: path, offset: after, reason: 'cannot tell a torn tail from damage' })
+      throw new WalCorruptError({ file: path, offset: after, reason: 'cannot distinguish a torn write from corruption' })
     if (isBatchIntact(bytes.subarray(at, at + header.sizeBytes), image.salt)) return at
   }
   return -1
@@ -109,7 +110,7 @@ export function findValidBatch(image: SegmentImage, after: number, lsn: number):
 
 const ZEROS = Buffer.alloc(64 * 1024)
 
-/** Position behind the last byte at or over `from` that is not 0; `from` when there is none. */
+/** Returns the offset after the last non-zero byte at or after `from`, or `from` if there is none. */
 export function endOfData(bytes: Buffer, from: number): number {
   let end = bytes.length
   while (end - from >= ZEROS.length && bytes.compare(ZEROS, 0, ZEROS.length, end - ZEROS.length, end) === 0)

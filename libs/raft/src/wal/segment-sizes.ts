@@ -32,7 +32,9 @@ export class SegmentSizes {
     this.#peakFreeBytes = Math.max(this.#peakFreeBytes, this.#freeBytes)
   }
 
-  /** How far a recovered segment may be filled. A large batch or another configuration may have set its file's size. */
+  /**
+   * Returns the capacity of a recovered segment. A large batch or different settings may have determined its file size.
+   */
   capacityOf(fileBytes: number): number {
     const { firstBytes, maxBytes } = this.#options
     return Math.min(Math.max(fileBytes, firstBytes), maxBytes)

@@ -7,12 +7,12 @@ import { encodeSegmentHeader, segmentFileName } from './format.js'
 import type { SegmentSizes } from './segment-sizes.js'
 import { fillWithZeros } from './zero-fill.js'
 
-/** One open file of the log. */
+/** An open segment file. */
 export interface Segment {
   readonly seq: number
   readonly path: string
   readonly file: WalFile
-  /** What the CRC of each of its batches starts with. */
+  /** The seed for the CRC of each of its batches. */
   readonly salt: number
   /** Size of the file. A batch that is larger than the segment extends it. */
   sizeBytes: number
@@ -41,11 +41,11 @@ export interface SegmentStoreOptions {
 const SPARE_FILE = 'wal-spare.tmp'
 
 /**
- * The segment files of one directory, all open. A segment gets its name when its header and its
- * checkpoint are durable: one that has a name but no valid start is damaged.
+ * Manages the segment files of one directory, and keeps them all open. A segment gets its final name once its header
+ * and checkpoint are durable, so a named segment without a valid start is corrupt.
  *
- * The next segment's file is filled with zeros ahead of time, so that appends neither change the size of
- * their file nor allocate space: a sync then has nothing but the data to write.
+ * The next segment's file, the spare, is filled with zeros in advance. Appends then neither change the file size nor
+ * allocate blocks, so an fsync only has to write the data.
  */
 export class SegmentStore {
   readonly #options: SegmentStoreOptions
@@ -75,30 +75,30 @@ export class SegmentStore {
     return this.#options.sizes.after(this.#newestBytes)
   }
 
-  /** Of the oldest segment; `undefined` when there are none. They have no gaps. */
+  /** Sequence number of the oldest segment, or `undefined` if there is none. The numbers have no gaps. */
   get firstSeq(): number | undefined {
     return this.#segments.keys().next().value
   }
 
-  /** Takes over an existing file; oldest first. */
+  /** Takes ownership of an existing segment. Segments must be added oldest first. */
   adopt(segment: Segment): void {
     this.#segments.set(segment.seq, { ...segment, users: 0, isRemoved: false })
   }
 
   get(seq: number): Segment {
     const segment = this.#segments.get(seq)
-    invariant(segment !== undefined, `segment ${seq} is there`)
+    invariant(segment !== undefined, `segment ${seq} must exist`)
     return segment
   }
 
   /**
-   * Keeps the file readable until released, even when the segment is removed.
+   * Keeps a segment's file readable until it is released, even if the segment is deleted.
    * @throws WalClosedError
    */
   retain(seq: number): Segment {
     if (this.#isClosed) throw new WalClosedError()
     const segment = this.#segments.get(seq)
-    invariant(segment !== undefined, `segment ${seq} is there`)
+    invariant(segment !== undefined, `segment ${seq} must exist`)
     segment.users += 1
     return segment
   }
@@ -110,7 +110,7 @@ export class SegmentStore {
   }
 
   /**
-   * Starts to fill the next segment's file in the background. A failure shows when the file is needed.
+   * Starts preparing the next segment's file in the background. A failure surfaces when the file is needed.
    * @param newestBytes capacity of the segment that is being written
    */
   prepareSpare(newestBytes: number): void {
@@ -122,17 +122,17 @@ export class SegmentStore {
   }
 
   /**
-   * Makes the next segment; durable, with its name, when it resolves.
-   * @param firstBatch finishes the segment's first batch for its salt
+   * Creates the next segment. Its contents and name are durable when the promise resolves.
+   * @param firstBatch encodes the segment's first batch with the given salt
    */
   async create(
     start: { readonly seq: number; readonly prevSegmentLastLsn: number },
     firstBatch: (salt: number) => Uint8Array,
   ): Promise<Segment> {
-    // A spare that failed gets a second chance: there may be space again.
+    // If preparing the spare failed, retry now, because disk space may have been freed.
     const spare = (await this.#spare) ?? (await this.#fill())
     this.#spare = undefined
-    invariant(spare !== undefined, 'the store is open')
+    invariant(spare !== undefined, 'the segment store must be open')
     try {
       return await this.#make(spare, start, firstBatch)
     } catch (error) {
@@ -163,11 +163,11 @@ export class SegmentStore {
     return this.get(start.seq)
   }
 
-  /** Removes the oldest segment for good. One at a time: after a crash no gap may be left. */
+  /** Durably deletes the oldest segment. Segments are deleted one at a time, so that a crash leaves no gap. */
   async removeFirst(): Promise<void> {
     const seq = this.firstSeq
     const segment = seq === undefined ? undefined : this.#segments.get(seq)
-    invariant(segment !== undefined, 'there is a segment to remove')
+    invariant(segment !== undefined, 'there must be a segment to delete')
     this.#segments.delete(segment.seq)
     segment.isRemoved = true
     await this.#options.files.remove(segment.path)
@@ -175,7 +175,7 @@ export class SegmentStore {
     if (segment.users === 0) await segment.file.close()
   }
 
-  /** Closes every file that nobody reads. */
+  /** Closes all files. A file that is being read is closed when it is released. */
   async close(): Promise<void> {
     this.#isClosed = true
     const spare = await this.#spare
@@ -186,7 +186,7 @@ export class SegmentStore {
     }
   }
 
-  /** Ends early, without a file, when the store is closed meanwhile. */
+  /** Creates a zero-filled spare. Returns `undefined` if the store is closed in the meantime. */
   async #fill(): Promise<Spare | undefined> {
     const { directory, files, sizes } = this.#options
     const path = join(directory, SPARE_FILE)
@@ -198,7 +198,7 @@ export class SegmentStore {
       if (await fillWithZeros(file, sizeBytes, () => this.#isClosed)) return { file, sizeBytes }
     } catch (error) {
       await file.close()
-      await files.remove(path).catch(() => undefined) // a full disk gets its room back
+      await files.remove(path).catch(() => undefined) // frees the space on a full disk
       throw error
     }
     await file.close()

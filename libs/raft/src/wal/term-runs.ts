@@ -1,8 +1,8 @@
 import type { LogIndex, Term } from '../core/types.js'
 
 /**
- * Term of every index from the compacted one to the last one. Terms change rarely: a run per change.
- * Law: starts ascend; the first is the compacted index.
+ * The term of every index from the truncation point to the end of the log, run-length encoded. The start indexes are
+ * ascending, and the first one is the truncation point.
  */
 export class TermRuns {
   #starts: LogIndex[]
@@ -21,25 +21,28 @@ export class TermRuns {
     return this.#terms[0]!
   }
 
-  /** Of the last run. */
+  /** The term of the last run. */
   get lastTerm(): Term {
     return this.#terms[this.#terms.length - 1]!
   }
 
-  /** The index must be at least the compacted one; one past the end has the last run's term. */
+  /**
+   * Returns the term at an index, which must not be before the truncation point. Past the end, it returns the last
+   * term.
+   */
   at(index: LogIndex): Term {
     return this.#terms[this.#runOf(index)]!
   }
 
-  /** The term from `index` on, which is over everything added before. */
+  /** Sets the term from `index` on. The index must be higher than all earlier ones. */
   add(index: LogIndex, term: Term): void {
     if (term === this.lastTerm) return
-    // Lists of just the length there is: `push` would make room for sixteen more in every log.
+    // `concat` allocates the exact length, whereas `push` would reserve sixteen more slots in every log.
     this.#starts = this.#starts.concat(index)
     this.#terms = this.#terms.concat(term)
   }
 
-  /** Forgets everything from `index` on, which is over the compacted one. */
+  /** Removes the terms from `index` on. The index must be after the truncation point. */
   truncateFrom(index: LogIndex): void {
     const count = this.#runOf(index - 1) + 1
     if (count === this.#starts.length) return
@@ -47,7 +50,7 @@ export class TermRuns {
     this.#terms = this.#terms.slice(0, count)
   }
 
-  /** The terms of the entries behind the compacted one, as many as are given; the log ends with `last`. */
+  /** Sets the terms of the first entries after the truncation point, in a log that ends at `last`. */
   setFirst(terms: readonly Term[], last: LogIndex): void {
     const runs = new TermRuns(this.compactedIndex, this.compactedTerm)
     for (const [i, term] of terms.entries()) runs.add(this.compactedIndex + 1 + i, term)
@@ -61,7 +64,7 @@ export class TermRuns {
     this.#terms = runs.#terms
   }
 
-  /** Forgets everything below `index`, which has this term. */
+  /** Moves the truncation point to `index`, which has this term. */
   compactTo(index: LogIndex, term: Term): void {
     const run = this.#runOf(index)
     this.#starts = [index, ...this.#starts.slice(run + 1)]

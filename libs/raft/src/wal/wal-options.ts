@@ -3,7 +3,7 @@ import type { RaftGroupId } from '../core/types.js'
 import type { WalDisk } from './files.js'
 
 export type WalEvent =
-  /** A crash left bytes behind the last whole batch; they were never acknowledged, and are zeros now. */
+  /** A torn write after the last complete batch was overwritten with zeros. Those bytes were never acknowledged. */
   | {
       readonly kind: 'torn-tail-cut'
       readonly file: string
@@ -12,12 +12,11 @@ export type WalEvent =
     }
   | { readonly kind: 'segment-removed'; readonly segmentSeq: number }
   /**
-   * The oldest segment stays because this group's oldest entries are in it, though it is far behind.
-   * Compacting the group lets it go. Said once for a group and segment, of so many groups as hold it
-   * together, at most a hundred at a time.
+   * This group's oldest entries prevent the deletion of the oldest segment, which is far behind. Truncating the group's
+   * log releases it. Reported once per group and segment, for at most 100 groups at a time.
    */
   | { readonly kind: 'group-holds-segment'; readonly group: RaftGroupId; readonly segmentSeq: number }
-  /** The group's entries in an old segment cannot be read back, and were not copied out of it. */
+  /** A group's entries in an old segment could not be read, and were not copied forward. */
   | {
       readonly kind: 'copy-failed'
       readonly group: RaftGroupId
@@ -26,13 +25,13 @@ export type WalEvent =
     }
 
 export interface WalOptions {
-  /** Made when it does not exist. Of this node alone. */
+  /** The log's directory, which is created if necessary. It must not be shared with another node. */
   readonly directory: string
-  /** 16 bytes; a log of another node is refused. */
+  /** The node's 16-byte UUID. A log that belongs to another node is rejected. */
   readonly nodeUuid: Uint8Array
   /**
-   * The size that segment files grow to, bytes, 1 KiB to 1 GiB; one that holds a larger batch is larger. Besides the
-   * segments in use there are the next one and a reserve of the same size for a full disk. Default 64 MiB.
+   * The size that segment files grow to, from 1 KiB to 1 GiB. A segment with a larger batch exceeds it. Besides the
+   * segments in use, the log keeps the next segment and a reserve of the same size for a full disk. Default 64 MiB.
    */
   readonly segmentBytes?: number
   /**
@@ -40,26 +39,31 @@ export interface WalOptions {
    * them all. Default 1 MiB.
    */
   readonly firstSegmentBytes?: number
-  /** Entries kept in memory over all groups, bytes; what is not durable yet may exceed it. Default 256 MiB. */
+  /**
+   * Maximum size of cached entries across all groups, in bytes. Entries that are not durable yet may exceed it. Default
+   * 256 MiB.
+   */
   readonly cacheBytesMax?: number
-  /** An idle log ends with an empty batch after this, milliseconds; never, when it is infinite. Default 50. */
+  /**
+   * Idle time after which the log writes a seal (an empty batch), in milliseconds. Infinity disables it. Default 50.
+   */
   readonly sealAfterMs?: number
   /**
-   * A group whose oldest entries are this many segments behind the newest is reported; this many further
-   * on, what few entries it has there are copied into the newest segment. At least 1. Default 8.
+   * A group is reported when its oldest entries are this many segments behind the newest. At twice this distance, those
+   * entries are copied into the newest segment if they are few. At least 1. Default 8.
    */
   readonly slowGroupSegments?: number
   /**
-   * A write or a sync failed: nothing is acknowledged any more and the process must end. Called once,
-   * with a WalDiskFullError when there is no space.
+   * Called once if a write or an fsync fails. Nothing is acknowledged afterwards, and the process must exit. The error
+   * is a WalDiskFullError if the disk is full.
    */
   readonly onFatal: (error: Error) => void
   readonly onEvent?: (event: WalEvent) => void
-  /** Told how long each write took until it was on the disk, milliseconds. */
+  /** Called with the time that each write took to become durable, in milliseconds. */
   readonly onWritten?: (tookMs: number) => void
   /**
-   * False while the disk needs the room that the log keeps in reserve. Asked when room was freed, and by `adjustReserve`.
-   * Default: always true.
+   * Returns false while the disk space of the log's reserve is needed for something else. Called when space was freed,
+   * and by `adjustReserve`. Default: always true.
    */
   readonly mayReserve?: () => boolean
   readonly files?: WalDisk
@@ -78,13 +82,13 @@ export interface WalStats {
   readonly diskBytes: number
   readonly syncs: number
   readonly batches: number
-  /** Written since the log was opened, with headers and padding. */
+  /** Bytes written since the log was opened, including headers and padding. */
   readonly bytes: number
-  /** Of the entries in memory. */
+  /** Size of the cached entries, in bytes. */
   readonly cacheBytes: number
-  /** Batches are counted from 1 since the log was made. */
+  /** Sequence number of the latest batch. Batches are numbered from 1 over the life of the log. */
   readonly lastLsn: number
   readonly durableLsn: number
-  /** False while the disk has no room for the file that is given up when it is full. */
+  /** True if the reserve file exists, which is deleted to free space when the disk is full. */
   readonly hasReserve: boolean
 }

@@ -29,19 +29,19 @@ const SEGMENT_BYTES_MIN = 1024
 const SEGMENT_BYTES_MAX = 1024 * MIB
 const CACHE_BYTES_MAX = 256 * MIB
 const SEAL_AFTER_MS = 50
-/** A call with more than this is split between its writes. */
+/** An `append` call larger than this is split into several batches, between its writes. */
 const CALL_BYTES_MAX = 32 * MIB
 const SLOW_GROUP_SEGMENTS = 8
 const COMPACT_BYTES = RECORD_HEADER_BYTES + 16
 
 /**
- * Opens the log of a directory, alone: another process is kept out by a lock file.
+ * Opens the write-ahead log in a directory, and locks the directory against other processes.
  *
- * @throws WalCorruptError when data that may have been acknowledged is damaged or gone; a torn tail is cut
- * @throws WalForeignError when it is another node's
- * @throws WalLockedError when it is open already
- * @throws WalFailedError when the disk fails; `onFatal` is told as well once the log is being written
- * @throws WalDiskFullError when it is full
+ * @throws WalCorruptError if data that may have been acknowledged is corrupt or missing. A torn write is repaired.
+ * @throws WalForeignError if the log belongs to another node
+ * @throws WalLockedError if the log is already open
+ * @throws WalFailedError if the disk fails. `onFatal` is also called once writing has started.
+ * @throws WalDiskFullError if the disk is full
  */
 export async function openWal(options: WalOptions): Promise<Wal> {
   const {
@@ -52,16 +52,16 @@ export async function openWal(options: WalOptions): Promise<Wal> {
     firstSegmentBytes = FIRST_SEGMENT_BYTES,
     clock = systemClock,
   } = options
-  invariant(nodeUuid.length === UUID_BYTES, 'a node uuid has 16 bytes')
+  invariant(nodeUuid.length === UUID_BYTES, 'a node UUID must be 16 bytes')
   invariant(
     segmentBytes >= SEGMENT_BYTES_MIN && segmentBytes <= SEGMENT_BYTES_MAX,
-    'a segment has 1 KiB to 1 GiB',
+    'segmentBytes must be from 1 KiB to 1 GiB',
   )
-  invariant(firstSegmentBytes >= FIRST_SEGMENT_BYTES_MIN, 'the first segment has at least 256 bytes')
+  invariant(firstSegmentBytes >= FIRST_SEGMENT_BYTES_MIN, 'firstSegmentBytes must be at least 256')
   const firstBytes = Math.min(firstSegmentBytes, segmentBytes)
   const isWanted = options.mayReserve ?? ((): boolean => true)
   const sizes = new SegmentSizes({ directory, files, firstBytes, maxBytes: segmentBytes })
-  // The reserve follows the spare, because the next segment needs the room first.
+  // Prepare the reserve after the spare, because the next segment has priority for disk space.
   const onSparePrepared = (): void => reserve.prepare()
   const store = new SegmentStore({ directory, nodeUuid, sizes, files, clock, onSparePrepared })
   const reserve = new DiskReserve({ directory, files, sizeBytes: () => store.spareBytes, isWanted })
@@ -104,22 +104,22 @@ export async function openWal(options: WalOptions): Promise<Wal> {
   }
 }
 
-/** @throws WalCorruptError when the log ends before what was durable once */
+/** @throws WalCorruptError if the log ends before a batch that is known to have been durable */
 function refuseLostEnd(directory: string, { position, tornTail }: RecoveredLog, durableLsn: number): void {
   const lastLsn = position?.lastLsn ?? 0
   if (durableLsn <= lastLsn) return
   throw new WalCorruptError({
     file: tornTail?.file ?? directory,
     offset: tornTail?.offset ?? position?.offset ?? 0,
-    reason: `batches ${lastLsn + 1} to ${durableLsn} were durable, and are gone`,
+    reason: `batches ${lastLsn + 1} to ${durableLsn} were durable, but are missing`,
   })
 }
 
 export type { WalOptions }
 
-/** One write-ahead log for all Raft groups of a process. Made by `openWal`. */
+/** The write-ahead log that all Raft groups of a process share. Use `openWal` to open one. */
 export class Wal implements LogStore {
-  /** What recovery found. */
+  /** Statistics of the recovery at startup. */
   readonly report: WalReport
   readonly #groups: Map<RaftGroupId, GroupLog>
   readonly #store: SegmentStore
@@ -149,7 +149,7 @@ export class Wal implements LogStore {
   ) {
     const { store, sizes, cache, reader, reserve, lock, mark, recovered, segmentBytes } = parts
     const { onEvent = () => undefined, slowGroupSegments = SLOW_GROUP_SEGMENTS } = options
-    invariant(slowGroupSegments >= 1, 'a slow group is at least one segment behind')
+    invariant(slowGroupSegments >= 1, 'slowGroupSegments must be at least 1')
     this.#store = store
     this.#cache = cache
     this.#reader = reader
@@ -207,7 +207,7 @@ export class Wal implements LogStore {
     })
   }
 
-  /** For `openWal`. */
+  /** Starts the writer. Only `openWal` calls it. */
   async start(): Promise<void> {
     await this.#writer.start()
   }
@@ -221,12 +221,12 @@ export class Wal implements LogStore {
   }
 
   /**
-   * A new, empty group. It is on disk once a first write of it is.
-   * @param uuid 16 bytes that tell it from any other group that ever had its id
+   * Creates an empty group. It becomes durable with its first write.
+   * @param uuid 16 bytes that distinguish it from any other group that ever had the same id
    * @param name at most 1024 bytes of UTF-8
    */
   createGroup(id: RaftGroupId, uuid: Uint8Array, name: string): GroupLog {
-    invariant(!this.#groups.has(id), `group ${id} is new`)
+    invariant(!this.#groups.has(id), `Raft group ${id} already exists`)
     const parts = { cache: this.#cache, reader: this.#reader }
     const log = new GroupLog(checkedDefinition({ id, uuid, name }), parts)
     this.#groups.set(id, log)
@@ -234,12 +234,13 @@ export class Wal implements LogStore {
   }
 
   /**
-   * Stores the writes; the groups' logs show them at once. `done` is called when they are durable, in the
-   * order of the calls, and never after a failure; it must not throw. Without it they go to disk with the next
-   * that somebody waits for, or once the log is idle. After a crash all the writes of a
-   * call are there or none, except for a call of more than 32 MiB: there that holds for each write.
+   * Submits writes, which are visible in the groups' logs immediately. `done` is called when they are durable, in
+   * submission order, and never after a failure. It must not throw. Writes without `done` are flushed with the next
+   * write that has one, or when the log is idle.
    *
-   * @throws WalWriteTooLargeError when one write is over 256 MiB; nothing took effect
+   * The writes of one call are atomic across a crash. In a call of more than 32 MiB, only each single write is atomic.
+   *
+   * @throws WalWriteTooLargeError if one write exceeds 256 MiB. The call then has no effect.
    * @throws WalClosedError, or the error that `onFatal` was called with
    */
   append(writes: readonly LogWrite[], done?: () => void): void {
@@ -256,7 +257,7 @@ export class Wal implements LogStore {
         if (write.snapshot !== undefined) this.#purger.want()
       }
     } catch (error) {
-      // Half of the call may be in the batch: nothing may be built on this log any more.
+      // Part of the call may be in the batch already, so the log must not be used any more.
       this.#writer.fail(error)
       throw error
     }
@@ -264,13 +265,16 @@ export class Wal implements LogStore {
     else this.#writer.commit(done)
   }
 
-  /** Forgets a group's entries up to `index`, at most the last one; less than what is gone already is ignored. */
+  /**
+   * Truncates a group's log prefix up to `index`, at most the last entry. An index that is already truncated is
+   * ignored.
+   */
   compact(id: RaftGroupId, index: LogIndex): void {
     this.#refuseWhenUnusable()
     const log = this.#known(id)
     if (index <= log.compactedIndex) return
     const term = log.term(index)
-    invariant(term !== undefined, `a log is compacted to an entry it has, not to ${index}`)
+    invariant(term !== undefined, `cannot truncate the log up to entry ${index}, which it does not have`)
     const base = log.baseAt(index)
     const batch = this.#writer.reserve(COMPACT_BYTES + baseBytes(base))
     batch.addCompact(id, index, term)
@@ -280,7 +284,7 @@ export class Wal implements LogStore {
     this.#writer.commitLater()
   }
 
-  /** Forgets a group; its id may come back only with another uuid. */
+  /** Deletes a group. Its id may only be reused with a different UUID. */
   removeGroup(id: RaftGroupId): void {
     this.#refuseWhenUnusable()
     const log = this.#known(id)
@@ -291,12 +295,12 @@ export class Wal implements LogStore {
     this.#writer.commitLater()
   }
 
-  /** Makes the reserve or removes it, in the background, as `mayReserve` says now. */
+  /** Creates or deletes the disk reserve in the background, according to `mayReserve`. */
   adjustReserve(): void {
     this.#reserve.prepare()
   }
 
-  /** How long the oldest write or sync under way has been waiting for the disk; 0 when none is. Milliseconds. */
+  /** How long the in-flight write or fsync has been waiting for the disk, in milliseconds. 0 if there is none. */
   get stalledMs(): number {
     return this.#writer.stalledMs
   }
@@ -313,7 +317,7 @@ export class Wal implements LogStore {
     }
   }
 
-  /** Takes no more writes, makes those it has durable and lets go of the directory. May be called twice. */
+  /** Stops accepting writes, makes the submitted ones durable, and unlocks the directory. Idempotent. */
   close(): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing
@@ -339,7 +343,7 @@ export class Wal implements LogStore {
 
   #known(id: RaftGroupId): GroupLog {
     const log = this.#groups.get(id)
-    invariant(log !== undefined, `the log has a group ${id}`)
+    invariant(log !== undefined, `the write-ahead log has no Raft group ${id}`)
     return log
   }
 }

@@ -16,33 +16,36 @@ export interface WriterOptions {
   /** The size that segments grow to. */
   readonly segmentBytes: number
   readonly clock: Clock
-  /** An idle log writes an empty batch after this, milliseconds. */
+  /** Idle time after which the log writes a seal (an empty batch), in milliseconds. */
   readonly sealAfterMs: number
-  /** Every group that is defined, as it is after everything added so far. */
+  /** Returns the summary of every defined group, including all writes added so far. */
   readonly summaries: () => readonly GroupSummary[]
-  /** Called before the batch's own callbacks. */
+  /** Called when a batch is durable, before the batch's own callbacks. */
   readonly onDurable: (lsn: number) => void
-  /** Told how long each write took until it was on the disk, milliseconds. */
+  /** Called with the time that each write took to become durable, in milliseconds. */
   readonly onWritten: ((tookMs: number) => void) | undefined
-  /** Gives up the room that is kept for a full disk; never rejects. */
+  /** Releases the disk reserve. Never rejects. */
   readonly freeReserve: () => Promise<void>
-  /** Called once; after the reserve is given up when the disk is full, because the process may end here. */
+  /**
+   * Called once on failure. If the disk is full, the reserve is released first, because this callback may exit the
+   * process.
+   */
   readonly onFatal: (error: Error) => void
 }
 
 export interface WriterStats {
   readonly syncs: number
   readonly batches: number
-  /** Written, with headers and padding. */
+  /** Bytes written, including headers and padding. */
   readonly bytes: number
 }
 
-/** The segment is full: the next batch goes into a new one, which starts with this checkpoint. */
+/** A switch to a new segment, which starts with this checkpoint. */
 interface Rollover {
   readonly checkpoint: Batch
-  /** Where the old segment ends, bytes. */
+  /** Byte offset of the end of the old segment. */
   readonly oldEnd: number
-  /** How far the new segment is filled. */
+  /** Capacity of the new segment. */
   readonly capacityBytes: number
 }
 
@@ -50,26 +53,26 @@ interface Rollover {
 const SEGMENT_RESERVE_BYTES = 2 * BATCH_HEADER_BYTES
 
 /**
- * Group commit: while one batch is written and synced, everything that arrives is encoded into the next.
- * A batch's place in its segment is known as soon as it is opened, because the sizes of all batches
- * before it are, and so is what a checkpoint in front of it must say.
+ * Writes batches with group commit: while one batch is written and fsynced, new writes are encoded into the next. A
+ * batch's position in its segment is known as soon as it is opened, because the sizes of all earlier batches are known,
+ * as is the content of any checkpoint before it.
  */
 export class LogWriter {
   readonly #options: WriterOptions
   readonly #slabs: SlabPool
 
-  // Where the next batch goes; ahead of the disk.
+  // The position of the next batch, which is ahead of the disk.
   #seq: number
   #offset: number
   #capacityBytes: number
   #nextLsn: number
   #isSegmentFresh: boolean
   #open: Batch | undefined
-  /** Somebody waits for what is in the open batch. */
+  /** True if a caller is waiting for the open batch. */
   #isWanted = false
   readonly #queue: (Batch | Rollover)[] = []
 
-  // Where the disk is.
+  // The state of the disk.
   #segment: Segment | undefined
   #lastCrc: number
   #durableLsn: number
@@ -77,7 +80,7 @@ export class LogWriter {
   #stats = { syncs: 0, batches: 0, bytes: 0 }
 
   #isBusy = false
-  /** When the write under way began, on the clock that never goes back. */
+  /** Monotonic time at which the in-flight write started. */
   #writingSinceMs: number | undefined
   #loop: Promise<void> = Promise.resolve()
   #isClosing = false
@@ -103,7 +106,7 @@ export class LogWriter {
     return this.#failure
   }
 
-  /** How long the write under way has been waiting for the disk; 0 when there is none. */
+  /** How long the in-flight write has been waiting for the disk, or 0 if there is none. */
   get stalledMs(): number {
     return this.#writingSinceMs === undefined ? 0 : this.#options.clock.monotonic() - this.#writingSinceMs
   }
@@ -116,12 +119,12 @@ export class LogWriter {
     return this.#durableLsn
   }
 
-  /** Of the newest batch, on disk or not. */
+  /** LSN of the latest batch, whether or not it is durable. */
   get lastLsn(): number {
     return this.#nextLsn - 1
   }
 
-  /** The segment that the disk is at. */
+  /** The segment that is being written. */
   get segmentSeq(): number {
     return this.#segment?.seq ?? 0
   }
@@ -131,7 +134,7 @@ export class LogWriter {
     return this.#capacityBytes
   }
 
-  /** Makes the first segment when there is none, and starts what goes on in the background. */
+  /** Creates the first segment if there is none, and starts the background work. */
   async start(): Promise<void> {
     if (this.#segment === undefined) {
       this.#rollOver()
@@ -144,7 +147,7 @@ export class LogWriter {
     this.#waitForIdle()
   }
 
-  /** The batch to add records of this size to, at once. */
+  /** Returns a batch with room for records of this size. The caller must add them synchronously. */
   reserve(sizeBytes: number): Batch {
     const open = this.#open
     if (open !== undefined && open.fits(sizeBytes) && this.#segmentFits(open.sizeBytes + sizeBytes))
@@ -154,7 +157,7 @@ export class LogWriter {
     return this.#openBatch(BATCH_HEADER_BYTES + sizeBytes, BatchFlag.NONE)
   }
 
-  /** Writes what was added, and calls back when it is durable. Callbacks come in the order of the calls. */
+  /** Flushes the added records, and calls `done` once they are durable. Callbacks run in call order. */
   commit(done: () => void): void {
     const batch = this.#open ?? this.reserve(0)
     batch.callbacks.push(done)
@@ -162,12 +165,12 @@ export class LogWriter {
     this.#pump()
   }
 
-  /** What was added goes to disk with the next commit, or once the log is idle. */
+  /** Lets the added records be flushed with the next commit, or when the log is idle. */
   commitLater(): void {
     if (!this.#isBusy) this.#waitForIdle()
   }
 
-  /** Ends the log: nothing is acknowledged any more. */
+  /** Stops the log after a fatal error. Nothing is acknowledged afterwards. */
   fail(error: unknown): void {
     if (this.#failure !== undefined) return
     this.#failure = toFailure(error)
@@ -183,7 +186,9 @@ export class LogWriter {
     this.#options.onFatal(failure)
   }
 
-  /** Writes everything that was added, and a seal. Resolves also when that fails, which `onFatal` tells. */
+  /**
+   * Flushes all added records, and writes a seal. It also resolves on a failure, which is reported through `onFatal`.
+   */
   async close(): Promise<void> {
     this.#isClosing = true
     clearTimeout(this.#idle)
@@ -237,7 +242,9 @@ export class LogWriter {
     while (this.#isBusy) await this.#loop
   }
 
-  /** The next write starts before the callbacks of the last one run: the disk does not wait for them. */
+  /**
+   * The write loop. It starts the next write before it runs the callbacks of the previous one, to keep the disk busy.
+   */
   async #run(): Promise<void> {
     let written: Batch | undefined
     let writing: Promise<void> | undefined
@@ -282,7 +289,7 @@ export class LogWriter {
 
   async #write(batch: Batch): Promise<void> {
     const segment = this.#segment
-    invariant(segment?.seq === batch.segmentSeq, 'a batch goes into the segment it was made for')
+    invariant(segment?.seq === batch.segmentSeq, 'a batch must be written to the segment that it was opened for')
     const { bytes, crc } = batch.finish(this.#lastCrc, segment.salt)
     this.#lastCrc = crc
     await writeDurably(segment.file, bytes, batch.offset)
@@ -291,8 +298,9 @@ export class LogWriter {
   }
 
   /**
-   * The new segment is durable before the old one says that there is one, and the old one says so before
-   * anything is acknowledged from the new one: its loss is always noticed.
+   * Switches to a new segment. The new segment is durable before the old one gets its END batch, and that END batch is
+   * durable before anything in the new segment is acknowledged. The loss of the new segment is therefore always
+   * detected.
    */
   async #switchSegment({ checkpoint, oldEnd, capacityBytes }: Rollover): Promise<void> {
     const { store } = this.#options
@@ -336,7 +344,9 @@ export class LogWriter {
     }
   }
 
-  /** Rot in the very last batch looks like a torn one: an idle log puts an empty batch behind it. */
+  /**
+   * Writes an empty batch after the last one, because corruption of the very last batch would look like a torn write.
+   */
   #seal(): void {
     this.#openBatch(BATCH_HEADER_BYTES, BatchFlag.SEAL)
     this.#isWanted = true

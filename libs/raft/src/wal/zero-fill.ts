@@ -3,11 +3,11 @@ import { type WalFile, writeWhole } from './files.js'
 const CHUNK_BYTES = 1024 * 1024
 
 /**
- * Fills a new file with zeros, durable. Small syncs: one of a whole segment would hold up those of the log
- * on the same disk.
+ * Durably fills a new file with zeros. It fsyncs in small steps, because one fsync of a whole segment would delay the
+ * log's own fsyncs on the same disk.
  *
- * @param isUnwanted asked between chunks; the rest is left out when it says so
- * @returns whether the file has its whole size
+ * @param isUnwanted checked between chunks; filling stops when it returns true
+ * @returns true if the file has its full size
  */
 export async function fillWithZeros(
   file: WalFile,

@@ -1,39 +1,42 @@
 import { ReplicatedDecodeError } from '../errors.js'
 
-/** Items of a container that a snapshot encodes together. */
+/** Number of container items in one snapshot part. */
 const PART_ITEMS = 1000
 
-/** Items of a container, some at a time, so that no part takes long to encode. */
+/** Splits a container's items into parts that are small enough to encode quickly. */
 export function* partsOf<T>(items: readonly T[]): Iterable<readonly T[]> {
   for (let at = 0; at < items.length; at += PART_ITEMS) yield items.slice(at, at + PART_ITEMS)
 }
 
-/** The items again. @throws ReplicatedDecodeError */
+/**
+ * Joins the parts from `partsOf`.
+ * @throws ReplicatedDecodeError
+ */
 export function itemsOf(parts: readonly unknown[]): unknown[] {
   return parts.flatMap((part) => {
-    if (!Array.isArray(part)) throw new ReplicatedDecodeError('a part of a container that is no list')
+    if (!Array.isArray(part)) throw new ReplicatedDecodeError('a snapshot part of a container is not an array')
     return part as unknown[]
   })
 }
 
-/** A container is as full as it may be; nothing was changed. */
+/** The container has reached its item limit. Nothing was changed. */
 class ContainerFullError extends Error {
   override readonly name = 'ContainerFullError'
 }
 
-/** An argument that makes no sense; nothing was changed. */
+/** An argument is invalid. Nothing was changed. */
 export class ArgumentError extends Error {
   override readonly name = 'ArgumentError'
 }
 
-/** There is nothing with this key, value or index; nothing was changed. */
+/** The key, value or index does not exist. Nothing was changed. */
 export class MissingError extends Error {
   override readonly name = 'MissingError'
 }
 
-/** Items that a container holds at most, unless it is told otherwise. */
+/** Default maximum number of items in a container. */
 export const ITEMS_MAX = 10_000_000
 
 export function checkRoom(count: number, more: number, max: number): void {
-  if (count + more > max) throw new ContainerFullError(`the container holds at most ${max} items`)
+  if (count + more > max) throw new ContainerFullError(`the container is full: it holds at most ${max} items`)
 }

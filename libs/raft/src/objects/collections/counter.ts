@@ -1,13 +1,13 @@
 import { replicated } from '../definition.js'
 import { ArgumentError } from './bounded.js'
 
-/** A number on all nodes. */
+/** A replicated counter. */
 export class ReplicatedCounter {
   #value = 0
 
-  /** The new value. */
+  /** Sets the counter, and returns the new value. */
   @replicated set(value: number): number {
-    if (!Number.isFinite(value)) throw new ArgumentError('a counter holds a finite number')
+    if (!Number.isFinite(value)) throw new ArgumentError('the value of a counter must be a finite number')
     this.#value = value
     return value
   }

@@ -2,7 +2,7 @@ import { replicated } from '../definition.js'
 import { checkRoom, ITEMS_MAX, itemsOf, MissingError, partsOf } from './bounded.js'
 import { checkedKey, type Key } from './key.js'
 
-/** A dictionary on all nodes; its order is that in which keys came in. */
+/** A replicated dictionary that keeps its keys in insertion order. */
 export class ReplicatedDict<K extends Key, V> {
   #entries = new Map<Key, V>()
   readonly #itemsMax: number
@@ -23,7 +23,7 @@ export class ReplicatedDict<K extends Key, V> {
     this.#entries.set(checkedKey(key), value)
   }
 
-  /** What the key has; `value`, set now, if it had nothing. */
+  /** Returns the key's value. If the key is missing, sets it to `value` first. */
   @replicated setDefault(key: K, value: V): V {
     if (!this.#entries.has(checkedKey(key))) this.set(key, value)
     return this.#entries.get(checkedKey(key))!
@@ -35,7 +35,10 @@ export class ReplicatedDict<K extends Key, V> {
     for (const [key, value] of entries) this.#entries.set(checkedKey(key), value)
   }
 
-  /** Takes the key out and gives its value; `otherwise` when it has none, if given. @throws MissingError */
+  /**
+   * Removes a key, and returns its value. Returns `otherwise`, if given, for a missing key.
+   * @throws MissingError if the key is missing and there is no default
+   */
   @replicated pop(key: K, ...otherwise: readonly [V?]): V {
     const known = checkedKey(key)
     if (!this.#entries.has(known)) {
@@ -47,7 +50,7 @@ export class ReplicatedDict<K extends Key, V> {
     return value
   }
 
-  /** Sets the value if the present one is the expected one; `undefined` expects none. True when it did. */
+  /** Sets the value if the current one is `expected` (`undefined` for a missing key). Returns true if it was set. */
   @replicated compareAndSet(key: K, expected: V | undefined, value: V): boolean {
     if (!Object.is(this.#entries.get(checkedKey(key)), expected)) return false
     this.set(key, value)

@@ -1,6 +1,6 @@
 import { ArgumentError } from './bounded.js'
 
-/** What a dictionary's keys and a set's members may be: values that are equal when they look equal. */
+/** The allowed types of dictionary keys and set members: primitives, which are compared by value. */
 export type Key = string | number | bigint | boolean | null
 
 /** @throws ArgumentError */
@@ -8,5 +8,5 @@ export function checkedKey(key: unknown): Key {
   if (key === null || typeof key === 'string' || typeof key === 'boolean' || typeof key === 'bigint')
     return key
   if (typeof key === 'number' && !Number.isNaN(key)) return key === 0 ? 0 : key
-  throw new ArgumentError('a key is a string, number, bigint, boolean or null')
+  throw new ArgumentError('a key must be a string, a number other than NaN, a bigint, a boolean or null')
 }

@@ -1,7 +1,7 @@
 import { replicated } from '../definition.js'
 import { ArgumentError, checkRoom, ITEMS_MAX, itemsOf, MissingError, partsOf } from './bounded.js'
 
-/** A list on all nodes. Indexes below 0 count from the end. */
+/** A replicated list. Negative indexes count from the end. */
 export class ReplicatedList<T> {
   #items: T[] = []
   readonly #itemsMax: number
@@ -30,30 +30,39 @@ export class ReplicatedList<T> {
     for (const item of items) this.#items.push(item)
   }
 
-  /** Before the item at `index`; at the nearest end when there is none. */
+  /** Inserts an item before `index`, or at the nearest end if the index is out of range. */
   @replicated insert(index: number, item: T): void {
     checkRoom(this.#items.length, 1, this.#itemsMax)
-    if (!Number.isInteger(index)) throw new ArgumentError('an index is an integer')
+    if (!Number.isInteger(index)) throw new ArgumentError('the index must be an integer')
     this.#items.splice(index, 0, item)
   }
 
-  /** The first item that is equal. @throws MissingError */
+  /**
+   * Removes the first equal item.
+   * @throws MissingError
+   */
   @replicated remove(item: T): void {
     this.#items.splice(this.index(item), 1)
   }
 
-  /** Takes out the item at `index`, the last one unless given. @throws MissingError */
+  /**
+   * Removes and returns the item at `index`, by default the last one.
+   * @throws MissingError
+   */
   @replicated pop(index = -1): T {
     return this.#items.splice(this.#position(index), 1)[0]!
   }
 
-  /** By number or by text; the order of equal items stays. */
+  /** Sorts numbers or strings in place. The sort is stable. */
   @replicated sort(reverse = false): void {
     const sign = reverse ? -1 : 1
     this.#items.sort((a, b) => (a < b ? -sign : a > b ? sign : 0))
   }
 
-  /** Position of the first item that is equal. @throws MissingError */
+  /**
+   * Returns the index of the first equal item.
+   * @throws MissingError
+   */
   index(item: T): number {
     const at = this.#items.findIndex((candidate) => Object.is(candidate, item))
     if (at < 0) throw new MissingError('the list has no such item')
@@ -73,7 +82,7 @@ export class ReplicatedList<T> {
     return this.#items.length
   }
 
-  /** A copy of all of it. */
+  /** Returns a shallow copy of the list. */
   toArray(): T[] {
     return [...this.#items]
   }
@@ -89,7 +98,7 @@ export class ReplicatedList<T> {
   #position(index: number): number {
     const at = index < 0 ? this.#items.length + index : index
     if (!Number.isInteger(at) || at < 0 || at >= this.#items.length)
-      throw new MissingError(`the list of ${this.#items.length} items has none at ${index}`)
+      throw new MissingError(`index ${index} is out of range for a list of ${this.#items.length} items`)
     return at
   }
 }

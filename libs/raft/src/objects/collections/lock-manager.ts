@@ -3,16 +3,16 @@ import type { CallOptions, Replicated } from '../handle.js'
 import type { LockAnswer, ReplicatedLockTable } from './lock-table.js'
 
 export interface LockManagerOptions {
-  /** Unlike that of any other holder of locks. */
+  /** Name of this lock owner. It must be unique among all owners. */
   readonly owner: string
   readonly clock?: Clock
-  /** Runs again and again until the result is called; milliseconds. A timer unless given. */
+  /** Runs a callback periodically, and returns a function that cancels it. Defaults to `setInterval`. */
   readonly every?: (intervalMs: number, run: () => void) => () => void
-  /** A renewal failed, or a lock is lost: whoever holds it must stop what it protects. */
+  /** Called when locks are lost, or could not be renewed in time. The owner must stop the work that they protect. */
   readonly onLost?: (names: readonly string[], error: Error | undefined) => void
 }
 
-/** One holder's locks: renewed while they are held, and given up when it is too late to be sure of them. */
+/** Manages one owner's locks. It renews them while they are held, and reports them as lost if renewal is too late. */
 export class LockManager {
   readonly owner: string
   readonly #table: Replicated<ReplicatedLockTable>
@@ -30,7 +30,10 @@ export class LockManager {
     this.#stop = every(table.local.autoUnlockMs / 4, () => void this.#renew())
   }
 
-  /** An answer that took longer than half of the lock's time is too old to rely on: the lock is given back. */
+  /**
+   * Tries to acquire a lock. If that takes more than half the lock's timeout, the lock is released and the attempt
+   * fails.
+   */
   async tryAcquire(name: string, options: CallOptions = {}): Promise<LockAnswer> {
     const askedMs = this.#clock.monotonic()
     const answer = await this.#table.with(options).acquire(name, this.owner)
@@ -43,7 +46,7 @@ export class LockManager {
     return answer
   }
 
-  /** As far as this holder can be sure, without asking anybody. */
+  /** Returns true if the lock was acquired or renewed within its timeout. This is a local check. */
   isAcquired(name: string): boolean {
     const renewedMs = this.#held.get(name)
     return renewedMs !== undefined && this.#clock.monotonic() - renewedMs < this.#table.local.autoUnlockMs
@@ -54,7 +57,7 @@ export class LockManager {
     return this.#table.with(options).release(name, this.owner)
   }
 
-  /** Renews nothing any more; what is held falls open. */
+  /** Stops renewing. The locks that are still held expire after their timeout. */
   destroy(): void {
     this.#stop()
     this.#held.clear()

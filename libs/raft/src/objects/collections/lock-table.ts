@@ -5,8 +5,8 @@ import { ArgumentError, checkRoom, ITEMS_MAX, itemsOf, partsOf } from './bounded
 export interface LockAnswer {
   readonly acquired: boolean
   /**
-   * Grows with every acquisition of any lock. Whoever the lock protects something from refuses what comes
-   * with a smaller token than it has seen: a holder that fell asleep cannot do harm.
+   * Increases with every acquisition of any lock. The protected resource should reject a request whose token is lower
+   * than one it has seen, so that a paused former owner cannot do harm.
    */
   readonly fencingToken: number
 }
@@ -18,17 +18,17 @@ interface Lock {
 }
 
 /**
- * Locks on all nodes, which fall open when their owner does not renew them. Time is the leader's, stamped on
- * each call, so all nodes agree on who holds what; no owner's clock matters.
+ * Replicated locks that expire unless their owner renews them. Expiry uses the leader's timestamp on each call, so all
+ * nodes agree on the owner of each lock, regardless of the owners' clocks.
  */
 export class ReplicatedLockTable {
   #locks = new Map<string, Lock>()
   #lastToken = 0
   readonly #autoUnlockMs: number
 
-  /** @param autoUnlockMs a lock that is not renewed for so long falls open, by the leader's time */
+  /** @param autoUnlockMs time after which a lock expires unless it is renewed, by the leader's clock */
   constructor(autoUnlockMs: number) {
-    if (!(autoUnlockMs > 0)) throw new ArgumentError('a lock is held for some time')
+    if (!(autoUnlockMs > 0)) throw new ArgumentError('autoUnlockMs must be positive')
     this.#autoUnlockMs = autoUnlockMs
   }
 
@@ -36,7 +36,7 @@ export class ReplicatedLockTable {
     return this.#autoUnlockMs
   }
 
-  /** Who holds it already holds it on, under the same token. */
+  /** Acquires a lock. If the owner already holds it, the lock is renewed and keeps its fencing token. */
   @replicated acquire(name: string, owner: string): LockAnswer {
     const { timeMs } = applyContext()
     const held = this.#heldLock(name, timeMs)
@@ -50,7 +50,7 @@ export class ReplicatedLockTable {
     return { acquired: true, fencingToken: token }
   }
 
-  /** Holds on what the owner still has; gives the names. */
+  /** Renews all locks that the owner still holds, and returns their names. */
   @replicated renew(owner: string): string[] {
     const { timeMs } = applyContext()
     this.#dropOpen(timeMs)
@@ -63,7 +63,7 @@ export class ReplicatedLockTable {
     return names
   }
 
-  /** False when the owner did not hold it. */
+  /** Releases a lock. Returns false if the owner did not hold it. */
   @replicated release(name: string, owner: string): boolean {
     const held = this.#heldLock(name, applyContext().timeMs)
     if (held?.owner !== owner) return false
@@ -71,7 +71,7 @@ export class ReplicatedLockTable {
     return true
   }
 
-  /** Whether the owner held it at the leader's time `timeMs`; by its last renewal, when no time is given. */
+  /** Returns true if the owner holds the lock at leader time `timeMs`. Without a time, expiry is not checked. */
   isHeld(name: string, owner: string, timeMs = 0): boolean {
     const lock = this.#locks.get(name)
     return lock?.owner === owner && timeMs < lock.untilMs

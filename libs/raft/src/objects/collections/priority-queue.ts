@@ -3,11 +3,11 @@ import { ITEMS_MAX, itemsOf, partsOf } from './bounded.js'
 
 interface Ranked<T> {
   readonly item: T
-  /** Order of arrival, so that equals come out as they went in. */
+  /** Insertion order, so that equal items are returned first in, first out. */
   readonly arrival: number
 }
 
-/** A queue on all nodes from which the smallest item comes out first, by number or by text. */
+/** A replicated priority queue of numbers or strings that returns the smallest item first. */
 export class ReplicatedPriorityQueue<T> {
   #heap: Ranked<T>[] = []
   #lastArrival = 0
@@ -17,7 +17,7 @@ export class ReplicatedPriorityQueue<T> {
     this.#itemsMax = itemsMax
   }
 
-  /** False when it is full. */
+  /** Adds an item. Returns false if the queue is full. */
   @replicated put(item: T): boolean {
     if (this.full()) return false
     this.#heap.push({ item, arrival: ++this.#lastArrival })
@@ -25,7 +25,7 @@ export class ReplicatedPriorityQueue<T> {
     return true
   }
 
-  /** Takes out the smallest item; `otherwise` when there is none. */
+  /** Removes and returns the smallest item, or returns `otherwise` if the queue is empty. */
   @replicated get(otherwise?: T): T | undefined {
     const first = this.#heap[0]
     if (first === undefined) return otherwise

@@ -1,7 +1,7 @@
 import { replicated } from '../definition.js'
 import { ITEMS_MAX, itemsOf, partsOf } from './bounded.js'
 
-/** A queue on all nodes: first in, first out. */
+/** A replicated FIFO queue. */
 export class ReplicatedQueue<T> {
   #items: T[] = []
   #first = 0
@@ -11,14 +11,14 @@ export class ReplicatedQueue<T> {
     this.#itemsMax = itemsMax
   }
 
-  /** False when it is full. */
+  /** Adds an item. Returns false if the queue is full. */
   @replicated put(item: T): boolean {
     if (this.full()) return false
     this.#items.push(item)
     return true
   }
 
-  /** Takes out the oldest item; `otherwise` when there is none. */
+  /** Removes and returns the oldest item, or returns `otherwise` if the queue is empty. */
   @replicated get(otherwise?: T): T | undefined {
     if (this.empty()) return otherwise
     const item = this.#items[this.#first]!

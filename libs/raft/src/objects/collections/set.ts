@@ -2,7 +2,7 @@ import { replicated } from '../definition.js'
 import { checkRoom, ITEMS_MAX, itemsOf, MissingError, partsOf } from './bounded.js'
 import { checkedKey, type Key } from './key.js'
 
-/** A set on all nodes; its order is that in which members came in. */
+/** A replicated set that keeps its members in insertion order. */
 export class ReplicatedSet<T extends Key> {
   #members = new Set<Key>()
   readonly #itemsMax: number
@@ -16,7 +16,7 @@ export class ReplicatedSet<T extends Key> {
     this.#members = new Set(members.map(checkedKey))
   }
 
-  /** False when it was there already. */
+  /** Adds a member. Returns false if it was already in the set. */
   @replicated add(member: T): boolean {
     if (this.#members.has(checkedKey(member))) return false
     checkRoom(this.#members.size, 1, this.#itemsMax)
@@ -29,12 +29,15 @@ export class ReplicatedSet<T extends Key> {
     if (!this.#members.delete(checkedKey(member))) throw new MissingError('the set has no such member')
   }
 
-  /** False when it was not there. */
+  /** Removes a member. Returns false if it was not in the set. */
   @replicated discard(member: T): boolean {
     return this.#members.delete(checkedKey(member))
   }
 
-  /** Takes out the oldest member. @throws MissingError */
+  /**
+   * Removes and returns the oldest member.
+   * @throws MissingError
+   */
   @replicated pop(): T {
     for (const member of this.#members) {
       this.#members.delete(member)

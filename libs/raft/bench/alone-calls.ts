@@ -2,9 +2,9 @@ import type { CodecReading, CodecShape } from './codec-probe.js'
 import type { Slices } from './slices.js'
 import type { WalReading, WalShape } from './wal-probe.js'
 
-/** Parts of the library in a process of their own. */
+/** Calls that benchmark single components of the library in a separate process. */
 export interface AloneCalls {
-  /** Microseconds of CPU for each proposal. */
+  /** Returns the CPU time per proposal, in microseconds. */
   core(batch: number, forMs: number): Slices
   wal(directory: string, shape: WalShape): Promise<WalReading>
   codec(shape: CodecShape, forMs: number): CodecReading

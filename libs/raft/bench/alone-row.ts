@@ -14,7 +14,7 @@ const CODEC_SHAPES: readonly CodecShape[] = [
   { kind: 'append', entries: 1, payloadBytes: 1024, messages: 64 },
 ]
 
-/** What all of these lines leave out. */
+/** Default values for the columns that do not apply to these rows. */
 const ALONE = {
   nodes: 1,
   groups: undefined,
@@ -75,7 +75,7 @@ export const walRow: Row = {
         result: `${rate(perSecond)} appends/s`,
         latency,
         ...diskColumns(reading.disk),
-        notes: `${cpuUsPerAppend.toFixed(2)} µs of CPU for each append`,
+        notes: `${cpuUsPerAppend.toFixed(2)} µs of CPU time per append`,
         figures: { perSecond, ...latency, cpuUsPerAppend },
       }
     }),
@@ -107,7 +107,7 @@ export const codecRow: Row = {
     }),
 }
 
-/** Each in a process of its own: none runs on code that was compiled for another. */
+/** Measures each shape in a new process, so that none runs on code that was JIT-compiled for another. */
 async function eachAlone<T>(
   { profileDirectory }: BenchContext,
   row: string,

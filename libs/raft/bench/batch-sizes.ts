@@ -1,6 +1,6 @@
 const BUCKETS = 33
 
-/** How many entries went to disk together: counts by powers of two, the first for 1. */
+/** A histogram of entries per disk write, with power-of-two buckets starting at 1. */
 export class BatchSizes {
   readonly #counts: number[]
 
@@ -25,7 +25,7 @@ export class BatchSizes {
     return [...this.#counts]
   }
 
-  /** For example `≤1: 3 %, ≤64: 97 %`; sizes of under half a percent are left out. */
+  /** Formats the histogram, for example `≤1: 3 %, ≤64: 97 %`. Buckets below half a percent are omitted. */
   toString(): string {
     const total = this.#counts.reduce((sum, count) => sum + count, 0)
     if (total === 0) return '–'

@@ -10,14 +10,14 @@ import {
 } from '@sluice/raft'
 import type { ClosedLoop, LoadTarget } from './closed-loop.js'
 
-/** A log is compacted when it holds so many applied entries … */
+/** A log is truncated when it holds this many applied entries. */
 const COMPACT_ABOVE_ENTRIES = 32_768
-/** … and keeps so many of them. */
+/** Number of entries that a truncation keeps. */
 const KEPT_ENTRIES = 8192
 
-/** Applies nothing but the load's accounts: what it costs is what the library costs. */
+/** A state machine that only notifies the load generator, so that the benchmark measures the library alone. */
 export class BenchMachine implements StateMachine, LoadTarget {
-  /** Of the host this machine's group is in; set once the group is open. */
+  /** The host of this machine's group. Set when the group is opened. */
   host: RaftHost | undefined
   group: RaftGroup | undefined
   onState: ((state: GroupState) => void) | undefined
@@ -40,7 +40,10 @@ export class BenchMachine implements StateMachine, LoadTarget {
 
   apply(entries: readonly Entry[]): void {
     for (const { index, kind } of entries) {
-      invariant(this.#applied === 0 || index === this.#applied + 1, 'entries come in order, each once')
+      invariant(
+        this.#applied === 0 || index === this.#applied + 1,
+        'entries must be applied once and in order',
+      )
       this.#applied = index
       if (kind === EntryKind.COMMAND) this.#load?.committed(this.#numberInLoad, index)
     }
@@ -48,13 +51,13 @@ export class BenchMachine implements StateMachine, LoadTarget {
   }
 
   stateChanged(state: GroupState): void {
-    if (state.role !== Role.LEADER) this.#load?.fail(new Error('the node that was under load leads no more'))
+    if (state.role !== Role.LEADER) this.#load?.fail(new Error('the node under load is no longer the leader'))
     this.onState?.(state)
   }
 
   propose(command: Uint8Array): number {
     const outcome = this.group!.propose([command])
-    if (outcome.kind !== 'accepted') throw new Error(`a command was refused: ${outcome.kind}`)
+    if (outcome.kind !== 'accepted') throw new Error(`a command was rejected: ${outcome.kind}`)
     return outcome.firstIndex
   }
 

@@ -1,7 +1,7 @@
 import { parseArgs } from 'node:util'
 
 export interface BenchOptions {
-  /** Undefined: all of them. */
+  /** The rows to run, or `undefined` for all. */
   readonly rows: readonly string[] | undefined
   readonly seconds: number
   readonly kills: number
@@ -13,15 +13,15 @@ export interface BenchOptions {
 
 export const USAGE = `usage: npm run bench -w libs/raft -- [--rows A,B] [--seconds N] [--kills N] [--json FILE] [--data DIR] [--profile DIR]
 
-Measures the library on this machine: three nodes in processes of their own, TCP, and a log that is synced.
-  --rows     these rows only, of a to i (default: all)
-  --seconds  for how long each figure is measured (default 10; row e takes at least 20)
-  --kills    leaders that are killed in row f (default 10)
-  --json     writes the figures to a file as well
-  --data     where the nodes keep their data, on the disk to measure (default: a directory for temporary files)
-  --profile  writes a CPU profile of each process of the library to a directory, and prints what cost most`
+Benchmarks the library on this machine: three nodes in separate processes, over TCP, with fsync.
+  --rows     rows to run, from a to i (default: all)
+  --seconds  measurement time per figure (default 10; row e takes at least 20)
+  --kills    number of leaders to kill in row f (default 10)
+  --json     also write the results to this file
+  --data     data directory on the disk to measure (default: the system's temporary directory)
+  --profile  write a CPU profile of each node to this directory, and print the most expensive functions`
 
-/** @throws Error, with a sentence, for what cannot be understood */
+/** @throws Error for an invalid command line */
 export function parseOptions(args: readonly string[]): BenchOptions {
   const { values } = parseArgs({
     args: [...args],
@@ -52,6 +52,6 @@ function within(
   { min, max }: { readonly min: number; readonly max: number },
 ): number {
   const value = Number(text)
-  if (!(value >= min && value <= max)) throw new Error(`--${name} is a number from ${min} to ${max}`)
+  if (!(value >= min && value <= max)) throw new Error(`--${name} must be a number from ${min} to ${max}`)
   return value
 }

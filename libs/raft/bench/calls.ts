@@ -1,6 +1,6 @@
 import { toError } from '@sluice/foundation'
 
-/** A program's calls, which its parent makes by message. Arguments and results are copied. */
+/** The functions that a parent process can call in its child over IPC. Arguments and results are copied. */
 export type Calls<T> = { readonly [Name in keyof T]: (...args: never[]) => unknown }
 
 export interface CallMessage {
@@ -9,7 +9,7 @@ export interface CallMessage {
   readonly args: readonly unknown[]
 }
 
-/** What a child says: an answer to a call, or something that happened. */
+/** A message from a child: the response to a call, or an event. */
 export type ChildMessage =
   | { readonly kind: 'result'; readonly id: number; readonly value: unknown }
   | { readonly kind: 'error'; readonly id: number; readonly message: string }
@@ -19,12 +19,12 @@ function tell(message: ChildMessage): void {
   process.send!(message)
 }
 
-/** Tells the parent of something that it did not ask for. */
+/** Sends an event to the parent. */
 export function tellEvent(value: unknown): void {
   tell({ kind: 'event', value })
 }
 
-/** Answers the parent's calls, and ends when there is no parent any more. */
+/** Serves the parent's calls, and exits when the parent disconnects. */
 export function serveCalls<T extends Calls<T>>(calls: T): void {
   const byName = new Map(Object.entries<(...args: never[]) => unknown>(calls))
   const answer = async ({ id, name, args }: CallMessage): Promise<void> => {

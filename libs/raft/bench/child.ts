@@ -4,14 +4,14 @@ import { type Deferred, deferred } from '@sluice/foundation'
 import type { CallMessage, Calls, ChildMessage } from './calls.js'
 
 export interface ChildOptions {
-  /** File name of the program, beside this one. */
+  /** File name of the program, in the same directory as this file. */
   readonly program: string
-  /** Where to write a CPU profile when the child ends by itself, and its file name. */
+  /** Directory and file name for a CPU profile, which is written when the child exits normally. */
   readonly profile?: { readonly directory: string; readonly name: string } | undefined
   readonly onEvent?: (value: unknown) => void
 }
 
-/** A program in a process of its own, which is called by message. */
+/** A child process whose functions are called over IPC. */
 export class Child<T extends Calls<T>> {
   readonly name: string
   readonly #process: ChildProcess
@@ -32,12 +32,12 @@ export class Child<T extends Calls<T>> {
     this.#process.on('message', (message) => this.#take(message as ChildMessage, onEvent))
     this.#process.on('error', (error) => this.#ended(error))
     this.#process.on('exit', (code, signal) => {
-      this.#ended(new Error(`${name} ended with ${signal ?? String(code)}`))
+      this.#ended(new Error(`${name} exited with ${signal ?? String(code)}`))
       this.#exited.resolve(undefined)
     })
   }
 
-  /** @throws Error what the call threw there, or that the process ended */
+  /** @throws Error if the call throws in the child, or the child exits */
   async call<Name extends keyof T & string>(
     name: Name,
     ...args: Parameters<T[Name]>
@@ -56,15 +56,15 @@ export class Child<T extends Calls<T>> {
     this.#process.kill(signal)
   }
 
-  /** Resolves when the process is gone. */
+  /** Resolves when the process has exited. */
   get exited(): Promise<undefined> {
     return this.#exited.promise
   }
 
-  /** Lets the process end by itself: it does when its parent hangs up. */
+  /** Disconnects, which makes the child exit normally, and waits for that. */
   async end(): Promise<void> {
     if (this.#process.connected) this.#process.disconnect()
-    // One that is stopped would never notice.
+    // A stopped process would never notice the disconnect.
     this.#process.kill('SIGCONT')
     await this.#exited.promise
   }

@@ -1,32 +1,32 @@
 import { deferred, invariant } from '@sluice/foundation'
 import { Latencies, type PackedLatencies } from './latencies.js'
 
-/** Something that commits commands in the order in which it is given them. */
+/** A target that commits commands in submission order. */
 export interface LoadTarget {
-  /** Commits the command later; returns its position, which grows by one with each command of the target. */
+  /** Submits a command, and returns its position, which increases by one with each command. */
   propose(command: Uint8Array): number
 }
 
 export interface LoadShape {
-  /** Of each target. */
+  /** Commands in flight per target. */
   readonly inFlight: number
   readonly payloadBytes: number
-  /** Not measured; the compiler and the disk get going. */
+  /** Warm-up time for the JIT compiler and the disk, which is not measured. */
   readonly warmUpMs: number
   readonly measureMs: number
 }
 
-/** What was committed within the time that was measured, as it travels between processes. */
+/** The commits during the measured period, in a form that can be sent between processes. */
 export interface LoadReport {
   readonly commits: number
   readonly elapsedMs: number
   readonly latencies: PackedLatencies
-  /** Of this process meanwhile, microseconds. */
+  /** CPU time of this process during the period, in microseconds. */
   readonly cpuUs: number
 }
 
 export interface LoadEvents {
-  /** The warm-up is over. */
+  /** Called when the warm-up ends. */
   onMeasuring(): void
   onMeasured(): void
   onFirstCommit?(): void
@@ -34,15 +34,15 @@ export interface LoadEvents {
 
 interface Client {
   readonly target: LoadTarget
-  /** When the command was given, by the low bits of its position. Milliseconds. */
+  /** Submission time of each command in milliseconds, indexed by the low bits of its position. */
   readonly startedMs: Float64Array
-  /** Those below this are not this load's. */
+  /** Position of this load's first command. Earlier commands are ignored. */
   firstPosition: number
 }
 
 /**
- * Clients in the leader's own process, each with one command in flight: as soon as it is committed and
- * applied, and the turn that did so is over, the client gives the next.
+ * A closed-loop load generator in the leader's process. Each client has one command in flight, and submits the next one
+ * right after the turn in which the previous one was applied.
  */
 export class ClosedLoop {
   readonly #shape: LoadShape
@@ -71,7 +71,7 @@ export class ClosedLoop {
     }))
   }
 
-  /** Rejects when a target does not take a command. */
+  /** Runs the load. Rejects if a target rejects a command. */
   run(): Promise<LoadReport> {
     this.#phase = 'warm-up'
     for (const client of this.#clients)
@@ -81,13 +81,13 @@ export class ClosedLoop {
     return this.#done.promise
   }
 
-  /** Gives no more commands; those in flight need not come back. */
+  /** Stops the load with an error, without waiting for the commands in flight. */
   fail(error: Error): void {
     this.#phase = 'failed'
     this.#done.reject(error)
   }
 
-  /** @param number which of the targets has committed what is at this position */
+  /** @param number index of the target that committed the command at `position` */
   committed(number: number, position: number): void {
     const client = this.#clients[number]!
     if (this.#phase === 'failed' || position < client.firstPosition) return
@@ -132,7 +132,7 @@ export class ClosedLoop {
     this.#inFlight++
   }
 
-  /** Memory of its own, as a command that came from somewhere has. */
+  /** Allocates a new buffer for each command, as a real client would. */
   #command(): Uint8Array {
     const command = Buffer.allocUnsafe(this.#shape.payloadBytes)
     const sequence = this.#sequence++
@@ -162,13 +162,13 @@ export class ClosedLoop {
       latencies: this.#latencies.pack(),
       cpuUs: user + system,
     }
-    // What is ready was to be given in this turn's end, and is not any more.
+    // Drop the clients that were about to submit their next command.
     this.#ready = []
     if (this.#inFlight === 0) this.#finish()
   }
 
   #finish(): void {
-    invariant(this.#report !== undefined, 'a load ends after it was measured')
+    invariant(this.#report !== undefined, 'a load must be measured before it ends')
     this.#done.resolve(this.#report)
   }
 }

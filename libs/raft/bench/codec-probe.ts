@@ -9,11 +9,11 @@ export interface CodecShape {
   readonly kind: 'heartbeat' | 'append'
   readonly entries: number
   readonly payloadBytes: number
-  /** Messages in a frame. */
+  /** Number of messages per frame. */
   readonly messages: number
 }
 
-/** Nanoseconds of CPU for each message. */
+/** CPU time per message, in nanoseconds. */
 export interface CodecReading {
   readonly encode: Slices
   readonly decode: Slices
@@ -28,7 +28,10 @@ export function probeCodec(shape: CodecShape, forMs: number): CodecReading {
   }
 }
 
-/** Nanoseconds of CPU for each call. What is made is added up, so that none of it is left out. */
+/**
+ * Returns the CPU time per call in nanoseconds. The results are summed, so that the compiler cannot eliminate the
+ * calls.
+ */
 function timeOf(run: () => { readonly length: number }, forMs: number): number {
   const from = process.cpuUsage()
   const endMs = performance.now() + forMs
@@ -38,7 +41,7 @@ function timeOf(run: () => { readonly length: number }, forMs: number): number {
     for (let i = 0; i < AT_ONCE; i++) made += run().length
     calls += AT_ONCE
   }
-  if (made < calls) throw new Error('a frame is not empty')
+  if (made < calls) throw new Error('a frame must not be empty')
   const { user, system } = process.cpuUsage(from)
   return ((user + system) * 1000) / calls
 }

@@ -3,7 +3,7 @@ import { EntryKind, type NodeId, type RaftGroupId, Role } from '@sluice/raft'
 import { type Core, type Log, MemoryLog, RaftCore, type RaftMessage } from './internals.js'
 
 const VOTERS = [1, 2, 3] as readonly number[] as readonly NodeId[]
-/** Logs are cut this often, so that they do not grow for ever. */
+/** Logs are truncated after this many rounds, to bound their size. */
 const COMPACT_ROUNDS = 256
 
 interface Replica {
@@ -11,10 +11,7 @@ interface Replica {
   readonly log: Log
 }
 
-/**
- * Three cores in one process: no codec, no disk, no network. What is written is durable at once, and
- * what is sent arrives at once.
- */
+/** Three cores in one process, without codec, disk or network. Writes are durable, and messages arrive, immediately. */
 export class CoreProbe {
   readonly #replicas: readonly Replica[]
   readonly #leader: Core
@@ -36,12 +33,12 @@ export class CoreProbe {
     this.#leader = this.#replicas[0]!.core
     this.#leader.campaign()
     this.#settle()
-    invariant(this.#leader.role === Role.LEADER, 'alone among equals, the one that campaigns leads')
+    invariant(this.#leader.role === Role.LEADER, 'the only candidate must become the leader')
   }
 
   /**
-   * Microseconds of CPU for each proposal.
-   * @param batch proposals that are made together and committed before the next ones are made
+   * Returns the CPU time per proposal, in microseconds.
+   * @param batch number of proposals that are made together, and committed before the next ones
    */
   run(batch: number, forMs: number): number {
     const data = new Uint8Array(100)
@@ -57,7 +54,7 @@ export class CoreProbe {
       }
       for (const { core, log } of this.#replicas) log.compact(core.applied)
     }
-    invariant(this.#leader.commit === this.#leader.applied, 'all was committed and applied')
+    invariant(this.#leader.commit === this.#leader.applied, 'every committed entry must be applied')
     const { user, system } = process.cpuUsage(from)
     return (user + system) / (rounds * batch)
   }

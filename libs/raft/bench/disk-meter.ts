@@ -3,13 +3,13 @@ import { BatchSizes } from './batch-sizes.js'
 import type { Disk, WalFile } from './internals.js'
 import { Latencies, type PackedLatencies } from './latencies.js'
 
-/** What a disk did, as it travels between processes. */
+/** Disk statistics, in a form that can be sent between processes. */
 export interface DiskReading {
   readonly syncs: PackedLatencies
   readonly batches: readonly number[]
 }
 
-/** Watches a log from both sides: the entries that it is given, and the syncs that it makes. */
+/** Measures a log from both sides: the entries that it receives, and the fsyncs that it performs. */
 export class DiskMeter {
   readonly syncs = new Latencies()
   readonly batches = new BatchSizes()
@@ -25,29 +25,29 @@ export class DiskMeter {
     return { syncs: this.syncs.pack(), batches: this.batches.pack() }
   }
 
-  /** What was handed over until now goes to disk. */
+  /** Records that the entries received so far are being written as one batch. */
   writing(): void {
     if (this.#entriesWaiting === 0) return
     this.batches.record(this.#entriesWaiting)
     this.#entriesWaiting = 0
   }
 
-  /** Some of a file was filled with zeros, ahead of its use. */
+  /** Records that part of a file was preallocated with zeros. */
   filled(): void {
     this.#lastFilledMs = performance.now()
   }
 
-  /** For how long no file was filled, milliseconds. */
+  /** Time since the last preallocation, in milliseconds. */
   get unfilledMs(): number {
     return performance.now() - this.#lastFilledMs
   }
 
-  /** The files with a clock beside each sync. */
+  /** Wraps a file system to time every fsync. */
   files(disk: Disk): Disk {
     return { ...disk, open: async (path, mode) => new MeteredFile(await disk.open(path, mode), this) }
   }
 
-  /** The store, with the entries counted that are handed to it. */
+  /** Wraps a store to count the appended entries. */
   store(store: LogStore): LogStore {
     return {
       group: (id) => store.group(id),

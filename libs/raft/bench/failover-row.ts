@@ -9,7 +9,9 @@ const MEDIAN_MS_MAX = 1500
 const MAX_MS_MAX = 3000
 const PAYLOAD_BYTES = 100
 const IN_FLIGHT = 16
-/** The leader is hit at a random moment of so long a time, to meet any phase of the others' timers. */
+/**
+ * The leader fails after a random delay in this range, so that the failure hits every phase of the followers' timers.
+ */
 const QUIET_MS_MIN = 300
 const QUIET_MS_RANDOM = 900
 const FAILOVER_MS_MAX = 60_000
@@ -34,7 +36,7 @@ const KILL: Blow = {
   },
 }
 
-/** What the loss of a machine or of a cable looks like: nobody is told. */
+/** Simulates the loss of a machine or a network cable, in which no peer is notified. */
 const STOP: Blow = {
   what: 'leader falls silent (SIGSTOP)',
   notes: 'its connections stay open',
@@ -60,7 +62,7 @@ export const failoverRow: Row = {
   },
 }
 
-/** One group under a light load by clients that move to whoever leads. */
+/** One group under light load, from clients that follow the leader. */
 class FailoverTest {
   readonly #context: BenchContext
   readonly #random = new SeededRandom(1)
@@ -101,7 +103,7 @@ class FailoverTest {
   }
 
   get #cluster(): RaftCluster {
-    invariant(this.#running !== undefined, 'the cluster is up')
+    invariant(this.#running !== undefined, 'the cluster must be running')
     return this.#running
   }
 
@@ -133,7 +135,7 @@ class FailoverTest {
     this.#next.resolve(event)
   }
 
-  /** The node has all that the leader had when asked, and clients for when it leads. */
+  /** Waits until the node has applied everything that the leader had, and starts its clients for when it leads. */
   async #caughtUp(id: MemberId): Promise<void> {
     if (this.#leader !== id) {
       const { applied } = await this.#cluster.member(this.#leader).call('state')
@@ -153,7 +155,7 @@ class FailoverTest {
   }
 }
 
-/** @param disk of the last leader */
+/** @param disk the disk statistics of the last leader */
 function lineOf(blow: Blow, timesMs: readonly number[], disk: DiskReading): Measurement {
   const sorted = [...timesMs].sort((a, b) => a - b)
   const medianMs = median(sorted)

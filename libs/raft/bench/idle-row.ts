@@ -9,8 +9,8 @@ const SECONDS_MIN = 20
 const CPU_PERCENT_MAX = 2
 const BYTES_MAX = 100 * 1024 * 1024
 /**
- * V8 keeps the room that a burst of new objects needed until a collection finds that little was made since the
- * one before. By itself it looks after minutes in which nothing happens.
+ * V8 keeps the memory from a burst of allocations until a garbage collection finds a low allocation rate. Unless it is
+ * forced, that takes minutes of idleness.
  */
 const QUIET_MS = 6000
 const SETTLE_MS = 2000
@@ -34,7 +34,7 @@ export const idleRow: Row = {
         for (const id of MEMBER_IDS) await cluster.member(id).call('collectGarbage')
         await delay(QUIET_MS)
         for (const id of MEMBER_IDS) await cluster.member(id).call('collectGarbage')
-        // The last writes are sealed, and what was freed goes back to the system.
+        // Wait until the last writes are sealed, and freed memory is returned to the operating system.
         await delay(SETTLE_MS)
         const seconds = Math.max(SECONDS_MIN, context.seconds)
         context.say(`${groups} idle groups: ${seconds} s`)
@@ -56,9 +56,9 @@ interface Reading {
   readonly groups: number
   readonly before: readonly MemberUsage[]
   readonly after: readonly MemberUsage[]
-  /** Of node 1, its start included. */
+  /** Disk statistics of node 1, including its startup. */
   readonly disk: DiskReading
-  /** Of a node without groups, once that was measured. */
+  /** Resident memory of a node without groups, once it has been measured. */
   readonly bareRssBytes: number | undefined
 }
 

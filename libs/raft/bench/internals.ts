@@ -6,8 +6,8 @@ import type * as FilesModule from '../src/wal/files.js'
 import type * as TransportModule from '../src/transport/tcp-transport.js'
 
 /*
- * Parts of the library that are behind its front door and have rows of their own. The types are those of
- * the sources; what runs is what was built from them.
+ * Internal components of the library that have their own benchmark rows. The types come from the sources, and
+ * the code from the build output.
  */
 const BUILT = new URL('../../dist/', import.meta.url)
 
@@ -28,5 +28,5 @@ export type { MemoryLog as Log } from '../src/storage/memory-log.js'
 export type { RaftMessage } from '../src/core/types.js'
 export type { TcpTransport as Transport } from '../src/transport/tcp-transport.js'
 export type { WalFile } from '../src/wal/files.js'
-/** The real file system, as the log sees it. */
+/** The log's interface to the real file system. */
 export type Disk = typeof nodeFiles

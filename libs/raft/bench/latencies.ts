@@ -1,11 +1,11 @@
-/** Sub-buckets of an octave, as a power of two: values are off by less than 1/64. */
+/** Sub-buckets per power of two, as an exponent. The relative error is below 1/64. */
 const PRECISION_BITS = 6
 const BUCKETS = 26 * (1 << PRECISION_BITS) + (1 << PRECISION_BITS)
 
-/** As it travels between processes: bucket, count, bucket, count, … */
+/** A histogram in a form that can be sent between processes: bucket, count, bucket, count, … */
 export type PackedLatencies = readonly number[]
 
-/** Durations, counted in buckets of about 1.5 %: as many as come, in 7 KB. */
+/** A fixed-size histogram of durations, with buckets about 1.5 % wide. */
 export class Latencies {
   readonly #counts = new Float64Array(BUCKETS)
   #count = 0
@@ -37,7 +37,7 @@ export class Latencies {
   }
 
   /**
-   * The smallest duration that at least this share of them does not exceed; NaN when there are none. Milliseconds.
+   * Returns a quantile in milliseconds, or NaN if the histogram is empty.
    * @param share in (0, 1]
    */
   quantile(share: number): number {

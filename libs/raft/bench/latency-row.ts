@@ -17,16 +17,16 @@ import {
 
 const RATIO_MAX = 1.5
 const WARM_UP_MS = 1000
-/** Short, so that what slows the machine for a while slows both. */
+/** Rounds are short, so that a temporary slowdown of the machine affects both systems. */
 const ROUND_MS = 250
 const ROUND_WARM_UP_MS = 50
 const PAYLOAD_BYTES = 100
-/** Enough commits for the compiler, which those with 1 in flight would take minutes to reach. */
+/** A load that warms up the JIT compiler, which would take minutes with one command in flight. */
 const WARMING: LoadShape = { inFlight: 64, payloadBytes: PAYLOAD_BYTES, warmUpMs: 0, measureMs: 2000 }
 const MESSAGES_IN_BATCH = 1000
 const BATCHES_IN_FLIGHT = 8
 
-/** Rows a and b: the floor model, and ours beside it. */
+/** Row a measures the floor model: the simplest possible replication. Row b compares the library with it. */
 export const modelRow: Row = {
   id: 'a',
   title: 'the floor model: framed TCP, three processes, write and fdatasync in parallel, no Raft',
@@ -65,7 +65,7 @@ export const modelRow: Row = {
 
 export const latencyRow: Row = {
   id: 'b',
-  title: 'ours with 1 in flight, and the model, in turn',
+  title: 'the library and the floor model in alternation, with 1 in flight',
   async run(context) {
     const model = await ModelCluster.start(context.directory)
     const ours = await RaftCluster.start(context, { groups: 1, leaders: 'first', name: 'b' })
@@ -77,7 +77,7 @@ export const latencyRow: Row = {
   },
 }
 
-/** Both are up all the time, and one of them is under load: a disk that is slow for a while is so for both. */
+/** Keeps both clusters running and loads them alternately, so that a temporarily slow disk affects both. */
 async function compare(
   context: BenchContext,
   { model, ours }: { readonly model: ModelCluster; readonly ours: RaftCluster },
@@ -145,7 +145,7 @@ interface Line {
   readonly row: string
   readonly what: string
   readonly inFlight: string
-  /** In each command. */
+  /** Messages per command. */
   readonly messages: number
 }
 

@@ -14,13 +14,13 @@ export interface MachineFacts {
   readonly memoryBytes: number
   readonly system: string
   readonly fileSystem: string
-  /** Of 4 KiB each, when nothing else of this run goes on. */
+  /** Latency of a 4 KiB write and fsync before the benchmark starts. */
   readonly idleSync: Quantiles
-  /** Of one minute. */
+  /** The one-minute load average. */
   readonly load: { readonly before: number; readonly after: number }
 }
 
-/** As they are before a run; `load.after` is as `load.before`. */
+/** Collects the facts before a run. `load.after` initially equals `load.before`. */
 export async function machineFacts(directory: string): Promise<MachineFacts> {
   const load = loadavg()[0]!
   return {
@@ -39,7 +39,7 @@ export function withLoadAfter(facts: MachineFacts): MachineFacts {
   return { ...facts, load: { before: facts.load.before, after: loadavg()[0]! } }
 }
 
-/** Into a file that is as large already, as those of the log are. */
+/** Measures write and fsync latency in a preallocated file, like the log's segments. */
 async function probeDisk(path: string): Promise<Quantiles> {
   const latencies = new Latencies()
   const file = await open(path, 'w')
@@ -59,13 +59,13 @@ async function probeDisk(path: string): Promise<Quantiles> {
   return quantilesOf(latencies.pack())
 }
 
-/** Of Linux's statfs(2); on a file system in memory a sync costs nothing, and says so. */
+/** Names a file system from its statfs(2) magic number, with a warning if an fsync costs nothing there. */
 function fileSystemName(magic: number): string {
   const names: Readonly<Record<number, string>> = {
     0xef53: 'ext4',
     0x58465342: 'xfs',
     0x9123683e: 'btrfs',
-    0x01021994: 'tmpfs (a sync does nothing there)',
+    0x01021994: 'tmpfs (fsync has no effect)',
     0x794c7630: 'overlayfs',
   }
   return names[magic] ?? `a file system of type 0x${magic.toString(16)}`

@@ -12,7 +12,7 @@ import { ROWS } from './rows.js'
 
 async function run(options: BenchOptions): Promise<number> {
   const unknown = options.rows?.filter((wanted) => ROWS.every(({ id }) => id !== wanted)) ?? []
-  if (unknown.length > 0) throw new Error(`there is no row ${unknown.join(', ')}`)
+  if (unknown.length > 0) throw new Error(`unknown row ${unknown.join(', ')}`)
   const rows = ROWS.filter(({ id }) => options.rows?.includes(id) ?? true)
   const parent = resolve(options.data ?? tmpdir())
   await mkdir(parent, { recursive: true })
@@ -49,13 +49,13 @@ async function run(options: BenchOptions): Promise<number> {
   }
 }
 
-/** Its own for each run, so that no report holds another run's profiles. */
+/** Creates a new directory for each run, so that a report never includes another run's profiles. */
 async function newDirectory(parent: string): Promise<string> {
   await mkdir(parent, { recursive: true })
   return mkdtemp(join(parent, 'run-'))
 }
 
-/** A row that breaks does not take the others' figures along. */
+/** Runs the rows. A failing row does not discard the results of the others. */
 async function runRows(
   rows: readonly Row[],
   context: BenchContext,
@@ -67,7 +67,7 @@ async function runRows(
     try {
       measurements.push(...(await row.run(context)))
     } catch (error) {
-      failures.push(`row ${row.id} broke: ${toError(error).message}`)
+      failures.push(`row ${row.id} failed: ${toError(error).message}`)
     }
   }
   return { measurements, failures }

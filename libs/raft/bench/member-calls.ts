@@ -5,27 +5,27 @@ export interface MemberSettings {
   /** 1 to 3. */
   readonly id: number
   readonly directory: string
-  /** Where to listen on this machine; 0 is any port. */
+  /** The local port to listen on. 0 picks a free port. */
   readonly port: number
-  /** How often this node was started. */
+  /** Number of times that this node has been started. */
   readonly bootEpoch: number
-  /** Frames are opened to count the messages in them. */
+  /** Decodes outgoing frames to count their messages. */
   readonly countsMessages: boolean
 }
 
-/** Since the process started, or of now. */
+/** Resource usage of a node. Counters are totals since the process started, and sizes are current values. */
 export interface MemberUsage {
   readonly atMs: number
   readonly cpuUs: number
   readonly rssBytes: number
-  /** In use, garbage included. */
+  /** Heap in use, including garbage. */
   readonly heapBytes: number
-  /** Taken from the system for the heap. */
+  /** Heap allocated from the operating system. */
   readonly heapTotalBytes: number
-  /** Of array buffers, outside the heap. */
+  /** Memory of array buffers, outside the heap. */
   readonly buffersBytes: number
   readonly framesSent: number
-  /** Counted when that is wanted. */
+  /** Only counted if `countsMessages` is set. */
   readonly messagesSent: number
   readonly bytesSent: number
   readonly awakeGroups: number
@@ -35,37 +35,39 @@ export interface MemberLoadReport extends LoadReport {
   readonly disk: DiskReading
 }
 
-/** What a member tells without being asked. */
+/** An event that a member sends to the parent process. */
 export interface MemberEvent {
-  /** It was elected, and the first command under it is committed and applied. */
+  /** The member was elected, and its first command as leader was committed and applied. */
   readonly kind: 'first-commit'
   readonly id: number
   readonly term: number
 }
 
-/** A node of the library, in a process of its own. */
+/** The calls to a benchmark node in a separate process. */
 export interface MemberCalls {
-  /** Opens the log and listens; returns the port. */
+  /** Opens the log, starts listening, and returns the port. */
   start(settings: MemberSettings): Promise<number>
-  /** Returns when every peer is connected. */
+  /** Resolves when every peer is connected. */
   connect(peers: readonly { readonly id: number; readonly port: number }[]): Promise<void>
   openGroups(count: number): void
-  /** Returns when the log has the files for what comes next. */
+  /** Resolves when the log has finished preallocating its files. */
   settle(): Promise<void>
-  /** Begins to tick. */
+  /** Starts ticking. */
   tick(): void
-  /** Returns when this node leads these groups; nothing ticks yet. */
+  /** Resolves when this node leads these groups. Call it before `tick`. */
   lead(groups: readonly number[]): Promise<void>
-  /** Returns when all groups are quiesced. */
+  /** Resolves when all groups are quiesced. */
   quiesce(): Promise<void>
-  /** On all groups that this node leads. */
+  /** Runs a load on all groups that this node leads. */
   load(shape: LoadShape): Promise<MemberLoadReport>
-  /** From now on, whenever this node leads group 1, it keeps so many commands in flight, and tells of the first commit. */
+  /**
+   * From now on, keeps commands in flight whenever this node leads group 1, and reports the first commit of each term.
+   */
   serveWhenLeading(shape: { readonly inFlight: number; readonly payloadBytes: number }): void
-  /** Of group 1. */
+  /** Returns the state of group 1. */
   state(): { readonly isLeader: boolean; readonly applied: number }
   collectGarbage(): void
-  /** Since the process started, or its last load. */
+  /** Returns the disk statistics since the process started, or since its last load. */
   disk(): DiskReading
   usage(): MemberUsage
 }

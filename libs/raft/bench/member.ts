@@ -25,14 +25,14 @@ import type {
 const LOCALHOST = '127.0.0.1'
 const CLUSTER_ID = new Uint8Array(16).fill(0xbe)
 const VOTERS = [1, 2, 3] as readonly number[] as readonly NodeId[]
-/** Campaigns begun at a time, so that a frame with all of them stays of a usual size. */
+/** Number of elections started at a time, which keeps their frame at a typical size. */
 const CAMPAIGNS_AT_ONCE = 500
-/** Between two chunks of a file that is filled there is less. */
+/** Preallocation counts as finished after this long without a write of zeros. */
 const UNFILLED_MS = 500
 const FIRST = 1 as RaftGroupId
 const WAIT_MS_MAX = 60_000
 
-/** One node: a log on disk, a transport by TCP, a host, and groups whose machines only count. */
+/** One benchmark node: a log on disk, a TCP transport, a host, and groups whose state machines only count. */
 export class Member implements MemberCalls {
   readonly #meter = new DiskMeter()
   readonly #machines = new Map<RaftGroupId, BenchMachine>()
@@ -216,7 +216,7 @@ export class Member implements MemberCalls {
   }
 
   collectGarbage(): void {
-    invariant(globalThis.gc !== undefined, 'the program was started with --expose-gc')
+    invariant(globalThis.gc !== undefined, 'the program must be started with --expose-gc')
     globalThis.gc()
   }
 

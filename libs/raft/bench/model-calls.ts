@@ -1,11 +1,11 @@
 import type { LoadShape } from './closed-loop.js'
 import type { MemberLoadReport } from './member-calls.js'
 
-/** One process of the floor model. */
+/** The calls to one process of the floor model. */
 export interface ModelCalls {
-  /** Listens, writes what it is sent and answers; returns the port. */
+  /** Starts a follower that writes and acknowledges what it receives, and returns its port. */
   follow(path: string): Promise<number>
-  /** Connects with the followers. */
+  /** Starts the leader, and connects it to the followers. */
   lead(path: string, ports: readonly number[]): Promise<void>
   load(shape: LoadShape): Promise<MemberLoadReport>
 }

@@ -4,7 +4,7 @@ import type { LoadShape } from './closed-loop.js'
 import type { MemberLoadReport } from './member-calls.js'
 import type { ModelCalls } from './model-calls.js'
 
-/** Three processes of the floor model; the first leads. */
+/** Three processes of the floor model. The first is the leader. */
 export class ModelCluster {
   readonly #children: readonly Child<ModelCalls>[]
 

@@ -7,8 +7,8 @@ const FILE_BYTES = 64 * 1024 * 1024
 const ZEROS = new Uint8Array(1024 * 1024)
 
 /**
- * The least that makes bytes durable: a file that is as large as it gets and already written once, so
- * that a sync has no size or block to store; whatever comes during a sync is written together after it.
+ * The minimal durable log. Its file is preallocated, so an fsync has no size or block allocation to store. Data that
+ * arrives during an fsync is written as one batch after it.
  */
 export class ModelLog {
   readonly #descriptor: number
@@ -21,7 +21,7 @@ export class ModelLog {
   #position = 0
   #isBusy = false
 
-  /** @param onDurable everything up to this sequence number is on disk */
+  /** @param onDurable called when all messages up to this sequence number are durable */
   constructor(path: string, onDurable: (sequence: number) => void) {
     this.#onDurable = onDurable
     this.#descriptor = openSync(path, 'w')
@@ -30,7 +30,7 @@ export class ModelLog {
     fsyncSync(this.#descriptor)
   }
 
-  /** @param lastSequence that of the last of the messages in `bytes` */
+  /** @param lastSequence sequence number of the last message in `bytes` */
   append(bytes: Uint8Array, lastSequence: number): void {
     this.#waiting.push(bytes)
     this.#waitingMessages += lastSequence - this.#lastSequence

@@ -6,20 +6,20 @@ import type { ModelCalls } from './model-calls.js'
 import { ModelLog } from './model-log.js'
 
 /*
- * Frame: size u32, little endian | that many bytes. Each is a message; they are numbered from 1 as they
- * come. The answer is the number of the last message that is durable, f64, little endian.
+ * Frame: size u32, little endian | that many bytes. Each frame is one message, numbered from 1 in order of
+ * arrival. The response is the number of the last durable message: f64, little endian.
  */
 const HEADER_BYTES = 4
 const ANSWER_BYTES = 8
 
 /**
- * The simplest replication that could work: no terms, no votes, no log that anybody could read. The
- * leader writes and the followers write, at the same time; two of three have it, and it is committed.
+ * The simplest possible replication, without terms, votes or a readable log. The leader and the followers write in
+ * parallel, and a message is committed once two of the three have it.
  */
 export class ModelNode implements ModelCalls, LoadTarget {
   #log: ModelLog | undefined
   #followers: readonly Socket[] = []
-  /** Of the leader and of the followers: everything up to here is durable. */
+  /** The durable sequence number of the leader and of each follower. */
   readonly #durable: number[] = []
   #load: ClosedLoop | undefined
   #sequence = 0

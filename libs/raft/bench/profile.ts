@@ -9,12 +9,12 @@ const TOP = 20
 interface CallFrame {
   readonly functionName: string
   readonly url: string
-  /** From 0. */
+  /** Zero-based line number. */
   readonly lineNumber: number
   readonly columnNumber: number
 }
 
-/** What `--cpu-prof` writes, as far as it is read here. */
+/** The part of the `--cpu-prof` output that is used here. */
 interface CpuProfile {
   readonly nodes: readonly { readonly id: number; readonly callFrame: CallFrame }[]
   readonly samples: readonly number[]
@@ -28,7 +28,7 @@ interface Cost {
   us: number
 }
 
-/** What cost most in each process that left a profile, as Markdown. */
+/** Returns a Markdown report of the most expensive functions in each profiled process. */
 export async function profileReport(directory: string): Promise<string> {
   const files = (await readdir(directory)).filter((file) => file.endsWith('.cpuprofile')).sort()
   const sections: string[] = []
@@ -50,7 +50,7 @@ function table(profile: CpuProfile, maps: SourceMaps): string {
     .sort((a, b) => b.us - a.us)
     .slice(0, TOP)
   return [
-    `Main thread busy ${percent(busyUs, totalUs)} of ${(totalUs / 1e6).toFixed(1)} s; self time, of what is busy:`,
+    `Main thread busy for ${percent(busyUs, totalUs)} of ${(totalUs / 1e6).toFixed(1)} s. Self time as a share of busy time:`,
     '',
     '| self | function | where |',
     '| --- | --- | --- |',
@@ -75,7 +75,7 @@ function selfCosts({ nodes, samples, timeDeltas }: CpuProfile, maps: SourceMaps)
   return costs
 }
 
-/** From the places in what was built to those in the sources. */
+/** Maps positions in the build output to positions in the sources. */
 class SourceMaps {
   readonly #maps = new Map<string, SourceMap | undefined>()
 

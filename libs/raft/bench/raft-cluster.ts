@@ -10,10 +10,10 @@ export type MemberId = (typeof MEMBER_IDS)[number]
 
 export interface RaftClusterOptions {
   readonly groups: number
-  /** Who leads at first: node 1 leads all groups, or each node leads a third. */
+  /** The initial leaders: `first` lets node 1 lead all groups, and `all` lets each node lead a third. */
   readonly leaders: 'first' | 'all'
   readonly countsMessages?: boolean
-  /** Names the profiles. */
+  /** Prefix for the names of profiles and data directories. */
   readonly name: string
   readonly onEvent?: (event: MemberEvent) => void
 }
@@ -24,7 +24,7 @@ interface Member {
   readonly bootEpoch: number
 }
 
-/** Three nodes of the library, each in a process of its own. */
+/** Three benchmark nodes, each in a separate process. */
 export class RaftCluster {
   readonly #context: BenchContext
   readonly #options: RaftClusterOptions
@@ -53,7 +53,7 @@ export class RaftCluster {
     return this.#members.get(id)!.child
   }
 
-  /** The load on what node 1 leads. */
+  /** Runs a load on the groups that node 1 leads. */
   load(shape: LoadShape): Promise<MemberLoadReport> {
     return this.member(1).call('load', shape)
   }
@@ -62,12 +62,12 @@ export class RaftCluster {
     return Promise.all(MEMBER_IDS.map((id) => this.member(id).call('usage')))
   }
 
-  /** Starts a node that was killed again, on its data. */
+  /** Restarts a killed node with its existing data. */
   async restart(id: MemberId): Promise<void> {
     const { port, bootEpoch } = this.#members.get(id)!
     await this.#spawn(id, port, bootEpoch + 1)
     const child = this.member(id)
-    // Its peers dial, or are dialled, as before.
+    // The node keeps its port, so its peers can reconnect as before.
     await child.call('connect', this.#peersOf(id))
     await child.call('openGroups', this.#options.groups)
     await child.call('tick')

@@ -18,7 +18,7 @@ const COLUMNS = [
   'notes',
 ] as const
 
-/** The run as a Markdown document. */
+/** Formats the results as a Markdown document. */
 export function markdown(
   facts: MachineFacts,
   rows: readonly Row[],
@@ -41,8 +41,8 @@ function factLines(facts: MachineFacts): readonly string[] {
   return [
     `Node ${node}, ${cores} × ${model}, ${(memoryBytes / 2 ** 30).toFixed(1)} GiB, ${system}; ` +
       `load average ${load.before.toFixed(2)} before and ${load.after.toFixed(2)} after`,
-    `Data on ${fileSystem}; 4 KiB write and fdatasync with nothing else going on: p50 / p99 ${quantiles(idleSync)} ms before the run`,
-    'All nodes on this machine, loopback TCP, no TLS and no secret; clients in the process of the leader, a proposal for each command.',
+    `Data on ${fileSystem}; idle 4 KiB write and fdatasync before the run: p50 / p99 ${quantiles(idleSync)} ms`,
+    "All nodes run on this machine over loopback TCP, without TLS or a secret. Clients run in the leader's process, with one proposal per command.",
   ]
 }
 

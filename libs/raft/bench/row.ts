@@ -2,13 +2,13 @@ import { BatchSizes } from './batch-sizes.js'
 import type { DiskReading } from './disk-meter.js'
 import { Latencies, type PackedLatencies } from './latencies.js'
 
-/** Where a CPU profile of each process goes, when they are wanted. */
+/** The settings and services that every benchmark row gets. */
 export interface BenchContext {
-  /** How long each figure is measured, warm-up not included. */
+  /** Measurement time for each figure, excluding warm-up. */
   readonly seconds: number
-  /** Leaders that are killed, and as many that are stopped for a while. */
+  /** Number of leaders to kill, and also the number to pause. */
   readonly kills: number
-  /** Of this run alone, on the disk to measure. */
+  /** A temporary directory for this run, on the disk to measure. */
   readonly directory: string
   readonly profileDirectory: string | undefined
   say(progress: string): void
@@ -24,26 +24,26 @@ export interface Measurement {
   readonly row: string
   readonly what: string
   readonly nodes: number
-  /** Undefined where there are none. */
+  /** Number of Raft groups, or `undefined` if the row has none. */
   readonly groups: number | undefined
   readonly inFlight: string
   readonly payload: string
   readonly fsync: boolean
   readonly result: string
   readonly latency: Quantiles | undefined
-  /** Of the leader's log, meanwhile. */
+  /** Fsync latency of the leader's log during the measurement. */
   readonly sync: Quantiles | undefined
-  /** Entries that went to disk together. */
+  /** Distribution of entries per disk write. */
   readonly batches: string
   readonly notes: string
   readonly target: string | undefined
-  /** Undefined where there is no target. */
+  /** Whether the target was met, or `undefined` if there is no target. */
   readonly isMet: boolean | undefined
-  /** Everything again, for programs. */
+  /** The results as numbers, for machine-readable output. */
   readonly figures: Readonly<Record<string, number>>
 }
 
-/** A row of the benchmark, which may have several lines. */
+/** A row of the benchmark, which may produce several lines of the report. */
 export interface Row {
   readonly id: string
   readonly title: string
@@ -55,7 +55,7 @@ export function quantilesOf(packed: PackedLatencies): Quantiles {
   return { p50Ms: latencies.quantile(0.5), p99Ms: latencies.quantile(0.99) }
 }
 
-/** How often the log was made durable in the time that was measured. */
+/** Returns the number of fsyncs during the measurement. */
 export function syncCount({ syncs }: DiskReading): number {
   return Latencies.unpack(syncs).count
 }

@@ -2,13 +2,13 @@ import { median } from '@sluice/foundation'
 
 const SLICES = 10
 
-/** One thing measured several times: on a machine that does other things as well, the best says what it costs. */
+/** The result of repeated measurements. On a busy machine, the best one is closest to the true cost. */
 export interface Slices {
   readonly median: number
   readonly best: number
 }
 
-/** @param measure for so many milliseconds; called once for the compiler, and then for each slice */
+/** @param measure measures for the given time. It is called once as JIT warm-up, and then once per slice. */
 export function inSlices(forMs: number, measure: (forMs: number) => number): Slices {
   measure(forMs / SLICES)
   const values = Array.from({ length: SLICES }, () => measure(forMs / SLICES))

@@ -97,7 +97,7 @@ function shapeOf({ seconds }: BenchContext): Pick<LoadShape, 'warmUpMs' | 'measu
   return { warmUpMs: WARM_UP_MS, measureMs: seconds * 1000 }
 }
 
-/** Of a core, warm-up included; threads that wait for the disk count too. */
+/** Formats each node's CPU usage as a share of one core, including the warm-up and the I/O threads. */
 function cpuShares(before: readonly MemberUsage[], after: readonly MemberUsage[]): string {
   const shares = after.map(({ cpuUs, atMs }, i) => {
     const from = before[i]!
@@ -115,7 +115,7 @@ interface Line {
   readonly perSecondMin: number | undefined
 }
 
-/** @param reports one for each process under load */
+/** @param reports one report for each process under load */
 function lineOf(reports: readonly MemberLoadReport[], cpu: string, line: Line): Measurement {
   const perSecond = reports.reduce((sum, { commits, elapsedMs }) => sum + (commits * 1000) / elapsedMs, 0)
   const first = reports[0]!

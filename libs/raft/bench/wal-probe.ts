@@ -11,7 +11,7 @@ const WAIT_MS_MAX = 60_000
 const COMPACT_ABOVE_ENTRIES = 65_536
 
 export interface WalShape {
-  /** Appends that wait at the same time, each of one entry and with a callback of its own. */
+  /** Number of concurrent appends, each with one entry and its own callback. */
   readonly concurrent: number
   readonly payloadBytes: number
   readonly warmUpMs: number
@@ -26,7 +26,7 @@ export interface WalReading {
   readonly cpuUs: number
 }
 
-/** The log alone, with one group: whoever appends appends again as soon as it is durable. */
+/** Benchmarks the write-ahead log alone, with one group. Each writer appends again as soon as its entry is durable. */
 export class WalProbe {
   readonly #wal: Wal
   readonly #meter: DiskMeter
@@ -103,7 +103,7 @@ export class WalProbe {
     }
     for (let i = 0; i < concurrent; i++) append()
     await drained.promise
-    invariant(reading !== undefined, 'a reading is taken before the last append is over')
+    invariant(reading !== undefined, 'a reading must be taken before the last append completes')
     return { ...reading, latencies: latencies.pack() }
   }
 

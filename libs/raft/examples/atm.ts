@@ -1,6 +1,6 @@
 import { applyContext, replicated, ReplicatedDecodeError } from '@sluice/raft'
 
-/** A refusal: nothing was changed. */
+/** A rejected transaction. Nothing was changed. */
 export class AtmError extends Error {
   override readonly name = 'AtmError'
 }
@@ -12,9 +12,8 @@ interface Movement {
 }
 
 /**
- * The accounts of a network of cash machines, in whole cents, on all its nodes. Its laws: no balance is
- * below 0, a balance is the sum of the account's movements, and all balances together are what was
- * deposited less what was withdrawn.
+ * The replicated accounts of an ATM network, in whole cents. It has three invariants: no balance is negative, each
+ * balance is the sum of the account's movements, and the sum of all balances equals deposits minus withdrawals.
  */
 export class AtmNetwork {
   #balances = new Map<string, number>()
@@ -22,7 +21,7 @@ export class AtmNetwork {
   #deposited = 0
   #withdrawn = 0
 
-  /** The new balance. */
+  /** Deposits an amount, and returns the new balance. */
   @replicated deposit(account: string, amount: number): number {
     this.#deposited += positive(amount)
     return this.#move(account, amount)
@@ -35,7 +34,7 @@ export class AtmNetwork {
   }
 
   @replicated transfer(from: string, to: string, amount: number): void {
-    if (from === to) throw new AtmError('a transfer goes to another account')
+    if (from === to) throw new AtmError('the source and target accounts of a transfer must differ')
     this.#checkCovered(from, positive(amount))
     this.#move(from, -amount)
     this.#move(to, amount)
@@ -49,7 +48,7 @@ export class AtmNetwork {
     return this.#movements.filter((movement) => movement.account === account)
   }
 
-  /** What is broken; empty when all laws hold. */
+  /** Returns the violated invariants, or an empty array if all hold. */
   brokenLaws(): string[] {
     const broken: string[] = []
     let total = 0
@@ -57,7 +56,8 @@ export class AtmNetwork {
       total += balance
       if (balance < 0) broken.push(`${account} is overdrawn by ${-balance}`)
       const sum = this.movements(account).reduce((of, { amount }) => of + amount, 0)
-      if (sum !== balance) broken.push(`${account} has ${balance}, its movements make ${sum}`)
+      if (sum !== balance)
+        broken.push(`${account} has a balance of ${balance}, but its movements sum to ${sum}`)
     }
     if (total !== this.#deposited - this.#withdrawn)
       broken.push(`${total} in all accounts, ${this.#deposited} deposited, ${this.#withdrawn} withdrawn`)
@@ -71,7 +71,8 @@ export class AtmNetwork {
 
   restore(parts: readonly unknown[]): void {
     const [head, movements] = parts
-    if (!Array.isArray(head) || !Array.isArray(movements)) throw new ReplicatedDecodeError('no ATM network')
+    if (!Array.isArray(head) || !Array.isArray(movements))
+      throw new ReplicatedDecodeError('the snapshot does not contain an ATM network')
     const [deposited, withdrawn, balances] = head as [number, number, [string, number][]]
     this.#deposited = deposited
     this.#withdrawn = withdrawn
@@ -81,7 +82,7 @@ export class AtmNetwork {
 
   #checkCovered(account: string, amount: number): void {
     if (this.balance(account) < amount)
-      throw new AtmError(`${account} has ${this.balance(account)}, not ${amount}`)
+      throw new AtmError(`insufficient funds: ${account} has ${this.balance(account)}, but needs ${amount}`)
   }
 
   #move(account: string, amount: number): number {
@@ -94,6 +95,6 @@ export class AtmNetwork {
 
 function positive(amount: number): number {
   if (!Number.isSafeInteger(amount) || amount <= 0)
-    throw new AtmError('an amount is a positive number of cents')
+    throw new AtmError('the amount must be a positive number of cents')
   return amount
 }

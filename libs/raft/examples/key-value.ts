@@ -28,7 +28,7 @@ async function answer(request: IncomingMessage, response: ServerResponse): Promi
       response.writeHead(204).end()
       return
     default: {
-      // Sees every PUT that was answered before, on whatever node.
+      // A linearizable read: it sees every PUT that has completed on any node.
       const value = await store.with(options).get(key)
       response.writeHead(value === undefined ? 404 : 200).end(value)
     }

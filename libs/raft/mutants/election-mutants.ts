@@ -9,7 +9,7 @@ function election(name: string): Mutant['caughtBy'] {
 export const ELECTION_MUTANTS: readonly Mutant[] = [
   {
     id: 'vote-answered-before-stored',
-    bug: 'A vote is answered before term and vote are on disk (PySyncObj #84, NATS #5848).',
+    bug: 'A vote is granted before the term and vote are durable (PySyncObj #84, NATS #5848).',
     file: 'core/voter.js',
     find: 'state.outgoing.sendAfterPersist({',
     replace: 'state.outgoing.send({',
@@ -17,7 +17,7 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'vote-requested-before-stored',
-    bug: 'A candidate asks for votes before its own term and vote are on disk (camunda #1068).',
+    bug: 'A candidate requests votes before its own term and vote are durable (camunda #1068).',
     file: 'core/election.js',
     find: 'state.outgoing.sendAfterPersist(request);',
     replace: 'state.outgoing.send(request);',
@@ -25,15 +25,15 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'own-vote-counted-before-stored',
-    bug: 'A candidate leads although its own vote is not on disk.',
+    bug: 'A candidate becomes leader before its own vote is durable.',
     file: 'core/election.js',
-    find: "return result === 'won' && !this.#answers.has(this.#state.id) ? 'pending' : result;",
-    replace: 'return result;',
+    find: "return result === 'won' && ",
+    replace: 'return false && ',
     caughtBy: { kind: 'test', file: 'core-election.test.ts', name: 'does not win before' },
   },
   {
     id: 'vote-not-stored',
-    bug: 'The vote is not written (PySyncObj #202, barge #5).',
+    bug: 'The vote is not persisted (PySyncObj #202, barge #5).',
     file: 'core/node-state.js',
     find: 'this.#hardStateChanged = true;',
     nth: 1,
@@ -50,7 +50,7 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'votes-twice',
-    bug: 'A second candidate of the term gets a vote too.',
+    bug: 'A node also votes for a second candidate in the same term.',
     file: 'core/voter.js',
     find: 'const free = state.vote === request.from || (state.vote === 0 && state.leader === 0);',
     replace: 'const free = true;',
@@ -58,7 +58,7 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'same-candidate-refused',
-    bug: 'A repeated request of the same candidate is refused (nebula #2419, PySyncObj).',
+    bug: 'A repeated request from the same candidate is rejected (nebula #2419, PySyncObj).',
     file: 'core/voter.js',
     find: 'const free = state.vote === request.from || (state.vote === 0 && state.leader === 0);',
     replace: 'const free = state.vote === 0 && state.leader === 0;',
@@ -66,7 +66,7 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'up-to-date-by-index-only',
-    bug: 'The longer log wins whatever its last term is (skiff).',
+    bug: 'The longer log wins, regardless of its last term (skiff).',
     file: 'core/raft-log.js',
     find: 'return last.term > ours || (last.term === ours && last.index >= this.lastIndex);',
     replace: 'return last.index >= this.lastIndex;',
@@ -82,7 +82,7 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'up-to-date-not-checked',
-    bug: 'Anybody gets the vote, however little of the log he has.',
+    bug: 'A vote is granted without checking that the log of the candidate is up to date.',
     file: 'core/raft-log.js',
     find: 'return last.term > ours || (last.term === ours && last.index >= this.lastIndex);',
     replace: 'return true;',
@@ -98,7 +98,7 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'minority-elects',
-    bug: 'One voter less than a majority is enough.',
+    bug: 'One voter fewer than a majority counts as a quorum.',
     file: 'core/quorum.js',
     find: 'return (voterCount >> 1) + 1;',
     replace: 'return Math.max(1, voterCount >> 1);',
@@ -106,7 +106,7 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'pre-vote-casts-vote',
-    bug: 'A pre-vote is remembered as a vote (hashicorp #605).',
+    bug: 'A pre-vote is recorded as a vote (hashicorp #605).',
     file: 'core/voter.js',
     find: 'if (granted && !preVote) {',
     replace: 'if (granted) {',
@@ -114,7 +114,7 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'pre-vote-raises-term',
-    bug: 'A pre-vote raises the term of those who are asked (ra #608).',
+    bug: 'A pre-vote raises the term of its recipients (ra #608).',
     file: 'core/core.js',
     find: 'return !state.hearsLeader;',
     replace: 'this.#follow(message.term, 0);\n                return true;',
@@ -122,7 +122,7 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'votes-while-leader-is-heard',
-    bug: 'A node that hears its leader lets another be elected (Cloudflare 2020, hashicorp #524).',
+    bug: 'A node with a live leader votes for another candidate (Cloudflare 2020, hashicorp #524).',
     file: 'core/core.js',
     find: 'if (state.hearsLeader && message.hint !== BY_TRANSFER)',
     replace: 'if (false)',
@@ -130,7 +130,7 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'earlier-term-heard',
-    bug: 'Messages of earlier terms are taken for this term (NATS #5671).',
+    bug: 'Messages from earlier terms are processed as if they were current (NATS #5671).',
     file: 'core/core.js',
     find: 'if (message.term < state.term) {',
     replace: 'if (false) {',
@@ -138,7 +138,7 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'two-leaders-heard',
-    bug: 'A leader follows another one of its own term.',
+    bug: 'A leader follows another leader of the same term.',
     file: 'core/core.js',
     find: 'if (this.#leader !== undefined || (state.leader !== 0 && state.leader !== from))',
     replace: 'if (false)',
@@ -146,15 +146,15 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'minority-leader-stays',
-    bug: 'A leader that hears no quorum goes on leading.',
+    bug: 'A leader that has lost its quorum does not step down.',
     file: 'core/leader.js',
     find: 'if (!this.#replication.takeQuorumActive())',
     replace: 'if (false)',
-    caughtBy: election('no majority answers'),
+    caughtBy: election('a leader that no majority'),
   },
   {
     id: 'transfer-to-lagging-node',
-    bug: 'Leadership is handed to a node before it has the log (ra #636).',
+    bug: 'Leadership is transferred to a node whose log is not up to date (ra #636).',
     file: 'core/leader.js',
     find: 'if (peer.match === this.#state.log.lastIndex)',
     replace: 'if (true)',
@@ -162,7 +162,7 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'proposals-during-transfer',
-    bug: 'A leader that hands over takes proposals, so that the transfer never ends (hashicorp #581).',
+    bug: 'A leader accepts proposals during a transfer, so the transfer never completes (hashicorp #581).',
     file: 'core/leader.js',
     find: "return { kind: 'transferring' };",
     nth: 1,

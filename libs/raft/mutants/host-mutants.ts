@@ -9,7 +9,7 @@ function host(name: string): Mutant['caughtBy'] {
 export const HOST_MUTANTS: readonly Mutant[] = [
   {
     id: 'answer-overtakes-writes',
-    bug: 'An answer without a write of its own overtakes the writes before it.',
+    bug: 'A response without a write of its own is sent before earlier writes are durable.',
     file: 'host/raft-group.js',
     find: 'if (last === undefined)',
     replace: 'if (true)',
@@ -17,7 +17,7 @@ export const HOST_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'entries-applied-over-snapshot',
-    bug: 'Entries that a snapshot holds are applied again (openraft eed681d5).',
+    bug: 'Entries that a snapshot already covers are applied again (openraft eed681d5).',
     file: 'host/applier.js',
     find: 'Math.max(this.#range.from, this.#restoredTo + 1)',
     replace: 'this.#range.from',
@@ -25,7 +25,7 @@ export const HOST_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'log-does-not-follow-snapshot',
-    bug: 'After a crash the log does not follow the snapshot that the machine has taken (PySyncObj #197).',
+    bug: 'After a crash, the log is not reset to the snapshot that the state machine restored (PySyncObj #197).',
     file: 'host/raft-host.js',
     find: 'this.#followSnapshot(log, settings.snapshot);',
     replace: ';',
@@ -33,7 +33,7 @@ export const HOST_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'incarnations-mixed',
-    bug: 'Messages of a deleted group reach the one that has its id now (NATS #7668).',
+    bug: 'Messages of a deleted group reach the group that reuses its id (NATS #7668).',
     file: 'host/raft-host.js',
     find: 'if (group?.incarnation === incarnation)',
     replace: 'if (group !== undefined)',
@@ -41,7 +41,7 @@ export const HOST_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'quiesces-with-lagging-member',
-    bug: 'A group goes to sleep while a member that is there lacks entries (CRDB #46699).',
+    bug: 'A group quiesces while a reachable member lacks entries (CRDB #46699).',
     file: 'core/leader.js',
     find: '(peer) => peer.match === last || peer.isLost',
     replace: '() => true',
@@ -49,7 +49,7 @@ export const HOST_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'sleeping-group-has-no-leader',
-    bug: 'The followers of a sleeping group never notice that its leader is gone (CRDB #26257).',
+    bug: 'The followers of a quiesced group never notice that its leader has failed (CRDB #26257).',
     file: 'host/raft-host.js',
     find: 'this.#toWake.set(group, peer);',
     nth: 1,
@@ -58,7 +58,7 @@ export const HOST_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'returning-member-left-behind',
-    bug: 'A sleeping group is not woken for a member that comes back (CRDB #104212).',
+    bug: 'A quiesced group is not woken when a member returns (CRDB #104212).',
     file: 'host/raft-host.js',
     find: 'this.#toWake.set(group, peer);',
     nth: 2,
@@ -67,7 +67,7 @@ export const HOST_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'leads-with-hanging-disk',
-    bug: 'A leader whose disk hangs keeps its leadership (NATS #7853).',
+    bug: 'A leader with a stalled disk keeps its leadership (NATS #7853).',
     file: 'host/raft-host.js',
     find: 'if (!(isStalled && group.isLeader))',
     replace: 'if (true)',
@@ -75,7 +75,7 @@ export const HOST_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'snapshot-never-tried-again',
-    bug: 'A snapshot that did not arrive is not sent again.',
+    bug: 'A failed snapshot transfer is not retried.',
     file: 'host/raft-host.js',
     find: 'retry.group.snapshotFailed(retry.peer);',
     replace: '',
@@ -83,7 +83,7 @@ export const HOST_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'decoder-trusts-lengths',
-    bug: 'An entry that says it is longer than the frame is cut short in silence (NATS #8092).',
+    bug: 'An entry whose declared length exceeds the frame is silently truncated (NATS #8092).',
     file: 'host/codec.js',
     find: 'if (size > bytes.length - start)',
     replace: 'if (false)',
@@ -91,7 +91,7 @@ export const HOST_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'decoder-takes-any-kind',
-    bug: 'A message of a kind that is not known gets as far as the core, which fails on it.',
+    bug: 'A message of an unknown kind reaches the core, which then fails.',
     file: 'host/codec.js',
     find: 'if (!isMessageKind(kind))',
     replace: 'if (false)',

@@ -3,7 +3,7 @@ import { DIST, mutate } from './mutant.js'
 
 const mutant = MUTANTS.find(({ id }) => id === process.env['RAFT_MUTANT'])
 
-/** A jest transformer of built files: the one that the mutant changes is changed, the others stay as they are. */
+/** A Jest transformer for built files. It applies the mutant to its file, and leaves the others unchanged. */
 const transformer = {
   process: (source: string, path: string): { readonly code: string } => ({
     code: mutant !== undefined && path === DIST + mutant.file ? mutate(source, mutant) : source,

@@ -11,7 +11,7 @@ export function initialize(data: Replacement): void {
   replacement = data
 }
 
-/** Gives the mutated text in place of the file's. */
+/** Loads the mutated source instead of the original file. */
 export const load: LoadHook = (url, context, nextLoad) => {
   if (url !== replacement?.url) return nextLoad(url, context)
   return { format: 'module', source: replacement.source, shortCircuit: true }

@@ -9,7 +9,7 @@ function test(file: string, name = ''): Mutant['caughtBy'] {
 export const LOG_MUTANTS: readonly Mutant[] = [
   {
     id: 'earlier-term-committed-by-count',
-    bug: 'Entries of earlier terms are committed by counting (figure 8; LogCabin #44, PySyncObj #110, NATS #7955).',
+    bug: 'Entries of earlier terms are committed by counting replicas (figure 8; LogCabin #44, PySyncObj #110, NATS #7955).',
     file: 'core/replication.js',
     find: 'if (index <= commit || log.knownTerm(index) !== term)',
     replace: 'if (index <= commit)',
@@ -17,7 +17,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'append-acknowledged-before-stored',
-    bug: 'A follower acknowledges entries that are not on its disk (NATS #7564, PySyncObj #84).',
+    bug: 'A follower acknowledges entries before they are durable (NATS #7564, PySyncObj #84).',
     file: 'core/follower.js',
     find: 'state.outgoing.sendAfterPersist({',
     nth: 2,
@@ -26,7 +26,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'leader-counts-unstored-log',
-    bug: 'The leader counts its own log before it is on disk (etcd #14370).',
+    bug: 'The leader counts its own log before it is durable (etcd #14370).',
     file: 'core/replication.js',
     find: 'voter === this.#state.id ? this.#state.log.durableIndex',
     replace: 'voter === this.#state.id ? this.#state.log.lastIndex',
@@ -34,7 +34,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'overwritten-write-counted',
-    bug: 'The completion of a write that was overwritten counts for what stands there now (etcd ABA race, ra #637).',
+    bug: 'The completion of an overwritten write counts for the entries that replaced it (etcd ABA race, ra #637).',
     file: 'core/raft-log.js',
     find: 'write.last = Math.min(write.last, index - 1);',
     replace: ';',
@@ -42,7 +42,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'durable-not-taken-back',
-    bug: 'Truncation leaves the durable index where it was (Redpanda #2937).',
+    bug: 'Discarding a log suffix does not lower the durable index (Redpanda #2937).',
     file: 'core/raft-log.js',
     find: 'this.#durableIndex = Math.min(this.#durableIndex, index - 1);',
     replace: '',
@@ -50,7 +50,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'applied-before-stored',
-    bug: 'Committed entries are applied before they are on the own disk.',
+    bug: 'Committed entries are applied before they are locally durable.',
     file: 'core/core.js',
     find: 'return this.#applyingTo === applied && applied < Math.min(commit, log.durableIndex);',
     replace: 'return this.#applyingTo === applied && applied < commit;',
@@ -58,7 +58,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'commit-beyond-verified',
-    bug: 'A follower commits past what the append has verified (NATS c6f6c25ac, canonical/raft #355).',
+    bug: 'A follower commits beyond the last entry that the append verified (NATS c6f6c25ac, canonical/raft #355).',
     file: 'core/follower.js',
     find: 'state.commitTo(Math.min(message.commit, last));',
     replace: 'state.commitTo(Math.min(message.commit, state.log.lastIndex));',
@@ -66,7 +66,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'heartbeat-commit-beyond-match',
-    bug: 'Heartbeats carry a commit index past what the follower is known to hold.',
+    bug: "Heartbeats carry a commit index beyond the follower's match index.",
     file: 'core/leader.js',
     find: 'commit: Math.min(peer.match, commit),',
     replace: 'commit,',
@@ -74,7 +74,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'heartbeat-crashes-follower',
-    bug: 'A heartbeat with a commit index above the log ends the follower (etcd #16220).',
+    bug: 'A heartbeat with a commit index beyond the log crashes the follower (etcd #16220).',
     file: 'core/follower.js',
     find: 'state.commitTo(Math.min(message.commit, state.log.lastIndex));',
     replace: 'state.commitTo(message.commit);',
@@ -82,15 +82,15 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'stale-acknowledgement-counted',
-    bug: 'An acknowledgement of an earlier leadership counts (copycat #29, PySyncObj #167, NATS #6512).',
+    bug: 'An acknowledgement from an earlier term is counted (copycat #29, PySyncObj #167, NATS #6512).',
     file: 'core/core.js',
     find: 'if (message.term < state.term) {',
     replace: 'if (message.term < state.term && message.kind !== MessageKind.APPEND_RESPONSE) {',
-    caughtBy: { kind: 'test', file: 'core-commit.test.ts', name: 'answers of an earlier leadership' },
+    caughtBy: { kind: 'test', file: 'core-commit.test.ts', name: 'of an earlier leadership' },
   },
   {
     id: 'truncates-what-agrees',
-    bug: 'An old append takes back entries that came after it (openraft 9540c904, CCF #5991, NATS #7424).',
+    bug: 'A delayed append removes entries that were appended after it (openraft 9540c904, CCF #5991, NATS #7424).',
     file: 'core/follower.js',
     find: 'while (at < entries.length && state.log.term(entries[at].index) === entries[at].term)\n        at++;',
     replace: '',
@@ -98,7 +98,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'conflict-not-truncated',
-    bug: 'Entries are compared by index only, so that conflicting ones stay.',
+    bug: 'Entries are compared by index only, so conflicting entries are kept.',
     file: 'core/follower.js',
     find: 'state.log.term(entries[at].index) === entries[at].term',
     replace: 'state.log.term(entries[at].index) !== undefined',
@@ -106,19 +106,19 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'acknowledges-whole-log',
-    bug: 'A follower acknowledges its last index in place of what was verified (CCF #6001, NATS ca0a066ce).',
+    bug: 'A follower acknowledges its last index instead of the verified index (CCF #6001, NATS ca0a066ce).',
     file: 'core/follower.js',
     find: 'acknowledge(state, message, last);',
     replace: 'acknowledge(state, message, state.log.lastIndex);',
     caughtBy: {
       kind: 'test',
       file: 'core-replication.test.ts',
-      name: 'an answer names what the message verified',
+      name: 'names what the message verified',
     },
   },
   {
     id: 'previous-entry-not-checked',
-    bug: 'The entry before an append is not compared.',
+    bug: 'The term of the entry before an append is not checked.',
     file: 'core/follower.js',
     find: 'if (skipped === 0 && state.log.term(message.index) !== message.logTerm) {',
     replace: 'if (skipped === 0 && message.index > state.log.lastIndex) {',
@@ -126,15 +126,15 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'compacted-previous-is-conflict',
-    bug: 'A previous entry that is compacted is taken for a conflict (openraft 71a290cd).',
+    bug: 'A previous entry in the truncated prefix is treated as a conflict (openraft 71a290cd).',
     file: 'core/follower.js',
     find: 'const skipped = Math.max(0, state.commit - message.index);',
     replace: 'const skipped = 0;',
-    caughtBy: test('core-replication', 'goes on behind the log'),
+    caughtBy: test('core-replication', 'an append that begins before the compacted end and'),
   },
   {
     id: 'next-below-match',
-    bug: 'A refusal sets the next index below what is known to be there (etcd raft #149).',
+    bug: 'A rejection lowers the next index to the match index or below (etcd raft #149).',
     file: 'core/progress.js',
     find: 'this.next = Math.max(Math.min(rejected, agreement + 1), this.match + 1);',
     replace: 'this.next = Math.max(1, Math.min(rejected, agreement + 1));',
@@ -142,7 +142,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'window-filled-by-lost-messages',
-    bug: 'What was lost in flight fills the window for ever (etcd #14633).',
+    bug: 'Lost appends fill the in-flight window permanently (etcd #14633).',
     file: 'core/progress.js',
     find: "this.nudged = this.state === 'replicate';",
     replace: '',
@@ -150,7 +150,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'read-before-first-commit',
-    bug: 'A new leader answers reads before its own first entry is committed (etcd raft #397, dqlite #258).',
+    bug: 'A new leader serves reads before its own first entry is committed (etcd raft #397, dqlite #258).',
     file: 'core/leader.js',
     find: 'if (this.#reads?.hasAsked === true && this.#state.commit >= this.#noopIndex)',
     replace: 'if (this.#reads?.hasAsked === true)',
@@ -158,7 +158,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'read-without-quorum',
-    bug: 'A read is answered without asking whether others still follow (NATS #7460).',
+    bug: 'A read is served without confirming leadership with a quorum (NATS #7460).',
     file: 'core/leader.js',
     find: 'reads?.confirm(this.#replication.majorityReadRound(reads.lastRound));',
     replace: 'reads?.confirm(reads.lastRound);',
@@ -166,7 +166,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'reads-never-settled',
-    bug: 'Reads that wait when leadership is lost are never answered (NATS #5666).',
+    bug: 'Reads that are pending when the leader steps down never complete (NATS #5666).',
     file: 'core/leader.js',
     find: 'this.#reads?.refuseAll();',
     replace: '',
@@ -174,7 +174,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'forwarded-reads-never-given-up',
-    bug: 'A question that was lost on its way to the leader waits for ever.',
+    bug: 'A forwarded read whose request was lost waits forever.',
     file: 'core/core.js',
     find: 'this.#forwardedReads?.tick();',
     replace: '',
@@ -182,7 +182,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'uncommitted-not-bounded',
-    bug: 'A leader without a majority takes proposals until its memory is full.',
+    bug: 'A leader without a majority accepts proposals until it runs out of memory.',
     file: 'core/leader.js',
     find: 'if (uncommitted > 0 && uncommitted + bytes > limits.uncommittedBytesMax)',
     replace: 'if (false)',

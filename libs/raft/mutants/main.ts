@@ -11,16 +11,16 @@ import { DIST, type Mutant, mutatedFile } from './mutant.js'
 
 const USAGE = `usage: npm run mutants -w libs/raft -- [--only ID,ID] [--runs N] [--seed S] [--jobs N]
 
-Builds each known bug into the library, one at a time, and sees that simulation or a named test finds it.
-  --only   these mutants (default: all)
+Injects each known bug into the library, one at a time, and checks that the simulation or a named test detects it.
+  --only   mutants to run (default: all)
   --runs   simulated runs that a mutant may survive before it counts as escaped (default 400)
   --seed   the first seed (default 1)
-  --jobs   mutants hunted at the same time (default 2)`
+  --jobs   number of mutants to run in parallel (default 2)`
 
 interface Verdict {
   readonly mutant: Mutant
   readonly caught: boolean
-  /** How: the run it took, or the test. */
+  /** The simulation run or the test that caught the mutant, or the reason why it escaped. */
   readonly by: string
   readonly seconds: number
 }
@@ -76,7 +76,7 @@ async function huntBySimulation(
     const reason =
       code === 0
         ? `survived ${runs} runs`
-        : `the simulation ended with ${String(code)}: ${output.slice(-400)}`
+        : `the simulation exited with ${String(code)}: ${output.slice(-400)}`
     return { caught: false, by: reason }
   }
   return { caught: true, by: `simulation, run ${failing[1] ?? ''}: ${(failing[2] ?? '').slice(0, 80)}` }
@@ -110,7 +110,7 @@ async function huntByTest(
       numPassedTests: number
     }
     if (numFailedTests + numPassedTests === 0)
-      return { caught: false, by: `no test is named so: ${test.name}` }
+      return { caught: false, by: `no test name matches: ${test.name}` }
     return { caught: code !== 0 && numFailedTests > 0, by: `test: ${test.name}` }
   } catch (error) {
     return { caught: false, by: `the test did not run: ${messageOf(error)}` }
@@ -119,7 +119,7 @@ async function huntByTest(
   }
 }
 
-/** The tests as they are, on the built files in place of the sources. */
+/** Returns a Jest configuration that runs the unchanged tests against the built files instead of the sources. */
 function jestConfig(cacheDirectory: string): object {
   const swc = {
     jsc: {
@@ -176,7 +176,7 @@ async function main(): Promise<number> {
   }
   const only = values.only?.split(',')
   const unknown = only?.filter((id) => MUTANTS.every((mutant) => mutant.id !== id)) ?? []
-  if (unknown.length > 0) throw new Error(`no such mutant: ${unknown.join(', ')}`)
+  if (unknown.length > 0) throw new Error(`unknown mutant: ${unknown.join(', ')}`)
   const waiting = MUTANTS.filter(({ id }) => only === undefined || only.includes(id))
   const verdicts: Verdict[] = []
   const worker = async (): Promise<void> => {

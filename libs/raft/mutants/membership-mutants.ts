@@ -9,7 +9,7 @@ function host(name: string): Mutant['caughtBy'] {
 export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
   {
     id: 'joint-commit-by-new-majority',
-    bug: 'A joint configuration commits by the new majority alone.',
+    bug: 'A joint configuration commits with the new majority alone.',
     file: 'core/quorum.js',
     find: 'return votersOutgoing.length === 0 ? value : Math.min(value, majorityValue(votersOutgoing.map(valueOf)));',
     replace: 'return value;',
@@ -17,7 +17,7 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'joint-election-by-new-majority',
-    bug: 'A joint configuration elects by the new majority alone (openraft 6c0ccaf3).',
+    bug: 'A joint configuration elects a leader with the new majority alone (openraft 6c0ccaf3).',
     file: 'core/quorum.js',
     find: 'if (configuration.votersOutgoing.length === 0)',
     replace: 'if (true)',
@@ -25,7 +25,7 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'no-joint-configuration',
-    bug: 'Several voters are changed in one step, so that majorities need not overlap.',
+    bug: 'Several voters are changed in one step, so the old and new majorities may not overlap.',
     file: 'core/configuration.js',
     find: 'added + removed > 1 ? [...present.voters] : []',
     replace: '[]',
@@ -41,7 +41,7 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'changes-overlap',
-    bug: 'A change begins while another is not committed (NATS #7565).',
+    bug: 'A membership change starts while another is uncommitted (NATS #7565).',
     file: 'core/leader.js',
     find: 'return commit < this.#noopIndex || membership.index > commit || isJoint(membership.configuration);',
     replace: 'return commit < this.#noopIndex;',
@@ -49,7 +49,7 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'truncated-change-stays',
-    bug: 'A configuration stays in force after its entry was cut off (NATS #8332, ra #600).',
+    bug: 'A configuration stays active after its entry was discarded (NATS #8332, ra #600).',
     file: 'core/raft-log.js',
     find: 'this.membership.truncated(index);',
     replace: '',
@@ -66,7 +66,7 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'joint-never-left',
-    bug: 'Nobody ends a joint configuration.',
+    bug: 'The leader never leaves a joint configuration.',
     file: 'core/leader.js',
     find: 'if (isJoint(configuration) && membership.index <= this.#state.commit)',
     replace: 'if (false)',
@@ -74,7 +74,7 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'removed-leader-stays',
-    bug: 'A leader that was removed goes on leading.',
+    bug: 'A removed leader does not step down.',
     file: 'core/core.js',
     find: 'if (this.#leader?.isRemoved !== true)',
     replace: 'if (true)',
@@ -82,7 +82,7 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'learner-refuses-vote',
-    bug: 'A learner that was made a voter, and does not know, refuses the vote that is needed (etcd #10998).',
+    bug: 'A learner that does not know of its promotion withholds a vote that is needed (etcd #10998).',
     file: 'core/voter.js',
     find: 'const preVote = request.kind === MessageKind.PRE_VOTE;',
     nth: 1,
@@ -100,7 +100,7 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'snapshot-keeps-conflicting-suffix',
-    bug: 'A snapshot over a log that differs keeps the log (openraft 674e78aa).',
+    bug: 'Installing a snapshot keeps a conflicting log (openraft 674e78aa).',
     file: 'core/follower.js',
     find: 'if (state.log.term(snapshot.index) === snapshot.term) {',
     replace: 'if (snapshot.index <= state.log.lastIndex) {',
@@ -108,7 +108,7 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'snapshot-wipes-good-suffix',
-    bug: 'A snapshot that the log agrees with throws away what follows it (etcd raft #110, tikv #9349).',
+    bug: 'Installing a snapshot that matches the log discards the entries after it (etcd raft #110, tikv #9349).',
     file: 'core/follower.js',
     find: 'if (state.log.term(snapshot.index) === snapshot.term) {',
     replace: 'if (false) {',
@@ -116,7 +116,7 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'snapshot-behind-commit-taken',
-    bug: 'A snapshot older than what is committed is installed (NATS #7620, #8321).',
+    bug: 'A snapshot that is older than the commit index is installed (NATS #7620, #8321).',
     file: 'core/follower.js',
     find: 'if (snapshot.index <= state.commit)',
     replace: 'if (false)',

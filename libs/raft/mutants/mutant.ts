@@ -1,34 +1,34 @@
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 
-/** What must find the bug. */
+/** The check that must detect the bug. */
 type Catcher =
   | { readonly kind: 'simulation'; readonly arguments?: readonly string[] }
-  /** Tests of one file, by a part of their names. */
+  /** The tests in one file whose names match `name`. */
   | { readonly kind: 'test'; readonly file: string; readonly name: string }
 
 /**
- * A known bug as a change of one piece of the built code. The source itself knows nothing of it: a
- * switch in the code that must be right would be one more thing that can be wrong.
+ * A known bug, expressed as a text replacement in the built code. The source has no switches for mutants, because each
+ * switch would be one more thing that can go wrong.
  */
 export interface Mutant {
   readonly id: string
-  /** What goes wrong, and where it did. */
+  /** Describes the bug, and names the projects that had it. */
   readonly bug: string
-  /** Below `dist`. */
+  /** Path of the file, relative to `dist`. */
   readonly file: string
-  /** Must occur in the built file, once unless `nth` says which. */
+  /** The text to replace. It must occur exactly once, unless `nth` is set. */
   readonly find: string
   readonly replace: string
-  /** Which occurrence, from 1. */
+  /** The occurrence to replace, starting at 1. */
   readonly nth?: number
   readonly caughtBy: Catcher
 }
 
-/** The built files of the library. */
+/** The directory of the library's built files. */
 export const DIST = fileURLToPath(new URL('../../dist/', import.meta.url))
 
-/** @throws when the text is not there as often as the mutant says: the code has moved on, and so must it */
+/** @throws Error if the text does not occur as the mutant expects, which means that the mutant needs an update */
 export function mutate(source: string, mutant: Pick<Mutant, 'id' | 'find' | 'replace' | 'nth'>): string {
   const places: number[] = []
   for (let at = source.indexOf(mutant.find); at >= 0; at = source.indexOf(mutant.find, at + 1))
@@ -39,7 +39,7 @@ export function mutate(source: string, mutant: Pick<Mutant, 'id' | 'find' | 'rep
   return source.slice(0, at) + mutant.replace + source.slice(at + mutant.find.length)
 }
 
-/** @throws as `mutate` */
+/** @throws the errors of `mutate` */
 export function mutatedFile(mutant: Mutant): string {
   return mutate(readFileSync(DIST + mutant.file, 'utf8'), mutant)
 }

@@ -4,11 +4,11 @@ function recovery(name: string): Mutant['caughtBy'] {
   return { kind: 'test', file: 'core-recovery.test.ts', name }
 }
 
-/** Ways for a node that lost its log to take back what it promised. */
+/** Bugs through which a node that lost its log could break its earlier votes or acknowledgements. */
 export const RECOVERY_MUTANTS: readonly Mutant[] = [
   {
     id: 'recovers-with-one-answer',
-    bug: 'A node that lost its log takes part again once anybody has answered.',
+    bug: 'A node that lost its log rejoins as soon as one peer has responded.',
     file: 'core/quorum.js',
     find: '> voterCount - quorumSize(voterCount);',
     replace: '> 0;',
@@ -16,15 +16,15 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'recovering-node-votes',
-    bug: 'A node that lost its log votes in a term in which it may have voted.',
+    bug: 'A node that lost its log votes in a term in which it may already have voted.',
     file: 'core/core.js',
     find: 'this.#state.forgoVote();',
     replace: 'this.#recovery = undefined;',
-    caughtBy: recovery('votes for nobody there'),
+    caughtBy: recovery('enters the latest term of those'),
   },
   {
     id: 'recovered-before-caught-up',
-    bug: 'A node that lost its log votes before it has what was committed with its help.',
+    bug: 'A node that lost its log votes before it has the entries that it helped to commit.',
     file: 'core/recovery.js',
     find: 'return commit >= target && log.durableIndex >= target && this.#isAnswered(membership.configuration);',
     replace: 'return this.#isAnswered(membership.configuration);',
@@ -32,7 +32,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'leader-remembers-lost-log',
-    bug: 'A leader counts what a node acknowledged before its disk lost it.',
+    bug: 'A leader counts acknowledgements that a node sent before it lost its log.',
     file: 'core/progress.js',
     find: 'this.match = 0;',
     replace: '',
@@ -40,7 +40,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'recovering-node-believes-heartbeats',
-    bug: 'A node that lost its log commits what the leader believes to be there.',
+    bug: "A node that lost its log commits up to the leader's outdated match index.",
     file: 'core/core.js',
     find: '!this.takesLog ? {',
     replace: 'false ? {',
@@ -48,7 +48,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'late-vote-counts',
-    bug: 'A node that lost its data takes part again while a vote of its former process may still elect somebody.',
+    bug: 'A node that lost its data rejoins while a vote from its former process can still elect a leader.',
     file: 'core/leader.js',
     find: 'return peer.isHeldBack ? 0 : peer.rejoinIndex;',
     replace: 'return peer.rejoinIndex;',
@@ -56,15 +56,19 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'no-entry-for-a-recovery',
-    bug: 'A node that lost its data takes part again behind an entry that a candidate of before may have.',
+    bug: 'A node that lost its data rejoins after an entry that an earlier candidate may also have.',
     file: 'core/leader.js',
     find: 'log.appendOwn(term, EntryKind.NOOP, NO_DATA);',
     replace: '',
-    caughtBy: { kind: 'test', file: 'core-recovery-late-vote.test.ts', name: 'elects nobody' },
+    caughtBy: {
+      kind: 'test',
+      file: 'core-recovery-late-vote.test.ts',
+      name: 'the vote that the lost process gave',
+    },
   },
   {
     id: 'acknowledges-to-unaware-leader',
-    bug: 'A node that lost its data is counted by a leader that does not know of it.',
+    bug: 'A node that lost its data acknowledges entries to a leader that does not know of the loss.',
     file: 'core/core.js',
     find: 'return this.#recovery?.isUnknown !== true;',
     replace: 'return true;',
@@ -72,15 +76,15 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'recovering-node-votes-as-if-of-two',
-    bug: 'A node that lost its data votes for whoever has answered it, in a group of more than two.',
+    bug: 'In a group of more than two, a node that lost its data votes for any peer that has responded.',
     file: 'core/recovery.js',
     find: 'return isPair && ',
     replace: 'return ',
-    caughtBy: recovery('votes for nobody there'),
+    caughtBy: recovery('enters the latest term of those'),
   },
   {
     id: 'earlier-process-heard',
-    bug: 'What an earlier process of a peer sent is heard after a later one spoke.',
+    bug: "Frames from a peer's earlier process are accepted after a later process has sent one.",
     file: 'host/raft-host.js',
     find: 'if (epoch < (this.#epochs.get(from) ?? 0))',
     replace: 'if (false)',

@@ -280,6 +280,6 @@ describe('writes that become durable later', () => {
   })
 
   test('a state machine that is ahead of the log means that the disk lost data', () => {
-    expect(() => new CoreDriver({ applied: 1 })).toThrow('what was applied is in the log')
+    expect(() => new CoreDriver({ applied: 1 })).toThrow('the applied index is beyond the end of the log')
   })
 })

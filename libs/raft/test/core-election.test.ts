@@ -7,7 +7,7 @@ function request(fields: Partial<RaftMessage>): RaftMessage {
   return { ...BLANK, kind: MessageKind.VOTE, from: nodeId(2), to: nodeId(1), ...fields }
 }
 
-/** Hands in a request and returns the answer, once durable. */
+/** Delivers a request, makes the writes durable, and returns the response. */
 function answer(driver: CoreDriver, fields: Partial<RaftMessage>): RaftMessage | undefined {
   driver.takeSent()
   driver.receive(request(fields))

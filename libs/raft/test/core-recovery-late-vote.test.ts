@@ -59,7 +59,7 @@ describe('five nodes, one of which hangs while another loses its data and recove
     cluster.settle()
     expect(texts(leader)).toEqual(['before', 'after'])
 
-    // Node 3 goes on where it was, and its request arrives at node 4.
+    // Node 3 resumes, and its vote request arrives at node 4.
     cluster.drivers.set(3, candidate)
     candidate.receive(voteOf5.message)
     cluster.node(4).receive(requestTo4.message)

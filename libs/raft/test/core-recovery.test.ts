@@ -23,7 +23,7 @@ function asking(voterCount = 3): { driver: CoreDriver; number: number } {
 interface Answer {
   readonly term: number
   readonly number: number
-  /** What the node must have before it votes, as the answering leader knows. */
+  /** The index that the node must have before it votes, according to the responding leader. */
   readonly leads?: number
   readonly voters?: readonly NodeId[]
   readonly configurationIndex?: number
@@ -72,7 +72,7 @@ describe('a node whose disk has lost its log', () => {
     expect(asked.map(({ to }) => to)).toEqual([2, 3, 2, 3, 2, 3])
   })
 
-  // Of every majority that it was part of, one must have answered.
+  // One member of every majority that included the node must have responded.
   test.each([
     { voterCount: 2, enough: 1 },
     { voterCount: 3, enough: 2 },

@@ -15,7 +15,7 @@ function follower(terms: readonly number[], options: DriverOptions = {}): CoreDr
   return new CoreDriver({ log: MemoryLog.of(entriesOfTerms(terms)), ...options })
 }
 
-/** The append of `terms` after the entry at `index`, from leader 2, and the answer to it. */
+/** Delivers an append from leader 2 with entries of `terms` after `index`, and returns the response. */
 function append(
   driver: CoreDriver,
   fields: { term: number; index: number; logTerm: number; terms?: readonly number[]; commit?: number },

@@ -42,13 +42,13 @@ async function open(index: number): Promise<Machine> {
 
 const ACCOUNTS = ['ann', 'bob', 'cleo', 'dan']
 
-/** Calls until told to stop; gives the money that went in less what came out, by the answers. */
+/** Makes calls until told to stop. Returns the acknowledged deposits minus the acknowledged withdrawals. */
 async function customer(seed: number, isOver: () => boolean): Promise<number> {
   const random = new SeededRandom(seed)
   const pick = (): string => ACCOUNTS[random.below(ACCOUNTS.length)]!
   let net = 0
   const { atm, replica } = machines.get(0)!
-  // What nobody can tell whether it was carried out is asked for again, and carried out once.
+  // The session retries a call whose outcome is unknown, and the call is applied only once.
   const session = await replica.openSession({ retriesMax: 200, pauseMs: 50 })
   const calls = atm.with({ session })
   while (!isOver()) {
@@ -67,7 +67,7 @@ async function customer(seed: number, isOver: () => boolean): Promise<number> {
           await calls.transfer(pick(), pick(), amount)
       }
     } catch (error) {
-      // The network refused, on all nodes alike; anything else is a fault.
+      // The ATM network rejected the call, identically on all nodes. Any other error is a bug.
       expect(error).toMatchObject({ thrownName: 'AtmError' })
     }
   }

@@ -77,7 +77,7 @@ describe('a configuration that is forced where several survive', () => {
     const hosts = await cluster([1, 2, 3, 4, 5])
     await hosts.propose(1, 'a')
     await hosts.tick(3)
-    // Entries that nobody but their leader has.
+    // These entries reach only the leader's log.
     hosts.isolate(1)
     await hosts.propose(1, 'only on 1')
     await hosts.tick(30)
@@ -205,7 +205,7 @@ describe('the log that the others are to take', () => {
   })
 
   test('has what any of them knows to be committed, even where another one looks more up to date', () => {
-    // 2 led term 3 and was heard by nobody; 4 led later and told 1 that its second entry is committed.
+    // 2 led term 3 and reached no other node. 4 led later and told 1 that its second entry is committed.
     expect(bestSurvivor([logOf(1, 2, [1, 2]), logOf(2, 1, [1, 3, 3])])?.node).toBe(1)
   })
 

@@ -358,7 +358,10 @@ describe('membership', () => {
     const hosts = await cluster()
     const [one, two, three] = [1, 2, 3].map(idOf) as [never, never, never]
     const change = (to: ConfigurationChange): ConfigurationResult => hosts.group(1).changeConfiguration(to)
-    expect(change({ voters: [] })).toEqual({ kind: 'invalid', reason: 'a group has a voter' })
+    expect(change({ voters: [] })).toEqual({
+      kind: 'invalid',
+      reason: 'a group must have at least one voter',
+    })
     expect(change({ voters: [one, one] })).toMatchObject({ kind: 'invalid' })
     expect(change({ voters: [one, two, three] })).toEqual({ kind: 'unchanged' })
     expect(hosts.group(2).changeConfiguration({ voters: [one] })).toEqual({ kind: 'not-leader', leader: 1 })

@@ -29,7 +29,7 @@ describe('I7, state machine safety', () => {
     const check = stateMachineSafety(new StateLedger())
     check.applied?.(replica({ stateHash: 5 }), entry(1, 1))
     check.applied?.(replica({ node: id(2), stateHash: 5 }), entry(1, 1))
-    expectBroken('applied another entry', () =>
+    expectBroken('applied a different entry', () =>
       check.applied?.(replica({ node: id(3), stateHash: 5 }), entry(1, 2)),
     )
   })
@@ -37,7 +37,7 @@ describe('I7, state machine safety', () => {
   test('finds the same entry that leads to different states', () => {
     const check = stateMachineSafety(new StateLedger())
     check.applied?.(replica({ stateHash: 5 }), entry(1, 1))
-    expectBroken('has another state', () =>
+    expectBroken('has a different state', () =>
       check.applied?.(replica({ node: id(2), stateHash: 6 }), entry(1, 1)),
     )
   })
@@ -67,10 +67,10 @@ describe('I13, applied once', () => {
   test('finds a command that stands at two places, and a call that is answered twice', () => {
     const check = appliedOnce()
     check.applied?.(replica(), entry(1, 1, 77))
-    expectBroken('a command stands once', () => check.applied?.(replica(), entry(2, 1, 77)))
+    expectBroken('a command has only one index', () => check.applied?.(replica(), entry(2, 1, 77)))
     const answered = call()
     check.answered?.(answered)
-    expectBroken('a call is answered once', () => check.answered?.(answered))
+    expectBroken('a call completes only once', () => check.answered?.(answered))
   })
 })
 
@@ -95,10 +95,10 @@ describe('I14, nothing acknowledged is lost', () => {
   test('finds what was refused and is done all the same, whatever comes first', () => {
     const before = nothingAcknowledgedIsLost()
     before.answered?.(call({ serial: 7, outcome: 'refused' }))
-    expectBroken('what is refused is not done', () => before.applied?.(replica(), entry(1, 1, 7)))
+    expectBroken('a rejected write is never applied', () => before.applied?.(replica(), entry(1, 1, 7)))
     const after = nothingAcknowledgedIsLost()
     after.applied?.(replica(), entry(1, 1, 7))
-    expectBroken('what is refused is not done', () =>
+    expectBroken('a rejected write is never applied', () =>
       after.answered?.(call({ serial: 7, outcome: 'refused' })),
     )
   })
@@ -125,14 +125,14 @@ describe('I15, linearizable', () => {
     const check = written()
     const read = call({ kind: 'read', previous: 8, index: 1, applied: 1 })
     check.invoked?.(read)
-    expectBroken('a read gives what the log says', () => check.answered?.(read))
+    expectBroken('a read result matches the log', () => check.answered?.(read))
   })
 
   test('finds a write that begins later and stands earlier', () => {
     const check = written()
     const late = call({ serial: 8, index: 1 })
     check.invoked?.(late)
-    expectBroken('what begins later stands later', () => check.answered?.(late))
+    expectBroken('a later write has a higher index', () => check.answered?.(late))
   })
 
   test('finds a write that is told of another value before it', () => {
@@ -140,13 +140,11 @@ describe('I15, linearizable', () => {
     const second = call({ serial: 8, index: 2, previous: 0 })
     check.invoked?.(second)
     check.applied?.(replica(), entry(2, 1, 8))
-    expectBroken('a write finds what the log says', () => check.answered?.(second))
+    expectBroken('a write result matches the log', () => check.answered?.(second))
   })
 
   test('finds a command that nobody asked for', () => {
-    expectBroken('nothing is done that nobody asked for', () =>
-      written().applied?.(replica(), entry(2, 1, 99)),
-    )
+    expectBroken('only submitted commands are applied', () => written().applied?.(replica(), entry(2, 1, 99)))
   })
 
   test('finds a history that no order explains, by the calls alone', () => {
@@ -188,7 +186,7 @@ describe('I18, snapshots are states', () => {
     ['a snapshot is the state at its index', at(2, 1, [1, 2, 3]), 30],
     ['a snapshot has the configuration at its index', at(2, 1, [1, 2, 3, 4]), 20],
     ['a snapshot has the configuration at its index', at(3, 2, [1, 2, 3]), 30],
-    ['a snapshot is of what is committed', at(4, 2, [1, 2, 3, 4]), 30],
+    ['a snapshot contains only committed entries', at(4, 2, [1, 2, 3, 4]), 30],
   ])('finds that %s', (law, meta, stateHash) => {
     const about = { isRestored: true }
     check().snapshot?.(replica(), encode(at(2, 1, [1, 2, 3])), { stateHash: 20, ...about })
@@ -206,7 +204,7 @@ describe('I19, everything is bounded', () => {
     check.settled?.(leader({ log: many, commit: 38 }))
     const check2 = everythingBounded(group())
     check2.settled?.(leader({ log: logOf(1) }))
-    expectBroken('what is not committed is bounded', () => check2.settled?.(leader({ log: many })))
+    expectBroken('uncommitted bytes are bounded', () => check2.settled?.(leader({ log: many })))
   })
 
   test('finds a window that is overrun', () => {
@@ -215,7 +213,7 @@ describe('I19, everything is bounded', () => {
     const of = { log, commit: 20 }
     check.settled?.(leader({ ...of, progress: () => progress({ match: 15, next: 21 }) }))
     const check2 = everythingBounded(group())
-    expectBroken('what is on its way is bounded', () =>
+    expectBroken('in-flight bytes are bounded', () =>
       check2.settled?.(leader({ ...of, progress: () => progress({ match: 0, next: 21 }) })),
     )
   })
@@ -223,10 +221,10 @@ describe('I19, everything is bounded', () => {
   test('finds reads without end, and calls that nobody answers', () => {
     const check = everythingBounded(group())
     check.settled?.(replica({ waitingCount: 6 }))
-    expectBroken('reads that wait are bounded', () => check.settled?.(replica({ waitingCount: 7 })))
+    expectBroken('pending reads are bounded', () => check.settled?.(replica({ waitingCount: 7 })))
     const waiting = call({ outcome: 'pending' })
     check.invoked?.(waiting)
-    expectBroken('every call is answered in the end', () => check.converged?.([]))
+    expectBroken('every call eventually completes', () => check.converged?.([]))
     check.answered?.(waiting)
     check.converged?.([])
   })
@@ -246,7 +244,7 @@ describe('I20, groups share nothing', () => {
     const asleep = { isQuiesced: true, log: logOf(1, 1) }
     const peer = (isLost: boolean): ReturnType<typeof progress> => progress({ match: 1, next: 3, isLost })
     groupsApart(lagging).settled?.(leader({ ...asleep, progress: () => peer(true) }))
-    expectBroken('a group sleeps when its members have everything', () =>
+    expectBroken('a group quiesces only when its members are up to date', () =>
       groupsApart(lagging).settled?.(leader({ ...asleep, progress: () => peer(false) })),
     )
   })
@@ -255,16 +253,16 @@ describe('I20, groups share nothing', () => {
     const check = groupsApart(group())
     const asleep = leader({ isQuiesced: true, progress: () => progress({ isLost: true }) })
     for (let tick = 1; tick <= 20; tick++) check.ticked?.(asleep)
-    expectBroken('a group wakes for a member that comes back', () => check.ticked?.(asleep))
+    expectBroken('a group wakes when a member returns', () => check.ticked?.(asleep))
   })
 
   test('finds a follower that sleeps on when its leader is gone', () => {
     const check = groupsApart(group())
     check.ticked?.(replica({ node: id(2), isQuiesced: true, silentTicks: () => 20 }))
-    expectBroken('nobody sleeps on when the leader is gone', () =>
+    expectBroken('followers wake when the leader fails', () =>
       check.ticked?.(replica({ node: id(2), isQuiesced: true, silentTicks: () => 21 })),
     )
-    expectBroken('who sleeps has a leader', () =>
+    expectBroken('a quiesced follower has a leader', () =>
       check.ticked?.(replica({ node: id(2), isQuiesced: true, leader: 0 })),
     )
   })

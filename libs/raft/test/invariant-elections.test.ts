@@ -43,13 +43,13 @@ describe('I2, one vote a term', () => {
     check.sent?.(replica(), message(vote(2, 3)), [])
     check.sent?.(replica(), message({ ...vote(3, 3), reject: true }), [])
     check.sent?.(replica(), message(vote(3, 4)), [])
-    expectBroken('one vote a term', () => check.sent?.(replica(), message(vote(3, 3)), []))
+    expectBroken('one vote per term', () => check.sent?.(replica(), message(vote(3, 3)), []))
   })
 
   test('finds a candidate that votes for another one, too', () => {
     const check = oneVoteATerm()
     check.sent?.(replica(), message({ kind: MessageKind.VOTE, term: 3 }), [])
-    expectBroken('one vote a term', () => check.sent?.(replica(), message(vote(2, 3)), []))
+    expectBroken('one vote per term', () => check.sent?.(replica(), message(vote(2, 3)), []))
   })
 
   test('finds a vote that is changed in the storage', () => {
@@ -60,15 +60,15 @@ describe('I2, one vote a term', () => {
     check.stepped?.(stored(2, 2))
     check.stepped?.(stored(0, 3))
     check.stepped?.(stored(1, 3))
-    expectBroken('one vote a term', () => check.stepped?.(stored(0, 3)))
+    expectBroken('one vote per term', () => check.stepped?.(stored(0, 3)))
   })
 })
 
 describe('I3, nothing goes back', () => {
   test.each([
-    ['terms never go back', { term: 4 }],
-    ['commit never goes back', { commit: 6 }],
-    ['applied never goes back', { applied: 5 }],
+    ['the term never decreases', { term: 4 }],
+    ['the commit index never decreases', { commit: 6 }],
+    ['the applied index never decreases', { applied: 5 }],
   ])('finds that %s', (law, change) => {
     const check = nothingGoesBack()
     check.stepped?.(replica({ term: 5, commit: 7, applied: 6 }))
@@ -79,7 +79,7 @@ describe('I3, nothing goes back', () => {
     ['a restart keeps the term', { term: 4 }],
     ['a restart keeps the commit', { commit: 6 }],
     ['a restart keeps the vote', { hardState: { term: 5, vote: 0, commit: 7 } }],
-    ['what is applied was committed', { applied: 8 }],
+    ['applied entries are committed', { applied: 8 }],
   ] as const)('finds that %s', (law, change) => {
     const check = nothingGoesBack()
     const disk = diskOf(new MemoryLog(), { term: 5, vote: id(2), commit: 7 })
@@ -155,11 +155,9 @@ describe('I17, only voters count', () => {
     const request = message({ kind: MessageKind.PRE_VOTE, term: 2 })
     const log = MemoryLog.of([entry(1, 1), configurationEntry(2, 1, configuration([2, 3]))])
     check.sent?.(replica({ ...removed, log, commit: 1 }), request, [])
-    expectBroken('who is no voter seeks no votes', () =>
+    expectBroken('a non-voter requests no votes', () =>
       check.sent?.(replica({ ...removed, log, commit: 2 }), request, []),
     )
-    expectBroken('who is no voter is a learner', () =>
-      check.settled?.(replica({ ...removed, log, commit: 2 })),
-    )
+    expectBroken('a non-voter is a learner', () => check.settled?.(replica({ ...removed, log, commit: 2 })))
   })
 })

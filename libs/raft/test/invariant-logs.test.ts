@@ -100,7 +100,7 @@ describe('I8, what is committed stays', () => {
     ledger.stepped(leader({ term: 2, commit: 2, log: logOf(1, 2) }))
     const check = committedForEver(ledger)
     check.settled?.(replica({ commit: 2, log: logOf(1, 2, 2) }))
-    expectBroken('what is committed stays', () =>
+    expectBroken('committed entries never change', () =>
       check.settled?.(replica({ node: id(2), commit: 2, log: logOf(1, 1) })),
     )
   })
@@ -110,7 +110,7 @@ describe('I8, what is committed stays', () => {
     ledger.stepped(leader({ term: 2, commit: 2, log: logOf(1, 2) }))
     const check = committedForEver(ledger)
     check.settled?.(replica({ commit: 2, log: logOf(1, 2) }))
-    expectBroken('what is committed stays', () =>
+    expectBroken('committed entries never change', () =>
       check.settled?.(
         replica({ commit: 2, log: MemoryLog.of([entry(1, 1), entry(2, 2, 9)]), changedFrom: 2 }),
       ),
@@ -171,7 +171,7 @@ describe('I11, the order of indexes', () => {
     log.compact(2)
     const check = indexOrder(group())
     check.stepped?.(replica({ log, commit: 3, applied: 2 }))
-    expectBroken('compacted ≤ applied', () => check.stepped?.(replica({ log, commit: 3, applied: 1 })))
+    expectBroken('truncated ≤ applied', () => check.stepped?.(replica({ log, commit: 3, applied: 1 })))
     expectBroken('applied ≤ commit', () => check.stepped?.(replica({ log, commit: 2, applied: 3 })))
   })
 
@@ -179,7 +179,7 @@ describe('I11, the order of indexes', () => {
     ['match < next', { match: 2, next: 2 }],
     ['match ≤ last', { match: 4, next: 5 }],
     ['a match never decreases', { match: 1, next: 2 }],
-    ['nobody compacts what a member needs', { match: 2, next: 3, state: 'snapshot' }],
+    ['entries that a member needs are not truncated', { match: 2, next: 3, state: 'snapshot' }],
   ] as const)('finds that %s', (law, given) => {
     const log = logOf(1, 1, 1)
     const check = indexOrder(group({ keepsLogs: true }))
@@ -210,10 +210,10 @@ describe('I12, durable before the reply', () => {
     ['own vote is durable', { kind: MessageKind.VOTE, term: 3 }, { term: 3, vote: id(2) }],
     ['own vote is durable', { kind: MessageKind.VOTE, term: 3 }, { term: 2, vote: id(1) }],
     ['term is durable', { kind: MessageKind.VOTE_RESPONSE, term: 3, reject: true }, { term: 2 }],
-    ['a vote given is durable', { kind: MessageKind.VOTE_RESPONSE, term: 3 }, { term: 3, vote: id(3) }],
+    ['a granted vote is durable', { kind: MessageKind.VOTE_RESPONSE, term: 3 }, { term: 3, vote: id(3) }],
     ['term is durable', { kind: MessageKind.APPEND_RESPONSE, term: 3, reject: true }, { term: 2 }],
     [
-      'what is acknowledged is durable',
+      'acknowledged entries are durable',
       { kind: MessageKind.APPEND_RESPONSE, term: 3, index: 2 },
       { term: 3 },
     ],

@@ -123,7 +123,7 @@ describe('recovery by force of a running cluster', () => {
     for (let i = 0; i < 5; i++) await submit(members[0]!, `x${i}`)
     await Promise.all(members.map(({ group }) => group.node.barrier()))
     for (const member of members) await made.stop(member)
-    // Two of three are gone for good.
+    // Two of the three nodes are permanently lost.
     await rm(made.directory(1), { recursive: true })
     await rm(made.directory(2), { recursive: true })
     const survivors = [parseNodeAddress(made.addresses[0]!)]

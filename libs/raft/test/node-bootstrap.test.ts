@@ -22,7 +22,7 @@ class Model {
   readonly #random: SeededRandom
   readonly names: readonly string[]
   readonly nodes = new Map<string, ModelNode>()
-  /** Answers and questions on their way; each may arrive at any time, or never. */
+  /** Requests and responses in flight. Each may arrive at any time, or never. */
   #underWay: (() => void)[] = []
   #now = 0
   #uuids = 0

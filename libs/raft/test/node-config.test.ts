@@ -35,9 +35,9 @@ describe('the configuration', () => {
   test('tells all mistakes at once', () => {
     const mistakes = mistakesOf({ tickMs: 0, heartbeatMs: -1, autoTick: 'yes', secret: 'short', bogus: 1 })
     expect(mistakes).toEqual([
-      'bogus is no option',
-      'tickMs must be a number from 1 to 2147483647',
-      'heartbeatMs must be a number from 1 to 2147483647',
+      'bogus is not a known option',
+      'tickMs must be an integer from 1 to 2147483647',
+      'heartbeatMs must be an integer from 1 to 2147483647',
       'autoTick must be true or false',
       'secret must be a string or bytes, at least 8 bytes long',
     ])
@@ -45,7 +45,7 @@ describe('the configuration', () => {
 
   test('names the code INVALID_CONFIG and the number of mistakes', () => {
     expect(() => validateConfig({ tickMs: 0, sendBufferBytes: 0 })).toThrow(
-      /2 mistakes: tickMs .*; sendBufferBytes /,
+      /2 errors: tickMs .*; sendBufferBytes /,
     )
     expect(new InvalidConfigError([]).code).toBe('INVALID_CONFIG')
   })

@@ -126,7 +126,7 @@ describe('recovery by force', () => {
       forceRecovery({ dataDirectory: directory, survivors, acceptLoss: true })
     await expect(recover([B, C])).rejects.toThrow(ForceRecoveryError)
     await expect(recover([])).rejects.toThrow(ForceRecoveryError)
-    await expect(recover([A])).rejects.toThrow('never took part')
+    await expect(recover([A])).rejects.toThrow('never been a member')
   })
 
   test('is refused for what is no data directory, and makes none', async () => {
@@ -184,7 +184,7 @@ describe('raft-admin', () => {
       message: 'not now',
     })
     expect(await run('--connect', 'a:1', 'add', 'b:1')).toBe(1)
-    expect(text).toEqual({ out: '', err: 'raft-admin: refused (REQUEST_DENIED): not now\n' })
+    expect(text).toEqual({ out: '', err: 'raft-admin: rejected (REQUEST_DENIED): not now\n' })
   })
 
   test('ends with 1 when the node cannot be reached', async () => {

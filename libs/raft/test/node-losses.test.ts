@@ -53,7 +53,7 @@ class Losses {
       await this.#write(name)
       return
     }
-    // Whoever is missing may come back first, and have everything again: then it is the next one's turn.
+    // Only a minority may be missing, so let the missing nodes recover before the next one is lost.
     if (this.#missing(name) >= Math.floor((this.#names.length - 1) / 2)) await this.heal()
     if (kind === 'cut') {
       this.#cut.add(name)

@@ -12,9 +12,9 @@ import { TransportError } from '../src/transport/transport-error.js'
 export class MemoryNetwork {
   readonly #nodes = new Map<NodeId, MemoryTransport>()
   readonly #cut = new Set<NodeId>()
-  /** Of the data directory of each node's last start. */
+  /** The UUID of the data directory that each node last started with. */
   readonly #uuids = new Map<NodeId, string>()
-  /** Answers to requests are lost as long as this is set; the requests arrive. */
+  /** While this is set, requests are delivered but their responses are lost. */
   losesAnswers = false
 
   readonly open: OpenNodeTransport = (parts) => new MemoryTransport(this, parts)

@@ -176,7 +176,7 @@ describe('nodes over TCP with logs on disk', () => {
     await new Promise<void>((resolve) => server.listen(port, '127.0.0.1', resolve))
     const member = await made.start(0, { config: { bindRetryMs: 10 } })
     await eventually(() => expect(member.events.map(({ kind }) => kind)).toContain('not-bound'))
-    expect(member.node.notReadyReason).toMatch(/cannot be listened on: .*EADDRINUSE/)
+    expect(member.node.notReadyReason).toMatch(/cannot listen on \S+: .*EADDRINUSE/)
     expect(member.group.isReady).toBe(false)
     await new Promise((resolve) => server.close(resolve))
     await member.started
@@ -226,7 +226,7 @@ describe('snapshots on disk', () => {
     ]
     await a.group.ready
     for (let i = 0; i < 10; i++) await submit(b, `x${i}`)
-    // Whoever follows learns of the last commit a moment later, and can leave out of its log only what it knows.
+    // A follower learns of the last commit slightly later, and can truncate only entries that it has applied.
     await eventually(() => expect(a.machine.texts).toHaveLength(10))
     await a.group.node.forceCompaction()
     await b.group.node.forceCompaction()

@@ -12,7 +12,7 @@ export class LocalGroup {
   readonly log: LoggedCommand[] = []
   barriers = 0
   timeMs = 1_000_000
-  /** Set: the answer to the next command is lost after it was carried out. */
+  /** If set, the next command is applied but its response is lost. */
   losesNextAnswer = false
 
   constructor(machine: ReplicatedMachine) {

@@ -130,7 +130,7 @@ describe('replicas', () => {
   })
 
   test('outside of a method there is no context', () => {
-    expect(() => applyContext()).toThrow(/is being carried out/)
+    expect(() => applyContext()).toThrow(/inside a replicated method/)
   })
 })
 

@@ -168,7 +168,7 @@ describe('read index', () => {
       return driver
     }
     const asked = start(1).takeSent(MessageKind.READ_INDEX)[0]
-    // The leader answers late, with the index of that time; more has been committed, and acknowledged, since.
+    // The leader's response is delayed and has an old index. More entries have been committed and acknowledged since.
     const restarted = start(2)
     restarted.receive(
       messageFrom(2, MessageKind.READ_INDEX_RESPONSE, { term: 1, index: 3, context: asked?.context ?? 0 }),

@@ -256,7 +256,9 @@ describe('a leader whose followers lag behind', () => {
     const { log, hardState } = driver
     const restarted = new CoreDriver({ log, hardState, applied: 3 })
     expect([restarted.core.applied, restarted.core.commit >= 3]).toEqual([3, true])
-    expect(() => new CoreDriver({ log, hardState, applied: 2 })).toThrow('what is compacted has been applied')
+    expect(() => new CoreDriver({ log, hardState, applied: 2 })).toThrow(
+      'must not be below the log truncation point',
+    )
   })
 
   test('a node whose log is a snapshot only votes, and is voted for, by the snapshot’s last entry', () => {

@@ -141,7 +141,7 @@ describe('joint consensus', () => {
       const driver = elect(jointNode())
       driver.settle()
       driver.core.readIndex(1)
-      // Its first entry is committed, and the group still joint: the end of it is on nobody else.
+      // The leader's first entry is committed, but no other node has the entry that ends the joint configuration.
       for (const id of [2, 3, 4, 5]) acknowledge(driver, id, 2)
       if (driver.core.configurationIndex !== 3) throw new Error('the leader leaves the joint configuration')
       const context = driver.takeSent(MessageKind.HEARTBEAT).at(-1)?.context ?? 0
@@ -324,7 +324,7 @@ describe('servers that come and go', () => {
 // The thesis, §4.1, and the flaw in it that was found in 2015.
 describe('one change at a time', () => {
   test('a leader that has committed nothing in its term takes no change, so that two leaders cannot add and remove past each other', () => {
-    // S1 has added 5 and told nobody; S2 is elected by 3 and 4, who know nothing of it.
+    // S1 has added 5 but not replicated the change. S2 is elected by 3 and 4, which do not know about it.
     const s1 = leaderWith([], { voters: ids(1, 2, 3, 4) })
     for (const id of [2, 3, 4]) acknowledge(s1, id, 1)
     expect(s1.core.changeConfiguration({ voters: ids(1, 2, 3, 4, 5) }).kind).toBe('accepted')

@@ -31,7 +31,7 @@ export function elect(driver: CoreDriver): CoreDriver {
   return driver
 }
 
-/** Node 1 leads, its first entry is durable here, and nobody else has answered. */
+/** Node 1 leads, its first entry is durable here, and no follower has responded. */
 export function leaderWith(terms: readonly number[], options: DriverOptions = {}): CoreDriver {
   const driver = elect(nodeWith(terms, options))
   driver.settle()

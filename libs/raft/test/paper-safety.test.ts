@@ -123,7 +123,7 @@ describe('safety', () => {
       for (const { id } of world.nodes)
         for (const peer of world.nodes) play(world, `snapshot-failed ${id} ${peer.id}`)
       play(world, 'pass 300')
-      // One that was removed may be of a later term, for ever.
+      // A removed node may stay in a later term permanently.
       const leaders = world.nodes.map(({ core }) => core).filter(({ role }) => role === Role.LEADER)
       const leader = leaders.sort((a, b) => b.term - a.term)[0]
       if (leader === undefined) throw new Error(`seed ${seed}: nobody leads`)

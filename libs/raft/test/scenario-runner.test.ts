@@ -66,7 +66,7 @@ describe('a scenario', () => {
     {
       name: 'a transfer to nobody',
       lines: ['add-nodes 1', 'transfer-leadership 1'],
-      message: 'to= says who',
+      message: 'to= must name the new leader',
     },
     {
       name: 'an election that cannot be won',
@@ -81,12 +81,12 @@ describe('a scenario', () => {
     {
       name: 'compaction of what is not applied',
       lines: ['add-nodes 1 log=1', 'compact 1 1'],
-      message: 'only what is applied',
+      message: 'only applied entries',
     },
     {
       name: 'an election timeout out of range',
       lines: ['add-nodes 1', 'set-election-timeout 1 20'],
-      message: 'is in [10, 20)',
+      message: 'must be in [10, 20)',
     },
   ])('with $name ends with its line', ({ lines, message }) => {
     expect(() => play(...lines)).toThrow(ScenarioError)
@@ -135,7 +135,7 @@ describe('the world of a scenario', () => {
     expect(play(...beaten, 'deliver count=1 latest', 'in-flight')).toBe(heartbeat)
     expect(play(...beaten, 'deliver keep', 'in-flight')).toBe(`${heartbeat}\n${append}`)
     expect(play(...beaten, 'deliver drop=2 count=1')).toBe(`lost ${heartbeat}`)
-    expect(play(...beaten, 'deliver from=2')).toBe('nothing is on its way')
+    expect(play(...beaten, 'deliver from=2')).toBe('no message is in flight')
     expect(play(...beaten, 'crash 2', 'deliver')).toBe(`lost ${heartbeat}\nlost ${append}`)
   })
 

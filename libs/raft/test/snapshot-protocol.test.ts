@@ -34,7 +34,7 @@ function refuse(reason: SnapshotRefusal): ReceiverFrame {
   return { kind: REFUSE, ...HEAD, reason }
 }
 
-/** A sender with a source that answers at once. */
+/** A sender whose source returns data immediately. */
 class Sending {
   readonly budget: ByteBudget
   readonly sender: SnapshotSender
@@ -398,7 +398,7 @@ describe('a receiver', () => {
     expect(wanted(receiver)).toEqual(['refuse STALE_TERM to 2'])
     receiver.receive(OTHER, offer({ term: 4, meta: metaOf(5) }))
     expect(wanted(receiver)).toEqual(['refuse SUPERSEDED to 1', 'abort', 'open'])
-    // The first two answers of the files come too late for anybody.
+    // The first two file operations complete after their transfers were superseded.
     receiver.opened(1, 0)
     receiver.failed(2, SnapshotRefusal.STORAGE)
     expect(wanted(receiver)).toEqual([])

@@ -209,7 +209,7 @@ describe('old snapshots', () => {
     await source.close()
     await store.prune(GROUP, UUID, 1)
     expect(await readdir(directory)).toEqual(['snap-7-30-1.snap', 'snap-8-5-1.snap'])
-    expect(() => store.prune(GROUP, UUID, 0)).toThrow('the newest snapshot is kept')
+    expect(() => store.prune(GROUP, UUID, 0)).toThrow('keepCount must be a positive integer')
   })
 
   test('of a removed group go, with what was being received or written', async () => {
@@ -502,7 +502,10 @@ describe('damage', () => {
     const store = await bench.open(other)
     await store.write(groupId(8), UUID, metaOf(10), inPieces(dataOf(150)))
     await writeFile(file, await readFile(join(other, 'snap-8-10-1.snap')))
-    expect(await outcome(directory)).toMatchObject({ file, reason: 'it is the file of another snapshot' })
+    expect(await outcome(directory)).toMatchObject({
+      file,
+      reason: 'the header does not match the file name',
+    })
   })
 
   test('of a chunk that was moved is noticed', async () => {

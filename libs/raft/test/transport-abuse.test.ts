@@ -26,7 +26,7 @@ function wire(...frames: Frame[]): Buffer {
   return Buffer.concat(encodeFrames(frames))
 }
 
-/** Of node 9, to node 1. */
+/** A hello frame from node 9 to node 1. */
 function helloFrame(changes: Partial<ReturnType<typeof helloOf>> = {}): Frame {
   const hello = { ...helloOf(9), ...changes, target: 0 as const, hasSecret: false, nonce: new Uint8Array(32) }
   return { kind: FrameKind.HELLO, payload: encodeHello(hello) }
@@ -269,7 +269,7 @@ describe('after the handshake', () => {
     expect(node.downs).toEqual([])
     clearInterval(pongs)
     await eventually(() => expect(node.downs).toHaveLength(1))
-    expect(node.downs[0]!.error.message).toMatch(/^nothing was heard for \d+ ms$/)
+    expect(node.downs[0]!.error.message).toMatch(/^received nothing from the peer for \d+ ms$/)
     await eventually(() => expect(client.closed).toBe(true))
   })
 

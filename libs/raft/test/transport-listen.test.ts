@@ -103,7 +103,7 @@ describe('dialling', () => {
     await eventually(() =>
       expect(high.transport.status()[0]!.lastError?.error).toMatchObject({
         code: 'CONNECT_FAILED',
-        message: 'the name nowhere.example cannot be resolved: no such name',
+        message: 'cannot resolve the host name nowhere.example: no such name',
       }),
     )
   })

@@ -62,7 +62,7 @@ describe('nodes', () => {
   test('a node reconnects when the listener comes back on the same port', async () => {
     const [low, high] = await network.nodes([1, 2])
     await eventually(() => expect(high!.isConnectedTo(1)).toBe(true))
-    // One that closes refuses those whose greeting it has not answered yet.
+    // A closing node rejects connections whose handshake it has not completed yet.
     await eventually(() => expect(low!.isConnectedTo(2)).toBe(true))
     const { port } = low!
     await low!.transport.close()
@@ -156,7 +156,7 @@ describe('nodes', () => {
     const before = openTcpHandles()
     const [low, high] = await network.nodes([1, 2], { secret: 'a secret' })
     const mute = await network.server(() => undefined)
-    // The lower id is dialled and never answers; the higher one is waited for.
+    // The node dials the lower id, which never responds, and waits for the higher id to connect.
     const middle = network.node(60, { secret: 'a secret' })
     await middle.start()
     middle.transport.addPeer({ id: nodeId(50), address: mute })

@@ -124,7 +124,7 @@ describe('who may connect', () => {
     await eventually(() => expect(observer.refusalCodes('peer')).toContain('SELF'))
     expect(() => {
       other.transport.addPeer({ id: nodeId(1), address: { host: LOCALHOST, port: one.port } })
-    }).toThrow('a node is no peer of itself')
+    }).toThrow('a node cannot be its own peer')
   })
 
   test('options that make no sense are refused before anything is opened', () => {

@@ -188,7 +188,7 @@ describe('a snapshot', () => {
 
   test.each([
     ['of an index below the compacted one', snapshot(4, 9), 'older than the log'],
-    ['of a term below the compacted one', snapshot(9, 1), 'below the term before it'],
+    ['of a term below the compacted one', snapshot(9, 1), 'lower than the term'],
     ['of no index', snapshot(0, 9), 'older than the log'],
     ['of an index that is no number', snapshot(Number.NaN, 9), 'older than the log'],
   ])('%s is refused, and ends the log', async (_, refused, reason) => {

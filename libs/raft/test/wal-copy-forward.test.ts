@@ -68,7 +68,7 @@ describe('a group with a few entries in an old segment', () => {
     // And again and again, as the copies become old themselves.
     for (let round = 2; round < 5; round++) {
       const reports = (): number => events.filter(({ kind }) => kind === 'group-holds-segment').length
-      // Copying goes on beside the writes: how many segments there are meanwhile is the disk's affair.
+      // Copying runs concurrently with the writes, so the number of segments depends on the speed of the disk.
       for (let filled = 0; reports() < round; filled++) {
         expect(filled).toBeLessThan(100)
         await fillSegment(wal, HALF_SEGMENT_BYTES)
@@ -224,7 +224,7 @@ describe('a log that changes while its entries are being copied', () => {
       const read = log.read.bind(log)
       log.read = (from, to, bytesMax) => {
         const reading = read(from, to, bytesMax)
-        isRead ||= bytesMax === Number.POSITIVE_INFINITY // nobody else asks so
+        isRead ||= bytesMax === Number.POSITIVE_INFINITY // only copy-forward reads without a limit
         if (isRead && when === 'reading') change()
         return reading
       }

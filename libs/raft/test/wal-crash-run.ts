@@ -28,6 +28,6 @@ export async function checkSurvivors(
 ): Promise<void> {
   const state = await stateOf(await bench.openOn(crashed, options))
   expect(run.states.lastIndexOf(state)).toBeGreaterThanOrEqual(run.acknowledged)
-  // What was found once is there for good: the next crash does not take it back.
+  // The recovered state is durable: a second crash does not undo it.
   expect(await stateOf(await bench.openOn(crashed.crashed(), options))).toBe(state)
 }

@@ -17,7 +17,7 @@ interface Sample {
   readonly mark: Buffer
   /** What the log says after 0, 1, … batches of entries. */
   readonly states: readonly unknown[]
-  /** Where the batches of the first segment start, the checkpoint left out, and where the last one ends. */
+  /** The start offsets of the first segment's batches (without the checkpoint), and the end offset of the last. */
   readonly starts: readonly number[]
   readonly end: number
 }
@@ -48,7 +48,7 @@ async function sample(counts: { batches: number; sizeBytes: number; close: boole
   return { files, mark, states, starts: scan.batches.slice(1).map((batch) => batch.at), end: scan.end }
 }
 
-/** The log as it is after somebody changed the first file; or the error. */
+/** Changes the first file and opens the log. Returns the log or the error. */
 async function openChanged(from: Sample, change: (bytes: Buffer) => Buffer): Promise<Wal | WalCorruptError> {
   const files = new Map(from.files)
   files.set(FIRST, change(Buffer.from(files.get(FIRST)!)))
@@ -217,7 +217,7 @@ test('a whole batch that followed another one is damage', async () => {
   const changed = disk.contents()
   const old = before.files.get(FIRST)!.subarray(before.starts[2], before.end)
   changed.set(FIRST, Buffer.concat([changed.get(FIRST)!.subarray(0, before.starts[2]), old]))
-  await expect(bench.openOn(SimulatedDisk.of(changed))).rejects.toThrow('does not follow the one before it')
+  await expect(bench.openOn(SimulatedDisk.of(changed))).rejects.toThrow('does not chain to the previous one')
 })
 
 test('entries that hold the bytes of a batch do not turn a torn tail into damage', async () => {

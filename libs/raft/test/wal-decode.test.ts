@@ -197,7 +197,7 @@ async function sampleFiles(): Promise<Map<string, Buffer>> {
   return disk.contents()
 }
 
-/** The file with its batches' checksums as they would be if somebody had written just these bytes. */
+/** Returns the file with the checksums of its batches recomputed to match these bytes. */
 function sealed(bytes: Buffer): Buffer {
   const salt = bytes.readUInt32LE(56)
   const view = viewOf(bytes)

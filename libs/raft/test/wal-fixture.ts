@@ -16,7 +16,7 @@ import type { WalOptions } from '../src/wal/wal-options.js'
 import type { SimulatedDisk } from './wal-simulated-disk.js'
 
 const NODE = Buffer.from('0123456789abcdef0123456789abcdef', 'hex')
-/** No seal comes by itself, and no timer keeps a log in memory whose disk lost its power. */
+/** Disables the seal timer, which would also keep a log in memory after its disk lost power. */
 const NEVER_MS = Number.POSITIVE_INFINITY
 
 export function groupId(value: number): RaftGroupId {

@@ -35,7 +35,7 @@ function typesIn(disk: SimulatedDisk): number[] {
   return [...types].sort((a, b) => a - b)
 }
 
-/** Goes on with the log, and opens it once more: old files and new ones side by side. */
+/** Appends to the log and reopens it, so that it has both old and new files. */
 async function goesOn(disk: SimulatedDisk, wal: Wal): Promise<void> {
   const log = wal.group(groupId(1))!
   const next = log.lastIndex + 1

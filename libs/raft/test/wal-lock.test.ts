@@ -58,8 +58,8 @@ test('a log is open once, also within one process, and free again after close', 
 test('a log that cannot be opened is not left locked', async () => {
   const directory = await bench.directory()
   await writeFile(join(directory, 'wal-0000000000000001.seg'), 'none')
-  await expect(bench.open(directory)).rejects.toThrow('is damaged at byte 0')
-  await expect(bench.open(directory)).rejects.toThrow('is damaged at byte 0')
+  await expect(bench.open(directory)).rejects.toThrow('is corrupt at byte 0')
+  await expect(bench.open(directory)).rejects.toThrow('is corrupt at byte 0')
 })
 
 test('the lock of a process holds while it runs, and is taken over when it is gone', async () => {

@@ -60,7 +60,7 @@ test('a damaged log is set aside whole, and the loss is remembered until all is 
   bytes[200]! ^= 1
   writeFileSync(join(directory, FIRST), bytes)
   const first = await open()
-  expect(first.lost).toContain('is damaged at byte')
+  expect(first.lost).toContain('is corrupt at byte')
   expect(first.wal.groups()).toEqual([])
   await first.wal.close()
   expect(readFileSync(join(`${directory}.damaged`, FIRST)).equals(bytes)).toBe(true)
@@ -85,7 +85,7 @@ test('a log that ends before what was durable has lost something', async () => {
   const bytes = readFileSync(join(directory, FIRST))
   writeFileSync(join(directory, FIRST), bytes.subarray(0, 300))
   const { wal, lost } = await open()
-  expect(lost).toContain('were durable, and are gone')
+  expect(lost).toContain('were durable, but are missing')
   await wal.close()
 })
 
@@ -125,11 +125,15 @@ function withBatchByte(bytes: Buffer, at: number, value: number): Buffer {
 }
 
 test.each([
-  ['the format of the segment', (bytes: Buffer) => withHeaderByte(bytes, 4, 2), 'format 2, known is 1'],
+  [
+    'the format of the segment',
+    (bytes: Buffer) => withHeaderByte(bytes, 4, 2),
+    'format 2, but only 1 is supported',
+  ],
   [
     'the checksums of the segment',
     (bytes: Buffer) => withHeaderByte(bytes, 6, 9),
-    'algorithm is 9, known is 2',
+    'checksum algorithm 9, but only 2 is supported',
   ],
   ['a batch', (bytes: Buffer) => withBatchByte(bytes, 28, 64), 'batch flags 64 are unknown'],
   ['a record', (bytes: Buffer) => withBatchByte(bytes, BATCH_HEADER_BYTES, 99), 'record type 99 is unknown'],

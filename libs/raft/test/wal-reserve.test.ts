@@ -214,7 +214,7 @@ describe.each([
     return { failure: undefined, hadReserve }
   }
 
-  /** Compacts all there is, and goes on for long. */
+  /** Truncates the whole log, then keeps writing for a long time. */
   async function compactAndGoOn(disk: SimulatedDisk): Promise<void> {
     const failed = deferred<Error>()
     const wal = await bench.openOn(disk, { ...sizes, onFatal: (error) => failed.resolve(error) })

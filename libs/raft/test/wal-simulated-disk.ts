@@ -227,7 +227,7 @@ export class SimulatedDisk implements WalDisk {
     if (this.#isDead || this.steps >= this.crashAfterSteps) {
       this.#isDead = true
       this.#died()
-      return new Promise<never>(() => undefined) // nobody is left to hear of it
+      return new Promise<never>(() => undefined) // the process has crashed, so the call never settles
     }
     this.steps += 1
     const fault = this.fault(step, name)

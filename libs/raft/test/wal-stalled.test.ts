@@ -42,7 +42,7 @@ test.each(['write', 'sync'] as const)(
     await append(wal, { group: groupId(1), entries: entries(1, 1, 1) })
     expect(wal.stalledMs).toBe(0)
     clock.advance(5000)
-    expect(wal.stalledMs).toBe(0) // nothing is under way
+    expect(wal.stalledMs).toBe(0) // no write is in progress
     const opened = deferred<undefined>()
     gate = opened.promise
     const first = append(wal, { group: groupId(1), entries: entries(2, 2, 1) })

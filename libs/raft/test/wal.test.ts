@@ -314,7 +314,7 @@ describe('segments', () => {
     const name = segmentFileName(2)
     files.set(name, early.contents().get(name)!)
     const opening = bench.openOn(SimulatedDisk.of(files))
-    await expect(opening).rejects.toThrow('a stale segment')
+    await expect(opening).rejects.toThrow('stale segment')
     await expect(opening).rejects.toMatchObject({ file: `/simulated/${name}` })
   })
 })

@@ -80,7 +80,11 @@ export class PendingRequests {
     for (const [id, { deadline, sent }] of this.#byId) {
       if (deadline > now) earliest = Math.min(earliest, deadline)
       else if (sent) this.reject(id, new RpcError('TIMEOUT', 'the request timed out', { outcome: 'unknown' }))
-      else this.reject(id, new RpcError('CONNECT_FAILED', 'timed out waiting for a connection', { outcome: 'no' }))
+      else
+        this.reject(
+          id,
+          new RpcError('CONNECT_FAILED', 'timed out waiting for a connection', { outcome: 'no' }),
+        )
     }
     if (earliest < Number.POSITIVE_INFINITY) this.#setSweeper(earliest)
   }

@@ -58,9 +58,13 @@ export class RequestAnswerer {
       this.#fail(
         connection,
         request,
-        new RpcError('PROTOCOL', `a response of ${payload.length} bytes exceeds the limit of ${payloadMax} bytes`, {
-          outcome: 'unknown',
-        }),
+        new RpcError(
+          'PROTOCOL',
+          `a response of ${payload.length} bytes exceeds the limit of ${payloadMax} bytes`,
+          {
+            outcome: 'unknown',
+          },
+        ),
       )
   }
 
@@ -74,7 +78,11 @@ export class RequestAnswerer {
     }
     if (payload.length <= payloadBytesMax(this.#limits.frameBytesMax))
       this.#send(connection, request, FrameKind.ERROR, payload)
-    else this.#refuse(connection, request, { code: 'INTERNAL', message: 'the error response exceeds the frame size limit' })
+    else
+      this.#refuse(connection, request, {
+        code: 'INTERNAL',
+        message: 'the error response exceeds the frame size limit',
+      })
   }
 
   #refuse(connection: Connection, request: Frame, json: Readonly<Record<string, unknown>>): void {

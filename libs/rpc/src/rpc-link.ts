@@ -162,7 +162,9 @@ export class RpcLink {
   #overloaded(id: number, bytes: number): void {
     this.#pending.reject(
       id,
-      new RpcError('OVERLOADED', `the write buffer is full: ${bytes} bytes are waiting to be sent`, { outcome: 'no' }),
+      new RpcError('OVERLOADED', `the write buffer is full: ${bytes} bytes are waiting to be sent`, {
+        outcome: 'no',
+      }),
     )
   }
 
@@ -255,9 +257,15 @@ export class RpcLink {
         message: mismatchText({ speaks: protocol ?? '', build: peer.build }),
       }
     if (expectNode !== undefined && peer.nodeId !== expectNode)
-      return { code: 'REFUSED', message: `expected node ${expectNode} at this address, but found ${peer.nodeId}` }
+      return {
+        code: 'REFUSED',
+        message: `expected node ${expectNode} at this address, but found ${peer.nodeId}`,
+      }
     if (identity.clusterId !== '' && peer.clusterId !== identity.clusterId)
-      return { code: 'REFUSED', message: `the process at this address belongs to another cluster (${peer.clusterId})` }
+      return {
+        code: 'REFUSED',
+        message: `the process at this address belongs to another cluster (${peer.clusterId})`,
+      }
     return undefined
   }
 

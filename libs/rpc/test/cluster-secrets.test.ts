@@ -36,7 +36,7 @@ const knowing = (identity: RpcIdentity, secrets: string | undefined): RpcIdentit
 
 interface Served {
   readonly port: number
-  /** What was answered. */
+  /** The calls that the server handled. */
   readonly calls: string[]
   readonly strangers: RpcPeer[]
 }
@@ -98,7 +98,7 @@ describe('two processes with a cluster secret', () => {
   })
 
   test.each([
-    { caller: undefined, callee: OLD, message: 'set SLUICE_CLUSTER_SECRET there' },
+    { caller: undefined, callee: OLD, message: 'set SLUICE_CLUSTER_SECRET on the caller' },
     { caller: OTHER, callee: OLD, message: 'does not know the cluster secret' },
     { caller: OLD, callee: undefined, message: 'does not know the cluster secret' },
     { caller: `${OTHER},none`, callee: OLD, message: 'does not know the cluster secret' },

@@ -94,7 +94,7 @@ describe('a stream of frames', () => {
 
 const FRAME: Frame = { kind: FrameKind.REQUEST, method: 0x0102, id: 0x03040506, payload: Uint8Array.of(7, 8) }
 
-/** As each version has it on the wire, for ever. */
+/** The wire format of each version. These bytes must never change. */
 const GOLDEN: readonly (readonly [version: number, hex: string])[] = [
   [1, '0a0000000100020106050403' + '0708'],
   [2, '0a0000000102020106050403' + '0708'],
@@ -138,7 +138,7 @@ test.each([0, 1, 3, 255])(
     expect(() => new FrameParser(1000, 2, () => undefined).push(bytes)).toThrow(
       expect.objectContaining({
         code: 'UNSUPPORTED_VERSION',
-        message: `a frame of version ${byte} on a connection of sluice-rpc/2`,
+        message: `a frame of version ${byte} on a sluice-rpc/2 connection`,
       }),
     )
   },

@@ -263,12 +263,12 @@ describe('what can go wrong', () => {
     await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve))
     opened.push(() => new Promise((resolve) => silent.close(resolve)))
     const client = link((silent.address() as net.AddressInfo).port, { limits: { pingMs: 20, silentMs: 80 } })
-    await expect(client.request(1, bytes(''), TIME)).rejects.toThrow('nothing was heard')
+    await expect(client.request(1, bytes(''), TIME)).rejects.toThrow('received nothing from the peer')
     await client.close()
   })
 })
 
-/** Takes connections, answers the upgrade with `answer` (nothing: never), and says no more. */
+/** Accepts connections, responds to the upgrade with `answer` (never, if undefined), and then stays silent. */
 async function mute(answer?: string): Promise<{ readonly port: number; readonly sockets: Set<net.Socket> }> {
   const sockets = new Set<net.Socket>()
   const server = net.createServer({ allowHalfOpen: true }, (socket) => {
@@ -365,7 +365,7 @@ describe('one call does not harm the others', () => {
     expect(await client.request(992, bytes(''), TIME)).toHaveLength(992)
     await expect(client.request(993, bytes(''), TIME)).rejects.toMatchObject({
       code: 'REMOTE',
-      remote: { message: 'an answer of 993 bytes is over the limit of 992' },
+      remote: { message: 'a response of 993 bytes exceeds the limit of 992 bytes' },
     })
     expect(client.connected).toBe(true)
   })
@@ -448,7 +448,7 @@ test('an unknown kind of frame closes the connection with PROTOCOL', async () =>
   expect(errors).toMatchObject([{ code: 'PROTOCOL' }])
 })
 
-/** What a server answers to the hello of another version. */
+/** Sends the upgrade request of another protocol version and returns the server's response. */
 function hello(port: number, upgrade: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = net.connect(port, '127.0.0.1')
@@ -531,7 +531,7 @@ describe('who may connect', () => {
   test('another node than expected is refused by the caller', async () => {
     const { port } = await serve({})
     await expect(link(port, { expectNode: 'broker-2' }).request(1, bytes(''), TIME)).rejects.toThrow(
-      'broker-1 answers there, not broker-2',
+      'expected node broker-2 at this address, but found broker-1',
     )
   })
 

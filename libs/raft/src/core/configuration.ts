@@ -91,7 +91,8 @@ export function refusalOf(configuration: Configuration): string | undefined {
   }
   if (learners.some((id) => voters.includes(id))) return 'a node cannot be both a learner and a voter'
   if (promotable.some((id) => !learners.includes(id))) return 'only learners can be promotable'
-  if (context.length > CONTEXT_BYTES_MAX) return `the configuration context must be at most ${CONTEXT_BYTES_MAX} bytes`
+  if (context.length > CONTEXT_BYTES_MAX)
+    return `the configuration context must be at most ${CONTEXT_BYTES_MAX} bytes`
   return undefined
 }
 

@@ -328,7 +328,10 @@ export class RaftCore {
   beginAnew(): void {
     if (this.#recovery === undefined) return
     const { term, log } = this.#state
-    invariant(this.isSilent && term === 0 && log.lastIndex === 0, 'only a node with no term and an empty log can skip recovery')
+    invariant(
+      this.isSilent && term === 0 && log.lastIndex === 0,
+      'only a node with no term and an empty log can skip recovery',
+    )
     this.#recovery = undefined
     this.#state.restartElectionTimer()
   }

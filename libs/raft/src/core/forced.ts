@@ -33,7 +33,8 @@ export function refusalToForce(
   const reason = refusalOf(configuration)
   if (reason !== undefined) return { kind: 'invalid', reason }
   if (isJoint(configuration)) return { kind: 'invalid', reason: 'a forced configuration must not be joint' }
-  if (!configuration.voters.includes(id)) return { kind: 'invalid', reason: 'a forced configuration must include this node as a voter' }
+  if (!configuration.voters.includes(id))
+    return { kind: 'invalid', reason: 'a forced configuration must include this node as a voter' }
   if (isRecovering) return { kind: 'recovering' }
   if (leader !== 0) return { kind: 'has-leader', leader }
   if (term <= state.term || log.lastIndex !== lastIndex || log.lastTerm !== lastTerm)

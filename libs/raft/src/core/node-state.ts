@@ -36,8 +36,14 @@ export class NodeState {
   #commitHandedOut: LogIndex
 
   constructor(config: CoreConfig) {
-    invariant(config.applied >= config.log.compactedIndex, 'the applied index must not be below the log truncation point')
-    invariant(config.applied <= config.log.lastIndex, 'the applied index is beyond the end of the log: the disk has lost data')
+    invariant(
+      config.applied >= config.log.compactedIndex,
+      'the applied index must not be below the log truncation point',
+    )
+    invariant(
+      config.applied <= config.log.lastIndex,
+      'the applied index is beyond the end of the log: the disk has lost data',
+    )
     this.limits = config.limits ?? limitsOf({})
     this.id = config.id
     this.group = config.group

@@ -133,7 +133,10 @@ export class RaftLog {
 
   /** Appends received entries, starting at array position `at`. They must directly follow the last entry. */
   appendReceived(entries: readonly Entry[], at: number): void {
-    invariant(entries[at]!.index === this.lastIndex + 1, 'received entries must directly follow the last entry')
+    invariant(
+      entries[at]!.index === this.lastIndex + 1,
+      'received entries must directly follow the last entry',
+    )
     for (let i = at; i < entries.length; i++) this.#add(entries[i]!)
   }
 

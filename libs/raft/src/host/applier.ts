@@ -50,7 +50,10 @@ export class Applier {
   /** Restores the state machine from a snapshot. Ranges that arrive in the meantime wait for `resume`. */
   async restore(source: SnapshotSource): Promise<void> {
     invariant(!this.#restoring, 'only one snapshot can be restored at a time')
-    invariant(this.#machine.restore !== undefined, 'a state machine that receives snapshots must implement restore()')
+    invariant(
+      this.#machine.restore !== undefined,
+      'a state machine that receives snapshots must implement restore()',
+    )
     this.#restoring = true
     const { index } = source.meta
     try {

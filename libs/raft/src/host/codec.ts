@@ -150,7 +150,8 @@ export function decodeFrame(
     const group = view.getUint32(at, true) as RaftGroupId
     const incarnation = view.getUint32(at + 4, true)
     at += MESSAGE_BYTES
-    if (count * ENTRY_BYTES > bytes.length - at) throw new RaftDecodeError('the Raft frame ends inside the entries of a message')
+    if (count * ENTRY_BYTES > bytes.length - at)
+      throw new RaftDecodeError('the Raft frame ends inside the entries of a message')
     let entries = NO_ENTRIES
     if (count > 0) {
       const decoded: Entry[] = []
@@ -175,7 +176,8 @@ function decodeEntry(bytes: Uint8Array, view: DataView, at: number, index: numbe
 
 function natural(view: DataView, at: number): number {
   const value = view.getFloat64(at, true)
-  if (!Number.isSafeInteger(value) || value < 0) throw new RaftDecodeError(`${value} is not a valid term or log index`)
+  if (!Number.isSafeInteger(value) || value < 0)
+    throw new RaftDecodeError(`${value} is not a valid term or log index`)
   return value
 }
 

@@ -200,7 +200,10 @@ export class RaftHost implements GroupHost {
     invariant(!this.#groups.has(settings.id), `Raft group ${settings.id} is already open`)
     const log = store.group(settings.id) ?? store.createGroup(settings.id, settings.uuid, settings.name)
     const same = log.uuid.every((byte, i) => byte === settings.uuid[i])
-    invariant(same, `the stored log of Raft group ${settings.id} belongs to another incarnation: the UUIDs differ`)
+    invariant(
+      same,
+      `the stored log of Raft group ${settings.id} belongs to another incarnation: the UUIDs differ`,
+    )
     if (settings.snapshot !== undefined) this.#followSnapshot(log, settings.snapshot)
     const core = new RaftCore({
       id: nodeId,

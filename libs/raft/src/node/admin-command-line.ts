@@ -96,7 +96,8 @@ function parseOptions(args: readonly string[]) {
 function request(values: Values, command: string, rest: readonly string[]): AdminCommand {
   if (values.connect === undefined) throw new AdminUsageError(`'${command}' requires --connect HOST:PORT`)
   for (const option of ['data', 'survivors', 'i-accept-that-acknowledged-entries-may-be-lost'] as const)
-    if (values[option] !== undefined) throw new AdminUsageError(`--${option} is only valid with force-recovery`)
+    if (values[option] !== undefined)
+      throw new AdminUsageError(`--${option} is only valid with force-recovery`)
   return {
     kind: 'request',
     connect: address(values.connect),
@@ -122,7 +123,8 @@ function requestOf(command: string, rest: readonly string[]): AdminRequest {
     case 'set-version': {
       const text = only(command, rest, 'N')
       const version = /^[0-9]+$/.test(text) ? Number(text) : undefined
-      if (!isVersion(version)) throw new AdminUsageError(`invalid code version '${text}': expected a non-negative integer`)
+      if (!isVersion(version))
+        throw new AdminUsageError(`invalid code version '${text}': expected a non-negative integer`)
       return { kind: command, version }
     }
     default:

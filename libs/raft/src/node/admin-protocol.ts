@@ -54,7 +54,8 @@ export function decodeAdminRequest(bytes: Uint8Array): AdminRequest {
     }
     case 'set-version': {
       const version = value['version']
-      if (!isVersion(version)) throw new AdminProtocolError(`the code version must be an integer from 0 to ${VERSION_MAX}`)
+      if (!isVersion(version))
+        throw new AdminProtocolError(`the code version must be an integer from 0 to ${VERSION_MAX}`)
       return { kind, version }
     }
     default:
@@ -76,7 +77,8 @@ export function decodeAdminResponse(bytes: Uint8Array): AdminResponse {
   if (kind !== 'ok' || !isObject(values)) throw new AdminProtocolError('unknown admin response kind')
   const entries = Object.entries(values)
   for (const [name, entry] of entries)
-    if (!isAdminValue(entry)) throw new AdminProtocolError(`the value '${name}' in the admin response is not a JSON scalar`)
+    if (!isAdminValue(entry))
+      throw new AdminProtocolError(`the value '${name}' in the admin response is not a JSON scalar`)
   return { kind, message, values: Object.fromEntries(entries) as Record<string, AdminValue> }
 }
 
@@ -86,7 +88,9 @@ export function isVersion(value: unknown): value is number {
 
 function parse(bytes: Uint8Array, bytesMax: number): Record<string, unknown> {
   if (bytes.length > bytesMax)
-    throw new AdminProtocolError(`an admin message of ${bytes.length} bytes exceeds the limit of ${bytesMax} bytes`)
+    throw new AdminProtocolError(
+      `an admin message of ${bytes.length} bytes exceeds the limit of ${bytesMax} bytes`,
+    )
   let value: unknown
   try {
     value = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes))

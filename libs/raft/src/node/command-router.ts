@@ -190,6 +190,7 @@ const ANSWERS: ReadonlySet<unknown> = new Set(Object.values(ForwardAnswer))
 
 function checkedAnswer(bytes: Uint8Array): ForwardAnswer {
   const answer = bytes[0]
-  if (bytes.length !== 1 || !ANSWERS.has(answer)) throw new EnvelopeError('invalid response to forwarded commands')
+  if (bytes.length !== 1 || !ANSWERS.has(answer))
+    throw new EnvelopeError('invalid response to forwarded commands')
   return answer as ForwardAnswer
 }

@@ -67,7 +67,9 @@ export class CommandTooLargeError extends SyncObjectError {
   readonly code = 'COMMAND_TOO_LARGE'
 
   constructor(sizes: { readonly sizeBytes: number; readonly sizeBytesMax: number }) {
-    super(`a command of ${sizes.sizeBytes} bytes exceeds the limit of ${sizes.sizeBytesMax} bytes (commandBytesMax)`)
+    super(
+      `a command of ${sizes.sizeBytes} bytes exceeds the limit of ${sizes.sizeBytesMax} bytes (commandBytesMax)`,
+    )
   }
 }
 
@@ -78,7 +80,8 @@ export class InvalidConfigError extends SyncObjectError {
   readonly mistakes: readonly string[]
 
   constructor(mistakes: readonly string[]) {
-    super(`invalid configuration: ${mistakes.join('; ')}`)
+    const count = mistakes.length === 1 ? '1 error' : `${mistakes.length} errors`
+    super(`the configuration has ${count}: ${mistakes.join('; ')}`)
     this.mistakes = mistakes
   }
 }

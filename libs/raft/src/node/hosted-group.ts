@@ -142,7 +142,9 @@ export class HostedGroup {
       case NodeRequestKind.OBSERVE:
         return this.#observers.answer(from)
       case NodeRequestKind.BOOTSTRAP:
-        return Promise.reject(new NodeRequestError('a bootstrap request must be sent to the node, not to a group'))
+        return Promise.reject(
+          new NodeRequestError('a bootstrap request must be sent to the node, not to a group'),
+        )
       default:
         return unreachable(request.kind)
     }

@@ -123,7 +123,11 @@ export class MembershipService {
         done(outcome)
         return
       case 'change-pending':
-        done(denied("an earlier membership change, or the leader's first entry of this term, is not committed yet"))
+        done(
+          denied(
+            "an earlier membership change, or the leader's first entry of this term, is not committed yet",
+          ),
+        )
         return
       case 'transferring':
         done(denied('a leadership transfer is in progress'))

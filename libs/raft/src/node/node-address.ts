@@ -27,7 +27,8 @@ export function parseNodeAddress(text: string): NodeAddress {
   if (colon < 0) throw new InvalidAddressError(text, 'the port is missing')
   const digits = text.slice(colon + 1)
   const port = /^[1-9][0-9]{0,4}$/.test(digits) ? Number(digits) : 0
-  if (port < 1 || port > 65_535) throw new InvalidAddressError(text, 'the port must be an integer from 1 to 65535')
+  if (port < 1 || port > 65_535)
+    throw new InvalidAddressError(text, 'the port must be an integer from 1 to 65535')
   const host = withoutBrackets(text.slice(0, colon).toLowerCase())
   const isIpv6 = host.includes(':')
   if (host === '' || host.length > HOST_LENGTH_MAX || !(isIpv6 ? IPV6 : NAME).test(host))

@@ -206,7 +206,11 @@ export class OperatorService {
       )
     const reached = await this.followed(address.id, this.#parts.timeoutMs)
     if (!reached)
-      throw new CommandFailedError('LEADER_CHANGED', 'unknown', `${address.text} did not become leader in time`)
+      throw new CommandFailedError(
+        'LEADER_CHANGED',
+        'unknown',
+        `${address.text} did not become leader in time`,
+      )
     return done
   }
 

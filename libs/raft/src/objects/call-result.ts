@@ -24,8 +24,6 @@ export function valueOf(result: CallResult): unknown {
     case 'thrown':
       throw new ReplicatedMethodError(result)
     case 'session-expired':
-      throw new SessionExpiredError(
-        'the session has expired, so it is unknown whether the call was applied',
-      )
+      throw new SessionExpiredError('the session has expired, so it is unknown whether the call was applied')
   }
 }

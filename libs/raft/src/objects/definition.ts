@@ -106,7 +106,9 @@ export function definitionsOf(object: object): readonly MethodDefinition[] {
     if (typeof (object as Record<string, unknown>)[implementation] !== 'function')
       throw new ReplicatedDefinitionError(`${implementation} is not a method of the object`)
     if (!Number.isInteger(version) || version < 0 || version > 0xffff_ffff)
-      throw new ReplicatedDefinitionError(`${implementation}: the version must be a non-negative 32-bit integer`)
+      throw new ReplicatedDefinitionError(
+        `${implementation}: the version must be a non-negative 32-bit integer`,
+      )
     const same = found.filter((other) => other.name === name && other.version === version)
     if (same.length > 1) throw new ReplicatedDefinitionError(`${name} defines version ${version} twice`)
   }

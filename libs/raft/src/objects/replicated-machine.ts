@@ -85,7 +85,9 @@ export class ReplicatedMachine implements Caller {
   /** Enables a code version for the group. Every node must already support it. */
   async setCodeVersion(version: number): Promise<void> {
     if (!Number.isInteger(version) || version < 0 || version > this.selfCodeVersion)
-      throw new CodeVersionError(`cannot enable code version ${version}: this node supports versions 0 to ${this.selfCodeVersion}`)
+      throw new CodeVersionError(
+        `cannot enable code version ${version}: this node supports versions 0 to ${this.selfCodeVersion}`,
+      )
     valueOf((await this.#theSink.submit(encodeCommand({ kind: 'version', version }))) as CallResult)
   }
 
@@ -112,7 +114,9 @@ export class ReplicatedMachine implements Caller {
     }
     const method = this.#methodTable.idOf(object, name, this.#codeVersion)
     if (method === undefined)
-      throw new CodeVersionError(`the method ${name} is not available in the group's enabled code version ${this.#codeVersion}`)
+      throw new CodeVersionError(
+        `the method ${name} is not available in the group's enabled code version ${this.#codeVersion}`,
+      )
     const { session } = options
     if (session === undefined) {
       const payload = encodeCommand({ kind: 'call', method, args })
@@ -135,7 +139,8 @@ export class ReplicatedMachine implements Caller {
     at: { readonly index: number; readonly term: number; readonly timeMs: number },
   ): CallResult {
     const command = decodedOr(payload)
-    if (command === undefined) return { kind: 'thrown', name: 'ReplicatedDecodeError', message: 'cannot decode the command' }
+    if (command === undefined)
+      return { kind: 'thrown', name: 'ReplicatedDecodeError', message: 'cannot decode the command' }
     switch (command.kind) {
       case 'call':
         return this.#run(command, at)
@@ -184,7 +189,8 @@ export class ReplicatedMachine implements Caller {
         present = []
         parts.set(String(value), present)
       } else if (kind === RecordKind.PART) {
-        if (present === undefined) throw new ReplicatedDecodeError('the snapshot has a part that belongs to no object')
+        if (present === undefined)
+          throw new ReplicatedDecodeError('the snapshot has a part that belongs to no object')
         present.push(value)
       } else {
         isWhole = true
@@ -200,7 +206,9 @@ export class ReplicatedMachine implements Caller {
   ): void {
     for (const name of parts.keys())
       if (!this.#objects.has(name))
-        throw new ReplicatedDecodeError(`the snapshot contains an object named ${name}, which this node has not added`)
+        throw new ReplicatedDecodeError(
+          `the snapshot contains an object named ${name}, which this node has not added`,
+        )
     const puts = [...parts].map(([name, its]) => this.#objects.get(name)!.state.prepare(its))
     this.#putAll(puts)
     this.#sessions = head.sessions

@@ -98,9 +98,11 @@ export class SessionTable {
   /** @throws ReplicatedDecodeError */
   static fromState(state: unknown, limits: SessionLimits): SessionTable {
     const table = new SessionTable(limits)
-    if (!Array.isArray(state)) throw new ReplicatedDecodeError('the session table in the snapshot is not an array')
+    if (!Array.isArray(state))
+      throw new ReplicatedDecodeError('the session table in the snapshot is not an array')
     for (const item of state as readonly unknown[]) {
-      if (!Array.isArray(item) || item.length !== 4) throw new ReplicatedDecodeError('the snapshot contains an invalid session')
+      if (!Array.isArray(item) || item.length !== 4)
+        throw new ReplicatedDecodeError('the snapshot contains an invalid session')
       const [id, lastActiveMs, knownFrom, answers] = item as [unknown, unknown, unknown, unknown]
       if (!isNatural(id) || !isNatural(lastActiveMs) || !isNatural(knownFrom) || !Array.isArray(answers))
         throw new ReplicatedDecodeError('the snapshot contains an invalid session')

@@ -70,7 +70,8 @@ function takeRecord(bytes: Buffer): { readonly record: SnapshotRecord; readonly 
   const kind = bytes.readUInt8(0)
   const valueBytes = bytes.readUInt32LE(1)
   if (!KINDS.has(kind)) throw new ReplicatedDecodeError(`unknown snapshot record kind ${kind}`)
-  if (valueBytes > RECORD_BYTES_MAX) throw new ReplicatedDecodeError(`a snapshot record exceeds the limit of ${RECORD_BYTES_MAX} bytes`)
+  if (valueBytes > RECORD_BYTES_MAX)
+    throw new ReplicatedDecodeError(`a snapshot record exceeds the limit of ${RECORD_BYTES_MAX} bytes`)
   const sizeBytes = HEAD_BYTES + valueBytes
   if (bytes.length < sizeBytes) return sizeBytes
   const value = decodeValue(bytes.subarray(HEAD_BYTES, sizeBytes))

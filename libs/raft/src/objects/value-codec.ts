@@ -55,7 +55,8 @@ function newEncoder(): Encoder {
 function encodable(value: unknown, depth: number): unknown {
   switch (typeof value) {
     case 'string':
-      if (/\p{Surrogate}/u.test(value)) throw new UnsupportedValueError('a string with an unpaired surrogate cannot be replicated')
+      if (/\p{Surrogate}/u.test(value))
+        throw new UnsupportedValueError('a string with an unpaired surrogate cannot be replicated')
       return value
     case 'number':
       return Object.is(value, -0) ? NEGATIVE_ZERO : value
@@ -74,7 +75,9 @@ function encodable(value: unknown, depth: number): unknown {
 
 function encodableObject(value: object, depth: number): unknown {
   if (depth > VALUE_DEPTH_MAX)
-    throw new UnsupportedValueError(`a value is nested more than ${VALUE_DEPTH_MAX} levels deep, or contains itself`)
+    throw new UnsupportedValueError(
+      `a value is nested more than ${VALUE_DEPTH_MAX} levels deep, or contains itself`,
+    )
   if (value instanceof Uint8Array) return value
   if (Array.isArray(value)) return encodableArray(value, depth)
   if (value instanceof Map)
@@ -110,7 +113,8 @@ function encodableRecord(value: object, depth: number): object {
     throw new UnsupportedValueError(`an instance of ${classNameOf(value)} cannot be replicated`)
   let copy: Record<string, unknown> | undefined
   for (const [name, held] of Object.entries(value) as [string, unknown][]) {
-    if (name === '__proto__') throw new UnsupportedValueError('a property named __proto__ cannot be replicated')
+    if (name === '__proto__')
+      throw new UnsupportedValueError('a property named __proto__ cannot be replicated')
     encodable(name, depth)
     const written = encodable(held, depth + 1)
     if (written !== held) copy ??= { ...(value as Record<string, unknown>) }

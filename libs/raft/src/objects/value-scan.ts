@@ -160,7 +160,8 @@ class ValueScan {
     if (head >= 0x90 && head < 0xa0) count = head & 0x0f
     else if (head === 0xdc || head === 0xdd) count = this.#unsigned(head === 0xdc ? 2 : 4, end)
     else throw new ReplicatedDecodeError('an encoded Map or Set does not contain an array')
-    if (inPairs && count % 2 !== 0) throw new ReplicatedDecodeError('an encoded Map has a key without a value')
+    if (inPairs && count % 2 !== 0)
+      throw new ReplicatedDecodeError('an encoded Map has a key without a value')
     this.#array(count, end, depth + 1)
     if (this.at !== end) throw new ReplicatedDecodeError('an encoded Map or Set has trailing bytes')
   }

@@ -12,8 +12,7 @@ export async function* untilAborted(
   let isDone = false
   let abort: () => void = () => undefined
   const aborted = new Promise<never>((_, reject) => {
-    abort = () =>
-      reject(new SnapshotAbandonedError('the snapshot was cancelled', { cause: signal.reason }))
+    abort = () => reject(new SnapshotAbandonedError('the snapshot was cancelled', { cause: signal.reason }))
   })
   aborted.catch(() => undefined)
   signal.addEventListener('abort', abort)

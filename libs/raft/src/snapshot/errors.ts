@@ -65,6 +65,8 @@ export function toWriteError(file: string, error: unknown): SnapshotError {
   if (error instanceof SnapshotError) return error
   const code = (toError(error) as NodeJS.ErrnoException).code
   if (code !== undefined && NO_SPACE.has(code))
-    return new SnapshotDiskFullError(`no disk space is left for ${file}: ${messageOf(error)}`, { cause: error })
+    return new SnapshotDiskFullError(`no disk space is left for ${file}: ${messageOf(error)}`, {
+      cause: error,
+    })
   return new SnapshotWriteError(`writing ${file} failed: ${messageOf(error)}`, { cause: error })
 }

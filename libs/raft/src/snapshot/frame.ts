@@ -235,8 +235,14 @@ function flagsOf(frame: SnapshotFrame): number {
 }
 
 function putOffer(bytes: Uint8Array, view: DataView, { uuid, term, meta, content }: OfferFrame): void {
-  invariant(uuid.length === 16 && content.id.length === 16, 'the group UUID and the content id must be 16 bytes each')
-  invariant(meta.configuration.length <= CONFIGURATION_BYTES_MAX, 'the configuration must not exceed the size limit')
+  invariant(
+    uuid.length === 16 && content.id.length === 16,
+    'the group UUID and the content id must be 16 bytes each',
+  )
+  invariant(
+    meta.configuration.length <= CONFIGURATION_BYTES_MAX,
+    'the configuration must not exceed the size limit',
+  )
   bytes.set(uuid, HEAD_BYTES)
   bytes.set(content.id, HEAD_BYTES + 16)
   view.setFloat64(HEAD_BYTES + 32, term, true)
@@ -259,7 +265,8 @@ function getOffer(
     throw new RaftDecodeError(`a configuration of ${configurationBytes} bytes exceeds the size limit`)
   exactly(bytes, OFFER_BYTES + configurationBytes)
   const crc = view.getUint32(HEAD_BYTES + 64, true)
-  if (!isCrcKnown && crc !== 0) throw new RaftDecodeError('the offer has a checksum that is flagged as unknown')
+  if (!isCrcKnown && crc !== 0)
+    throw new RaftDecodeError('the offer has a checksum that is flagged as unknown')
   return {
     // Copy these long-lived values, so that they do not keep the frame in memory.
     uuid: Uint8Array.from(bytes.subarray(HEAD_BYTES, HEAD_BYTES + 16)),
@@ -298,7 +305,8 @@ function none(flags: number): void {
 
 function natural(view: DataView, at: number): number {
   const value = view.getFloat64(at, true)
-  if (!Number.isSafeInteger(value) || value < 0) throw new RaftDecodeError(`${value} is not a non-negative integer`)
+  if (!Number.isSafeInteger(value) || value < 0)
+    throw new RaftDecodeError(`${value} is not a non-negative integer`)
   return value
 }
 

@@ -61,16 +61,16 @@ export class ReceivingSnapshot implements IncomingSnapshot {
   async write(offset: number, bytes: Uint8Array): Promise<void> {
     this.#checkOpen()
     if (offset !== this.receivedBytes)
-      throw new RangeError(
-        `expected the snapshot to continue at byte ${this.receivedBytes}, not ${offset}`,
-      )
+      throw new RangeError(`expected the snapshot to continue at byte ${this.receivedBytes}, not ${offset}`)
     await this.#orRemove(() => this.#draft.append(bytes))
   }
 
   async finish(): Promise<ContentSource> {
     this.#checkOpen()
     if (this.receivedBytes !== this.#sizeBytes)
-      throw new RangeError(`only ${this.receivedBytes} of the snapshot's ${this.#sizeBytes} bytes have been received`)
+      throw new RangeError(
+        `only ${this.receivedBytes} of the snapshot's ${this.#sizeBytes} bytes have been received`,
+      )
     const info = await this.#orRemove(() => this.#draft.finish(this.#crc))
     await this.#close()
     try {

@@ -143,7 +143,11 @@ export class SnapshotDirectory {
       const error =
         cause instanceof SnapshotCorruptError
           ? cause
-          : new SnapshotCorruptError({ file: path, offset: 0, reason: `the file cannot be read: ${String(cause)}` })
+          : new SnapshotCorruptError({
+              file: path,
+              offset: 0,
+              reason: `the file cannot be read: ${String(cause)}`,
+            })
       this.catalogue.addDamaged({ name, path, error })
       this.#reportDamage(error)
     }

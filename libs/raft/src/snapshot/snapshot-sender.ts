@@ -174,7 +174,9 @@ export class SnapshotSender {
     if (reading === undefined) return
     const { offset, lengthBytes } = reading
     if (bytes.length === 0 || bytes.length > lengthBytes) {
-      const cause = new Error(`a read of ${lengthBytes} bytes at offset ${offset} returned ${bytes.length} bytes`)
+      const cause = new Error(
+        `a read of ${lengthBytes} bytes at offset ${offset} returned ${bytes.length} bytes`,
+      )
       this.#fail('source-unreadable', { cause })
       return
     }

@@ -88,7 +88,9 @@ export class SnapshotStore {
   constructor(options: SnapshotStoreOptions, directory: SnapshotDirectory, receptions: Receptions) {
     const { chunkBytes = 64 * 1024, snapshotBytesMax = 1024 ** 4, writersMax = 4 } = options
     if (!(chunkBytes >= CHUNK_BYTES_MIN && chunkBytes <= CHUNK_BYTES_MAX))
-      throw new RangeError(`chunkBytes must be from ${CHUNK_BYTES_MIN} to ${CHUNK_BYTES_MAX}, not ${chunkBytes}`)
+      throw new RangeError(
+        `chunkBytes must be from ${CHUNK_BYTES_MIN} to ${CHUNK_BYTES_MAX}, not ${chunkBytes}`,
+      )
     this.#directory = directory
     this.#receptions = receptions
     this.#writers = new Gate({ roomMax: writersMax, waitingMax: WAITING_WRITERS_MAX })
@@ -154,7 +156,9 @@ export class SnapshotStore {
       this.#checkOpen()
       const snapshot = this.#directory.catalogue.find(group, uuid, meta)
       if (snapshot === undefined)
-        throw new SnapshotMissingError(`Raft group ${group} has no snapshot at index ${meta.index}, term ${meta.term}`)
+        throw new SnapshotMissingError(
+          `Raft group ${group} has no snapshot at index ${meta.index}, term ${meta.term}`,
+        )
       if (snapshot.damage !== undefined) throw snapshot.damage
       return snapshot.open()
     })
@@ -173,7 +177,8 @@ export class SnapshotStore {
   ): Promise<IncomingSnapshot> {
     return this.#directory.turns.run(group, async () => {
       const { sizeBytes } = content
-      if (!Number.isSafeInteger(sizeBytes) || sizeBytes < 0) throw new RangeError(`${sizeBytes} is not a valid snapshot size`)
+      if (!Number.isSafeInteger(sizeBytes) || sizeBytes < 0)
+        throw new RangeError(`${sizeBytes} is not a valid snapshot size`)
       if (sizeBytes > this.snapshotBytesMax)
         throw new SnapshotTooLargeError('a snapshot', { sizeBytes, sizeBytesMax: this.snapshotBytesMax })
       return this.#receptions.receive(this.#header(group, uuid, meta, content.id), content)
@@ -250,8 +255,14 @@ export class SnapshotStore {
     this.#checkOpen()
     invariant(uuid.length === UUID_BYTES, 'a group UUID must be 16 bytes')
     invariant(contentId.length === CONTENT_ID_BYTES, 'a content id must be 16 bytes')
-    invariant(Number.isSafeInteger(meta.index) && meta.index >= 0, 'the snapshot index must be a non-negative integer')
-    invariant(Number.isSafeInteger(meta.term) && meta.term >= 0, 'the snapshot term must be a non-negative integer')
+    invariant(
+      Number.isSafeInteger(meta.index) && meta.index >= 0,
+      'the snapshot index must be a non-negative integer',
+    )
+    invariant(
+      Number.isSafeInteger(meta.term) && meta.term >= 0,
+      'the snapshot term must be a non-negative integer',
+    )
     const sizeBytes = meta.configuration.length
     if (sizeBytes > CONFIGURATION_BYTES_MAX)
       throw new SnapshotTooLargeError('a configuration', { sizeBytes, sizeBytesMax: CONFIGURATION_BYTES_MAX })
@@ -264,6 +275,5 @@ export class SnapshotStore {
 }
 
 function throwIfAborted(signal: AbortSignal): void {
-  if (signal.aborted)
-    throw new SnapshotAbandonedError('the snapshot was cancelled', { cause: signal.reason })
+  if (signal.aborted) throw new SnapshotAbandonedError('the snapshot was cancelled', { cause: signal.reason })
 }

@@ -57,7 +57,11 @@ export class StoredSnapshot {
     })
     const snapshot = new StoredSnapshot(info, reading)
     if (snapshot.path !== path)
-      throw new SnapshotCorruptError({ file: path, offset: 0, reason: 'the header does not match the file name' })
+      throw new SnapshotCorruptError({
+        file: path,
+        offset: 0,
+        reason: 'the header does not match the file name',
+      })
     return snapshot
   }
 

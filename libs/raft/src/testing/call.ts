@@ -2,26 +2,26 @@ import type { LogIndex } from '../core/types.js'
 
 export type CallKind = 'write' | 'swap' | 'read'
 
-/** `unknown`: it may have been done, or may be done later. */
+/** The outcome of a call. `unknown` means that it may have taken effect, or still may. */
 export type CallOutcome = 'pending' | 'done' | 'refused' | 'unknown'
 
-/** A client's call to one register of a group, and what became of it. */
+/** A client's call to one register of a group, and its outcome. */
 export interface Call {
-  /** Of this call alone; what a write or a swap writes. */
+  /** Unique id of the call. It is also the value that a write or swap stores. */
   readonly serial: number
   readonly kind: CallKind
   readonly key: number
-  /** A swap writes only over this. */
+  /** The value that a swap (compare-and-set) expects in the register. */
   readonly expected: number
-  /** Events so far, when it began. */
+  /** The event count when the call started. */
   readonly invokedAt: number
   outcome: CallOutcome
-  /** Events so far, when it ended. */
+  /** The event count when the call completed. */
   answeredAt: number
-  /** What stood in the register before, or was read; 0 is nothing. Meaningless unless done. */
+  /** The register's previous value, or the value that was read. 0 means empty. Only valid if the outcome is `done`. */
   previous: number
-  /** Where a write or swap stands in the log; of a read, the entry that wrote what it saw. */
+  /** Log index of a write or swap. For a read, the index of the entry that wrote the value. */
   index: LogIndex
-  /** What the machine that answered had applied. */
+  /** The applied index of the state machine that served the call. */
   applied: LogIndex
 }

@@ -8,7 +8,7 @@ import { ELECTION_TICKS, SimNode } from './sim-node.js'
 import type { SimReplica } from './sim-replica.js'
 import type { Dependencies } from './dependencies.js'
 
-/** All nodes and groups of a simulation, and who is where. */
+/** The nodes and groups of a simulation. */
 export class Cluster implements ReplicaFinder {
   readonly #around: Dependencies
   readonly #seed: number
@@ -21,7 +21,7 @@ export class Cluster implements ReplicaFinder {
     this.#seed = seed
   }
 
-  /** Those that are gone for ever, too. */
+  /** All nodes, including destroyed ones. */
   get nodes(): readonly SimNode[] {
     return this.#nodes
   }
@@ -48,7 +48,7 @@ export class Cluster implements ReplicaFinder {
     return this.#nodes[id - 1]
   }
 
-  /** A new node with an empty disk; it is not started. */
+  /** Adds a node with an empty disk, without starting it. */
   addNode(): SimNode {
     const id = nodeId(this.#nodes.length + 1)
     const stream = (number: number): SeededRandom => new SeededRandom(this.#seed * 1009 + number * 64 + id)
@@ -57,7 +57,7 @@ export class Cluster implements ReplicaFinder {
     return node
   }
 
-  /** A new group, in place of any earlier one of the same id. Nobody has opened it yet. */
+  /** Creates a group, replacing any earlier one with the same id. No node has opened it yet. */
   addGroup(id: number, voters: readonly NodeId[], learners: readonly NodeId[]): GroupIncarnation {
     const number = (this.#incarnationCounts.get(id) ?? 0) + 1
     this.#incarnationCounts.set(id, number)
@@ -89,7 +89,7 @@ export class Cluster implements ReplicaFinder {
     return this.node(node)?.hasLost === true
   }
 
-  /** A member of some group has not got back yet what its disk lost. */
+  /** True while a member of any group is recovering from data loss. */
   get isRecovering(): boolean {
     return this.groupIds.some((group) => {
       const incarnation = this.incarnation(group)
@@ -109,7 +109,7 @@ export class Cluster implements ReplicaFinder {
     return found
   }
 
-  /** Of those that lead, the one of the latest term: the others do not know yet that they do not. */
+  /** Returns the leader with the highest term. Any other leader is stale, but does not know it yet. */
   leader(group: number): SimReplica | undefined {
     let leader: SimReplica | undefined
     for (const replica of this.replicas(this.incarnation(group)))
@@ -117,20 +117,20 @@ export class Cluster implements ReplicaFinder {
     return leader
   }
 
-  /** The node of that id; 0 is whoever leads, or the first that runs. */
+  /** Returns the node with this id. Id 0 selects the group's leader, or else the first running node. */
   target({ group, node }: { readonly group: number; readonly node: number }): SimNode | undefined {
     if (node > 0) return this.node(node)
     const leader = this.leader(group)
     return leader === undefined ? this.#nodes.find(({ isUp }) => isUp) : this.node(leader.node)
   }
 
-  /** Every configuration of the group that may still be in force somewhere, on a disk or in a process. */
+  /** Returns the group's initial configuration, and the active configuration of each running replica. */
   configurations(group: number): readonly Configuration[] {
     const incarnation = this.incarnation(group)
     return [incarnation.initial, ...this.replicas(incarnation).map(({ configuration }) => configuration)]
   }
 
-  /** The group can elect a leader although some nodes are gone for ever, and others have lost their logs. */
+  /** Returns true if the configuration can elect a leader without the destroyed and recovering nodes. */
   canLive(group: number, configuration: Configuration, without?: NodeId): boolean {
     const { voters, votersOutgoing, promotable } = configuration
     const incarnation = this.incarnation(group)
@@ -139,17 +139,17 @@ export class Cluster implements ReplicaFinder {
       return node?.isDestroyed === false && !node.isRecovering(incarnation)
     }
     const majority = (ids: readonly NodeId[]): boolean => 2 * ids.filter(isThere).length > ids.length
-    // A learner may have been found fit just before it went: it becomes a voter all the same.
+    // A learner may have caught up just before it was destroyed, and is then still promoted.
     const isLively = majority(voters) && majority([...voters, ...promotable])
     return isLively && (votersOutgoing.length === 0 || majority(votersOutgoing))
   }
 
-  /** Members whose nodes are gone for ever, as the leader sees it. */
+  /** Returns the members of the leader's configuration whose nodes are destroyed. */
   missingMembers(leader: ObservedReplica): readonly NodeId[] {
     return membersOf(leader.configuration).filter((id) => this.node(id)?.isDestroyed === true)
   }
 
-  /** The nodes of a mask that are not gone for ever. */
+  /** Returns the nodes in a bit mask that are not destroyed. */
   nodesOf(mask: number): NodeId[] {
     return this.liveNodes.filter(({ id }) => ((mask >> (id - 1)) & 1) === 1).map(({ id }) => id)
   }

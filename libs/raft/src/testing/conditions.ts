@@ -2,25 +2,25 @@ import type { Random } from '@sluice/foundation'
 import type { DecisionKind } from './decision.js'
 
 export interface NetworkFaults {
-  /** Milliseconds a frame takes, at most. */
+  /** Maximum network delay of a frame, in milliseconds. */
   readonly delayMs: number
-  /** Parts of all frames, from 0 to 1. */
+  /** Fraction of frames that are lost, from 0 to 1. `doubled` is the fraction that is duplicated. */
   readonly lost: number
   readonly doubled: number
-  /** Frames of one link arrive in the order they were sent. */
+  /** True if the frames of one link arrive in the order in which they were sent. */
   readonly ordered: boolean
-  /** A frame on its way reaches the next process of a node that restarts meanwhile. */
+  /** True if a frame in flight can reach the next process of a node that restarts. */
   readonly outlivesProcesses: boolean
 }
 
 export interface DiskTimes {
-  /** Milliseconds a sync takes, at most, unless it is a slow one. */
+  /** Maximum duration of a normal fsync, in milliseconds. */
   readonly syncMs: number
-  /** The part of syncs that take up to fifty times as long. */
+  /** Fraction of fsyncs that take up to fifty times as long. */
   readonly slowPart: number
 }
 
-/** Bounds of a group's core, small enough to be reached. */
+/** Core limits that are small enough for a simulation to reach. */
 export interface SmallLimits {
   readonly inflightMessagesMax: number
   readonly inflightBytesMax: number
@@ -29,32 +29,35 @@ export interface SmallLimits {
   readonly readsMax: number
 }
 
-/** What a run is like, drawn from its seed. All of it is data, so that a script can say it. */
+/** The parameters of a run, derived from its seed. They are plain data, so that a script can specify them. */
 export interface Conditions {
   readonly network: NetworkFaults
   readonly disk: DiskTimes
   readonly limits: SmallLimits
   readonly heartbeatTicks: number
   readonly quiesceTicks: number
-  /** A turn of the event loop comes so much later at most, milliseconds. */
+  /** Maximum delay of an event loop turn, in milliseconds. */
   readonly turnDelayMs: number
-  /** Clocks run by so much faster or slower, from 0 to 1. */
+  /** Maximum relative clock drift, from 0 to 1. */
   readonly clockSpread: number
-  /** The newest entries that a log has in memory; older ones come from the disk. */
+  /** Number of latest entries that a log keeps in memory. Older ones are read from disk. */
   readonly cachedEntries: number
-  /** Without snapshots, logs are kept for the slowest member and members never change. */
+  /** Without snapshots, logs are retained for the slowest member, and the membership never changes. */
   readonly snapshots: boolean
-  /** Milliseconds a snapshot takes to be opened, sent and restored, at most each. */
+  /** Maximum time to open, to send and to restore a snapshot, each in milliseconds. */
   readonly snapshotMs: number
-  /** The part of snapshots that fail on the way. */
+  /** Fraction of snapshot transfers that fail. */
   readonly snapshotLost: number
-  /** A machine restarts from a snapshot, else from a database that is ahead of the last one. */
+  /**
+   * True if a state machine restarts from its last snapshot, and false if it restarts from a database that is ahead of
+   * it.
+   */
   readonly restartsFromSnapshot: boolean
-  /** Mean times between two calls of clients, two operations and two faults. Milliseconds. */
+  /** Mean intervals between client calls, operator actions and faults, in milliseconds. */
   readonly callEveryMs: number
   readonly operateEveryMs: number
   readonly faultEveryMs: number
-  /** How often each kind of operation or fault occurs, relative to the others; those that are not here never. */
+  /** Relative frequency of each kind of operator action or fault. Missing kinds never occur. */
   readonly weights: Readonly<Partial<Record<DecisionKind, number>>>
 }
 
@@ -66,7 +69,7 @@ export const NO_NETWORK_FAULTS: NetworkFaults = {
   outlivesProcesses: false,
 }
 
-/** Each of them is on in some of the runs. */
+/** The kinds of fault. Each is enabled in some of the runs. */
 const FAULTS = [
   'crash',
   'crashInTurn',
@@ -93,7 +96,7 @@ const OPERATIONS = [
   'recreate',
 ] as const satisfies readonly DecisionKind[]
 
-/** Those that need members that change, and therefore snapshots. */
+/** The actions that change the membership, and therefore need snapshots. */
 const MEMBERSHIP = [
   'addVoter',
   'addLearner',
@@ -104,15 +107,15 @@ const MEMBERSHIP = [
   'destroy',
 ] as const satisfies readonly DecisionKind[]
 
-/** A node that has lost its log may need what the others have compacted. */
+/** Log loss needs snapshots too, because the other members may have truncated their logs. */
 const LOSSES = ['loseLog'] as const satisfies readonly DecisionKind[]
 
-/** Operations, as opposed to faults. */
+/** Returns true for an operator action, and false for a fault. */
 export function isOperation(kind: DecisionKind): boolean {
   return [...OPERATIONS, ...MEMBERSHIP, ...LOSSES].some((operation) => operation === kind)
 }
 
-/** Some runs are calm and some are not, each in its own way. */
+/** Draws random conditions, so that runs differ in the kind and intensity of their faults. */
 export function drawConditions(random: Random): Conditions {
   const lossy = random.below(2) === 0
   const snapshots = random.below(6) > 0
@@ -160,9 +163,9 @@ function drawWeights(random: Random, snapshots: boolean): Conditions['weights'] 
   draw(OPERATIONS, part)
   if (snapshots && random.below(4) > 0) draw(MEMBERSHIP, 0.7)
   if (snapshots) draw(LOSSES, 0.5)
-  // A log that is never compacted needs no snapshots.
+  // Truncate logs often, because snapshots are only sent after a truncation.
   if (random.below(4) > 0) weights.compact = 8
-  // Groups that come and go, or whose leader does, all the time get nothing done.
+  // Keep these rare, because a group that is constantly recreated or changing leaders makes no progress.
   for (const rare of ['recreate', 'destroy', 'loseLog'] as const)
     if (weights[rare] !== undefined) weights[rare] = 0.1
   for (const rare of ['transfer', 'campaign', 'reopen'] as const)
@@ -170,7 +173,7 @@ function drawWeights(random: Random, snapshots: boolean): Conditions['weights'] 
   return weights
 }
 
-/** Simpler runs of the same kind, for a failing one to be told in the simplest. */
+/** Returns simpler variants of the conditions, for shrinking a failing run. */
 export function simplerConditions(conditions: Conditions): readonly Conditions[] {
   return [
     { ...conditions, network: { ...conditions.network, lost: 0, doubled: 0 } },

@@ -16,7 +16,7 @@ import {
 } from '../core/types.js'
 import { MemoryLog } from '../storage/memory-log.js'
 
-/** A message with its entries, as it would arrive. */
+/** A message with its entries, as the receiver gets it. */
 export interface Envelope {
   readonly message: RaftMessage
   readonly entries: readonly Entry[]
@@ -28,15 +28,15 @@ export interface DriverOptions extends Partial<Omit<CoreConfig, 'log' | 'limits'
 }
 
 /**
- * One core with a log in memory and a disk that syncs on command: `turn` writes, and what must wait
- * for the disk waits for `persist`.
+ * Drives one core with an in-memory log and manual fsyncs. `turn` writes, and messages that need durability wait for
+ * `persist`.
  */
 export class CoreDriver {
   readonly core: RaftCore
   readonly log: MemoryLog
-  /** What has left this node and was not taken yet. */
+  /** Messages that this node has sent, and that the test has not taken yet. */
   sent: Envelope[] = []
-  /** As handed out, durable or not. */
+  /** The latest hard state that the core has output, durable or not. */
   hardState: HardState
   readonly applied: Entry[] = []
   readonly reads: { readonly token: number; readonly index: LogIndex }[] = []
@@ -59,12 +59,12 @@ export class CoreDriver {
     })
   }
 
-  /** Writes that are not durable yet. */
+  /** Number of writes that are not durable yet. */
   get unsynced(): number {
     return this.#waiting.length
   }
 
-  /** One turn of a host. Applies at once what may be applied. */
+  /** Runs one host turn, and immediately applies committed entries. */
   turn(): void {
     const { core } = this
     while (core.hasOutput()) {
@@ -84,7 +84,7 @@ export class CoreDriver {
     }
   }
 
-  /** Syncs the oldest writes that wait, all of them unless told how many. */
+  /** Makes the oldest `count` pending writes durable, by default all of them. */
   persist(count = this.#waiting.length): void {
     for (const write of this.#waiting.splice(0, count)) {
       this.core.persisted(write.persistId)
@@ -93,7 +93,7 @@ export class CoreDriver {
     this.turn()
   }
 
-  /** Turns and syncs until there is nothing left to do. */
+  /** Runs turns and fsyncs until there is nothing left to do. */
   settle(): void {
     this.turn()
     while (this.#waiting.length > 0) this.persist()
@@ -117,10 +117,13 @@ export class CoreDriver {
     return kind === undefined ? messages : messages.filter((message) => message.kind === kind)
   }
 
-  /** Ticks until this node asks for pre-votes or, alone, leads. */
+  /** Ticks until this node starts a pre-vote or, if it is the only voter, becomes leader. */
   timeOut(): void {
     for (let i = 0; i < 40 && this.core.role < Role.PRE_CANDIDATE; i++) this.tick()
-    invariant(this.core.role >= Role.PRE_CANDIDATE, 'an election timeout is below twice the election ticks')
+    invariant(
+      this.core.role >= Role.PRE_CANDIDATE,
+      'an election timeout must be less than twice electionTicks',
+    )
   }
 
   #fill(message: RaftMessage): Envelope {
@@ -145,7 +148,7 @@ export function command(text: string): Proposal {
   return { kind: EntryKind.COMMAND, data: new TextEncoder().encode(text) }
 }
 
-/** A log written as the terms of its entries, as in the figures of the paper. */
+/** Builds entries from a list of terms, as in the figures of the Raft paper. */
 export function entriesOfTerms(terms: readonly number[]): Entry[] {
   return terms.map((term, i) => ({
     index: i + 1,

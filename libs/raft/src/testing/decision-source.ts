@@ -3,9 +3,9 @@ import { type Conditions, isOperation } from './conditions.js'
 import type { Decision, DecisionKind, DecisionOf } from './decision.js'
 import { KEYS } from './sim-state.js'
 
-/** What may be decided about. */
+/** The nodes and groups that a decision can target. */
 export interface Choices {
-  /** Nodes that are not gone for ever. */
+  /** The nodes that are not destroyed. */
   readonly nodes: readonly number[]
   readonly groups: readonly number[]
 }
@@ -15,10 +15,10 @@ type Unplaced = { [K in DecisionKind]: Omit<DecisionOf<K>, 'atMs'> }[DecisionKin
 
 type Drawn = Exclude<DecisionKind, ClientKind>
 
-/** Kinds with what their weights and those before them add up to. */
+/** Decision kinds with their cumulative weights. */
 type Lottery = readonly { readonly kind: Drawn; readonly upTo: number }[]
 
-/** Decides what happens next, by chance alone. */
+/** Generates random decisions. */
 export class DecisionSource {
   readonly #random: Random
   readonly #conditions: Conditions
@@ -32,17 +32,17 @@ export class DecisionSource {
     this.#faults = lotteryOf(conditions, (kind) => !isOperation(kind))
   }
 
-  /** Milliseconds until the next call of a client. */
+  /** Returns the delay until the next client call, in milliseconds. */
   untilCall(): number {
     return this.#random.next() * 2 * this.#conditions.callEveryMs
   }
 
-  /** Milliseconds until the next operation of those who run the cluster. */
+  /** Returns the delay until the next operator action, in milliseconds. */
   untilOperation(): number {
     return this.#random.next() * 2 * this.#conditions.operateEveryMs
   }
 
-  /** Milliseconds until the next fault. */
+  /** Returns the delay until the next fault, in milliseconds. */
   untilFault(): number {
     return this.#random.next() * 2 * this.#conditions.faultEveryMs
   }
@@ -51,7 +51,7 @@ export class DecisionSource {
     const random = this.#random
     const group = this.#one(choices.groups)
     const key = random.below(KEYS)
-    // Clients mostly know who leads.
+    // Clients usually know the leader.
     const node = random.below(6) === 0 ? this.#one(choices.nodes) : 0
     switch (random.below(5)) {
       case 0:
@@ -70,12 +70,12 @@ export class DecisionSource {
     }
   }
 
-  /** `undefined` in a run without any. */
+  /** Draws an operator action, or returns `undefined` if the run has none. */
   operation(atMs: number, choices: Choices): Decision | undefined {
     return this.#drawFrom(this.#operations, atMs, choices)
   }
 
-  /** `undefined` in a run where nothing breaks. */
+  /** Draws a fault, or returns `undefined` if the run has none. */
   fault(atMs: number, choices: Choices): Decision | undefined {
     return this.#drawFrom(this.#faults, atMs, choices)
   }
@@ -172,7 +172,7 @@ export class DecisionSource {
     return choices[this.#random.below(choices.length)]!
   }
 
-  /** Short ones are as likely as long ones. */
+  /** Draws a duration of up to `max`, biased towards short ones. */
   #ms(max: number): number {
     return Math.round(100 * max * this.#random.next() ** 2) / 100
   }

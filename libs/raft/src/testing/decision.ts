@@ -1,14 +1,14 @@
 /**
- * Everything that is decided from outside while a simulation runs, with its parameters; all of them are
- * numbers, so that a decision is a line of text. Nodes and groups are named by id; `node` 0 of a client's
- * call is whoever is thought to lead. A mask has bit `id - 1` set for a node. Times in milliseconds.
+ * The external inputs to a simulation, with their parameters. All parameters are numbers, so that a decision fits on
+ * one line of text. Nodes and groups are given by id, and `node` 0 in a client call means the presumed leader. A mask
+ * has bit `id - 1` set for each node. Times are in milliseconds.
  */
 const FIELDS = {
-  // Clients. The key is one of a group's registers, `size` of a command in bytes.
+  // Client calls. `key` selects one of the group's registers, and `size` is the command size in bytes.
   write: ['group', 'node', 'key', 'count', 'size'],
   swap: ['group', 'node', 'key'],
   read: ['group', 'node', 'key'],
-  // Operators; a change of members goes to whoever leads.
+  // Operator actions. A membership change is sent to the leader.
   transfer: ['group', 'to'],
   campaign: ['group', 'node'],
   addVoter: ['group', 'node'],
@@ -21,18 +21,18 @@ const FIELDS = {
   compact: ['group', 'node', 'keep'],
   reopen: ['group', 'node', 'ms'],
   recreate: ['group', 'voters', 'learners', 'ms'],
-  // Processes. `kept` is the part of what was not synced that survives, in thousandths.
+  // Process faults. `kept` is the share of unsynced writes that survives, in thousandths.
   crash: ['node', 'ms', 'kept'],
   crashInTurn: ['node', 'sends', 'ms', 'kept'],
   crashAll: ['ms', 'kept'],
   stop: ['node', 'ms'],
   destroy: ['node', 'joint'],
-  // The log is gone after the restart, what was synced too; with `machine` 1 the machine's own state is not.
+  // The whole log is lost, including synced writes. With `machine` 1, the state machine's own state survives.
   loseLog: ['node', 'ms', 'machine'],
   pause: ['node', 'ms', 'ticksFirst'],
   clock: ['node', 'percent'],
   diskStall: ['node', 'ms'],
-  // Links. `direction` 0 is both, 1 is in, 2 is out.
+  // Network faults. `direction` is 0 for both, 1 for inbound and 2 for outbound.
   cut: ['from', 'to', 'ms'],
   isolate: ['node', 'direction', 'ms'],
   split: ['mask', 'ms'],
@@ -44,20 +44,20 @@ const FIELDS = {
 
 export type DecisionKind = keyof typeof FIELDS
 
-/** The parameters of one kind. */
+/** A decision of one kind, with its parameters. */
 export type DecisionOf<K extends DecisionKind> = { readonly atMs: number; readonly kind: K } & {
   readonly [F in (typeof FIELDS)[K][number]]: number
 }
 
-/** One line of a script: at this virtual time, this is done. */
+/** One line of a script: an action and its virtual time. */
 export type Decision = { [K in DecisionKind]: DecisionOf<K> }[DecisionKind]
 
-/** A text that is no decision. */
+/** A script cannot be parsed. */
 export class ScriptError extends Error {
   override readonly name = 'ScriptError'
 }
 
-/** `812.25 crash node=2 ms=120 kept=300` */
+/** Formats a decision, for example `812.25 crash node=2 ms=120 kept=300`. */
 export function formatDecision(decision: Decision): string {
   const values = new Map<string, unknown>(Object.entries(decision))
   const fields = FIELDS[decision.kind].map((field) => `${field}=${String(values.get(field))}`)
@@ -67,14 +67,14 @@ export function formatDecision(decision: Decision): string {
 /** @throws ScriptError */
 export function parseDecision(line: string): Decision {
   const [at = '', kind = '', ...rest] = line.trim().split(/\s+/)
-  if (!isDecisionKind(kind)) throw new ScriptError(`no such decision: ${line}`)
+  if (!isDecisionKind(kind)) throw new ScriptError(`unknown decision: ${line}`)
   const fields: readonly string[] = FIELDS[kind]
   const given = rest.map((part) => part.split('='))
   if (given.length !== fields.length || given.some(([name], i) => name !== fields[i]))
-    throw new ScriptError(`${kind} has the fields ${fields.join(', ')}: ${line}`)
+    throw new ScriptError(`${kind} requires the fields ${fields.join(', ')}: ${line}`)
   const numbers = [at, ...given.map(([, value = '']) => value)].map(Number)
   if (numbers.some((number) => !Number.isFinite(number) || number < 0))
-    throw new ScriptError(`fields are natural numbers: ${line}`)
+    throw new ScriptError(`fields must be non-negative numbers: ${line}`)
   const parsed = { atMs: numbers[0], kind, ...Object.fromEntries(fields.map((f, i) => [f, numbers[i + 1]])) }
   return parsed as unknown as Decision
 }

@@ -6,7 +6,7 @@ import type { RunCounts } from './run-counts.js'
 import type { Sabotage } from './sabotage.js'
 import type { Trace } from './trace.js'
 
-/** What a simulated node needs of its world. */
+/** The services that the simulation provides to a node. */
 export interface Dependencies {
   readonly conditions: Conditions
   readonly trace: Trace
@@ -14,22 +14,22 @@ export interface Dependencies {
   readonly counts: RunCounts
   readonly now: () => number
   readonly later: (delayMs: number, run: () => void) => void
-  /** Promises were made or settled: what waits for them runs before the next event. */
+  /** Signals that promises were created or settled, so that their continuations run before the next event. */
   readonly promisesMoved: () => void
   readonly diskTimes: () => DiskTimes
-  /** The part of snapshots that fail on the way. */
+  /** Returns the fraction of snapshot transfers that fail. */
   readonly snapshotLost: () => number
-  /** How fast time runs on a node; 1 is right. */
+  /** Returns the speed of a node's clock, where 1 is accurate. */
   readonly clockRate: (node: NodeId) => number
   readonly send: (from: NodeId, to: NodeId, frame: Uint8Array) => boolean
   readonly isCut: (from: NodeId, to: NodeId) => boolean
-  /** Hands a snapshot to another node, if the group has a place there. */
+  /** Delivers a snapshot to another node, if the group is open there. */
   readonly sendSnapshot: (to: NodeId, incarnation: GroupIncarnation, source: SnapshotSource) => void
   readonly processEnded: (node: NodeId) => void
-  /** The newest incarnation of every group. */
+  /** Returns the latest incarnation of every group. */
   readonly groups: () => Iterable<GroupIncarnation>
-  /** Something broke where nobody could throw. */
+  /** Records a failure in a place that cannot throw. */
   readonly failed: (error: Error) => void
-  /** @throws what `failed` was told */
+  /** @throws the error that was passed to `failed`, if any */
   readonly throwFailure: () => void
 }

@@ -1,11 +1,11 @@
-/** One thing that happens at a virtual time. */
+/** An event at a virtual time. */
 export interface SimEvent {
   readonly atMs: number
   readonly sequence: number
   readonly run: () => void
 }
 
-/** Events by time; those of the same time in the order they were added. */
+/** A priority queue of events by time. Events with the same time keep their insertion order. */
 export class EventHeap {
   readonly #heap: SimEvent[] = []
   #sequence = 0

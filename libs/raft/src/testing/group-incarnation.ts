@@ -9,7 +9,7 @@ import type {
   ObservedReplica,
 } from './invariants/invariant-check.js'
 
-/** Where a group's replicas are found. */
+/** Looks up a group's replicas and disks. */
 export interface ReplicaFinder {
   disk(incarnation: GroupIncarnation, node: NodeId): ObservedDisk | undefined
   lostDisk(incarnation: GroupIncarnation, node: NodeId): ObservedDisk | undefined
@@ -17,7 +17,7 @@ export interface ReplicaFinder {
   replicas(incarnation: GroupIncarnation): Iterable<ObservedReplica>
 }
 
-/** A group from its beginning until its id is given to another one, with the laws that watch over it. */
+/** One incarnation of a group, until its id is reused, with the invariants that are checked on it. */
 export class GroupIncarnation implements ObservedGroup {
   readonly id: RaftGroupId
   readonly tag: number
@@ -32,7 +32,7 @@ export class GroupIncarnation implements ObservedGroup {
 
   constructor(parts: {
     readonly id: RaftGroupId
-    /** Counts the incarnations of the id. */
+    /** Sequence number of this incarnation of the id. */
     readonly number: number
     readonly voters: readonly NodeId[]
     readonly learners: readonly NodeId[]
@@ -54,7 +54,7 @@ export class GroupIncarnation implements ObservedGroup {
     this.checks = allInvariants(this)
   }
 
-  /** The id belongs to another group now: what becomes of this one is nobody's concern. */
+  /** Stops checking this incarnation, because its id now belongs to another group. */
   retire(): void {
     this.isRetired = true
     this.checks = NO_CHECKS

@@ -3,26 +3,26 @@ import type { Call } from './call.js'
 
 export type Verdict = 'linearizable' | 'violated' | 'undecided'
 
-/** A call's beginning, or its end; all of them in a row, by time. */
+/** The invocation or response of a call, in a linked list ordered by time. */
 interface Point {
   readonly call: Call
-  /** Position of the call among all; its bit. */
+  /** Position of the call in the history, and its bit in the set of linearized calls. */
   readonly number: number
-  /** Of a beginning: the end of the same call. */
+  /** For an invocation, the response of the same call. */
   readonly end: Point | undefined
   next: Point | undefined
   previous: Point | undefined
 }
 
 /**
- * Whether some order of the calls to one register, each at one moment between its beginning and its end,
- * explains all answers. The search of Wing and Gong (1993) with the memory of Lowe (2017): what was
- * tried from the same set of calls and the same value is not tried again.
+ * Checks whether the history of one register is linearizable: whether some order of the calls, each taking effect
+ * between its invocation and its response, explains all results. It uses the search of Wing and Gong (1993) with the
+ * memoisation of Lowe (2017), which skips states with the same set of calls and the same value.
  *
- * A call whose outcome is unknown counts when another one saw what it wrote, and may have been done at
- * any time after it began. One that nobody saw is left out: every order with it is one without it.
+ * A call with an unknown outcome is included if another call observed its value, and may have taken effect at any time
+ * after its invocation. An unobserved one is left out, because any valid order with it is also valid without it.
  *
- * @param stepsMax after so many steps the answer is `undecided`
+ * @param stepsMax number of steps after which the verdict is `undecided`
  */
 export function checkRegister(calls: readonly Call[], stepsMax = 200_000): Verdict {
   const considered = relevant(calls)
@@ -34,7 +34,7 @@ export function checkRegister(calls: readonly Call[], stepsMax = 200_000): Verdi
   let at = head.next
   for (let step = 0; head.next !== undefined; step++) {
     if (step >= stepsMax) return 'undecided'
-    invariant(at !== undefined, 'the last point of all is an end')
+    invariant(at !== undefined, 'the last point of a history must be a response')
     if (at.end !== undefined) {
       const result = apply(at.call, value)
       if (result !== undefined) {
@@ -53,7 +53,7 @@ export function checkRegister(calls: readonly Call[], stepsMax = 200_000): Verdi
       at = at.next
       continue
     }
-    // This call must have been done before its end: what was done last is tried in another place.
+    // This call must take effect before its response, so backtrack and move the last linearized call.
     const last = taken.pop()
     if (last === undefined) return 'violated'
     flip(done, last.point.number)
@@ -64,20 +64,20 @@ export function checkRegister(calls: readonly Call[], stepsMax = 200_000): Verdi
   return 'linearizable'
 }
 
-/** The value after the call, or `undefined` when it cannot have been answered so from this one. */
+/** Returns the register's value after the call, or `undefined` if the call's result is impossible from `value`. */
 function apply(call: Call, value: number): number | undefined {
   const isKnown = call.outcome === 'done'
   if (isKnown && call.previous !== value) return undefined
   if (call.kind === 'read') return value
   if (call.kind === 'write' || value === call.expected) return call.serial
-  // One that is not known counts because it was seen: it did write.
+  // A call with an unknown outcome is only included because it was observed, so it must have written.
   return isKnown ? value : undefined
 }
 
-/** Those that are answered, and those of the others that somebody must have seen. */
+/** Returns the successful calls, and the writes with an unknown outcome that were observed. */
 function relevant(calls: readonly Call[]): readonly Call[] {
   const seen = new Set(calls.filter(({ outcome }) => outcome === 'done').map(({ previous }) => previous))
-  // A swap that was seen has itself seen what it expected.
+  // If a swap's value was observed, the swap itself observed its expected value.
   for (let size = -1; size !== seen.size;) {
     size = seen.size
     for (const { outcome, kind, serial, expected } of calls)
@@ -89,7 +89,7 @@ function relevant(calls: readonly Call[]): readonly Call[] {
   })
 }
 
-/** What comes before all points. Beginnings come before ends of the same time. */
+/** Builds the list of points, and returns its sentinel head. At equal times, invocations come before responses. */
 function pointsOf(calls: readonly Call[]): Point {
   const points: { readonly at: number; readonly point: Point }[] = []
   calls.forEach((call, number) => {

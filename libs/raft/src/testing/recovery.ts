@@ -11,16 +11,16 @@ import type { VirtualTime } from './virtual-time.js'
 
 const ELECTION_MS = ELECTION_TICKS * TICK_MS
 const LEADER_MS_MAX = 10 * ELECTION_MS
-/** Nothing more is applied anywhere for so long, and yet the cluster has not come together. */
+/** The cluster counts as stalled if it has not converged, and no node has applied an entry for this long. */
 const STANDSTILL_MS_MAX = 30 * ELECTION_MS
-/** Whatever goes on. */
+/** Overall time limit, even while there is progress. */
 const RECOVERY_MS_MAX = 300 * ELECTION_MS
 const CALM_MS = 5 * ELECTION_MS
 
 /**
- * What a cluster owes when nothing breaks any more: each group has a leader within ten election
- * timeouts, its configuration is no longer joint, all its members have the same log and state, it takes
- * writes, everybody can read them, and from then on nobody seeks another leader.
+ * Checks liveness after all faults are healed. Each group must elect a leader within ten election timeouts and leave
+ * any joint configuration. All its members must reach the same log and state. It must then accept writes that every
+ * member can read, and keep its leader.
  */
 export class Recovery {
   readonly #cluster: Cluster
@@ -53,7 +53,7 @@ export class Recovery {
   #checkOutcome(group: number): void {
     const incarnation = this.#cluster.incarnation(group)
     const members = this.#members(group)
-    // Whoever waits at a node that is no member any more is told by those who close the group there.
+    // Calls that are pending on a removed node are failed, as they would be when the group is closed there.
     for (const replica of this.#cluster.replicas(incarnation))
       if (!members.includes(replica)) replica.abandon()
     incarnation.checks.converged(members)
@@ -79,7 +79,7 @@ export class Recovery {
     )
   }
 
-  /** Each group takes writes, and each of its members reads them. */
+  /** Checks that each group accepts a write, and that each of its members can read it. */
   async #writeAndRead(): Promise<void> {
     const { groupIds } = this.#cluster
     const writes = groupIds.map((group) => () => {
@@ -96,7 +96,7 @@ export class Recovery {
     await this.#untilDone(reads, 'every member reads it')
   }
 
-  /** Some are refused at first: a leader may be about to hand over. */
+  /** Retries rejected calls until all succeed, because a leader may be transferring leadership at first. */
   async #untilDone(attempts: readonly (() => Call)[], promise: string): Promise<void> {
     const calls = attempts.map((attempt) => attempt())
     const unanswered = (): string | undefined => {
@@ -116,12 +116,12 @@ export class Recovery {
     leaders.forEach((leader, i) => {
       if (!leader.isLeader || leader.group.state.term !== terms[i])
         throw new InvariantBroken(
-          `liveness: a leader stays when nothing breaks: ${this.#describe(leader.incarnation.id, 'does not')}`,
+          `liveness: the leader is stable without faults: ${this.#describe(leader.incarnation.id, 'changed its leader')}`,
         )
     })
   }
 
-  /** Those that are there. */
+  /** Returns the running replicas that are members of the leader's configuration. */
   #members(group: number): SimReplica[] {
     const leader = this.#cluster.leader(group)
     if (leader === undefined) return []
@@ -131,7 +131,7 @@ export class Recovery {
 
   #whatDiffers(): string | undefined {
     const [group] = this.#operator.groupsWithGone
-    if (group !== undefined) return this.#describe(group, 'still has a member that is gone')
+    if (group !== undefined) return this.#describe(group, 'still has a destroyed member')
     for (const group of this.#cluster.groupIds) {
       const why = this.#whatDiffersIn(group)
       if (why !== undefined) return this.#describe(group, why)
@@ -144,26 +144,27 @@ export class Recovery {
     if (leader === undefined) return 'has no leader'
     const { configuration, log } = leader
     if (configuration.votersOutgoing.length > 0 || !leader.group.isConfigurationCommitted)
-      return 'is in the middle of a change'
+      return 'has an unfinished membership change'
     if (configuration.promotable.some((id) => this.#cluster.node(id)?.isUp))
       return 'has not promoted a learner'
     const members = this.#members(group)
     const present = membersOf(configuration).filter((id) => this.#cluster.node(id)?.isDestroyed === false)
-    if (members.length !== present.length) return 'is not open everywhere'
+    if (members.length !== present.length) return 'is not open on all members'
     const { term } = leader.group.state
     for (const member of members) {
       if (member.group.isRecovering) return `has not recovered on ${member.node}`
-      if (member.group.state.term !== term) return `is in another term on ${member.node}`
-      if (member.log.lastIndex !== log.lastIndex) return `has another log on ${member.node}`
-      if (member.group.applied !== log.lastIndex) return `is not applied on ${member.node}`
-      if (member.stateHash !== leader.stateHash) return `has another state on ${member.node}`
+      if (member.group.state.term !== term) return `has a different term on ${member.node}`
+      if (member.log.lastIndex !== log.lastIndex) return `has a different log on ${member.node}`
+      if (member.group.applied !== log.lastIndex) return `is not fully applied on ${member.node}`
+      if (member.stateHash !== leader.stateHash) return `has a different state on ${member.node}`
     }
     return undefined
   }
 
   /**
-   * @param missing what keeps the promise from being kept, if anything
-   * @param progress a number that grows as long as there is hope
+   * Runs the simulation until a liveness condition holds.
+   * @param missing returns the reason why the condition does not hold yet, if there is one
+   * @param progress returns a counter. The deadline is extended whenever it increases.
    */
   async #until(
     missing: () => string | undefined,
@@ -193,7 +194,7 @@ export class Recovery {
         `${replica.node}: role ${role} term ${term} leader ${leader} commit ${replica.group.commit}` +
         ` applied ${replica.group.applied} log ${replica.log.compactedIndex}..${replica.log.lastIndex}` +
         ` of [${voters.join()}][${votersOutgoing.join()}][${learners.join()}/${promotable.join()}]` +
-        (replica.group.isQuiesced ? ' asleep' : '')
+        (replica.group.isQuiesced ? ' quiesced' : '')
       )
     })
     return [`group ${incarnation.tag} ${what}`, ...replicas].join('\n    ')

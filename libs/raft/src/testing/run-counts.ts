@@ -1,15 +1,15 @@
-/** What happened in a run, so that one sees that things really broke, and that work was done meanwhile. */
+/** Counters of a run, which show that faults really occurred and that the cluster made progress meanwhile. */
 export interface RunCounts {
   events: number
   decisions: number
-  /** Writes and swaps that were answered with success. */
+  /** Writes and swaps that succeeded. */
   acknowledged: number
   refused: number
   unknown: number
-  /** Reads that were answered. */
+  /** Reads that succeeded. */
   reads: number
   elections: number
-  /** Accepted by a leader. */
+  /** Membership changes that a leader accepted. */
   configurationChanges: number
   snapshotsMade: number
   snapshotsInstalled: number
@@ -20,9 +20,9 @@ export interface RunCounts {
   groupsRecreated: number
   framesReplayed: number
   framesDamaged: number
-  /** Times that a replica went to sleep. */
+  /** Number of times that a replica quiesced. */
   sleeps: number
-  /** Entries that came from the disk, not from memory. */
+  /** Reads of entries from disk instead of memory. */
   slowReads: number
 }
 
@@ -50,7 +50,7 @@ export function noCounts(): RunCounts {
   }
 }
 
-/** Adds to the first. */
+/** Adds `more` to `sum`. */
 export function addCounts(sum: RunCounts, more: RunCounts): void {
   for (const name of Object.keys(sum) as (keyof RunCounts)[]) sum[name] += more[name]
 }

@@ -1,4 +1,4 @@
-/** Mistakes of what is around the library, each of which some invariant must find. */
+/** Deliberate bugs in the environment of the library. An invariant must detect each of them. */
 export const SABOTAGES = [
   'reports-writes-before-sync',
   'forgets-votes',

@@ -2,7 +2,7 @@ import { invariant } from '@sluice/foundation'
 import { Role } from '../core/types.js'
 import { CoreDriver, type DriverOptions, nodeId } from './core-driver.js'
 
-/** A few cores whose messages arrive at once and in order, except over links that are cut. */
+/** A small cluster of cores whose messages arrive immediately and in order, except over links that are cut. */
 export class ScriptCluster {
   readonly drivers = new Map<number, CoreDriver>()
   readonly #cut = new Set<string>()
@@ -16,7 +16,7 @@ export class ScriptCluster {
 
   node(id: number): CoreDriver {
     const driver = this.drivers.get(id)
-    invariant(driver !== undefined, `node ${id} exists`)
+    invariant(driver !== undefined, `node ${id} must exist`)
     return driver
   }
 
@@ -28,7 +28,7 @@ export class ScriptCluster {
     this.#cut.add(`${from}>${to}`)
   }
 
-  /** Cuts a node off in both directions. */
+  /** Disconnects a node in both directions. */
   isolate(id: number): void {
     for (const other of this.drivers.keys()) {
       this.cut(id, other)
@@ -40,7 +40,7 @@ export class ScriptCluster {
     this.#cut.clear()
   }
 
-  /** Turns, syncs and delivers until nobody has anything to say. */
+  /** Runs turns, fsyncs and deliveries until no node has a message to send. */
   settle(): void {
     for (let round = 0; round < 1000; round++) {
       let quiet = true
@@ -54,10 +54,10 @@ export class ScriptCluster {
       }
       if (quiet) return
     }
-    invariant(false, 'a cluster without faults falls silent')
+    invariant(false, 'a cluster without faults must eventually stop sending messages')
   }
 
-  /** So many ticks of everyone, each with all that follows from it. */
+  /** Ticks every node `count` times, and settles the cluster after each tick. */
   tick(count = 1): void {
     for (let i = 0; i < count; i++) {
       for (const driver of this.drivers.values()) driver.tick()
@@ -65,7 +65,7 @@ export class ScriptCluster {
     }
   }
 
-  /** Makes the node campaign, and everything that follows. */
+  /** Makes the node campaign, and settles the cluster. */
   elect(id: number): CoreDriver {
     const driver = this.node(id)
     driver.core.campaign()
@@ -73,7 +73,7 @@ export class ScriptCluster {
     return driver
   }
 
-  /** A crash and a restart: what was handed out is durable, everything else is gone. */
+  /** Crashes and restarts a node. All writes that the core has output survive, and all other state is lost. */
   restart(id: number, options: DriverOptions = {}): CoreDriver {
     const old = this.node(id)
     const driver = new CoreDriver({

@@ -3,18 +3,18 @@ import type { Decision } from './decision.js'
 import type { SimScript } from './sim-script.js'
 
 export interface ShrinkOptions {
-  /** Runs a script; resolves with the law that broke, or `undefined` when none did. */
+  /** Runs a script, and resolves with the invariant that it violated, or `undefined`. */
   readonly run: (script: SimScript) => Promise<string | undefined>
-  /** Must break in the end, too: another one may be another mistake. */
+  /** The invariant that the shrunk script must still violate, because a different one may indicate a different bug. */
   readonly law: string
-  /** When to be content with what there is. */
+  /** Returns true when the time for shrinking is up. */
   readonly isOver: () => boolean
 }
 
 /**
- * A script of as few decisions as can be found that breaks the same law: the end is cut off, whole kinds and
- * groups are left out, conditions are made simpler, and then halves, quarters and so on of what is
- * left are left out as long as it still breaks (delta debugging: Zeller and Hildebrandt 2002).
+ * Finds a minimal script that violates the same invariant. It drops whole kinds of decisions and whole groups, then
+ * ever smaller chunks of the rest, simplifies the conditions and ends the faults earlier, as long as the run still
+ * fails (delta debugging: Zeller and Hildebrandt 2002).
  */
 export async function shrink(script: SimScript, options: ShrinkOptions): Promise<SimScript> {
   const breaks = async (candidate: SimScript): Promise<boolean> =>
@@ -46,7 +46,7 @@ async function dropKinds(best: () => SimScript, keep: Keep): Promise<void> {
   for (const kind of kinds) await keepWithout(best(), keep, (decision) => decision.kind === kind)
   for (let group = best().groupCount; group > 0; group--)
     await keepWithout(best(), keep, (decision) => 'group' in decision && decision.group === group)
-  // The last groups may not be needed at all.
+  // The last groups may be unnecessary altogether.
   while (best().groupCount > 1) {
     const { groupCount } = best()
     const decisions = best().decisions.filter((d) => !('group' in d) || d.group < groupCount)
@@ -63,10 +63,10 @@ async function keepWithout(
   return decisions.length < script.decisions.length && keep({ ...script, decisions })
 }
 
-/** Halves, then quarters, down to single decisions. */
+/** Tries to drop halves, then quarters, and so on down to single decisions. */
 async function dropChunks(best: () => SimScript, keep: Keep): Promise<void> {
   for (let size = best().decisions.length >> 1; size >= 1; size >>= 1)
-    // From the end: what comes late depends on what came before, not the other way round.
+    // Start at the end, because later decisions depend on earlier ones, but not the reverse.
     for (let start = best().decisions.length - size; start > -size; start -= size) {
       const { decisions } = best()
       const left = decisions.filter((_, i) => i < start || i >= start + size)
@@ -81,12 +81,12 @@ async function simplify(best: () => SimScript, keep: Keep): Promise<void> {
     if (!isSame(conditions, best().conditions)) await keep({ ...best(), conditions })
   }
   const { weights } = best().conditions
-  // With a script nobody draws by weight.
+  // A scripted run draws no decisions, so it needs no weights.
   if (Object.keys(weights).length > 0)
     await keep({ ...best(), conditions: { ...best().conditions, weights: {} } })
 }
 
-/** Nothing is decided after the last decision: the end of the faults may follow it. */
+/** Tries to heal the faults soon after the last decision. */
 async function healEarlier(best: () => SimScript, keep: Keep): Promise<void> {
   const last = best().decisions.at(-1)?.atMs ?? 0
   for (const healAtMs of [last + 1, last + 100, last + 500])

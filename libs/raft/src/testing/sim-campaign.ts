@@ -3,14 +3,14 @@ import { addCounts, noCounts, type RunCounts } from './run-counts.js'
 import type { RunOutcome, RunRequest, SimRunner } from './sim-runner.js'
 
 export interface CampaignOptions {
-  /** The first seed; each run has the next. */
+  /** The first seed. Each further run uses the next one. */
   readonly seed: number
   readonly runCount: number
-  /** No run begins after this. Milliseconds from the start; infinite: all of them do. */
+  /** No run starts later than this many milliseconds after the first. May be Infinity. */
   readonly durationMs: number
-  /** Other runs go on when one has failed. */
+  /** Continues with further runs after a failure. */
   readonly keepsGoing: boolean
-  /** What each run is like. */
+  /** The options for each run. */
   readonly request: Omit<RunRequest, 'seed'>
   readonly runners: readonly SimRunner[]
   readonly clock?: Clock
@@ -18,7 +18,7 @@ export interface CampaignOptions {
 }
 
 export interface CampaignRun {
-  /** From 1. */
+  /** Number of the run, starting at 1. */
   readonly number: number
   readonly seed: number
   readonly outcome: RunOutcome
@@ -27,12 +27,12 @@ export interface CampaignRun {
 export interface CampaignReport {
   readonly runs: number
   readonly failures: readonly CampaignRun[]
-  /** Of the runs that survived. */
+  /** Totals over the runs that passed. */
   readonly counts: RunCounts
   readonly elapsedMs: number
 }
 
-/** Many runs, on as many runners as there are. */
+/** Runs many simulations, in parallel on the given runners. */
 export async function runCampaign(options: CampaignOptions): Promise<CampaignReport> {
   const { seed, runCount, durationMs, keepsGoing, request, runners, clock = systemClock, onRun } = options
   const startedAt = clock.monotonic()

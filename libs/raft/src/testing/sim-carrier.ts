@@ -10,22 +10,22 @@ interface Journey {
 
 export interface SimCarrierParts {
   readonly random: Random
-  /** Runs in this process, later, unless it is gone by then. */
+  /** Runs a callback later, unless this process has ended by then. */
   readonly later: (delayMs: number, run: () => void) => void
-  /** Milliseconds that a snapshot takes, at most. */
+  /** Maximum duration of a transfer, in milliseconds. */
   readonly durationMs: number
   readonly lostPart: () => number
   readonly isCut: (to: NodeId) => boolean
-  /** All of it is there. */
+  /** Called when the whole snapshot has arrived. */
   readonly arrive: (transfer: SnapshotTransfer, source: SnapshotSource, bytes: Uint8Array) => void
-  /** Arrived or not: the core is told when it waits in vain. */
+  /** Called when a transfer ends, whether or not it succeeded, so that the core can retry. */
   readonly ended: (transfer: SnapshotTransfer) => void
   readonly promisesMoved: () => void
 }
 
 const HOPS_MAX = 4
 
-/** Snapshots on their way between nodes: they take time, a cut link ends them, and so does chance. */
+/** Simulates snapshot transfers. They take time, and fail at random or when the link is cut. */
 export class SimCarrier implements SnapshotCarrier {
   readonly #parts: SimCarrierParts
   #journeys: Journey[] = []
@@ -45,11 +45,11 @@ export class SimCarrier implements SnapshotCarrier {
   }
 
   receive(): void {
-    invariant(false, 'no frame of a simulated carrier is on a link')
+    invariant(false, 'a simulated carrier never receives frames')
   }
 
   tick(): void {
-    // Time passes for it as for everything.
+    // The carrier uses virtual time instead of ticks.
   }
 
   peerDown(peer: NodeId): void {

@@ -4,7 +4,7 @@ import type { DecisionOf } from './decision.js'
 import type { RunCounts } from './run-counts.js'
 import type { SimReplica } from './sim-replica.js'
 
-/** Those who use the groups. Each call is made once: one that may have been done is not tried again. */
+/** The simulated clients. Each call is made once, and is never retried. */
 export class SimClients {
   readonly #cluster: Cluster
   readonly #counts: RunCounts
@@ -22,7 +22,7 @@ export class SimClients {
     return calls
   }
 
-  /** Expects what was written last, whether or not that was done. */
+  /** Makes a swap that expects the value of the latest write call, whether or not that call succeeded. */
   swap({ group, node, key }: DecisionOf<'swap'>): void {
     const calls = [this.#call(group, 'swap', key)]
     this.#make({ group, node }, calls, (replica) => replica.propose(calls, 0))
@@ -52,7 +52,7 @@ export class SimClients {
     const incarnation = this.#cluster.incarnation(where.group)
     const target = this.#cluster.target(where)
     for (const call of calls) incarnation.checks.invoked(call)
-    // It never got anywhere.
+    // Rejects calls that never reached a replica.
     const refuse = (): void => {
       for (const call of calls) {
         call.outcome = 'refused'

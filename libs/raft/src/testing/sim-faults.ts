@@ -6,7 +6,7 @@ import type { SimNetwork } from './sim-network.js'
 import type { SimNode } from './sim-node.js'
 import type { Dependencies } from './dependencies.js'
 
-/** Breaks processes, disks, clocks and links, and repairs them again after a while. */
+/** Injects process, disk, clock and network faults, and heals them after a while. */
 export class SimFaults {
   readonly #cluster: Cluster
   readonly #network: SimNetwork
@@ -19,17 +19,17 @@ export class SimFaults {
     this.#around = around
   }
 
-  /** How fast time runs on a node, by decision; `undefined` when nobody has touched its clock. */
+  /** Returns the clock speed that a decision set for a node, or `undefined` if none did. */
   clockRate(node: NodeId): number | undefined {
     return this.#clockRates.get(node)
   }
 
-  /** True when the decision was a fault. */
+  /** Executes a decision if it is a fault, and returns true in that case. */
   carryOut(decision: Decision): boolean {
     return this.#breakProcess(decision) || this.#breakLinks(decision)
   }
 
-  /** Repairs everything. */
+  /** Heals all faults. */
   heal(): void {
     this.#network.repairAll()
     this.#clockRates.clear()
@@ -116,7 +116,7 @@ export class SimFaults {
   }
 
   #startLater(node: SimNode, ms: number): void {
-    // Whoever is connected to it sees the connection break, sooner or later.
+    // Some of its peers notice the broken connection after a delay.
     for (const other of this.#cluster.nodes)
       if (other !== node && (node.id + other.id) % 2 === 0)
         this.#around.later(ms / 4, () => other.enter((host) => host.peerDown(node.id)))
@@ -133,7 +133,7 @@ export class SimFaults {
     }
   }
 
-  /** Two sides that do not hear each other, but for a node that hears both and is heard by both. */
+  /** Partitions the network into two sides. The bridge node, if any, stays connected to both. */
   #separate(mask: number, ms: number, bridge = 0): void {
     const isInside = (id: NodeId): boolean => ((mask >> (id - 1)) & 1) === 1
     for (const { id: from } of this.#cluster.nodes)
@@ -142,7 +142,7 @@ export class SimFaults {
           this.#network.cut(from, to, ms)
   }
 
-  /** A connection breaks: what was on its way in both directions is lost, and both ends may be told. */
+  /** Resets a connection. Frames in flight in both directions are lost, and either end may be notified. */
   #reset({ from, to, notices }: DecisionOf<'reset'>): void {
     const [a, b] = [nodeId(from), nodeId(to)]
     this.#network.reset(a, b)

@@ -6,7 +6,7 @@ import type { ObservedDisk } from './invariants/invariant-check.js'
 
 const EMPTY_HARD_STATE: HardState = { term: 0, vote: 0, commit: 0 }
 
-/** What a crash leaves of one group at least. */
+/** One group's fsynced state, which survives any crash. */
 export class DurableLog implements ObservedDisk {
   readonly uuid: Uint8Array
   readonly name: string
@@ -21,10 +21,10 @@ export class DurableLog implements ObservedDisk {
   }
 }
 
-/** Where reads of a log that are not answered from memory get their answers. */
+/** Delays the result of a read from disk. */
 export type SlowRead = <T>(value: T) => Promise<T>
 
-/** One group's log as its node sees it: everything written, of which only the newest entries are in memory. */
+/** One group's log as its node sees it. It has all written entries, but only the latest ones count as cached. */
 export class SimLog implements GroupStorage {
   readonly id: RaftGroupId
   readonly uuid: Uint8Array
@@ -40,7 +40,7 @@ export class SimLog implements GroupStorage {
     from: Pick<DurableLog, 'uuid' | 'name'> & Partial<Pick<DurableLog, 'log' | 'hardState'>>,
     parts: {
       readonly cachedEntries: number
-      /** Entries are not in memory: the caller goes on with promises. */
+      /** Called on a cache miss, after which the caller continues asynchronously. */
       readonly missed: () => void
       readonly slowRead: SlowRead
     },
@@ -90,9 +90,12 @@ export class SimLog implements GroupStorage {
     return undefined
   }
 
-  /** Entries as they are at the call, given later. */
+  /** Returns the entries as they are at the time of the call, after a delay. */
   read(from: LogIndex, to: LogIndex, bytesMax: number): Promise<readonly Entry[]> {
-    invariant(from > this.compactedIndex && from <= to && to <= this.lastIndex, 'entries that exist are read')
+    invariant(
+      from > this.compactedIndex && from <= to && to <= this.lastIndex,
+      'only existing entries can be read',
+    )
     let last = from
     let bytes = this.sizeBytes(from)
     while (last < to && (bytes += this.sizeBytes(last + 1)) <= bytesMax) last++

@@ -4,11 +4,11 @@ import type { SnapshotSource, StateMachine } from '../host/state-machine.js'
 import type { Sabotage } from './sabotage.js'
 import { SimSnapshot, SimState } from './sim-state.js'
 
-/** What a machine has durably: as a database, or as the newest snapshot. */
+/** A state machine's durable state, as a database and as the latest snapshot. */
 export interface MachineDisk {
   state: SimState
   snapshot: SimSnapshot | undefined
-  /** The last snapshot that came from another node. */
+  /** The last snapshot that was received from another node. */
   restored: SnapshotMeta | undefined
 }
 
@@ -20,11 +20,11 @@ export interface SimMachineParts {
   readonly disk: MachineDisk
   readonly random: Random
   readonly sabotage: Sabotage | undefined
-  /** Only the snapshot survives, not what was applied since. */
+  /** True if only the snapshot survives a restart, and not the entries applied after it. */
   readonly startsFromSnapshot: boolean
-  /** Gives the value later, unless the process is gone by then. */
+  /** Resolves with the value after a delay, unless the process has ended by then. */
   readonly slow: <T>(value: T) => Promise<T>
-  /** The part of snapshots that cannot be opened. */
+  /** Fraction of snapshots that fail to open. */
   readonly snapshotLost: number
   readonly configurationAt: (index: LogIndex) => Uint8Array
   readonly compactedIndex: () => LogIndex
@@ -32,7 +32,7 @@ export interface SimMachineParts {
   readonly snapshot: (meta: SnapshotMeta, about: { stateHash: number; isRestored: boolean }) => void
 }
 
-/** A state machine of a few registers, with what it has durably apart from what it has in memory. */
+/** A state machine with a few registers, whose durable state is separate from its state in memory. */
 export class SimMachine implements StateMachine {
   state: SimState
   readonly #parts: SimMachineParts
@@ -44,7 +44,7 @@ export class SimMachine implements StateMachine {
     this.state = startsFromSnapshot ? (disk.snapshot?.state ?? new SimState()) : disk.state.copy()
   }
 
-  /** Everything up to here survives a crash. */
+  /** The applied index that survives a crash. */
   get durableIndex(): LogIndex {
     const { disk, startsFromSnapshot } = this.#parts
     return startsFromSnapshot ? (disk.snapshot?.meta.index ?? 0) : disk.state.applied
@@ -60,10 +60,10 @@ export class SimMachine implements StateMachine {
   }
 
   stateChanged(): void {
-    // Whoever waits is told by the terms of the entries that are applied.
+    // Pending calls are resolved from the terms of applied entries instead.
   }
 
-  /** What is in memory becomes durable. */
+  /** Makes the state in memory durable. */
   checkpoint(): void {
     const { disk } = this.#parts
     if (this.state.applied === 0) return
@@ -118,12 +118,12 @@ export class SimMachine implements StateMachine {
     await source.close()
   }
 
-  /** Its group is closed: what is under way changes nothing any more. */
+  /** Closes the machine, so that operations in progress have no effect. */
   close(): void {
     this.#isClosed = true
   }
 
-  /** A machine whose group has snapshots. */
+  /** Returns the machine with snapshot support. */
   withSnapshots(): StateMachine {
     return {
       apply: (entries) => this.apply(entries),

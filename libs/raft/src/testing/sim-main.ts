@@ -8,19 +8,19 @@ import { parseScript } from './sim-script.js'
 
 const USAGE = `usage: npm run sim -w libs/raft -- [options]
 
-Runs clusters in virtual time, with everything that can break, and checks every law after every event.
-  --runs N       runs, each with the next seed (default 100, or no end with --minutes)
+Simulates clusters in virtual time with injected faults, and checks every invariant after every event.
+  --runs N       number of runs, with consecutive seeds (default 100, or unlimited with --minutes)
   --seed S       the first seed (default 1)
-  --nodes N      nodes of each cluster (default 5)
+  --nodes N      nodes per cluster (default 5)
   --groups N     Raft groups, all on the same nodes and disks (default 3)
-  --events N     events of each run before everything is repaired (default 10000)
-  --jobs N       processes that run them (default 1)
-  --minutes M    no run begins later than this
-  --script FILE  one run that does what the file says, in place of what a seed would decide
-  --sabotage S   a mistake that must be found: ${SABOTAGES.join(', ')}
-  --keep-going   goes on after a failure
-  --no-shrink    shows a failing run as it was
-  --verbose      a line for each run`
+  --events N     events per run before all faults are healed (default 10000)
+  --jobs N       number of worker processes (default 1)
+  --minutes M    start no new run after this many minutes
+  --script FILE  replay the decisions in this file, instead of drawing them from a seed
+  --sabotage S   inject a bug that an invariant must detect: ${SABOTAGES.join(', ')}
+  --keep-going   continue after a failure
+  --no-shrink    report a failing run without shrinking it
+  --verbose      print one line per run`
 
 const OPTIONS = {
   runs: { type: 'string' },
@@ -43,13 +43,13 @@ const PROGRESS_MS = 2000
 function natural(name: string, text: string, max: number): number {
   const value = Number(text)
   if (!Number.isInteger(value) || value < 1 || value > max)
-    throw new Error(`--${name} is a number from 1 to ${max}, not ${text}`)
+    throw new Error(`--${name} must be an integer from 1 to ${max}, not ${text}`)
   return value
 }
 
 function sabotageNamed(text: string | undefined): Sabotage | undefined {
   const known = SABOTAGES.find((sabotage) => sabotage === text)
-  if (text !== undefined && known === undefined) throw new Error(`there is no sabotage ${text}`)
+  if (text !== undefined && known === undefined) throw new Error(`unknown sabotage ${text}`)
   return known
 }
 

@@ -2,22 +2,22 @@ import { type Random, SeededRandom } from '@sluice/foundation'
 import type { NodeId } from '../core/types.js'
 import type { NetworkFaults } from './conditions.js'
 
-/** Frames a link remembers, to bring them again much later. */
+/** Number of frames that a link remembers for replaying much later. */
 const REMEMBERED = 16
 
-/** One direction between two nodes. */
+/** One direction of the connection between two nodes. */
 interface Link {
   readonly from: NodeId
   readonly to: NodeId
   readonly random: Random
-  /** Faults that cut it now. */
+  /** Number of active faults that cut the link. */
   cuts: number
-  /** Counts resets: what was on its way before one is lost. */
+  /** Incremented on each reset. Frames from an earlier epoch are lost. */
   epoch: number
   lastArrivalMs: number
   readonly remembered: Uint8Array[]
   sentCount: number
-  /** The next frame arrives with this byte changed. */
+  /** If set, this byte of the next frame is corrupted. */
   corruption: { readonly at: number; readonly value: number } | undefined
 }
 
@@ -27,16 +27,16 @@ export interface SimNetworkParts {
   readonly now: () => number
   readonly later: (delayMs: number, run: () => void) => void
   readonly deliver: (from: NodeId, to: NodeId, frame: Uint8Array) => void
-  /** A frame that the link's checksum would have refused. */
+  /** Delivers a corrupt frame, which a real transport's checksum would have rejected. */
   readonly deliverDamaged: (from: NodeId, to: NodeId, frame: Uint8Array) => void
 }
 
-/** Links between nodes, each direction on its own and with chances of its own. */
+/** The simulated network. Each direction of each link has its own state and random stream. */
 export class SimNetwork {
   faults: NetworkFaults
   readonly #parts: SimNetworkParts
   readonly #links = new Map<number, Link>()
-  /** Counts the times that everything was repaired. */
+  /** Number of times that all links were repaired. */
   #repairs = 0
 
   constructor(parts: SimNetworkParts) {
@@ -44,7 +44,7 @@ export class SimNetwork {
     this.faults = parts.faults
   }
 
-  /** False when the frame is lost at once, as far as the sender can know. */
+  /** Sends a frame. Returns false if the sender can tell immediately that it is lost. */
   send(from: NodeId, to: NodeId, frame: Uint8Array): boolean {
     const link = this.#link(from, to)
     const { random } = link
@@ -64,7 +64,7 @@ export class SimNetwork {
     return this.#link(from, to).cuts > 0
   }
 
-  /** Nothing gets through for so long. Faults on one link add up. */
+  /** Cuts a link for a while. Overlapping cuts are counted, and the link recovers when all have ended. */
   cut(from: NodeId, to: NodeId, durationMs: number): void {
     if (from === to) return
     const link = this.#link(from, to)
@@ -83,18 +83,18 @@ export class SimNetwork {
     }
   }
 
-  /** What is on its way is lost. */
+  /** Drops the frames in flight on a link. */
   reset(from: NodeId, to: NodeId): void {
     this.#link(from, to).epoch++
   }
 
-  /** The process is gone, and with it its connections. */
+  /** Drops the frames in flight to and from a process that has ended. */
   processEnded(node: NodeId): void {
     if (this.faults.outlivesProcesses) return
     for (const link of this.#links.values()) if (link.from === node || link.to === node) link.epoch++
   }
 
-  /** Brings some of the frames that this link ever carried again. */
+  /** Replays some frames that this link carried earlier. */
   replay(from: NodeId, to: NodeId, count: number): void {
     const link = this.#link(from, to)
     for (let i = 0; i < count && link.remembered.length > 0; i++)
@@ -105,7 +105,7 @@ export class SimNetwork {
     this.#link(from, to).corruption = corruption
   }
 
-  /** Some old and some new ones. */
+  /** Keeps a random sample of old and recent frames. */
   #remember(link: Link, frame: Uint8Array): void {
     const { remembered } = link
     link.sentCount++
@@ -117,7 +117,7 @@ export class SimNetwork {
     const { at, value } = link.corruption!
     link.corruption = undefined
     const damaged = Uint8Array.from(frame)
-    // Cut short as often as changed.
+    // Half of the corrupt frames have a changed byte, and the others are truncated.
     if (at % 2 === 0) damaged[(at >> 1) % damaged.length]! ^= value
     this.#parts.deliverDamaged(
       link.from,
@@ -129,7 +129,7 @@ export class SimNetwork {
   #transmit(link: Link, frame: Uint8Array): void {
     const { from, to, epoch } = link
     const now = this.#parts.now()
-    // Mostly fast, sometimes slow.
+    // Most frames are fast, and a few are slow.
     let arrivalMs = now + link.random.next() ** 3 * this.faults.delayMs
     if (this.faults.ordered) {
       arrivalMs = Math.max(arrivalMs, link.lastArrivalMs)

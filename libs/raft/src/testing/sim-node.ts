@@ -13,7 +13,7 @@ import type { Dependencies } from './dependencies.js'
 
 export const TICK_MS = 10
 export const ELECTION_TICKS = 10
-/** A disk that hangs for longer than this costs its node the leadership. Milliseconds. */
+/** A leader whose disk stalls for longer than this many milliseconds loses its leadership. */
 const DISK_STALL_MS = 250
 
 interface Waiting {
@@ -22,38 +22,38 @@ interface Waiting {
   readonly endsTurn?: boolean
 }
 
-/** One machine of the simulation: a disk, and the processes that run on it one after the other. */
+/** One simulated machine: a disk, and the processes that run on it in succession. */
 export class SimNode {
   readonly id: NodeId
   readonly store: SimStore
-  /** It is gone for ever; its disk is remembered as it was. */
+  /** True if the node is permanently gone. Its last disk state is kept for the invariants. */
   isDestroyed = false
-  /** Its disk has lost what was synced, at some time. */
+  /** True if the disk has ever lost durable state. */
   hasLost = false
   readonly #around: Dependencies
   readonly #random: Random
   readonly #machineDisks = new Map<number, MachineDisk>()
   #host: RaftHost | undefined
   #replicas = new Map<RaftGroupId, SimReplica>()
-  /** Their last messages leave with the next turn. */
+  /** Closed replicas, whose last messages are sent in the next turn. */
   readonly #closedReplicas = new Map<RaftGroupId, SimReplica>()
-  /** Counts the processes: what belongs to an earlier one never happens. */
+  /** Incremented for each process. Events of an earlier process are dropped. */
   #processes = 0
   #openings = 0
   #turnScheduled = false
   #pausedUntilMs = 0
   #ticksFirst = false
-  /** Groups that decide nothing before an earlier opening's writes are durable. */
+  /** Groups whose output is suspended until the writes of their previous opening are durable. */
   #held = new Set<RaftGroupId>()
-  /** Groups that are taking a snapshot from another node. */
+  /** Groups that are restoring a snapshot from another node. */
   #taking = new Set<GroupIncarnation>()
   #missedTick: Waiting['run'] | undefined
   #backlog: Waiting[] = []
   #ticks = 0
   #heardAtTick = new Map<NodeId, number>()
-  /** The process dies in the turn that sends more frames than this. */
+  /** The process crashes in the turn that sends more than this many frames. */
   #sendsLeft: number | undefined
-  /** Tags of the groups whose logs this node had, and lost. */
+  /** Tags of the groups whose logs this node has lost. */
   readonly #recovering = new Set<number>()
   #dies: (() => void) | undefined
 
@@ -86,7 +86,7 @@ export class SimNode {
   }
 
   start(): void {
-    invariant(!this.isUp && !this.isDestroyed, 'a node starts when it is down')
+    invariant(!this.isUp && !this.isDestroyed, 'only a node that is down can start')
     const { conditions, groups } = this.#around
     this.#processes++
     this.#ticks = 0
@@ -96,10 +96,13 @@ export class SimNode {
     for (const incarnation of groups()) this.#open(host, incarnation)
     host.start()
     this.#after(false)
-    invariant(conditions.heartbeatTicks < ELECTION_TICKS, 'heartbeats come more often than elections')
+    invariant(
+      conditions.heartbeatTicks < ELECTION_TICKS,
+      'heartbeatTicks must be less than the election timeout',
+    )
   }
 
-  /** @param kept the part of what was not synced that survives, from 0 to 1 */
+  /** @param kept the fraction of unsynced writes that survives, from 0 to 1 */
   crash(kept: number): void {
     if (!this.isUp) return
     this.#host = undefined
@@ -107,16 +110,16 @@ export class SimNode {
     this.store.crash(kept)
   }
 
-  /** The process ends as it should; everything that it wrote is on the disk. */
+  /** Shuts the process down cleanly, with all its writes durable. */
   stop(): void {
     this.#host?.stop()
     this.crash(1)
   }
 
-  /** The process ends, and the log is gone. With the machine's state it goes on from there. */
+  /** Crashes the process, and erases its log. With `keepsMachine`, the state machine's durable state survives. */
   loseLog(keepsMachine: boolean): void {
     this.crash(0)
-    // Of a group that it had nothing of, it can have promised nothing.
+    // A group needs no recovery if the node had no durable state for it.
     for (const { id, uuid, tag } of this.#around.groups())
       if (this.store.durable(id, uuid) !== undefined) this.#recovering.add(tag)
     this.store.lose()
@@ -124,7 +127,7 @@ export class SimNode {
     if (!keepsMachine) this.#machineDisks.clear()
   }
 
-  /** It has not got back what it lost in this group. */
+  /** Returns true until the node has recovered its lost data in this group. */
   isRecovering({ tag }: GroupIncarnation): boolean {
     return this.#recovering.has(tag)
   }
@@ -134,7 +137,7 @@ export class SimNode {
     this.isDestroyed = true
   }
 
-  /** Nothing happens here for so long; what should have happens afterwards. */
+  /** Pauses the process. Its events are queued, and run afterwards. */
   pause(durationMs: number, ticksFirst: boolean): void {
     const { now, later } = this.#around
     if (!this.isUp || this.#isPaused) return
@@ -146,7 +149,7 @@ export class SimNode {
     })
   }
 
-  /** Nothing is wrong with the node any more, and nothing is about to be. */
+  /** Heals all active and scheduled faults of the node. */
   heal(): void {
     this.#sendsLeft = undefined
     this.#dies = undefined
@@ -161,13 +164,13 @@ export class SimNode {
     this.#missedTick = undefined
     const waiting = this.#backlog
     this.#backlog = []
-    // However many ticks were missed, the event loop makes them one.
+    // The event loop coalesces all missed ticks into one.
     const late: Waiting[] = tick === undefined ? [] : [{ run: tick }]
     for (const event of this.#ticksFirst ? [...late, ...waiting] : [...waiting, ...late])
       this.#later(0, event)
   }
 
-  /** The process dies in the first turn from now on that sends more than `sends` frames. */
+  /** Crashes the process in the next turn that sends more than `sends` frames. */
   dieInTurn(sends: number, dies: () => void): void {
     if (!this.isUp || this.#sendsLeft !== undefined) return
     this.#sendsLeft = sends
@@ -175,8 +178,8 @@ export class SimNode {
   }
 
   /**
-   * Runs one call into the process as an event: later when it is paused, never when it is gone.
-   * @param how.endsTurn the call ends with a turn, so that nothing decided waits to be handed out
+   * Runs one call into the process as an event. It is deferred if the process is paused, and dropped if it is down.
+   * @param how.endsTurn true if the call ends with a turn, so that no output is pending afterwards
    */
   enter(run: Waiting['run'], how: Omit<Waiting, 'run'> = {}): void {
     const host = this.#host
@@ -189,7 +192,7 @@ export class SimNode {
       return
     }
     run(host)
-    // What a host that failed has left half done is no violation of its own.
+    // Report a host failure first, because the state that it left behind would look like an invariant violation.
     this.#around.throwFailure()
     this.#after(how.endsTurn === true)
   }
@@ -201,20 +204,20 @@ export class SimNode {
     })
   }
 
-  /** What a checksum would have kept away: the decoder may refuse it, and do nothing else. */
+  /** Decodes a corrupt frame. The decoder may reject it with a RaftDecodeError, but must not fail in any other way. */
   receiveDamaged(from: NodeId, frame: Uint8Array): void {
     try {
       decodeFrame(frame, { from, to: this.id })
     } catch (error) {
       if (!(error instanceof RaftDecodeError))
-        throw new InvariantBroken(`damaged frames are refused: ${toError(error).stack ?? ''}`)
+        throw new InvariantBroken(`corrupt frames are rejected cleanly: ${toError(error).stack ?? ''}`)
     }
   }
 
   receiveSnapshot(incarnation: GroupIncarnation, source: SnapshotSource): void {
     this.enter((host) => {
       if (this.#replicas.get(incarnation.id)?.incarnation !== incarnation) return
-      // As carriers do: one at a time for a group, until the group has taken it.
+      // Like a real carrier, deliver one snapshot per group at a time.
       if (this.#taking.has(incarnation)) return
       this.#taking.add(incarnation)
       this.#around.promisesMoved()
@@ -230,7 +233,7 @@ export class SimNode {
     })
   }
 
-  /** Opens the group here, in place of any earlier incarnation. */
+  /** Opens the group on this node, replacing any earlier incarnation. */
   openGroup(incarnation: GroupIncarnation): void {
     this.enter((host) => {
       if (this.#replicas.get(incarnation.id)?.incarnation !== incarnation) this.#open(host, incarnation)
@@ -247,12 +250,12 @@ export class SimNode {
     })
   }
 
-  /** The machine's state becomes durable. */
+  /** Makes the state machine's state durable. */
   checkpoint(id: RaftGroupId): void {
     this.enter(() => this.#replicas.get(id)?.machine.checkpoint())
   }
 
-  /** Drops what neither this node's restart needs nor, where there are no snapshots, any member. */
+  /** Truncates the entries that this node does not need for a restart and, without snapshots, that no member needs. */
   compact(id: RaftGroupId, keep: number): void {
     this.enter((host) => {
       const replica = this.#replicas.get(id)
@@ -383,7 +386,7 @@ export class SimNode {
     if (replica !== undefined) this.#closed(replica, isWriting)
   }
 
-  /** The host holds the group's next opening back until what this one has written is durable. */
+  /** Records a closed replica. The host suspends the group's next opening until this one's writes are durable. */
   #closed(replica: SimReplica, isWriting: boolean): void {
     const { id } = replica.incarnation
     if (isWriting) {
@@ -445,7 +448,7 @@ export class SimNode {
     else this.enter(tick)
   }
 
-  /** Later in this process, if it still lives then. */
+  /** Runs an event later, if this process is still alive then. */
   #later(delayMs: number, event: Waiting): void {
     const processes = this.#processes
     this.#around.later(delayMs, () => {
@@ -479,7 +482,7 @@ export class SimNode {
       replica.observe(isCurrent && !this.#held.has(id) && !replica.group.hasOutput)
   }
 
-  /** Whatever belongs to the process is gone with it. */
+  /** Discards all state that belongs to the process. */
   #end(): void {
     this.#processes++
     for (const replica of this.#replicas.values()) replica.close()

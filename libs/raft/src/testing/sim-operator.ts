@@ -8,16 +8,16 @@ import { contextOf } from './invariants/fingerprint.js'
 import type { SimReplica } from './sim-replica.js'
 import type { Dependencies } from './dependencies.js'
 
-/** How often those who replace a lost node look whether it is done. Milliseconds. */
+/** Interval at which a node replacement is checked and advanced, in milliseconds. */
 const REPLACE_EVERY_MS = 60
 
-/** Those who run the cluster: who is a member where, what is kept, and which group has which id. */
+/** The simulated operator. It changes memberships, truncates logs and recreates groups. */
 export class SimOperator {
   readonly #cluster: Cluster
   readonly #around: Dependencies
-  /** A node that is gone for ever, and the one that takes its place. */
+  /** Destroyed nodes and their replacements. */
   readonly #replacements: { readonly gone: NodeId; by: NodeId; readonly joint: boolean }[] = []
-  /** Every configuration that was ever asked for, with the group's tag. */
+  /** Every configuration that a leader has accepted, with the group's tag. */
   readonly #asked: { readonly tag: number; readonly configuration: Configuration }[] = []
 
   constructor(cluster: Cluster, around: Dependencies) {
@@ -25,12 +25,12 @@ export class SimOperator {
     this.#around = around
   }
 
-  /** Groups in which a node that is gone for ever is not replaced yet. */
+  /** The groups in which a destroyed node has not been replaced yet. */
   get groupsWithGone(): readonly number[] {
     return this.#replacements.flatMap(({ gone }) => this.#groupsWith(gone))
   }
 
-  /** True when the decision was an operator's. */
+  /** Executes a decision if it is an operator action, and returns true in that case. */
   carryOut(decision: Decision): boolean {
     switch (decision.kind) {
       case 'transfer':
@@ -113,14 +113,14 @@ export class SimOperator {
   #changeMembers({ group, voters: voterMask, learners: learnerMask }: DecisionOf<'members'>): void {
     const voters = this.#cluster.nodesOf(voterMask)
     const learners = this.#cluster.nodesOf(learnerMask & ~voterMask)
-    // Who is gone must be seen off by those who replace it.
+    // Keep destroyed voters, because the replacement procedure removes them.
     this.#change(group, (present) => {
       const gone = present.voters.filter((id) => this.#cluster.node(id)?.isDestroyed === true)
       return { voters: [...voters, ...gone], learners }
     })
   }
 
-  /** Asks whoever leads for other members; what could not live without those who are gone is not asked for. */
+  /** Requests a membership change from the leader, unless the new configuration would have no live quorum. */
   #change(group: number, next: (present: Configuration) => ConfigurationChange | undefined): void {
     const leader = this.#cluster.leader(group)
     if (leader === undefined) return
@@ -158,7 +158,7 @@ export class SimOperator {
     this.#around.later(ms, () => target?.openGroup(this.#cluster.incarnation(group)))
   }
 
-  /** The group ends and another one gets its id, on every node at a time of its own. */
+  /** Replaces a group with a new incarnation of the same id, at a different time on each node. */
   #recreate({ group, voters: voterMask, learners: learnerMask, ms }: DecisionOf<'recreate'>): void {
     const voters = this.#cluster.nodesOf(voterMask)
     if (voters.length === 0) return
@@ -166,14 +166,14 @@ export class SimOperator {
     const incarnation = this.#cluster.addGroup(group, voters, learners)
     this.#around.counts.groupsRecreated++
     this.#cluster.liveNodes.forEach((node, i, { length }) => {
-      // One that is down learns of it when it starts.
+      // A node that is down opens the new incarnation when it starts.
       this.#around.later((ms * i) / length, () => {
         if (!incarnation.isRetired) node.openGroup(incarnation)
       })
     })
   }
 
-  /** A node is lost with its disk; a new one, with another id, takes its place in all its groups. */
+  /** Destroys a node with its disk, and replaces it in all its groups by a new node with a different id. */
   #replaceNode({ node, joint }: DecisionOf<'destroy'>): void {
     const target = this.#cluster.node(node)
     if (target?.isDestroyed !== false || !this.#canSpare(target.id)) return
@@ -181,13 +181,15 @@ export class SimOperator {
     const replacement = this.#cluster.addNode()
     replacement.start()
     this.#around.counts.nodesReplaced++
-    // It may have been about to take another one's place itself.
+    // The destroyed node may itself have been the replacement for another one.
     for (const earlier of this.#replacements) if (earlier.by === target.id) earlier.by = replacement.id
     this.#replacements.push({ gone: target.id, by: replacement.id, joint: joint > 0 })
     if (this.#replacements.length === 1) this.#keepReplacing()
   }
 
-  /** A disk has lost its log. One at a time: what is on no other disk is lost for good. */
+  /**
+   * Erases a node's log. Only one node at a time, because an entry that is on no other disk would be lost permanently.
+   */
   #loseLog({ node, ms, machine }: DecisionOf<'loseLog'>): void {
     const target = this.#cluster.node(node)
     if (target?.isDestroyed !== false || !this.#canSpare(target.id)) return
@@ -211,7 +213,7 @@ export class SimOperator {
     })
   }
 
-  /** To the end: a change that was seen in force at a leader may be lost with it. */
+  /** Keeps checking until the run ends, because an uncommitted change may be lost with its leader. */
   #keepReplacing(): void {
     for (const replacement of this.#replacements)
       for (const group of this.#groupsWith(replacement.gone)) this.#replaceIn(group, replacement)
@@ -236,7 +238,7 @@ export class SimOperator {
           learners: others.filter((id) => id !== by),
         }
       }
-      // First the new one learns everything, then it counts, then the old one goes.
+      // Add the new node as a learner, wait for its promotion, and then remove the old node.
       if (voters.includes(by)) return left
       if (learners.includes(by) && promotable.includes(by)) return undefined
       return {
@@ -247,7 +249,7 @@ export class SimOperator {
     })
   }
 
-  /** Those where a leader still counts with it. */
+  /** Returns the groups that have no leader, or whose leader still lists the node as a member. */
   #groupsWith(gone: NodeId): readonly number[] {
     return this.#cluster.groupIds.filter((group) => {
       const leader = this.#cluster.leader(group)

@@ -29,7 +29,7 @@ interface Proposal {
   readonly term: Term
 }
 
-/** A group on one node from when it is opened there until it is closed, or its process ends. */
+/** A group's replica on one node, from its opening until it is closed or its process ends. */
 export class SimReplica implements ObservedReplica {
   readonly node: NodeId
   readonly opening: number
@@ -48,7 +48,7 @@ export class SimReplica implements ObservedReplica {
   readonly #silentTicks: (peer: NodeId) => number
   #hardState: HardState | undefined
   #isUnsettled = true
-  /** By term. One index may stand for several: a leadership later, another command has it. */
+  /** Pending proposals. Several may have the same index, in different terms. */
   #proposals: Proposal[] = []
   readonly #reads = new Set<Call>()
 
@@ -117,8 +117,8 @@ export class SimReplica implements ObservedReplica {
   }
 
   /**
-   * An event of the node is over: every law looks at what it did here.
-   * @param isCurrent nothing that was decided waits to be handed out
+   * Runs the invariant checks after an event on the node.
+   * @param isCurrent true if the core has no pending output
    */
   observe(isCurrent: boolean): void {
     const changed = this.#look()
@@ -135,7 +135,9 @@ export class SimReplica implements ObservedReplica {
     checks.settled(this)
   }
 
-  /** All of them in one proposal. Every other single call reserves its entry, so that faults strike both ways. */
+  /**
+   * Proposes the calls together. Half of the single calls use `reserve` instead, so that faults hit both code paths.
+   */
   propose(calls: readonly Call[], sizeBytes: number): void {
     const { tag } = this.incarnation
     const commands = calls.map(({ serial, kind, key, expected }) =>
@@ -167,7 +169,7 @@ export class SimReplica implements ObservedReplica {
     else this.group.readIndex((outcome) => this.#readDone(call, outcome))
   }
 
-  /** The machine has applied an entry. */
+  /** Records that the state machine applied an entry. */
   entryApplied(entry: Entry, previous: number): void {
     this.incarnation.checks.applied(this, entry)
     this.#settle(({ call, index, term }) => {
@@ -176,12 +178,12 @@ export class SimReplica implements ObservedReplica {
         call.previous = previous
         return 'done'
       }
-      // No entry of an earlier term can follow this one: terms in a log never decrease.
+      // Terms in a log never decrease, so no entry of an earlier term can follow this one.
       return index <= entry.index || term < entry.term ? 'refused' : undefined
     })
   }
 
-  /** The machine's state is, or is now, that of a snapshot. */
+  /** Records that the state machine took or restored a snapshot. */
   snapshotTaken(meta: SnapshotMeta, about: { stateHash: number; isRestored: boolean }): void {
     this.incarnation.checks.snapshot(this, meta, about)
     const { counts } = this.#around
@@ -196,20 +198,20 @@ export class SimReplica implements ObservedReplica {
     })
   }
 
-  /** The group is closed here, or its process has ended. */
+  /** Closes the replica, because the group was closed on this node or its process ended. */
   close(): void {
     this.machine.close()
     this.abandon()
   }
 
-  /** Whoever waits will not hear from here. */
+  /** Fails all pending calls. */
   abandon(): void {
     this.#settle(() => 'unknown')
     for (const call of this.#reads) this.#answer(call, 'refused')
     this.#reads.clear()
   }
 
-  /** Takes over what the group says of itself. True when something is new. */
+  /** Copies the group's current state. Returns true if it changed. */
   #look(): boolean {
     const { group } = this
     const { role, term, leader } = group.state
@@ -238,7 +240,7 @@ export class SimReplica implements ObservedReplica {
     return true
   }
 
-  /** Answers those for which there is an answer. */
+  /** Completes the proposals for which `outcomeOf` returns an outcome. */
   #settle(outcomeOf: (proposal: Proposal) => Answer | undefined): void {
     if (this.#proposals.length === 0) return
     const proposals = this.#proposals

@@ -5,21 +5,21 @@ import { deferred, type Deferred, messageOf } from '@sluice/foundation'
 import type { RunCounts } from './run-counts.js'
 import { simulate, SimulationFailure, type SimulateOptions } from './simulate.js'
 
-/** What can be said of a run to another process. */
+/** The options of a run that can be sent to another process. */
 export type RunRequest = Omit<SimulateOptions, 'clock'>
 
 export type RunOutcome =
   | { readonly kind: 'survived'; readonly counts: RunCounts; readonly traceHash: string }
-  /** `text` has everything that is needed to see it again. */
+  /** `text` contains everything that is needed to reproduce the failure. */
   | { readonly kind: 'failed'; readonly headline: string; readonly text: string }
 
-/** Where runs take place. */
+/** Executes simulation runs. */
 export interface SimRunner {
   run(request: RunRequest): Promise<RunOutcome>
   close(): Promise<void>
 }
 
-/** In this process, one after the other. */
+/** Executes runs sequentially in this process. */
 export const localRunner: SimRunner = {
   async run(request) {
     try {
@@ -32,7 +32,7 @@ export const localRunner: SimRunner = {
   close: () => Promise.resolve(),
 }
 
-/** In a process of its own, one after the other. */
+/** Executes runs sequentially in a child process. */
 export class ProcessRunner implements SimRunner {
   readonly #child: ChildProcess
   #waiting: Deferred<RunOutcome> | undefined
@@ -44,7 +44,7 @@ export class ProcessRunner implements SimRunner {
       this.#waiting = undefined
     })
     this.#child.on('exit', (code) => {
-      this.#waiting?.reject(new Error(`a process that simulates ended with ${code ?? 'a signal'}`))
+      this.#waiting?.reject(new Error(`a simulation process exited with ${code ?? 'a signal'}`))
     })
   }
 

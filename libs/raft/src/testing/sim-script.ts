@@ -1,20 +1,20 @@
 import type { Conditions } from './conditions.js'
 import { type Decision, formatDecision, parseDecision, ScriptError } from './decision.js'
 
-/** A run told by what was decided in it, in place of what a seed would decide. */
+/** A run that is defined by its list of decisions instead of by a seed. */
 export interface SimScript {
-  /** Of the delays and losses that are nobody's decision. */
+  /** Seed for the random delays and losses that are not decisions. */
   readonly seed: number
   readonly nodeCount: number
   readonly groupCount: number
   readonly conditions: Conditions
-  /** From here on nothing breaks any more. Virtual milliseconds. */
+  /** Virtual time at which all faults are healed, in milliseconds. */
   readonly healAtMs: number
-  /** By time. */
+  /** The decisions, ordered by time. */
   readonly decisions: readonly Decision[]
 }
 
-/** One line a decision, below three that say what the run is like. */
+/** Formats a script as two header lines, followed by one line per decision. */
 export function formatScript(script: SimScript): string {
   const { seed, nodeCount, groupCount, healAtMs, conditions, decisions } = script
   return [
@@ -28,9 +28,10 @@ export function formatScript(script: SimScript): string {
 export function parseScript(text: string): SimScript {
   const lines = text.split('\n').filter((line) => line.trim() !== '' && !line.startsWith('#'))
   const head = /^seed (\d+) nodes (\d+) groups (\d+) heal ([\d.]+)$/.exec(lines[0] ?? '')
-  if (head === null) throw new ScriptError('a script begins with its seed, nodes, groups and heal')
+  if (head === null)
+    throw new ScriptError('the first line of a script must give its seed, nodes, groups and heal time')
   const json = /^conditions (\{.*\})$/.exec(lines[1] ?? '')
-  if (json === null) throw new ScriptError('the second line of a script are its conditions')
+  if (json === null) throw new ScriptError('the second line of a script must give its conditions')
   const [seed, nodeCount, groupCount, healAtMs] = head.slice(1).map(Number) as [
     number,
     number,

@@ -2,20 +2,20 @@ import type { Entry, LogIndex, SnapshotMeta, Term } from '../core/types.js'
 import type { SnapshotSource } from '../host/state-machine.js'
 import { commandOf, fingerprint } from './invariants/fingerprint.js'
 
-/** Registers of a group. */
+/** Number of registers in a group. */
 export const KEYS = 4
 
 export interface RegisterValue {
-  /** Of the call that wrote it; 0 when none did. */
+  /** Serial of the call that wrote the value, or 0 if none did. */
   readonly serial: number
-  /** Where that stands in the log. */
+  /** Log index of that write. */
   readonly index: LogIndex
 }
 
 const EMPTY: RegisterValue = { serial: 0, index: 0 }
 const HEAD_NUMBERS = 3
 
-/** What a machine of the simulation holds: a few registers, and a hash over all entries that were applied. */
+/** The state of a simulated state machine: a few registers, and a hash of all applied entries. */
 export class SimState {
   applied: LogIndex = 0
   appliedTerm: Term = 0
@@ -26,7 +26,7 @@ export class SimState {
     return this.#registers[key]!
   }
 
-  /** Returns what stood in the command's register before. */
+  /** Applies an entry, and returns the previous value of the command's register. */
   apply(entry: Entry): number {
     this.applied = entry.index
     this.appliedTerm = entry.term
@@ -72,7 +72,7 @@ export class SimState {
   }
 }
 
-/** A finished snapshot in memory. */
+/** A complete snapshot in memory. */
 export class SimSnapshot implements SnapshotSource {
   readonly meta: SnapshotMeta
   readonly #bytes: Uint8Array

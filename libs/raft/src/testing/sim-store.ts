@@ -5,7 +5,7 @@ import type { DiskTimes } from './conditions.js'
 import type { Sabotage } from './sabotage.js'
 import { DurableLog, SimLog, type SlowRead } from './sim-log.js'
 
-/** One thing that a store was told, as it will be on the disk. */
+/** One submitted operation, which is applied to the durable state by an fsync. */
 type Order =
   | {
       readonly kind: 'append'
@@ -20,7 +20,7 @@ export interface SimStoreParts {
   readonly times: () => DiskTimes
   readonly now: () => number
   readonly later: (delayMs: number, run: () => void) => void
-  /** Tells the process that something is durable, as soon as it listens; never one that is gone. */
+  /** Notifies the process that a write is durable, once it is not paused. A process that has ended is not notified. */
   readonly tell: (run: () => void) => void
   readonly cachedEntries: number
   readonly missed: () => void
@@ -29,22 +29,21 @@ export interface SimStoreParts {
 }
 
 /**
- * A node's disk with the logs of all its groups: writes are visible at once and synced later, one sync at
- * a time for all that came before it, as the write-ahead log does it. A crash keeps some prefix of what
- * was not synced, each call of it whole or not at all.
+ * A node's simulated disk, with the logs of all its groups. Writes are visible immediately and become durable later, by
+ * group commit as in the write-ahead log. A crash keeps a prefix of the unsynced operations, each one atomically.
  */
 export class SimStore implements LogStore {
   readonly #parts: SimStoreParts
   #logs = new Map<RaftGroupId, SimLog>()
   readonly #durable = new Map<RaftGroupId, DurableLog>()
-  /** What was synced of each group when the disk lost it, until the group has recovered. */
+  /** Each group's durable state at the time when the disk lost it, until the group has recovered. */
   readonly #lost = new Map<RaftGroupId, DurableLog>()
   #orders: Order[] = []
-  /** Of the orders, those that the sync under way covers; 0 when none is. */
+  /** Number of operations that the fsync in progress covers, or 0 if there is none. */
   #syncing = 0
   #syncingSinceMs = 0
   #stalledUntilMs = 0
-  /** Counts crashes: what was under way before one never ends. */
+  /** Incremented on each crash, so that an fsync from before the crash never completes. */
   #epoch = 0
 
   constructor(parts: SimStoreParts) {
@@ -60,7 +59,7 @@ export class SimStore implements LogStore {
   }
 
   createGroup(id: RaftGroupId, uuid: Uint8Array, name: string): SimLog {
-    invariant(!this.#logs.has(id), `group ${id} is new`)
+    invariant(!this.#logs.has(id), `Raft group ${id} already exists`)
     const log = new SimLog(id, { uuid: Uint8Array.from(uuid), name }, this.#parts)
     this.#logs.set(id, log)
     return log
@@ -87,31 +86,31 @@ export class SimStore implements LogStore {
     this.#logs.delete(id)
   }
 
-  /** What is synced of a group of this incarnation. */
+  /** Returns the durable state of this incarnation of a group. */
   durable(id: RaftGroupId, uuid: Uint8Array): DurableLog | undefined {
     const durable = this.#durable.get(id)
     return durable !== undefined && sameBytes(durable.uuid, uuid) ? durable : undefined
   }
 
-  /** What was synced of a group of this incarnation, and is lost. */
+  /** Returns the durable state that the disk lost for this incarnation of a group. */
   lost(id: RaftGroupId, uuid: Uint8Array): DurableLog | undefined {
     const lost = this.#lost.get(id)
     return lost !== undefined && sameBytes(lost.uuid, uuid) ? lost : undefined
   }
 
-  /** Nothing is left on the disk. Only when the process is down. */
+  /** Erases the disk. The process must be down. */
   lose(): void {
     for (const [id, durable] of this.#durable) this.#lost.set(id, durable)
     this.#durable.clear()
     this.#logs = new Map()
   }
 
-  /** What the group had lost is there again, or the group is not. */
+  /** Records that a group has recovered, or no longer exists. */
   recovered(id: RaftGroupId): void {
     this.#lost.delete(id)
   }
 
-  /** No sync ends before this time. */
+  /** Prevents any fsync from completing before this time. */
   stall(untilMs: number): void {
     this.#stalledUntilMs = Math.max(this.#stalledUntilMs, untilMs)
   }
@@ -120,7 +119,7 @@ export class SimStore implements LogStore {
     this.#stalledUntilMs = 0
   }
 
-  /** @param kept the part of what was not synced that survives, from 0 to 1 */
+  /** @param kept the fraction of unsynced writes that survives, from 0 to 1 */
   crash(kept: number): void {
     this.#epoch++
     this.#syncing = 0
@@ -139,11 +138,11 @@ export class SimStore implements LogStore {
 
   #known(id: RaftGroupId): SimLog {
     const log = this.#logs.get(id)
-    invariant(log !== undefined, `the store has a group ${id}`)
+    invariant(log !== undefined, `the store has no Raft group ${id}`)
     return log
   }
 
-  /** What nobody waits for lies until something is wanted. */
+  /** Starts an fsync if a caller is waiting for one. */
   #sync(): void {
     const isWanted = this.#orders.some((order) => order.kind === 'append' && order.done !== undefined)
     if (this.#syncing > 0 || !isWanted) return

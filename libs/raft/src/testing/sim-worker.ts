@@ -1,6 +1,6 @@
 import { localRunner, type RunRequest } from './sim-runner.js'
 
-/** Runs what the process that started this one asks for, until that lets go of it. */
+/** Executes the runs that the parent process requests, until it disconnects. */
 process.on('message', (request: RunRequest) => {
   void localRunner.run(request).then((outcome) => process.send?.(outcome))
 })

@@ -4,18 +4,18 @@ import { formatScript, type SimScript } from './sim-script.js'
 import { World, type WorldOptions, type WorldReport } from './world.js'
 
 export interface SimulateOptions extends WorldOptions {
-  /** How long a failing run may be made shorter. Milliseconds; 0: not at all. Default 30,000. */
+  /** Time limit for shrinking a failing run, in milliseconds. 0 disables shrinking. Default 30,000. */
   readonly shrinkMs?: number
   readonly clock?: Clock
 }
 
-/** A run that broke a law, with the ways to see it again. */
+/** A run violated an invariant. The message says how to reproduce it. */
 export class SimulationFailure extends Error {
   override readonly name = 'SimulationFailure'
   readonly seed: number
-  /** What broke and where, on one line. */
+  /** A one-line summary of the violation. */
   readonly headline: string
-  /** What was decided, as little of it as was found to be enough. */
+  /** The shrunk script that reproduces the failure. */
   readonly script: SimScript
 
   constructor(parts: {
@@ -31,7 +31,7 @@ export class SimulationFailure extends Error {
       [
         `seed ${options.seed}: ${message}`,
         `replay: ${replayCommand(options)}`,
-        `script of ${script.decisions.length} decisions, out of ${wholeCount}; in a file, replay it with --script FILE:`,
+        `script with ${script.decisions.length} of ${wholeCount} decisions (save it to a file and replay it with --script FILE):`,
         formatScript(script),
         'last events:',
         ...lines,
@@ -45,7 +45,8 @@ export class SimulationFailure extends Error {
 }
 
 /**
- * One run. A failing one is made shorter and told again, so that the error says how the cluster got there.
+ * Runs one simulation. A failing run is shrunk and replayed, so that the error shows how the cluster reached that
+ * state.
  * @throws SimulationFailure
  */
 export async function simulate(options: SimulateOptions): Promise<WorldReport> {
@@ -64,7 +65,7 @@ export async function simulate(options: SimulateOptions): Promise<WorldReport> {
   }
 }
 
-/** What a message says before the particulars. */
+/** Extracts the name of the invariant from a failure message. */
 function lawOf(message: string): string {
   const [law = '', rest = ''] = message.split(': ')
   return law === 'liveness' ? `${law}: ${rest}` : law
@@ -93,7 +94,7 @@ async function retell(options: WorldOptions): Promise<readonly string[]> {
   const world = new World({ ...options, verbose: true })
   try {
     await world.run()
-    return ['the run did not fail again: something in it is not deterministic']
+    return ['the run did not fail on replay, so it is not deterministic']
   } catch {
     return world.lines
   }

@@ -1,7 +1,7 @@
 import type { RaftMessage, Role } from '../core/types.js'
 
 const LINES_MAX = 80
-/** Looked up once: a test's global object is slow to ask. */
+/** Looked up once, because global lookups are slow inside a test sandbox. */
 const { floor, imul, round } = Math
 
 export interface TracedReplica {
@@ -16,7 +16,7 @@ export interface TracedReplica {
   readonly log: { readonly lastIndex: number }
 }
 
-/** What happened, as a hash that two runs of one seed share, and as text when a run is told again. */
+/** A trace of a run: a hash that is equal for two runs of one seed and, in verbose mode, the last events as text. */
 export class Trace {
   readonly lines: string[] = []
   readonly #verbose: boolean
@@ -48,7 +48,7 @@ export class Trace {
     if (!this.#verbose) return
     this.#tell(
       `${timeOf(atMs)} node ${node} group ${incarnation.tag} ${ROLES[role]} term ${term} leader ${leader}` +
-        ` commit ${commit} applied ${applied} last ${log.lastIndex}${isQuiesced ? ' asleep' : ''}`,
+        ` commit ${commit} applied ${applied} last ${log.lastIndex}${isQuiesced ? ' quiesced' : ''}`,
     )
   }
 
@@ -63,7 +63,7 @@ export class Trace {
     this.#mix(hint * 4096 + context + count)
     if (!this.#verbose) return
     this.#tell(
-      `${timeOf(atMs)} sent ${from}>${to} group ${group} ${KINDS[kind]}${reject ? ' REFUSED' : ''} term ${term}` +
+      `${timeOf(atMs)} sent ${from}>${to} group ${group} ${KINDS[kind]}${reject ? ' REJECTED' : ''} term ${term}` +
         ` index ${index}/${logTerm} commit ${commit} hint ${hint} context ${context} count ${count}`,
     )
   }

@@ -1,6 +1,9 @@
 import { EventHeap } from './event-heap.js'
 
-/** Time that passes from event to event. One event is one synchronous call, and all that its promises do. */
+/**
+ * A virtual clock that jumps from event to event. An event is one synchronous call, plus the promise continuations it
+ * triggers.
+ */
 export class VirtualTime {
   readonly #events = new EventHeap()
   readonly #counts: { events: number }
@@ -8,7 +11,7 @@ export class VirtualTime {
   #promisesMoved = false
   #failure: Error | undefined
 
-  /** @param counts where events are counted */
+  /** @param counts the object in which events are counted */
   constructor(counts: { events: number }) {
     this.#counts = counts
   }
@@ -25,12 +28,12 @@ export class VirtualTime {
     this.#events.add(Math.max(atMs, this.#nowMs), run)
   }
 
-  /** What waits for promises that were just made or settled must run before the next event. */
+  /** Signals that promises were created or settled, so that their continuations run before the next event. */
   readonly promisesMoved = (): void => {
     this.#promisesMoved = true
   }
 
-  /** Something broke where nobody could throw. */
+  /** Records a failure in a place that cannot throw. */
   readonly failed = (error: Error): void => {
     this.#failure ??= error
   }
@@ -39,13 +42,13 @@ export class VirtualTime {
     if (this.#failure !== undefined) throw this.#failure
   }
 
-  /** @throws what an event throws, or what `failed` was told in it */
+  /** @throws the error of an event, or one that was passed to `failed` */
   async runUntil(untilMs: number): Promise<void> {
     await this.#runWhile((atMs) => atMs <= untilMs)
     this.#nowMs = Math.max(this.#nowMs, untilMs)
   }
 
-  /** Until so many events have happened, and all of the same time. */
+  /** Runs until `count` events have happened, plus any others at the same virtual time. */
   async runEvents(count: number): Promise<void> {
     await this.#runWhile((atMs) => this.#counts.events < count || atMs === this.#nowMs)
   }
@@ -60,13 +63,13 @@ export class VirtualTime {
       this.#nowMs = next.atMs
       this.#counts.events++
       next.run()
-      // Nearly all events are over here: waiting for each would cost more than all else.
+      // Most events are fully synchronous. Awaiting after each one would dominate the run time.
       while (this.#promisesMoved) await this.#drain()
       this.throwFailure()
     }
   }
 
-  /** Every continuation of a settled promise runs before the next turn of the event loop, in a fixed order. */
+  /** Waits for the next event loop turn, before which all promise continuations run in a deterministic order. */
   #drain(): Promise<void> {
     this.#promisesMoved = false
     return new Promise((resolve) => void setImmediate(resolve))

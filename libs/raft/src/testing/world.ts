@@ -23,12 +23,12 @@ export interface WorldOptions {
   readonly nodeCount?: number
   /** Default 3. */
   readonly groupCount?: number
-  /** Things break until so many events have happened. Default 10,000. */
+  /** Number of events during which faults are injected. Default 10,000. */
   readonly eventCount?: number
   readonly sabotage?: Sabotage
-  /** Keeps the last events as text. */
+  /** Records the last events as text. */
   readonly verbose?: boolean
-  /** Decides in place of the seed; says everything above but sabotage and verbosity, too. */
+  /** Replaces the seed's decisions. It also overrides the options above, except `sabotage` and `verbose`. */
   readonly script?: SimScript
 }
 
@@ -37,13 +37,13 @@ export interface WorldReport {
   readonly counts: RunCounts
 }
 
-/** Decimals of the time of a decision, milliseconds. */
+/** Decision times are rounded up to 1/TIME_SCALE of a millisecond. */
 const TIME_SCALE = 1000
 
 /**
- * A cluster in virtual time: one event is one synchronous call, chance comes from the seed alone, with
- * a stream of its own for each part. All invariants are checked after every event; when the faults
- * are over, the cluster must come together again.
+ * A deterministic simulation of a cluster in virtual time. All randomness comes from the seed, with a separate stream
+ * for each component. All invariants are checked after every event. Once the faults are healed, the cluster must
+ * converge.
  */
 export class World {
   readonly #options: WorldOptions
@@ -83,12 +83,12 @@ export class World {
     this.#clients = new SimClients(this.#cluster, this.#counts)
   }
 
-  /** The last events, oldest first; empty unless the world is verbose. */
+  /** The last events, oldest first. Empty unless `verbose` is set. */
   get lines(): readonly string[] {
     return this.#trace.lines
   }
 
-  /** What was decided so far: run again with it, the world does the same. */
+  /** The decisions so far, as a script that reproduces this run. */
   get script(): SimScript {
     return {
       seed: this.#options.seed,
@@ -100,7 +100,7 @@ export class World {
     }
   }
 
-  /** @throws InvariantBroken, or what the library itself finds broken */
+  /** @throws InvariantBroken, or an error from the library's own checks */
   async run(): Promise<WorldReport> {
     this.#begin()
     const { script, eventCount = 10_000 } = this.#options
@@ -194,7 +194,7 @@ export class World {
     }
   }
 
-  /** From here on nothing breaks, and everything that is broken is repaired. */
+  /** Stops injecting faults, and heals the active ones. */
   #heal(): void {
     this.#trace.note(this.#time.nowMs, 'heal')
     this.#network.faults = NO_NETWORK_FAULTS
@@ -236,7 +236,7 @@ function stream(seed: number, number: number): SeededRandom {
   return new SeededRandom(seed * 1013 + number)
 }
 
-/** All nodes, or three voters and perhaps learners: the others may be added later, where members change. */
+/** Draws a group's initial members: all nodes as voters, or three or four voters and possibly learners. */
 function drawMembers(
   random: SeededRandom,
   ids: readonly NodeId[],

@@ -79,7 +79,10 @@ export class ConnectionTable {
         return { code: 'DUPLICATE', message: `the observer's id ${id} is already used by a node` }
       const isFull = this.#observers.size + this.#admins.size >= this.#guestsMax
       if (isFull && !this.#observers.has(id))
-        return { code: 'TOO_MANY_CONNECTIONS', message: `the limit of ${this.#guestsMax} observer and admin connections is reached` }
+        return {
+          code: 'TOO_MANY_CONNECTIONS',
+          message: `the limit of ${this.#guestsMax} observer and admin connections is reached`,
+        }
     }
     return role === 'admin' ? undefined : duplicate(hello, this.connection(id)?.peer)
   }

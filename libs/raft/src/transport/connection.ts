@@ -158,7 +158,8 @@ export class Connection {
     if (frame.kind === FrameKind.REFUSAL) {
       this.#link.close(new RefusedError(decodeRefusal(frame.payload), 'peer'))
     } else if (!this.#isReady) {
-      if (frame.kind !== FrameKind.READY) throw malformed('received a frame before the handshake was complete')
+      if (frame.kind !== FrameKind.READY)
+        throw malformed('received a frame before the handshake was complete')
       this.#isReady = true
       this.#link.frameBytesMax = this.#parts.limits.frameBytesMax
       this.#events?.onReady()
@@ -194,7 +195,11 @@ export class Connection {
       const answer = await this.#events!.onRequest(payload)
       const isTooLarge = answer.length > frameBytesMax - FRAME_HEADER_BYTES - ID_BYTES
       if (isTooLarge)
-        throw new TransportError('TOO_LARGE', `a response of ${answer.length} bytes exceeds the frame size limit`, { outcome: 'unknown' })
+        throw new TransportError(
+          'TOO_LARGE',
+          `a response of ${answer.length} bytes exceeds the frame size limit`,
+          { outcome: 'unknown' },
+        )
       // The response is dropped if the queue is full. The requester then times out.
       this.#sendNumbered(FrameKind.RESPONSE, id, answer)
     } catch (error) {

@@ -69,10 +69,7 @@ export async function dial(target: DialTarget, parts: DialParts, signal: AbortSi
 
 /** Creates the error for a handshake that timed out. */
 export function handshakeTimeout(): RefusedError {
-  return new RefusedError(
-    { code: 'HANDSHAKE_TIMEOUT', message: 'the handshake timed out' },
-    'self',
-  )
+  return new RefusedError({ code: 'HANDSHAKE_TIMEOUT', message: 'the handshake timed out' }, 'self')
 }
 
 /** Closes the socket after a failed handshake. If this side rejected the peer, it sends the reason first. */
@@ -87,7 +84,8 @@ async function agree(connection: Connection, parts: DialParts, signal: AbortSign
     const refusal = await abortable(parts.admit(connection.peer), signal)
     if (refusal !== undefined) throw new RefusedError(refusal, 'self')
     connection.startReady(parts.eventsOf(connection))
-    if (connection.closed) throw new TransportError('CLOSED', 'the connection was closed at the end of the handshake')
+    if (connection.closed)
+      throw new TransportError('CLOSED', 'the connection was closed at the end of the handshake')
     return connection
   } catch (error) {
     if (error instanceof RefusedError && error.by === 'self') connection.refuse(error.refusal)

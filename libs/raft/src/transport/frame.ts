@@ -91,8 +91,7 @@ export function frameSizeAt(bytes: Uint8Array, at: number, frameBytesMax: number
   const view = new DataView(bytes.buffer, bytes.byteOffset + at, FRAME_HEADER_BYTES)
   const length = view.getUint32(0, true)
   const kind = view.getUint8(4)
-  if (kind < 1 || kind > KIND_MAX || view.getUint8(5) !== 0)
-    throw malformed(`unknown frame kind ${kind}`)
+  if (kind < 1 || kind > KIND_MAX || view.getUint8(5) !== 0) throw malformed(`unknown frame kind ${kind}`)
   if (view.getUint16(6, true) !== checkOf(length, kind)) throw malformed('a frame has a corrupt header')
   const size = LENGTH_BYTES + length
   if (size < FRAME_HEADER_BYTES || size > frameBytesMax)
@@ -107,7 +106,8 @@ export function frameSizeAt(bytes: Uint8Array, at: number, frameBytesMax: number
 export function frameAt(bytes: Uint8Array, at: number, size: number): Frame {
   const payload = bytes.subarray(at + FRAME_HEADER_BYTES, at + size)
   const view = new DataView(bytes.buffer, bytes.byteOffset + at, FRAME_HEADER_BYTES)
-  if (view.getUint32(8, true) !== crc32(payload)) throw malformed('a frame was corrupted in transit: its checksum does not match')
+  if (view.getUint32(8, true) !== crc32(payload))
+    throw malformed('a frame was corrupted in transit: its checksum does not match')
   return { kind: view.getUint8(4) as FrameKind, payload }
 }
 

@@ -115,14 +115,19 @@ function secretMistake(peer: Hello, hasSecret: boolean): Refusal | undefined {
 /** Returns the reason to reject the acceptor's hello, if there is one. */
 function answerMistake(peer: Hello, target: NodeId | 0): Refusal | undefined {
   if (target !== 0 && peer.id !== target)
-    return { code: 'WRONG_NODE', message: `expected node ${target} at this address, but found node ${peer.id}` }
-  if (peer.role !== 'node') return { code: 'DIRECTION', message: `expected a node at this address, but found the role ${peer.role}` }
+    return {
+      code: 'WRONG_NODE',
+      message: `expected node ${target} at this address, but found node ${peer.id}`,
+    }
+  if (peer.role !== 'node')
+    return { code: 'DIRECTION', message: `expected a node at this address, but found the role ${peer.role}` }
   return undefined
 }
 
 /** Returns the reason to reject the dialler's hello, if there is one. */
 function callMistake(own: PeerHello, peer: Hello): Refusal | undefined {
-  if (peer.id === own.id) return { code: 'SELF', message: `node ${own.id} dialled itself, or another node has the same id` }
+  if (peer.id === own.id)
+    return { code: 'SELF', message: `node ${own.id} dialled itself, or another node has the same id` }
   if (peer.target !== 0 && peer.target !== own.id)
     return { code: 'WRONG_NODE', message: `this is node ${own.id}, not node ${peer.target}` }
   if (peer.role === 'node' && peer.id < own.id)

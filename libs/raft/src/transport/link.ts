@@ -226,7 +226,8 @@ export class Link {
     if (now - this.#lastWatched > timings.silentMs / 2) this.#lastHeard = now
     this.#lastWatched = now
     const silentMs = now - this.#lastHeard
-    if (silentMs > timings.silentMs) this.#lost(`received nothing from the peer for ${Math.round(silentMs)} ms`)
+    if (silentMs > timings.silentMs)
+      this.#lost(`received nothing from the peer for ${Math.round(silentMs)} ms`)
     else this.send({ kind: FrameKind.PING, payload: EMPTY }, 'urgent')
   }
 }

@@ -284,7 +284,9 @@ export class TcpTransport implements RaftTransport {
     if (this.#conflict(hello) === undefined && hello.role !== 'admin')
       this.#table
         .connection(hello.id)
-        ?.end(new TransportError('CONNECTION_LOST', 'the peer opened a new connection', { outcome: 'unknown' }))
+        ?.end(
+          new TransportError('CONNECTION_LOST', 'the peer opened a new connection', { outcome: 'unknown' }),
+        )
     // Check again, because the owner was told that the old connection closed, and may have changed the peers.
     const conflict = this.#conflict(hello)
     if (conflict !== undefined) {

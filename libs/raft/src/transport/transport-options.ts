@@ -135,12 +135,20 @@ export function checkOptions(
 export function checkIdentity(identity: PeerHello): void {
   const { id, role, clusterId, uuid, bootEpoch, address } = identity
   const idMin = role === 'admin' ? 0 : 1
-  check(isWhole(id, idMin) && id <= (role === 'admin' ? 0 : 0xffff_ffff), 'id', 'must be a positive 32-bit integer')
+  check(
+    isWhole(id, idMin) && id <= (role === 'admin' ? 0 : 0xffff_ffff),
+    'id',
+    'must be a positive 32-bit integer',
+  )
   check(clusterId.length === CLUSTER_ID_BYTES, 'clusterId', `must be ${CLUSTER_ID_BYTES} bytes`)
   check(role === 'admin' || !isZero(clusterId), 'clusterId', 'must not be all zeros')
   check(uuid.length === UUID_BYTES, 'uuid', `must be ${UUID_BYTES} bytes`)
   check(isWhole(bootEpoch, 0), 'bootEpoch', 'must be a non-negative integer')
-  check(Buffer.byteLength(address) <= ADDRESS_BYTES_MAX, 'address', `must be at most ${ADDRESS_BYTES_MAX} bytes`)
+  check(
+    Buffer.byteLength(address) <= ADDRESS_BYTES_MAX,
+    'address',
+    `must be at most ${ADDRESS_BYTES_MAX} bytes`,
+  )
   check(!/\p{C}/u.test(address), 'address', 'must contain only printable characters')
 }
 
@@ -164,7 +172,11 @@ function checkBounds({
 }): void {
   const { bindRetriesMax, ...times } = timings
   for (const [name, ms] of Object.entries(times))
-    check(Number.isFinite(ms) && ms >= 0 && ms < 2 ** 31, name, 'must be a non-negative number of milliseconds below 2^31')
+    check(
+      Number.isFinite(ms) && ms >= 0 && ms < 2 ** 31,
+      name,
+      'must be a non-negative number of milliseconds below 2^31',
+    )
   for (const name of ['connectTimeoutMs', 'handshakeTimeoutMs', 'silentMs', 'pingMs', 'bindRetryMs'] as const)
     check(timings[name] > 0, name, 'must be greater than 0')
   check(timings.pingMs * 2 < timings.silentMs, 'pingMs', 'must be less than half of silentMs')
@@ -179,8 +191,16 @@ function checkBounds({
     check(isWhole(count, 1) && count <= 2 ** 31, name, 'must be an integer from 1 to 2^31')
   check(limits.frameBytesMax >= 4 * KIB, 'frameBytesMax', 'must be at least 4 KiB')
   check(queueBytesMax.urgent >= KIB, 'queueBytesMax.urgent', 'must be at least 1 KiB')
-  check(queueBytesMax.normal >= limits.frameBytesMax, 'queueBytesMax.normal', 'must be at least frameBytesMax')
-  check(queueBytesMax.bulk >= 2 * limits.bulkFrameBytesMax, 'queueBytesMax.bulk', 'must be at least twice bulkFrameBytesMax')
+  check(
+    queueBytesMax.normal >= limits.frameBytesMax,
+    'queueBytesMax.normal',
+    'must be at least frameBytesMax',
+  )
+  check(
+    queueBytesMax.bulk >= 2 * limits.bulkFrameBytesMax,
+    'queueBytesMax.bulk',
+    'must be at least twice bulkFrameBytesMax',
+  )
 }
 
 function isWhole(value: number, min: number): boolean {

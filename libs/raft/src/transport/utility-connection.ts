@@ -80,7 +80,8 @@ export class UtilityConnection {
         eventsOf: () => ({
           onReady: () => undefined,
           onMessage: () => undefined,
-          onRequest: () => Promise.reject(new TransportError('REFUSED', 'an admin connection does not accept requests')),
+          onRequest: () =>
+            Promise.reject(new TransportError('REFUSED', 'an admin connection does not accept requests')),
           onClose: () => undefined,
         }),
       },

@@ -59,7 +59,8 @@ export async function writeWhole(
 ): Promise<void> {
   for (let written = 0; written < bytes.length;) {
     const count = await file.write(written === 0 ? bytes : bytes.subarray(written), position + written)
-    if (count === 0) throw new Error(`the disk accepted only ${written} of ${bytes.length} bytes at offset ${position}`)
+    if (count === 0)
+      throw new Error(`the disk accepted only ${written} of ${bytes.length} bytes at offset ${position}`)
     written += count
   }
 }

@@ -194,7 +194,8 @@ export class GroupLog implements GroupStorage {
   /** Returns the reason why this entry cannot be appended, or `undefined`. */
   refusalOfEntry(index: LogIndex, term: Term): string | undefined {
     if (index !== this.lastIndex + 1) return `entry ${index} does not follow entry ${this.lastIndex}`
-    if (term < this.#terms.lastTerm) return `term ${term} of entry ${index} is lower than the term of the previous entry`
+    if (term < this.#terms.lastTerm)
+      return `term ${term} of entry ${index} is lower than the term of the previous entry`
     return undefined
   }
 
@@ -218,17 +219,20 @@ export class GroupLog implements GroupStorage {
   refusalOfSnapshot({ index, term }: SnapshotMeta): string | undefined {
     if (!Number.isSafeInteger(index) || index < 1 || index < this.compactedIndex)
       return `a snapshot at index ${index} is older than the log, which starts after ${this.compactedIndex}`
-    if (term < this.compactedTerm) return `term ${term} of the snapshot is lower than the term at the log's truncation point`
+    if (term < this.compactedTerm)
+      return `term ${term} of the snapshot is lower than the term at the log's truncation point`
     return undefined
   }
 
   /** Returns the reason why these are not valid copies of the log's oldest entries, or `undefined`. */
   refusalOfCopies(copies: readonly Entry[]): string | undefined {
     const last = copies.at(-1)
-    if (last === undefined || last.index > this.lastIndex) return 'the copies are empty or extend beyond the end of the log'
+    if (last === undefined || last.index > this.lastIndex)
+      return 'the copies are empty or extend beyond the end of the log'
     let { compactedTerm: term } = this
     for (const [i, copy] of copies.entries()) {
-      if (copy.index !== this.compactedIndex + 1 + i) return "the copies are not consecutive from the log's oldest entry"
+      if (copy.index !== this.compactedIndex + 1 + i)
+        return "the copies are not consecutive from the log's oldest entry"
       const known = this.#terms.at(copy.index)
       if (copy.term < term || (known !== UNKNOWN_TERM && known !== copy.term))
         return `the copy of entry ${copy.index} has a different term`

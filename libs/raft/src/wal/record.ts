@@ -263,7 +263,8 @@ class PayloadReader {
   /** Reads a count of items of at least `bytesEach` bytes, and checks that they fit into the record. */
   count(bytesEach: number): number {
     const count = this.u32()
-    if (count * bytesEach > this.#end - this.position) throw new RecordError('a count exceeds the size of its record')
+    if (count * bytesEach > this.#end - this.position)
+      throw new RecordError('a count exceeds the size of its record')
     return count
   }
 

@@ -198,7 +198,11 @@ function checkHeader(
   if (Buffer.compare(header.nodeUuid, options.nodeUuid) !== 0)
     throw new WalForeignError(path, { expected: options.nodeUuid, found: header.nodeUuid })
   if (header.seq !== seq)
-    throw new WalCorruptError({ file: path, offset: 8, reason: `the header belongs to segment ${header.seq}` })
+    throw new WalCorruptError({
+      file: path,
+      offset: 8,
+      reason: `the header belongs to segment ${header.seq}`,
+    })
   if (previous === undefined) return header
   const { end, lastLsn, reason } = previous.scan
   if (header.prevSegmentLastLsn < lastLsn)

@@ -143,7 +143,8 @@ export class Replay {
       }
       return
     }
-    if (summaries.length !== this.groups.size) throw new RecordError('the checkpoint has a different number of groups')
+    if (summaries.length !== this.groups.size)
+      throw new RecordError('the checkpoint has a different number of groups')
     for (const summary of summaries) {
       const log = this.#group(summary.id)
       const difference = differenceOf(summary, log.summary, log.isLastFound)

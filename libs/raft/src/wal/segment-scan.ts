@@ -102,7 +102,11 @@ export function findValidBatch(image: SegmentImage, after: number, lsn: number):
     if (typeof header === 'string' || header.lsn < lsn || header.lsn > lsnMax) continue
     budget -= header.sizeBytes
     if (budget < 0)
-      throw new WalCorruptError({ file: path, offset: after, reason: 'cannot distinguish a torn write from corruption' })
+      throw new WalCorruptError({
+        file: path,
+        offset: after,
+        reason: 'cannot distinguish a torn write from corruption',
+      })
     if (isBatchIntact(bytes.subarray(at, at + header.sizeBytes), image.salt)) return at
   }
   return -1

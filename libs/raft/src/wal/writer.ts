@@ -289,7 +289,10 @@ export class LogWriter {
 
   async #write(batch: Batch): Promise<void> {
     const segment = this.#segment
-    invariant(segment?.seq === batch.segmentSeq, 'a batch must be written to the segment that it was opened for')
+    invariant(
+      segment?.seq === batch.segmentSeq,
+      'a batch must be written to the segment that it was opened for',
+    )
     const { bytes, crc } = batch.finish(this.#lastCrc, segment.salt)
     this.#lastCrc = crc
     await writeDurably(segment.file, bytes, batch.offset)

@@ -14,7 +14,8 @@ export function* partsOf<T>(items: readonly T[]): Iterable<readonly T[]> {
  */
 export function itemsOf(parts: readonly unknown[]): unknown[] {
   return parts.flatMap((part) => {
-    if (!Array.isArray(part)) throw new ReplicatedDecodeError('a snapshot part of a container is not an array')
+    if (!Array.isArray(part))
+      throw new ReplicatedDecodeError('a snapshot part of a container is not an array')
     return part as unknown[]
   })
 }

@@ -22,12 +22,12 @@ import { snapshotsAreStates } from './snapshots-are-states.js'
 import { StateLedger } from './state-ledger.js'
 import { stateMachineSafety } from './state-machine-safety.js'
 
-/** Every law, I1 to I20, with an empty memory, as one. */
+/** Creates fresh checks for all invariants, I1 to I20, and combines them into one. */
 export function allInvariants(group: ObservedGroup): Required<InvariantCheck> {
   const ledger = new CommitLedger(group.initial)
   const states = new StateLedger()
   const checks: readonly InvariantCheck[] = [
-    // What others look up comes first.
+    // The ledger comes first, because other checks read it.
     ledger,
     electionSafety(),
     oneVoteATerm(),
@@ -64,7 +64,7 @@ export function allInvariants(group: ObservedGroup): Required<InvariantCheck> {
   }
 }
 
-/** One call for all the checks that want it. */
+/** Returns a hook that calls every check that implements it. */
 function toAll<K extends keyof InvariantCheck>(
   checks: readonly InvariantCheck[],
   what: K,

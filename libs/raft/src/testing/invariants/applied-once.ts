@@ -3,8 +3,8 @@ import { commandOf } from './fingerprint.js'
 import { holds, type InvariantCheck } from './invariant-check.js'
 
 /**
- * I13. Raft thesis §3.2, "each server applies … in log order": a node applies every entry once, in order,
- * without a gap; a command stands at one index only, and its client is answered once.
+ * I13. Raft thesis §3.2, "each server applies … in log order". A node applies every entry once, in order and without
+ * gaps. A command appears at only one index, and its client gets only one response.
  */
 export function appliedOnce(): InvariantCheck {
   const last = new Map<NodeId, LogIndex>()
@@ -28,12 +28,12 @@ export function appliedOnce(): InvariantCheck {
       else
         holds(
           index === entry.index,
-          'a command stands once',
+          'a command has only one index',
           () => `${serial} at ${index} and ${entry.index}`,
         )
     },
     answered({ serial }) {
-      holds(!answered.has(serial), 'a call is answered once', () => `${serial}`)
+      holds(!answered.has(serial), 'a call completes only once', () => `${serial}`)
       answered.add(serial)
     },
   }

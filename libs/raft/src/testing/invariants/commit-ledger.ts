@@ -6,11 +6,11 @@ import type { InvariantCheck, ObservedReplica } from './invariant-check.js'
 export interface CommittedEntry {
   readonly term: Term
   readonly fingerprint: number
-  /** The term of the node that was first seen to have committed it. */
+  /** The term of the first node that was seen to commit the entry. */
   readonly committedIn: Term
 }
 
-/** Everything that any node of a group ever committed, by index. */
+/** Records every entry that any node of a group has committed, by index. */
 export class CommitLedger implements InvariantCheck {
   readonly #entries: CommittedEntry[] = []
   readonly #configurations: { readonly index: LogIndex; readonly configuration: Configuration }[]
@@ -27,14 +27,14 @@ export class CommitLedger implements InvariantCheck {
     return this.#entries[index - 1]
   }
 
-  /** The newest committed configuration at or before `index`. */
+  /** Returns the latest committed configuration at or before `index`. */
   configurationAt(index: LogIndex): Configuration {
     return this.#configurations.findLast((change) => change.index <= index)!.configuration
   }
 
   /**
-   * A leader hands out what it commits before others hear of it, and may not lead any more then, if the entry
-   * removed it; what was applied is in its log.
+   * Records a leader's commits before its followers learn of them. A leader that the committed entry removed has
+   * already stepped down, so for other roles the applied entries are recorded.
    */
   stepped(replica: ObservedReplica): void {
     this.#record(replica, replica.role === Role.LEADER ? replica.commit : replica.applied)
@@ -44,7 +44,7 @@ export class CommitLedger implements InvariantCheck {
     this.#record(replica, replica.commit)
   }
 
-  /** Adds what nobody had committed before. */
+  /** Records the entries that no node had committed before. */
   #record(replica: ObservedReplica, commit: LogIndex): void {
     for (let index = this.lastIndex + 1; index <= commit; index++) {
       const entry = replica.log.entry(index)

@@ -3,7 +3,10 @@ import type { CommitLedger } from './commit-ledger.js'
 import { fingerprint } from './fingerprint.js'
 import { holds, type InvariantCheck } from './invariant-check.js'
 
-/** I8. Raft paper §5.3, "committed entries are durable": what any node has committed stands at its index in every log that has committed as far, and never changes. */
+/**
+ * I8. Raft paper §5.3, "committed entries are durable". An entry that any node has committed never changes, and is at
+ * the same index in every log that is committed that far.
+ */
 export function committedForEver(ledger: CommitLedger): InvariantCheck {
   const checkedTo = new Map<NodeId, { opening: number; index: LogIndex }>()
   return {
@@ -15,8 +18,8 @@ export function committedForEver(ledger: CommitLedger): InvariantCheck {
         const entry = log.entry(index)
         holds(
           entry !== undefined && fingerprint(entry) === ledger.at(index)?.fingerprint,
-          'what is committed stays',
-          () => `${node} has another entry ${index}, of term ${entry?.term ?? -1}`,
+          'committed entries never change',
+          () => `${node} has a different entry ${index}, of term ${entry?.term ?? -1}`,
         )
       }
       checkedTo.set(node, { opening, index: commit })

@@ -3,14 +3,13 @@ import { type LogIndex, type NodeId, Role, type Term } from '../../core/types.js
 import { holds, type InvariantCheck, type ObservedGroup } from './invariant-check.js'
 
 /**
- * I9. Raft paper §5.3: "A log entry is committed once the leader that created the entry has replicated it
- * on a majority of the servers", in a joint configuration on a majority of both (§6). On their disks,
- * synced: what a crash takes back was never there.
+ * I9. Raft paper §5.3: "A log entry is committed once the leader that created the entry has replicated it on a majority
+ * of the servers". A joint configuration needs both majorities (§6). Only fsynced copies count.
  */
 export function committedOnQuorum(group: ObservedGroup): InvariantCheck {
   const committed = new Map<NodeId, { opening: number; term: Term; index: LogIndex }>()
   return {
-    // Before the next event, in which the configuration may change.
+    // Check before the next event, which may change the configuration.
     stepped({ node, opening, role, term, commit: index, configuration, log }) {
       const before = committed.get(node)
       const isNews = before?.opening !== opening || before.term !== term || before.index !== index
@@ -20,7 +19,7 @@ export function committedOnQuorum(group: ObservedGroup): InvariantCheck {
       const entryTerm = log.term(index)
       const holders = new Set<NodeId>()
       const has = (voter: NodeId): boolean => {
-        // What a disk has lost was there; its node may not vote before it is there again.
+        // A copy on a disk that was lost later still counts, because its node must recover the entry before it votes.
         const disks = [group.disk(voter), group.lostDisk(voter)]
         const isThere = disks.some((disk) => {
           if (disk === undefined) return false

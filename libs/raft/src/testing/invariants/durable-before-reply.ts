@@ -2,9 +2,9 @@ import { MessageKind } from '../../core/types.js'
 import { holds, type InvariantCheck } from './invariant-check.js'
 
 /**
- * I12. Raft paper, figure 2: "Updated on stable storage before responding to RPCs." No vote, request for
- * votes or acknowledgement leaves before what it says is synced, and no leader speaks in a term that
- * a crash would make it forget.
+ * I12. Raft paper, figure 2: "Updated on stable storage before responding to RPCs." No vote, vote request or
+ * acknowledgement is sent before the state that it reports is durable. No leader sends messages in a term that is not
+ * durable.
  */
 export function durableBeforeReply(): InvariantCheck {
   return {
@@ -18,13 +18,13 @@ export function durableBeforeReply(): InvariantCheck {
         case MessageKind.VOTE_RESPONSE:
           holds(term >= message.term, 'term is durable', about)
           if (!message.reject)
-            holds(term > message.term || vote === message.to, 'a vote given is durable', about)
+            holds(term > message.term || vote === message.to, 'a granted vote is durable', about)
           break
         case MessageKind.APPEND_RESPONSE:
           holds(term >= message.term, 'term is durable', about)
-          // Once a later term is durable, entries of the earlier one may be overwritten since.
+          // Once a later term is durable, the entries of the earlier term may have been overwritten.
           if (!message.reject && term === message.term)
-            holds(disk.log.lastIndex >= message.index, 'what is acknowledged is durable', () => {
+            holds(disk.log.lastIndex >= message.index, 'acknowledged entries are durable', () => {
               return `${about()}: ${disk.log.lastIndex} of ${message.index}`
             })
           break

@@ -3,21 +3,20 @@ import type { MemoryLog } from '../../storage/memory-log.js'
 import type { Call } from '../call.js'
 import { holds, type InvariantCheck, type ObservedGroup, type ObservedReplica } from './invariant-check.js'
 
-/** What an entry costs besides its data, as the core counts. Bytes. */
+/** Per-entry overhead in bytes, as the core counts it. */
 const ENTRY_OVERHEAD_BYTES = 32
-/** A no-op and a configuration are never refused. Bytes. */
+/** Allowance in bytes for no-op and configuration entries, which are never rejected. */
 const OWN_ENTRIES_BYTES = 512
 
 /**
- * I19. What is not committed, what is on its way to a peer and who waits for an answer stay within their
- * bounds; and every call that was accepted is answered in the end: with success, with no, or with unknown
- * when its node is gone.
+ * I19. Uncommitted entries, in-flight appends and pending reads stay within their limits. Every accepted call
+ * eventually completes: with success, with a rejection, or with an unknown outcome if its node is gone.
  */
 export function everythingBounded(group: Pick<ObservedGroup, 'limits'>): InvariantCheck {
   const { inflightBytesMax, appendBytesMax, uncommittedBytesMax, readsMax } = group.limits
   const leaderships = new Map<NodeId, { opening: number; term: Term; floorBytes: number; last: LogIndex }>()
   const pending = new Set<Call>()
-  /** The largest entry so far: a window may be overrun by one append, and an append by one entry. */
+  /** Size of the largest entry so far. One append may exceed the window, and one entry may exceed the append limit. */
   let entryBytesMax = 0
 
   function checkLeader(replica: ObservedReplica): void {
@@ -25,7 +24,7 @@ export function everythingBounded(group: Pick<ObservedGroup, 'limits'>): Invaria
     let leadership = leaderships.get(node)
     const bytes = bytesBetween(log, commit, log.lastIndex)
     if (leadership?.opening !== opening || leadership.term !== term) {
-      // What a leader finds when it begins is not its own doing.
+      // Uncommitted entries that a new leader inherits do not count against it.
       leadership = { opening, term, floorBytes: bytes, last: 0 }
       leaderships.set(node, leadership)
     }
@@ -33,11 +32,11 @@ export function everythingBounded(group: Pick<ObservedGroup, 'limits'>): Invaria
     for (let i = Math.max(leadership.last, log.compactedIndex) + 1; i <= log.lastIndex; i++)
       entryBytesMax = Math.max(entryBytesMax, log.sizeBytes(i) + ENTRY_OVERHEAD_BYTES)
     leadership.last = log.lastIndex
-    // Four commands at most go in one proposal, and the first proposal is never refused.
+    // A proposal has at most four commands, and the first proposal is never rejected.
     const allowed = Math.max(uncommittedBytesMax, leadership.floorBytes, 4 * entryBytesMax)
     holds(
       bytes <= allowed + OWN_ENTRIES_BYTES,
-      'what is not committed is bounded',
+      'uncommitted bytes are bounded',
       () => `leader ${node}: ${bytes} bytes of ${allowed}`,
     )
     checkFlights(replica)
@@ -50,7 +49,7 @@ export function everythingBounded(group: Pick<ObservedGroup, 'limits'>): Invaria
       const progress = replica.progress(peer)
       if (progress?.state !== 'replicate' || progress.match < log.compactedIndex) continue
       const bytes = bytesBetween(log, progress.match, progress.next - 1)
-      holds(bytes <= allowed, 'what is on its way is bounded', () => {
+      holds(bytes <= allowed, 'in-flight bytes are bounded', () => {
         return `leader ${node} to ${peer}: ${bytes} bytes of ${allowed}`
       })
     }
@@ -61,7 +60,7 @@ export function everythingBounded(group: Pick<ObservedGroup, 'limits'>): Invaria
       if (replica.role === Role.LEADER) checkLeader(replica)
       holds(
         replica.waitingCount <= 3 * readsMax,
-        'reads that wait are bounded',
+        'pending reads are bounded',
         () => `${replica.node}: ${replica.waitingCount} of ${readsMax}`,
       )
     },
@@ -73,14 +72,14 @@ export function everythingBounded(group: Pick<ObservedGroup, 'limits'>): Invaria
     },
     converged() {
       const [call] = pending
-      holds(call === undefined, 'every call is answered in the end', () => {
+      holds(call === undefined, 'every call eventually completes', () => {
         return `${call?.kind ?? ''} ${call?.serial ?? 0}, one of ${pending.size}`
       })
     },
   }
 }
 
-/** Of the entries in (from, to]. */
+/** Returns the total size of the entries in (from, to]. */
 function bytesBetween(log: MemoryLog, from: LogIndex, to: LogIndex): number {
   let bytes = 0
   for (let i = Math.max(from, log.compactedIndex) + 1; i <= to; i++)

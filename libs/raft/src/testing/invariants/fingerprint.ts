@@ -1,7 +1,7 @@
 import { decodeConfiguration } from '../../core/configuration.js'
 import { type Entry, EntryKind } from '../../core/types.js'
 
-/** A number that tells entries apart by term, kind and bytes. */
+/** Hashes an entry's term, kind and data. */
 export function fingerprint(entry: Entry): number {
   const { data } = entry
   let hash = Math.imul(0x811c9dc5 ^ entry.term, 0x01000193) ^ entry.kind
@@ -33,7 +33,7 @@ export function encodeCommand(command: Command, sizeBytes: number): Uint8Array {
   return data
 }
 
-/** `undefined` for entries that are no commands. */
+/** Decodes a workload command. Returns `undefined` for other entries. */
 export function commandOf(entry: Entry): Command | undefined {
   const { data } = entry
   if (entry.kind !== EntryKind.COMMAND || data.length < COMMAND_BYTES_MIN) return undefined
@@ -47,7 +47,7 @@ export function commandOf(entry: Entry): Command | undefined {
   }
 }
 
-/** The tag in a configuration's context; `undefined` when it has none. */
+/** Returns the tag in a configuration's context, or `undefined` if it has none. */
 export function configurationTag(bytes: Uint8Array): number | undefined {
   return tagOfContext(decodeConfiguration(bytes).context)
 }

@@ -4,9 +4,9 @@ import { commandOf, configurationTag } from './fingerprint.js'
 import { holds, type InvariantCheck, type ObservedGroup, type ObservedReplica } from './invariant-check.js'
 
 /**
- * I20. Groups share processes, links and disks, and nothing else: no entry of one, or of an earlier
- * incarnation, surfaces in another. A group that sleeps has no live member that lacks anything, and no
- * follower sleeps on for two election timeouts when nothing is heard of its leader any more.
+ * I20. Groups share processes, connections and disks, but no entry of one group or incarnation ever appears in another.
+ * A quiesced group has no live member that lacks entries. No follower stays quiesced for more than two election
+ * timeouts after its leader's process goes silent.
  */
 export function groupsApart(group: ObservedGroup): InvariantCheck {
   const sleepsWithout = new Map<string, number>()
@@ -19,7 +19,7 @@ export function groupsApart(group: ObservedGroup): InvariantCheck {
       if (progress === undefined || progress.isLost || group.lostDisk(peer) !== undefined) continue
       holds(
         (group.disk(peer)?.log.lastIndex ?? 0) >= log.lastIndex,
-        'a group sleeps when its members have everything',
+        'a group quiesces only when its members are up to date',
         () => `leader ${node} at ${log.lastIndex}, member ${peer}`,
       )
     }
@@ -32,7 +32,7 @@ export function groupsApart(group: ObservedGroup): InvariantCheck {
       const isBack = replica.progress(peer)?.isLost === true && replica.silentTicks(peer) <= 2
       const ticks = isBack ? (sleepsWithout.get(key) ?? 0) + 1 : 0
       sleepsWithout.set(key, ticks)
-      holds(ticks <= patienceTicks, 'a group wakes for a member that comes back', () => key)
+      holds(ticks <= patienceTicks, 'a group wakes when a member returns', () => key)
     }
   }
 
@@ -52,10 +52,10 @@ export function groupsApart(group: ObservedGroup): InvariantCheck {
       const { node, role, leader, isQuiesced } = replica
       if (role === Role.LEADER && isQuiesced) checkLostPeers(replica)
       if (role === Role.LEADER || !isQuiesced) return
-      holds(leader !== 0, 'who sleeps has a leader', () => `${node}`)
+      holds(leader !== 0, 'a quiesced follower has a leader', () => `${node}`)
       holds(
         replica.silentTicks(leader) <= patienceTicks,
-        'nobody sleeps on when the leader is gone',
+        'followers wake when the leader fails',
         () => `${node} of ${leader}: ${replica.silentTicks(leader)} ticks`,
       )
     },

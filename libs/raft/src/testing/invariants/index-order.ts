@@ -3,9 +3,9 @@ import { type Configuration, type LogIndex, type NodeId, Role, type Term } from 
 import { holds, type InvariantCheck, type ObservedGroup, type ObservedReplica } from './invariant-check.js'
 
 /**
- * I11. compacted ≤ applied ≤ commit ≤ last, and nothing is applied that is not durable here; at a leader
- * match < next and match ≤ last, and a match never decreases within a term (Raft paper, figure 2:
- * "increases monotonically"), unless the peer's disk has lost what it had. Where logs are kept for the slowest member, none ever needs a snapshot.
+ * I11. truncated ≤ applied ≤ commit ≤ last, and only locally durable entries are applied. On a leader, match < next and
+ * match ≤ last. A match index never decreases within a term (Raft paper, figure 2: "increases monotonically"), unless
+ * the peer lost data. If logs are retained for the slowest member, no member ever needs a snapshot.
  */
 export function indexOrder(group: Pick<ObservedGroup, 'keepsLogs' | 'hasLost'>): InvariantCheck {
   const leaderships = new Map<
@@ -15,7 +15,7 @@ export function indexOrder(group: Pick<ObservedGroup, 'keepsLogs' | 'hasLost'>):
 
   function matchesOf({ node, opening, term, configuration }: ObservedReplica): Map<NodeId, LogIndex> {
     const known = leaderships.get(node)
-    // With another configuration, a member may have left and come back since the last look.
+    // After a configuration change, a member may have left and rejoined since the last check.
     if (known?.opening === opening && known.term === term && known.configuration === configuration)
       return known.matches
     const matches = new Map<NodeId, LogIndex>()
@@ -26,7 +26,7 @@ export function indexOrder(group: Pick<ObservedGroup, 'keepsLogs' | 'hasLost'>):
   function checkPeer(replica: ObservedReplica, peer: NodeId, matches: Map<NodeId, LogIndex>): void {
     const progress = replica.progress(peer)
     if (progress === undefined) {
-      // One that left and came back begins anew.
+      // A member that left and rejoined starts from scratch.
       matches.delete(peer)
       return
     }
@@ -35,7 +35,7 @@ export function indexOrder(group: Pick<ObservedGroup, 'keepsLogs' | 'hasLost'>):
     holds(match < next, 'match < next', about)
     holds(match <= replica.log.lastIndex, 'match ≤ last', about)
     if (!group.hasLost(peer)) holds(match >= (matches.get(peer) ?? 0), 'a match never decreases', about)
-    if (group.keepsLogs) holds(state !== 'snapshot', 'nobody compacts what a member needs', about)
+    if (group.keepsLogs) holds(state !== 'snapshot', 'entries that a member needs are not truncated', about)
     matches.set(peer, match)
   }
 
@@ -43,7 +43,7 @@ export function indexOrder(group: Pick<ObservedGroup, 'keepsLogs' | 'hasLost'>):
     stepped({ node, applied, commit, log }) {
       holds(
         log.compactedIndex <= applied,
-        'compacted ≤ applied',
+        'truncated ≤ applied',
         () => `${node}: ${log.compactedIndex}, ${applied}`,
       )
       holds(applied <= commit, 'applied ≤ commit', () => `${node}: ${applied}, ${commit}`)

@@ -14,16 +14,16 @@ import type { MemoryLog } from '../../storage/memory-log.js'
 import type { Call } from '../call.js'
 import type { SmallLimits } from '../conditions.js'
 
-/** What survives a crash of a node, as far as one group is concerned. */
+/** One group's state that survives a crash of a node. */
 export interface ObservedDisk {
   readonly log: MemoryLog
   readonly hardState: HardState
 }
 
-/** A group on one node, as the invariants see it. */
+/** A group's replica on one node, as the invariants see it. */
 export interface ObservedReplica {
   readonly node: NodeId
-  /** Counts the times that this node has opened the group. */
+  /** Identifies this opening of the group on the node. */
   readonly opening: number
   readonly role: Role
   readonly term: Term
@@ -31,58 +31,58 @@ export interface ObservedReplica {
   readonly commit: LogIndex
   readonly applied: LogIndex
   readonly isQuiesced: boolean
-  /** In force, committed or not. */
+  /** The active configuration, committed or not. */
   readonly configuration: Configuration
-  /** What was handed to the storage, durable or not. */
+  /** The state that was passed to storage, durable or not. */
   readonly hardState: HardState
   readonly log: MemoryLog
-  /** The lowest index of `log` that changed since it settled the last time; infinite when none. */
+  /** The lowest index of `log` that changed since the last `settled` call, or Infinity. */
   readonly changedFrom: number
   readonly disk: ObservedDisk
-  /** Over all entries applied, in order. */
+  /** Hash of all applied entries, in order. */
   readonly stateHash: number
-  /** Reads and proposals that are not answered. */
+  /** Number of pending reads. */
   readonly waitingCount: number
-  /** Ticks of this node's clock since a frame came from the peer, or since the node started. */
+  /** Returns this node's ticks since the last frame from the peer, or since the node started. */
   silentTicks(peer: NodeId): number
   progress(peer: NodeId): PeerProgress | undefined
 }
 
-/** One incarnation of a group, on all its nodes. */
+/** One incarnation of a group, across all its nodes. */
 export interface ObservedGroup {
-  /** Stands in all of its commands and configurations. */
+  /** A number that is embedded in all its commands and configurations. */
   readonly tag: number
-  /** What it began with. */
+  /** The initial configuration. */
   readonly initial: Configuration
   readonly limits: SmallLimits
-  /** Logs are kept for the slowest member. */
+  /** True if logs are retained for the slowest member. */
   readonly keepsLogs: boolean
   readonly electionTicks: number
-  /** What is synced on a node's disk; those that are gone for ever count as they were. */
+  /** Returns the durable state on a node's disk. A destroyed node keeps its last state. */
   disk(node: NodeId): ObservedDisk | undefined
-  /** What was synced on a node's disk, which lost it, as long as the node has not recovered. */
+  /** Returns the durable state that a node's disk lost, until the node has recovered. */
   lostDisk(node: NodeId): ObservedDisk | undefined
-  /** A node's disk has lost what was synced, at some time. */
+  /** Returns true if a node's disk has ever lost durable state. */
   hasLost(node: NodeId): boolean
-  /** The replicas that run. */
+  /** Returns the running replicas. */
   replicas(): Iterable<ObservedReplica>
 }
 
-/** A law of a group. It remembers what it needs of the past; a broken one throws `InvariantBroken`. */
+/** An invariant of a group. It keeps the history that it needs, and throws `InvariantBroken` on a violation. */
 export interface InvariantCheck {
-  /** The replica was opened, with what is durable. */
+  /** Called when a replica is opened from its durable state. */
   opened?(replica: ObservedReplica): void
-  /** After every event that changed something. The log may not show yet what was decided. */
+  /** Called after every event that changed the replica. The log may not reflect the change yet. */
   stepped?(replica: ObservedReplica): void
-  /** After every event that leaves nothing to hand out: log and decisions agree. */
+  /** Called after every event that leaves no pending output, so the log matches the core's state. */
   settled?(replica: ObservedReplica): void
-  /** A tick of the replica's host is over. */
+  /** Called after each tick of the replica's host. */
   ticked?(replica: ObservedReplica): void
-  /** A message leaves a node. */
+  /** Called when a node sends a message. */
   sent?(replica: ObservedReplica, message: RaftMessage, entries: readonly Entry[]): void
-  /** An entry is applied; `stateHash` includes it. */
+  /** Called when an entry is applied. `stateHash` already includes it. */
   applied?(replica: ObservedReplica, entry: Entry): void
-  /** A snapshot of the replica's state is made, or has taken its state's place. */
+  /** Called when the replica takes or restores a snapshot. */
   snapshot?(
     replica: ObservedReplica,
     meta: SnapshotMeta,
@@ -90,7 +90,7 @@ export interface InvariantCheck {
   ): void
   invoked?(call: Call): void
   answered?(call: Call): void
-  /** All faults are over and all members agree. */
+  /** Called when all faults are healed and all members agree. */
   converged?(members: readonly ObservedReplica[]): void
 }
 

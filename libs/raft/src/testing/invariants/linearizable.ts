@@ -4,16 +4,16 @@ import { checkRegister } from '../linearizability.js'
 import { commandOf } from './fingerprint.js'
 import { holds, type InvariantCheck } from './invariant-check.js'
 
-/** One register, as the log alone says it must be: each change and where it stands. */
+/** The history of one register according to the log: each change and its index. */
 interface Register {
   readonly changes: { readonly index: LogIndex; readonly serial: number }[]
 }
 
 /**
- * I15. Raft paper §8, "each operation appears to execute instantaneously, exactly once, at some point
- * between its invocation and its response". Every call is held against the log: what it answered is
- * what stands there, no earlier than anything that was answered before it began, and nothing is read that
- * nobody wrote. In the end the calls of each register are held against themselves alone, too.
+ * I15. Raft paper §8, "each operation appears to execute instantaneously, exactly once, at some point between its
+ * invocation and its response". Every call is checked against the log. Its result must match the log, it must be
+ * ordered after all calls that completed before it started, and it must not read a value that was never written. At the
+ * end, each register's history is also checked independently of the log.
  */
 export function linearizable(): InvariantCheck {
   const registers = new Map<number, Register>()
@@ -33,14 +33,14 @@ export function linearizable(): InvariantCheck {
     return register
   }
 
-  /** The machine that all machines must be like. */
+  /** Applies an entry to the reference model that all state machines must match. */
   function replay(entry: Entry): void {
     if (entry.index !== replayedTo + 1) return
     replayedTo = entry.index
     const command = commandOf(entry)
     if (command === undefined) return
     const { serial, key, isSwap, expected } = command
-    holds(invoked.has(serial), 'nothing is done that nobody asked for', () => `${serial} at ${entry.index}`)
+    holds(invoked.has(serial), 'only submitted commands are applied', () => `${serial} at ${entry.index}`)
     const { changes } = registerOf(key)
     const previous = changes.at(-1)?.serial ?? 0
     previousAt[entry.index] = previous
@@ -54,8 +54,8 @@ export function linearizable(): InvariantCheck {
     const expected = changes[at] ?? { index: 0, serial: 0 }
     holds(
       expected.serial === previous && expected.index === index,
-      'a read gives what the log says',
-      () => `${serial} of ${key} at ${applied}: ${previous} in place of ${expected.serial}`,
+      'a read result matches the log',
+      () => `${serial} of ${key} at ${applied}: ${previous} instead of ${expected.serial}`,
     )
   }
 
@@ -76,11 +76,11 @@ export function linearizable(): InvariantCheck {
         holds(applied >= floor, 'reads are fresh', () => `${serial} at ${applied} after ${floor}`)
         checkRead(call)
       } else {
-        holds(index > floor, 'what begins later stands later', () => `${serial} at ${index} after ${floor}`)
+        holds(index > floor, 'a later write has a higher index', () => `${serial} at ${index} after ${floor}`)
         holds(
           previousAt[index] === previous,
-          'a write finds what the log says',
-          () => `${serial} at ${index}: ${previous} in place of ${previousAt[index] ?? -1}`,
+          'a write result matches the log',
+          () => `${serial} at ${index}: ${previous} instead of ${previousAt[index] ?? -1}`,
         )
       }
       answeredIndex = Math.max(answeredIndex, index)

@@ -6,10 +6,10 @@ import { holds, type InvariantCheck } from './invariant-check.js'
 const TERMS_MAX = 0x10_0000
 
 /**
- * I5. Raft paper, figure 3: "if two logs contain an entry with the same index and term, then the logs
- * are identical in all entries up through the given index." By induction: an index and a term name
- * one entry for ever, and the term of the one before it. An entry counts once it is durable somewhere, or
- * somebody else has heard of it: what a crash took back before may be another one next time.
+ * I5. Raft paper, figure 3: "if two logs contain an entry with the same index and term, then the logs are identical in
+ * all entries up through the given index." It is checked by induction: an index and a term always identify one entry
+ * and the term of its predecessor. An entry counts once it is durable or was sent, because before that a crash may
+ * erase it.
  */
 export function logMatching(): InvariantCheck {
   const known = new Map<number, { previousTerm: Term; fingerprint: number }>()
@@ -26,7 +26,7 @@ export function logMatching(): InvariantCheck {
       before === undefined ||
         (before.fingerprint === fingerprint(entry) && before.previousTerm === previousTerm),
       'log matching',
-      () => `${node} has another entry ${index} of term ${term}`,
+      () => `${node} has a different entry ${index} of term ${term}`,
     )
     holds(previousTerm <= term, 'terms in a log never decrease', () => `${node}: entry ${index}`)
   }

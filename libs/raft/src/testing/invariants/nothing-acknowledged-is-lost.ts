@@ -3,8 +3,8 @@ import { commandOf } from './fingerprint.js'
 import { holds, type InvariantCheck } from './invariant-check.js'
 
 /**
- * I14. Raft paper §8, "committed entries will never be lost": what a client was told is done is applied
- * by every member in the end, where the client was told; what it was told is refused, by none.
+ * I14. Raft paper §8, "committed entries will never be lost". Every member eventually applies each acknowledged write
+ * at the acknowledged index. No member applies a rejected write.
  */
 export function nothingAcknowledgedIsLost(): InvariantCheck {
   const done = new Map<number, LogIndex>()
@@ -16,13 +16,13 @@ export function nothingAcknowledgedIsLost(): InvariantCheck {
       if (outcome === 'done') done.set(serial, index)
       if (outcome !== 'refused') return
       refused.add(serial)
-      holds(!indexOfSerial.has(serial), 'what is refused is not done', () => `${serial}`)
+      holds(!indexOfSerial.has(serial), 'a rejected write is never applied', () => `${serial}`)
     },
     applied(_replica, entry) {
       const serial = commandOf(entry)?.serial
       if (serial === undefined || indexOfSerial.has(serial)) return
       indexOfSerial.set(serial, entry.index)
-      holds(!refused.has(serial), 'what is refused is not done', () => `${serial} at ${entry.index}`)
+      holds(!refused.has(serial), 'a rejected write is never applied', () => `${serial} at ${entry.index}`)
     },
     converged(members) {
       for (const { node, applied } of members)

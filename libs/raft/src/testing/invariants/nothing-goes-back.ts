@@ -9,8 +9,8 @@ interface Seen {
 }
 
 /**
- * I3. Raft paper, figure 2: term, commit index and last applied increase monotonically, and a vote stays
- * as long as its term. Over a crash, what was durable of them.
+ * I3. Raft paper, figure 2: the term, commit index and applied index increase monotonically, and a vote never changes
+ * within its term. Across a crash, this holds for their durable values.
  */
 export function nothingGoesBack(): InvariantCheck {
   const seen = new Map<NodeId, Seen>()
@@ -18,15 +18,15 @@ export function nothingGoesBack(): InvariantCheck {
     stepped({ node, opening, term, commit, applied }) {
       const before = seen.get(node)
       if (before?.opening === opening) {
-        holds(term >= before.term, 'terms never go back', () => `${node}: ${before.term} to ${term}`)
+        holds(term >= before.term, 'the term never decreases', () => `${node}: ${before.term} to ${term}`)
         holds(
           commit >= before.commit,
-          'commit never goes back',
+          'the commit index never decreases',
           () => `${node}: ${before.commit} to ${commit}`,
         )
         holds(
           applied >= before.applied,
-          'applied never goes back',
+          'the applied index never decreases',
           () => `${node}: ${before.applied} to ${applied}`,
         )
       }
@@ -43,7 +43,7 @@ export function nothingGoesBack(): InvariantCheck {
       holds(commit >= durable.commit, 'a restart keeps the commit', () => {
         return `${node}: ${durable.commit} to ${commit}`
       })
-      holds(applied <= commit, 'what is applied was committed', () => `${node}: ${applied} of ${commit}`)
+      holds(applied <= commit, 'applied entries are committed', () => `${node}: ${applied} of ${commit}`)
     },
   }
 }

@@ -4,9 +4,8 @@ import { type Configuration, type Entry, type LogIndex, type NodeId, Role } from
 import { holds, type InvariantCheck, type ObservedGroup } from './invariant-check.js'
 
 /**
- * I16. Raft paper §6, "it is not possible for two leaders to be elected … in the same term" while members
- * change: at most one change is not committed, and every quorum of a configuration has a member in
- * every quorum of the one before.
+ * I16. Raft paper §6, "it is not possible for two leaders to be elected … in the same term" during a membership change.
+ * At most one change is uncommitted, and every quorum of a configuration intersects every quorum of the previous one.
  */
 export function oneChangeAtATime(group: Pick<ObservedGroup, 'initial'>): InvariantCheck {
   const checked = new Map<NodeId, { opening: number; last: Entry; count: number }>()
@@ -44,7 +43,7 @@ function votersOf({ voters, votersOutgoing }: Configuration): string {
   return votersOutgoing.length === 0 ? voters.join() : `${votersOutgoing.join()} and ${voters.join()}`
 }
 
-/** By trying all: some set and what is left of all members might both be quorums. */
+/** Checks by brute force that no set of members is a quorum of `a` while its complement is a quorum of `b`. */
 function quorumsIntersect(a: Configuration, b: Configuration): boolean {
   const members = [...new Set([...membersOf(a), ...membersOf(b)])]
   for (let mask = 0; mask < 1 << members.length; mask++) {

@@ -2,8 +2,8 @@ import { MessageKind, type NodeId, type Term } from '../../core/types.js'
 import { holds, type InvariantCheck } from './invariant-check.js'
 
 /**
- * I2. Raft paper §5.2: "Each server will vote for at most one candidate in a given term", over crashes.
- * A vote counts from the moment others hear of it; one that was neither durable nor sent may be lost.
+ * I2. Raft paper §5.2: "Each server will vote for at most one candidate in a given term", even across crashes. A vote
+ * counts once it is sent. One that was neither durable nor sent may be lost.
  */
 export function oneVoteATerm(): InvariantCheck {
   const votes = new Map<string, NodeId>()
@@ -16,14 +16,14 @@ export function oneVoteATerm(): InvariantCheck {
       else return
       const key = `${node} in ${message.term}`
       const before = votes.get(key) ?? candidate
-      holds(before === candidate, 'one vote a term', () => `${key} voted for ${before} and ${candidate}`)
+      holds(before === candidate, 'one vote per term', () => `${key} voted for ${before} and ${candidate}`)
       votes.set(key, candidate)
     },
     stepped({ node, opening, hardState: { term, vote } }) {
       const before = stored.get(node)
       if (before?.opening === opening && before.term === term && before.vote === vote) return
       if (before?.opening === opening && before.term === term && before.vote !== 0)
-        holds(before.vote === vote, 'one vote a term', () => `${node} changed its vote in ${term}`)
+        holds(before.vote === vote, 'one vote per term', () => `${node} changed its vote in ${term}`)
       stored.set(node, { opening, term, vote })
     },
   }

@@ -11,9 +11,9 @@ import {
 import { holds, type InvariantCheck, type ObservedReplica } from './invariant-check.js'
 
 /**
- * I17. Raft thesis §4.2.1, learners are "not counted towards majorities", and §9.6, nobody "increments its
- * term" who could not win: one that is no voter seeks no votes, a leader has the votes of a quorum of
- * voters, and a term is entered only after a quorum said that it would vote, or because the leader asked.
+ * I17. Learners are "not counted towards majorities" (Raft thesis §4.2.1), and a node only "increments its term" if it
+ * could win (§9.6). So a non-voter requests no votes, and a leader has the votes of a quorum of voters. A candidate
+ * enters a new term only after a successful pre-vote, or in a leadership transfer.
  */
 export function onlyVotersCount(): InvariantCheck {
   const granted = { votes: new Answers(), preVotes: new Answers() }
@@ -33,10 +33,10 @@ export function onlyVotersCount(): InvariantCheck {
   function checkRequest(replica: ObservedReplica, message: RaftMessage): void {
     const { node, role, term, configuration } = replica
     const preVote = message.kind === MessageKind.PRE_VOTE
-    // What waited for the disk may leave when the node is elsewhere already.
+    // A request that waited for an fsync may be sent after the node has changed its role or term.
     if (role !== (preVote ? Role.PRE_CANDIDATE : Role.CANDIDATE)) return
     if (message.term !== (preVote ? term + 1 : term)) return
-    holds(maySeekVotes(replica), 'who is no voter seeks no votes', () => `${node}: kind ${message.kind}`)
+    holds(maySeekVotes(replica), 'a non-voter requests no votes', () => `${node}: kind ${message.kind}`)
     if (preVote || message.hint === BY_TRANSFER) return
     const supporters = granted.preVotes.of(node, message.term)
     holds(
@@ -53,7 +53,7 @@ export function onlyVotersCount(): InvariantCheck {
     settled(replica) {
       const { node, role, configuration } = replica
       if (!isVoterIn(configuration, node) && role !== Role.LEARNER && role !== Role.LEADER)
-        holds(maySeekVotes(replica), 'who is no voter is a learner', () => `${node}: role ${role}`)
+        holds(maySeekVotes(replica), 'a non-voter is a learner', () => `${node}: role ${role}`)
     },
     sent(replica, message) {
       switch (message.kind) {
@@ -73,7 +73,7 @@ export function onlyVotersCount(): InvariantCheck {
   }
 }
 
-/** Who has said yes to whom, by term. */
+/** The granted votes, by candidate and term. */
 class Answers {
   readonly #byCandidate = new Map<string, Set<NodeId>>()
 
@@ -92,7 +92,7 @@ class Answers {
   }
 }
 
-/** One that was a voter may be needed until the change that removes it is committed (Raft thesis §4.2.2). */
+/** A former voter may campaign until the change that removes it is committed (Raft thesis §4.2.2). */
 function maySeekVotes({ node, configuration, commit, log }: ObservedReplica): boolean {
   if (isVoterIn(configuration, node)) return true
   return log.configurationEntries().some(({ index }) => index > commit)

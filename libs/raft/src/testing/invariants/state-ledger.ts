@@ -1,12 +1,12 @@
 import type { LogIndex } from '../../core/types.js'
 
 export interface StateAt {
-  /** Of the entry applied last. */
+  /** Fingerprint of the last applied entry. */
   readonly fingerprint: number
   readonly stateHash: number
 }
 
-/** The states that a group's machines have gone through, by the index of the last entry in each. */
+/** Records the states of a group's state machines, by applied index. */
 export class StateLedger {
   readonly #states: StateAt[] = []
 
@@ -14,7 +14,7 @@ export class StateLedger {
     return this.#states[index]
   }
 
-  /** The first one that was found for the index. */
+  /** Records a state, and returns the first one that was recorded for the index. */
   record(index: LogIndex, found: StateAt): StateAt {
     return (this.#states[index] ??= found)
   }

@@ -3,9 +3,9 @@ import { holds, type InvariantCheck } from './invariant-check.js'
 import type { StateLedger } from './state-ledger.js'
 
 /**
- * I7. Raft paper, figure 3: "if a server has applied a log entry at a given index to its state machine,
- * no other server will ever apply a different log entry for the same index." Nor is any state reached
- * that differs from the others' at the same index.
+ * I7. Raft paper, figure 3: "if a server has applied a log entry at a given index to its state machine, no other server
+ * will ever apply a different log entry for the same index." All state machines must also have the same state at the
+ * same index.
  */
 export function stateMachineSafety(states: StateLedger): InvariantCheck {
   return {
@@ -15,12 +15,12 @@ export function stateMachineSafety(states: StateLedger): InvariantCheck {
       holds(
         before.fingerprint === found.fingerprint,
         'state machine safety',
-        () => `${node} applied another entry ${entry.index}`,
+        () => `${node} applied a different entry ${entry.index}`,
       )
       holds(
         before.stateHash === stateHash,
         'state machine safety',
-        () => `${node} has another state at ${entry.index}`,
+        () => `${node} has a different state at ${entry.index}`,
       )
     },
   }

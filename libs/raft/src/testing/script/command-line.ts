@@ -3,8 +3,8 @@ import { nodeId } from '../core-driver.js'
 import { ScenarioError } from './scenario-error.js'
 
 /**
- * One line of a scenario: `name word … option=value …`. Whoever carries it out takes what it
- * understands; `end` refuses what is left, so that no misspelt option goes unnoticed.
+ * One command of a scenario: `name word … option=value …`. The command's handler takes the parts that it understands.
+ * `end` rejects any that are left, so that a misspelt option is noticed.
  */
 export class CommandLine {
   readonly name: string
@@ -26,7 +26,7 @@ export class CommandLine {
     }
   }
 
-  /** The next word, which is a node's. */
+  /** Takes the next word as a node id. */
   takeId(): NodeId {
     return idOf(this.#words.shift() ?? '')
   }
@@ -35,7 +35,7 @@ export class CommandLine {
     return numberOf(this.#words.shift() ?? '')
   }
 
-  /** All words that are left. */
+  /** Takes all remaining words. */
   takeWords(): readonly string[] {
     return this.#words.splice(0)
   }
@@ -44,7 +44,7 @@ export class CommandLine {
     return this.takeWords().map(idOf)
   }
 
-  /** Whether the word stands there, wherever. */
+  /** Takes a flag from any position, and returns true if it was present. */
   takeFlag(flag: string): boolean {
     const at = this.#words.indexOf(flag)
     if (at >= 0) this.#words.splice(at, 1)
@@ -62,7 +62,7 @@ export class CommandLine {
     return value === undefined ? undefined : numberOf(value)
   }
 
-  /** A list like `1,2,3`; `none` is the empty one. */
+  /** Takes a list such as `1,2,3`. `none` is the empty list. */
   takeNumbersOption(option: string): readonly number[] | undefined {
     const value = this.takeOption(option)
     if (value === undefined) return undefined
@@ -73,7 +73,7 @@ export class CommandLine {
     return this.takeNumbersOption(option)?.map(nodeId)
   }
 
-  /** @throws ScenarioError when something is left that nobody took */
+  /** @throws ScenarioError if any word or option was not taken */
   end(): void {
     const left = [...this.#words, ...this.#options.keys()]
     if (left.length > 0) throw new ScenarioError(`${this.name} does not know ${left.join(' and ')}`)

@@ -10,14 +10,18 @@ import {
   type SnapshotMeta,
 } from '../../core/types.js'
 
-/** How a kind is called in a scenario, by its number. */
+/** The keywords with which scenario files show a rejected message and a rejected command. */
+const REJECTED = 'refused'
+export const REJECTS = 'refuses'
+
+/** The name of each message kind in a scenario, by number. */
 const KIND_NAMES = new Map<number, string>(Object.entries(MessageKind).map(([name, kind]) => [kind, name]))
 
 export function kindName(kind: MessageKind): string {
   return KIND_NAMES.get(kind) ?? '?'
 }
 
-/** `[6/2 "x"]`: index, term and what it holds. */
+/** Formats an entry as its index, term and content: `[6/2 "x"]`. */
 export function entryText(entry: Entry): string {
   return `[${entry.index}/${entry.term} ${contentText(entry)}]`
 }
@@ -52,7 +56,7 @@ export function snapshotText({ index, term, configuration }: SnapshotMeta): stri
   return `${index}/${term} ${configurationText(decodeConfiguration(configuration))}`
 }
 
-/** `1->2 APPEND term=2 prev=5/1 commit=4 [6/2 "x"]`; what is 0, false or empty is left out where that says nothing. */
+/** Formats a message, omitting irrelevant fields: `1->2 APPEND term=2 prev=5/1 commit=4 [6/2 "x"]`. */
 export function messageText(message: RaftMessage, entries: readonly Entry[]): string {
   const { from, to, kind, term } = message
   return `${from}->${to} ${kindName(kind)} term=${term}${detailsText(message, entries)}`
@@ -66,11 +70,11 @@ function detailsText(message: RaftMessage, entries: readonly Entry[]): string {
       return ` last=${index}/${logTerm}${hint === BY_TRANSFER ? ' by-transfer' : ''}`
     case MessageKind.PRE_VOTE_RESPONSE:
     case MessageKind.VOTE_RESPONSE:
-      return reject ? ' refused' : ' granted'
+      return reject ? ` ${REJECTED}` : ' granted'
     case MessageKind.APPEND:
       return ` prev=${index}/${logTerm} commit=${commit}${entriesText(entries)}`
     case MessageKind.APPEND_RESPONSE:
-      return reject ? ` refused prev=${index} try=${hint}/${hintTerm}` : ` match=${index}`
+      return reject ? ` ${REJECTED} prev=${index} try=${hint}/${hintTerm}` : ` match=${index}`
     case MessageKind.HEARTBEAT:
       return ` commit=${commit} all=${index}${roundText(context)}${hint === QUIESCE ? ' quiesce' : ''}`
     case MessageKind.HEARTBEAT_RESPONSE:
@@ -79,7 +83,7 @@ function detailsText(message: RaftMessage, entries: readonly Entry[]): string {
     case MessageKind.READ_INDEX:
       return ''
     case MessageKind.READ_INDEX_RESPONSE:
-      return reject ? ' refused' : ` index=${index}`
+      return reject ? ` ${REJECTED}` : ` index=${index}`
     case MessageKind.RECOVERY:
       return ` last=${index}`
     case MessageKind.RECOVERY_RESPONSE:

@@ -2,7 +2,7 @@ import type { RaftCore } from '../../core/core.js'
 import { type LogIndex, type NodeId, Role, type Term } from '../../core/types.js'
 import { configurationText } from './message-text.js'
 
-/** What a scenario tells of a core whenever it changes. */
+/** The state of a core that a scenario prints whenever it changes. */
 export interface Observed {
   readonly role: Role
   readonly term: Term
@@ -21,12 +21,12 @@ export function observe(core: RaftCore): Observed {
   return { role, term, vote, leader, commit, members, isQuiesced }
 }
 
-/** `LEADER term=2 vote=1 leader=1` */
+/** Formats the role, term, vote and leader: `LEADER term=2 vote=1 leader=1`. */
 export function standingText({ role, term, vote, leader }: Observed): string {
   return `${ROLE_NAMES.get(role) ?? '?'} term=${term} vote=${vote} leader=${leader}`
 }
 
-/** One line for each thing that changed. */
+/** Returns one line for each change. */
 export function observedText(before: Observed | undefined, now: Observed): readonly string[] {
   const lines: string[] = []
   if (before === undefined || standingText(before) !== standingText(now)) lines.push(standingText(now))

@@ -1,4 +1,4 @@
-/** A scenario that cannot be played: a command that does not exist, or cannot be done where it stands. */
+/** A scenario cannot be run, because a command is unknown or invalid at that point. */
 export class ScenarioError extends Error {
   override readonly name = 'ScenarioError'
 }

@@ -10,8 +10,8 @@ const NOTHING = 'ok'
 const QUIETLY = 'quietly '
 
 /**
- * Plays a scenario and returns its text with what the commands print now: the same text when all is as
- * it was written down. It consists of blocks, which one world lives through from the first to the last:
+ * Runs a scenario, and returns its text with the actual output of the commands. The result equals the input if
+ * every output is as expected. A scenario is a sequence of blocks that run on the same cluster:
  *
  *     # Comments, and empty lines.
  *     propose 1 x
@@ -20,15 +20,15 @@ const QUIETLY = 'quietly '
  *     1 accepts 2/1
  *     1 writes term=1 vote=1 commit=1 [2/1 "x"]
  *
- * An output ends with an empty line; `ok` stands for none. What a command after `quietly` prints is left
- * out. In the output a line begins with the node that tells it, and messages stand where they are sent:
+ * An output ends at an empty line, and `ok` stands for no output. The prefix `quietly` suppresses a command's
+ * output. Each output line starts with the node that produced it, and messages are printed when they are sent:
  *
  *     1->2 APPEND term=2 prev=5/1 commit=4 [6/2 "x"]
  *
- * An entry is written `index/term`. Before `persist` nothing is durable that was written, and what must
- * wait for it has not been sent; `stabilize` syncs all the time.
+ * An entry is written as `index/term`. Writes are not durable until `persist`, and messages that need
+ * durability are not sent until then. `stabilize` persists continuously.
  *
- * @throws ScenarioError for a command that cannot be carried out, with its line
+ * @throws ScenarioError for a command that cannot be executed, with its line number
  */
 export function playScenario(text: string): string {
   const world = new ScriptWorld()

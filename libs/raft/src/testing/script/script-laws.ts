@@ -3,16 +3,13 @@ import { type Entry, type LogIndex, MessageKind, type NodeId, Role, type Term } 
 import { entryText } from './message-text.js'
 import { type Parcel, parcelText } from './parcel.js'
 
-/** What is on a node's disk. */
+/** The durable state on a node's disk. */
 export interface DiskView {
   readonly log: { readonly lastIndex: LogIndex }
   readonly hardState: { readonly term: Term; readonly vote: NodeId | 0 }
 }
 
-/**
- * What must hold after every step of every scenario, whatever it is about, so that a wrong output that
- * was written down in good faith is still noticed.
- */
+/** Invariants that are checked after every step of every scenario, so that a wrong expected output is still noticed. */
 export class ScriptLaws {
   readonly #leaders = new Map<Term, NodeId>()
   readonly #applied = new Map<LogIndex, string>()

@@ -1,17 +1,17 @@
 import type { NodeId } from '../../core/types.js'
 import { type Parcel, parcelKind } from './parcel.js'
 
-/** Which parcels a command means; all of them unless told. */
+/** Selects the parcels that a command applies to. An empty filter selects all. */
 export interface ParcelFilter {
   readonly to?: readonly NodeId[] | undefined
   readonly from?: readonly NodeId[] | undefined
   readonly kind?: string | undefined
-  /** So many at most, the oldest unless `latest`. */
+  /** Maximum number of parcels. The oldest are selected, unless `latest` is set. */
   readonly count?: number | undefined
   readonly latest?: boolean | undefined
 }
 
-/** What was sent and has not arrived, oldest first. */
+/** The parcels in flight, oldest first. */
 export class ScriptNetwork {
   #parcels: Parcel[] = []
 
@@ -19,7 +19,7 @@ export class ScriptNetwork {
     this.#parcels.push(parcel)
   }
 
-  /** Those that the filter means, in the order they are to arrive. */
+  /** Returns the parcels that match the filter, in delivery order. */
   select(filter: ParcelFilter): readonly Parcel[] {
     const { to, from, kind, count = this.#parcels.length, latest = false } = filter
     const meant = this.#parcels.filter(

@@ -9,7 +9,7 @@ import { type NodeStart, ScriptedNode, type ScriptDependencies } from './scripte
 const ROUNDS_MAX = 1000
 const VOTE_KINDS = ['pre-vote', 'vote', 'pre-vote-response', 'vote-response']
 
-/** The nodes of a scenario and what travels between them. Everything that happens is told, line by line. */
+/** The nodes and the network of a scenario. Every event is printed as a line of output. */
 export class ScriptWorld implements ScriptDependencies {
   readonly laws = new ScriptLaws()
   readonly network = new ScriptNetwork()
@@ -34,7 +34,7 @@ export class ScriptWorld implements ScriptDependencies {
     return node
   }
 
-  /** Those nodes, or all that run when none are named. */
+  /** Returns the given nodes, or all running nodes if none are given. */
   nodesOf(ids: readonly NodeId[]): readonly ScriptedNode[] {
     return ids.length > 0 ? ids.map((id) => this.node(id)) : this.#nodes.filter((node) => node.isUp)
   }
@@ -55,10 +55,10 @@ export class ScriptWorld implements ScriptDependencies {
   }
 
   /**
-   * Delivers what the filter means. What is for a node in `drop`, or for one that does not run, is lost;
-   * `keep` leaves it on its way, so that it arrives once more.
+   * Delivers the parcels that match the filter. Parcels for a node in `drop`, or for a node that is down, are lost.
+   * `keep` leaves them in flight, so that they arrive a second time.
    *
-   * @returns how many were delivered or lost
+   * @returns the number of parcels that were delivered or lost
    */
   deliver(
     filter: ParcelFilter,
@@ -75,7 +75,7 @@ export class ScriptWorld implements ScriptDependencies {
     return parcels.length
   }
 
-  /** These nodes turn, sync, apply, send snapshots and get what is for them, until there is nothing left to do. */
+  /** Lets these nodes run turns, fsync, apply, send snapshots and receive parcels until there is nothing left to do. */
   stabilize(nodes: readonly ScriptedNode[]): void {
     const to = nodes.map(({ id }) => id)
     for (let round = 0; round < ROUNDS_MAX; round++) {
@@ -84,12 +84,12 @@ export class ScriptWorld implements ScriptDependencies {
       if (this.deliver({ to }) > 0) isQuiet = false
       if (isQuiet) return
     }
-    throw new ScenarioError(`${to.join(', ')} never come to rest`)
+    throw new ScenarioError(`the nodes ${to.join(', ')} do not stabilize`)
   }
 
   /**
-   * The node campaigns and gets the votes of these nodes, and of nobody else: requests to others are lost.
-   * It leads then, and has said nothing yet.
+   * Elects the candidate with the votes of exactly these nodes, and drops its requests to the others. Afterwards it is
+   * the leader, and has not sent anything as leader yet.
    */
   elect(candidate: ScriptedNode, voters: readonly ScriptedNode[]): void {
     const nodes = [candidate, ...voters]

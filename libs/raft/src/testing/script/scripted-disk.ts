@@ -1,11 +1,11 @@
 import type { HardState, LogIndex, RaftOutput } from '../../core/types.js'
 import type { MemoryLog } from '../../storage/memory-log.js'
 
-/** What a node stores: as it was handed over, and as it would be found after a crash. */
+/** A node's storage, both as it was written and as it would be found after a crash. */
 export class ScriptedDisk {
-  /** Everything that was handed over. */
+  /** The log with all writes. */
   #log: MemoryLog
-  /** What is synced. */
+  /** The log with only the durable writes. */
   #syncedLog: MemoryLog
   #syncedState: HardState
   readonly #unsynced: RaftOutput[] = []
@@ -33,7 +33,7 @@ export class ScriptedDisk {
     this.#unsynced.push(output)
   }
 
-  /** The oldest write becomes durable. */
+  /** Makes the oldest unsynced write durable. */
   sync(): void {
     const output = this.#unsynced.shift()
     if (output === undefined) return
@@ -41,14 +41,14 @@ export class ScriptedDisk {
     this.#syncedState = output.hardState ?? this.#syncedState
   }
 
-  /** What is applied is durable, so both logs have it, unless a snapshot that is not synced stands for it. */
+  /** Truncates both logs. Applied entries are durable, so both have them, unless an unsynced snapshot replaced them. */
   compact(index: LogIndex): void {
     if (index <= this.#log.compactedIndex) return
     this.#log.compact(index)
     this.#syncedLog.compact(index)
   }
 
-  /** Writes that were not synced are gone, but for the oldest `kept`, which the disk had taken already. */
+  /** Drops the unsynced writes, except for the oldest `kept`, which had already reached the disk. */
   crash(kept: number): void {
     for (let i = 0; i < kept; i++) this.sync()
     this.#unsynced.length = 0

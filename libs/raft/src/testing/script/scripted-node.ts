@@ -12,7 +12,7 @@ import {
   type SnapshotMeta,
 } from '../../core/types.js'
 import type { MemoryLog } from '../../storage/memory-log.js'
-import { entriesText, snapshotText } from './message-text.js'
+import { entriesText, REJECTS, snapshotText } from './message-text.js'
 import { observe, type Observed, observedText, standingText } from './observed.js'
 import type { Parcel } from './parcel.js'
 import { ScenarioError } from './scenario-error.js'
@@ -20,37 +20,37 @@ import type { ScriptLaws } from './script-laws.js'
 import { ScriptedDisk } from './scripted-disk.js'
 import { ScriptedRandom } from './scripted-random.js'
 
-/** What a scenario may say about a node's core. */
+/** The settings of a core that a scenario can specify. */
 export type NodeSettings = Pick<CoreConfig, 'voters' | 'learners'> & Partial<CoreLimits>
 
-/** Where a node's output goes. */
+/** The destinations of a node's output. */
 export interface ScriptDependencies {
   readonly laws: ScriptLaws
   print(line: string): void
   send(parcel: Parcel): void
 }
 
-/** What it starts with. */
+/** The initial state of a node. */
 export interface NodeStart {
   readonly settings: NodeSettings
   readonly log: MemoryLog
   readonly term: number
 }
 
-/** One core with a disk, a state machine and a host, each of which takes its next step when told. */
+/** One core with a disk, a state machine and a host, each of which advances only on command. */
 export class ScriptedNode {
   readonly id: NodeId
-  /** Election timeouts are one tick longer from node to node unless a scenario sets them. */
+  /** Each node's election timeout is one tick longer than the previous node's, unless the scenario sets it. */
   readonly random: ScriptedRandom
   readonly settings: NodeSettings
   readonly #around: ScriptDependencies
   readonly #disk: ScriptedDisk
   #core: RaftCore | undefined
   #seen: Observed | undefined
-  /** Of the writes that are not synced, oldest first, each with what must wait for it. */
+  /** The unsynced writes, oldest first, each with the messages that wait for it. */
   #writes: { readonly persistId: number; readonly parcels: Parcel[] }[] = []
   #applying: { readonly from: LogIndex; readonly to: LogIndex } | undefined
-  /** The state machine has everything up to here by a snapshot. */
+  /** Last index covered by a restored snapshot. */
   #restoredTo: LogIndex = 0
   #owed: NodeId[] = []
 
@@ -67,7 +67,7 @@ export class ScriptedNode {
     return this.#core !== undefined
   }
 
-  /** For looking at; what changes it goes through `step`. */
+  /** The core, for inspection. Calls that change it must use `step`. */
   get core(): RaftCore {
     if (this.#core === undefined) throw new ScenarioError(`node ${this.id} is down`)
     return this.#core
@@ -81,12 +81,12 @@ export class ScriptedNode {
     return this.#writes.length
   }
 
-  /** Peers that need a snapshot and have not been sent one. */
+  /** Peers that need a snapshot, and have not been sent one yet. */
   get owed(): readonly NodeId[] {
     return this.#owed.filter((peer) => this.core.progress(peer)?.state === 'snapshot')
   }
 
-  /** Calls the core and tells what it changed. */
+  /** Calls the core, and prints the changes. */
   step<Result>(call: (core: RaftCore) => Result): Result {
     const result = call(this.core)
     this.#tell()
@@ -98,7 +98,7 @@ export class ScriptedNode {
     else this.#restore(from, content.meta)
   }
 
-  /** One turn of a host: writes what is to be stored, sends what need not wait. False when there is nothing. */
+  /** Runs one host turn: writes, and sends the messages that need no fsync. Returns false if there was no output. */
   turn(): boolean {
     if (!this.core.hasOutput()) return false
     const output = this.step((core) => core.take())
@@ -111,12 +111,12 @@ export class ScriptedNode {
     else for (const parcel of waiting) this.#send(parcel)
     for (const peer of output.snapshotTo) this.#owe(peer)
     for (const { token, index } of output.reads) this.#print(`reads ${token} at ${index}`)
-    for (const token of output.readsRefused) this.#print(`refuses read ${token}`)
+    for (const token of output.readsRefused) this.#print(`${REJECTS} read ${token}`)
     this.#handOutRange(output)
     return true
   }
 
-  /** The oldest write is durable. False when all are. */
+  /** Makes the oldest write durable. Returns false if all writes already are. */
   persist(): boolean {
     const write = this.#writes.shift()
     if (write === undefined) return false
@@ -126,7 +126,7 @@ export class ScriptedNode {
     return true
   }
 
-  /** The state machine applies the range that was handed out. False when there is none. */
+  /** Applies the pending range of entries. Returns false if there is none. */
   apply(): boolean {
     const range = this.#applying
     if (range === undefined) return false
@@ -141,7 +141,7 @@ export class ScriptedNode {
     return true
   }
 
-  /** Sends the state as of an entry that is applied. */
+  /** Sends a snapshot of the state at an applied index. */
   sendSnapshot(to: NodeId, index = this.core.applied): void {
     const term = this.log.term(index)
     if (term === undefined || index > this.core.applied || index === 0)
@@ -152,12 +152,12 @@ export class ScriptedNode {
   }
 
   compact(index: LogIndex): void {
-    if (index > this.core.applied) throw new ScenarioError('only what is applied is compacted')
+    if (index > this.core.applied) throw new ScenarioError('only applied entries can be truncated')
     this.#disk.compact(index)
   }
 
   crash(keptWrites: number): void {
-    invariant(this.core.id === this.id, 'only what runs crashes')
+    invariant(this.core.id === this.id, 'only a running node can crash')
     this.#disk.crash(keptWrites)
     this.#core = undefined
     this.#seen = undefined
@@ -166,7 +166,7 @@ export class ScriptedNode {
     this.#owed = []
   }
 
-  /** From what is durable; the state machine has everything up to `applied`, or what is compacted. */
+  /** Restarts from the durable state. The state machine is at `applied`, by default the log's truncation point. */
   restart(applied = this.log.compactedIndex): void {
     if (this.isUp) throw new ScenarioError(`node ${this.id} runs`)
     this.#restoredTo = 0
@@ -188,7 +188,7 @@ export class ScriptedNode {
     this.#seen = observe(this.#core)
   }
 
-  /** As a host does it: the machine takes it first, and the log follows. */
+  /** Restores a snapshot as a host does: first in the state machine, then in the log. */
   #restore(from: NodeId, meta: SnapshotMeta): void {
     if (meta.index > this.core.commit) {
       this.#restoredTo = meta.index

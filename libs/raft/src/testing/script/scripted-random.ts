@@ -1,6 +1,6 @@
 import type { Random } from '@sluice/foundation'
 
-/** Chance as a scenario wants it: every draw gives the same, as far as its bound allows. */
+/** A random source that a scenario controls. Every draw returns the same value, capped by its bound. */
 export class ScriptedRandom implements Random {
   value: number
 

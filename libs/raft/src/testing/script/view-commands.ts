@@ -8,14 +8,14 @@ import type { ScriptedNode } from './scripted-node.js'
 import type { Command } from './world-commands.js'
 
 /**
- * The commands that look, and change nothing.
+ * The commands that print state without changing it.
  *
  * | command | |
  * | --- | --- |
- * | `raft-state [ID…]` | where every node stands |
- * | `raft-log [ID…]` | every entry, and what is not durable |
- * | `status ID` | what a leader knows of its peers |
- * | `in-flight` | what was sent and has not arrived |
+ * | `raft-state [ID…]` | the role, term, indexes and configuration of each node |
+ * | `raft-log [ID…]` | every entry, and whether it is durable |
+ * | `status ID` | a leader's replication progress for each peer |
+ * | `in-flight` | the messages that were sent but not delivered |
  */
 export const VIEW_COMMANDS: ReadonlyMap<string, Command> = new Map<string, Command>([
   [

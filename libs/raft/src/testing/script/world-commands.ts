@@ -3,6 +3,7 @@ import { type Entry, EntryKind, type NodeId } from '../../core/types.js'
 import { MemoryLog } from '../../storage/memory-log.js'
 import { command } from '../core-driver.js'
 import type { CommandLine } from './command-line.js'
+import { REJECTS } from './message-text.js'
 import { ScenarioError } from './scenario-error.js'
 import type { ScriptWorld } from './script-world.js'
 import type { NodeSettings } from './scripted-node.js'
@@ -14,33 +15,33 @@ const DEFAULT_ELECTION_TICKS = 10
 const DEFAULT_HEARTBEAT_TICKS = 1
 
 /**
- * The commands that make things happen. Nodes are numbered in the order in which they are added; where a
- * list of nodes is left out, all that run are meant.
+ * The commands that change the state. Nodes are numbered in the order in which they are added. An omitted list
+ * of nodes means all running nodes.
  *
  * | command | |
  * | --- | --- |
- * | `add-nodes COUNT` | `voters=` (those added, when they are the first, else none) `learners=` `log=` terms of the entries, all durable; `compacted=` `term=` and limits of the core: `election=` `heartbeat=` `inflight=` `inflight-bytes=` `append-bytes=` `uncommitted-bytes=` `reads=` `quiesce=` |
+ * | `add-nodes COUNT` | `voters=` (default: the added nodes if they are the first, else none), `learners=`, `log=` (terms of durable entries), `compacted=`, `term=`, and the core's limits: `election=` `heartbeat=` `inflight=` `inflight-bytes=` `append-bytes=` `uncommitted-bytes=` `reads=` `quiesce=` |
  * | `campaign ID` | |
- * | `elect ID` | `by=`: campaigns, gets exactly these votes, leads, and has said nothing yet |
+ * | `elect ID` | wins an election with exactly the votes in `by=`, and sends nothing as leader yet |
  * | `propose ID TEXT…` | |
  * | `propose-configuration ID` | `voters=` `learners=` `promotable=` |
  * | `transfer-leadership ID` | `to=` |
  * | `read-index ID TOKEN` | |
- * | `unreachable ID PEER`, `reachable ID PEER` | ID lost its link to PEER, has one again |
+ * | `unreachable ID PEER`, `reachable ID PEER` | ID loses or regains its connection to PEER |
  * | `tick [ID…]` | `count=` |
- * | `tick-heartbeat [ID…]`, `tick-election [ID…]` | the ticks of a heartbeat, of the shortest election timeout |
- * | `set-election-timeout ID TICKS` | of every timer that starts from now on; else node 1 has the shortest one there is, and each further node one tick more |
- * | `turn [ID…]` | one turn of the host: hands out writes, sends what need not wait for them |
- * | `persist [ID…]` | `count=` of the oldest unsynced writes, else all: durable, and what waits for it leaves |
- * | `apply [ID…]` | what was handed out to be applied |
- * | `deliver` | `to=` `from=` `kind=` `count=` choose; `drop=` whose are lost; `latest` newest first; `keep` so that they arrive again |
- * | `stabilize [ID…]` | all of the above among these nodes, and snapshots, until nothing is left to do |
- * | `pass COUNT [ID…]` | so many ticks of these nodes, which stabilize after each |
- * | `snapshot ID PEER` | `index=`, else what is applied |
+ * | `tick-heartbeat [ID…]`, `tick-election [ID…]` | ticks for one heartbeat interval, or for the minimum election timeout |
+ * | `set-election-timeout ID TICKS` | applies to timers started later; by default node 1 has the minimum, and each further node one tick more |
+ * | `turn [ID…]` | one host turn: writes, and sends the messages that need no fsync |
+ * | `persist [ID…]` | makes the oldest `count=` writes durable (default: all), and sends the messages that waited for them |
+ * | `apply [ID…]` | applies the pending range of entries |
+ * | `deliver` | `to=` `from=` `kind=` `count=` select messages; `drop=` lists recipients whose messages are lost; `latest` is newest first; `keep` leaves a duplicate in flight |
+ * | `stabilize [ID…]` | turns, persists, applies, delivers and sends snapshots among these nodes until nothing is left to do |
+ * | `pass COUNT [ID…]` | ticks these nodes COUNT times, and stabilizes after each tick |
+ * | `snapshot ID PEER` | sends a snapshot at `index=` (default: the applied index) |
  * | `snapshot-failed ID PEER` | |
  * | `compact ID INDEX` | |
- * | `crash ID` | `kept=`: so many of the unsynced writes were on disk all the same |
- * | `restart ID` | `applied=`: what its state machine has, else what is compacted |
+ * | `crash ID` | `kept=` is the number of unsynced writes that survive |
+ * | `restart ID` | `applied=` is the state machine's index (default: the truncation point) |
  */
 export const WORLD_COMMANDS: ReadonlyMap<string, Command> = new Map<string, Command>([
   ['add-nodes', addNodes],
@@ -187,28 +188,28 @@ function tellResult(world: ScriptWorld, id: NodeId, result: ProposeResult | Conf
       world.print(`${id} accepts ${result.firstIndex}/${result.term}`)
       break
     case 'not-leader':
-      world.print(`${id} refuses: not-leader leader=${result.leader}`)
+      world.print(`${id} ${REJECTS}: not-leader leader=${result.leader}`)
       break
     case 'invalid':
-      world.print(`${id} refuses: ${result.reason}`)
+      world.print(`${id} ${REJECTS}: ${result.reason}`)
       break
     default:
-      world.print(`${id} refuses: ${result.kind}`)
+      world.print(`${id} ${REJECTS}: ${result.kind}`)
   }
 }
 
 function transferLeadership(world: ScriptWorld, line: CommandLine): void {
   const node = world.node(line.takeId())
   const to = line.takeIdsOption('to')?.[0]
-  if (to === undefined) throw new ScenarioError('to= says who is to take over')
-  if (!node.step((core) => core.transferLeadership(to))) world.print(`${node.id} refuses`)
+  if (to === undefined) throw new ScenarioError('to= must name the new leader')
+  if (!node.step((core) => core.transferLeadership(to))) world.print(`${node.id} ${REJECTS}`)
 }
 
 function readIndex(world: ScriptWorld, line: CommandLine): void {
   const node = world.node(line.takeId())
   const token = line.takeNumber()
   const { kind } = node.step((core) => core.readIndex(token))
-  if (kind !== 'accepted') world.print(`${node.id} refuses read ${token}: ${kind}`)
+  if (kind !== 'accepted') world.print(`${node.id} ${REJECTS} read ${token}: ${kind}`)
 }
 
 function tick(world: ScriptWorld, line: CommandLine, countOf: (settings: NodeSettings) => number): void {
@@ -232,7 +233,7 @@ function setElectionTimeout(world: ScriptWorld, line: CommandLine): void {
   const ticks = line.takeNumber()
   const shortest = node.settings.electionTicks ?? DEFAULT_ELECTION_TICKS
   if (ticks < shortest || ticks >= 2 * shortest)
-    throw new ScenarioError(`an election timeout is in [${shortest}, ${2 * shortest})`)
+    throw new ScenarioError(`the election timeout must be in [${shortest}, ${2 * shortest})`)
   node.random.value = ticks - shortest
 }
 
@@ -255,5 +256,5 @@ function deliver(world: ScriptWorld, line: CommandLine): void {
     latest: line.takeFlag('latest'),
   }
   const options = { drop: line.takeIdsOption('drop') ?? [], keep: line.takeFlag('keep') }
-  if (world.deliver(filter, options) === 0) world.print('nothing is on its way')
+  if (world.deliver(filter, options) === 0) world.print('no message is in flight')
 }

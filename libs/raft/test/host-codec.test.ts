@@ -117,7 +117,7 @@ describe('frames between hosts', () => {
         expect(read).toThrow(
           expect.objectContaining({
             code: 'UNSUPPORTED_VERSION',
-            message: `a Raft frame of version ${version}: version ${BUILD_VERSION} reads 3`,
+            message: `unsupported Raft frame version ${version}: release ${BUILD_VERSION} reads version 3`,
           }),
         )
     }

@@ -48,7 +48,7 @@ describe('the admin protocol', () => {
   })
 
   test('refuses a request over its bound before reading it', () => {
-    expect(() => decodeAdminRequest(new Uint8Array(ADMIN_REQUEST_BYTES_MAX + 1))).toThrow(/over the bound/)
+    expect(() => decodeAdminRequest(new Uint8Array(ADMIN_REQUEST_BYTES_MAX + 1))).toThrow(/exceeds the limit/)
   })
 
   test.each<[string, unknown]>([
@@ -126,11 +126,11 @@ describe('the command line', () => {
     ['', 'missing command'],
     ['--connect host:1', 'missing command'],
     ['status', '--connect'],
-    ['--connect host status', 'no address'],
+    ['--connect host status', 'invalid node address'],
     ['--connect host:1 status extra', 'no argument'],
     ['--connect host:1 add', 'one argument'],
     ['--connect host:1 add a:1 b:2', 'one argument'],
-    ['--connect host:1 remove nonsense', 'no address'],
+    ['--connect host:1 remove nonsense', 'invalid node address'],
     ['--connect host:1 set-version x', 'invalid code version'],
     ['--connect host:1 set-version -1', '-1'],
     ['--connect host:1 explode', "unknown command 'explode'"],
@@ -145,7 +145,7 @@ describe('the command line', () => {
     ['force-recovery', '--data'],
     ['--data d force-recovery', '--survivors'],
     ['--data d --connect a:1 force-recovery --survivors a:1', 'stopped node'],
-    ['--data d force-recovery --survivors a', 'no address'],
+    ['--data d force-recovery --survivors a', 'invalid node address'],
     ['--data d force-recovery --survivors a:1 more', 'no argument'],
   ])('refuses %j and says why', (line, reason) => {
     expect(() => parse(line)).toThrow(AdminUsageError)

@@ -36,8 +36,8 @@ describe('the configuration', () => {
     const mistakes = mistakesOf({ tickMs: 0, heartbeatMs: -1, autoTick: 'yes', secret: 'short', bogus: 1 })
     expect(mistakes).toEqual([
       'bogus is not a known option',
-      'tickMs must be an integer from 1 to 2147483647',
-      'heartbeatMs must be an integer from 1 to 2147483647',
+      'tickMs must be a number from 1 to 2147483647',
+      'heartbeatMs must be a number from 1 to 2147483647',
       'autoTick must be true or false',
       'secret must be a string or bytes, at least 8 bytes long',
     ])

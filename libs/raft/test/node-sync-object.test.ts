@@ -210,7 +210,7 @@ describe('a replicated object', () => {
 
   test('tells of a wrong configuration before it touches anything', async () => {
     await expect(open('a:1', [], { config: { tickMs: -1 } })).rejects.toThrow(/tickMs/)
-    await expect(open('a', [])).rejects.toThrow(/no address/)
+    await expect(open('a', [])).rejects.toThrow(/invalid node address/)
     await expect(open(undefined, [])).rejects.toThrow(/others must list at least one node/)
   })
 })

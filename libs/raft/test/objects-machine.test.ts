@@ -336,7 +336,9 @@ describe('snapshots', () => {
     const other = new ReplicatedMachine()
     other.add('another', new Account())
     follower(other)
-    await expect(other.restore(pieces(await contentOf(local.machine)))).rejects.toThrow(/an object account/)
+    await expect(other.restore(pieces(await contentOf(local.machine)))).rejects.toThrow(
+      /an object named account/,
+    )
   })
 })
 
@@ -351,7 +353,7 @@ describe('what cannot be replicated', () => {
     )
     const twice = { x: 0, a: () => 1, b: () => 2 }
     expect(() => machine.add('twice', defineReplicated(twice, { a: {}, b: { of: 'a' } }))).toThrow(
-      /has version 0 twice/,
+      /defines version 0 twice/,
     )
     follower(machine)
     expect(() => machine.add('late', new Account())).toThrow(/before the node is opened/)
@@ -433,7 +435,7 @@ describe('state that a snapshot would lack', () => {
       () => defineReplicated(new Compiled(), { add: {} }),
       /compiled #private field would be missing/,
     ],
-    ['the content of a Map', () => new Stock(), /holds as a Map would be missing/],
+    ['the content of a Map', () => new Stock(), /the Map contents of the object would be missing/],
     [
       'a property with a symbol for a name',
       () => Object.assign(new Account(), { [Symbol('kept')]: 1 }),

@@ -11,7 +11,7 @@ function textsOf(entries: readonly Entry[]): readonly string[] {
   return commands.map(({ data }) => new TextDecoder().decode(data))
 }
 
-/** Runs a cluster whose links lose, repeat and reorder, until nothing is on its way. */
+/** Runs a cluster whose links lose, duplicate and reorder messages, until no message is in flight. */
 function runUnreliably(cluster: ScriptCluster, random: SeededRandom, stepCount: number): void {
   const inFlight: Envelope[] = []
   for (let step = 0; step < stepCount; step++) {

@@ -158,7 +158,7 @@ test('a snapshot frame of another version is refused as such, both versions name
   expect(() => decodeSnapshotFrame(bytes)).toThrow(
     expect.objectContaining({
       code: 'UNSUPPORTED_VERSION',
-      message: `a snapshot frame of version 34: version ${BUILD_VERSION} reads 33`,
+      message: `unsupported snapshot frame version 34: release ${BUILD_VERSION} reads version 33`,
     }),
   )
 })

@@ -117,7 +117,7 @@ describe('dialling', () => {
     high.transport.addPeer({ id: nodeId(1), address: { host: 'slow.example', port: 1 } })
     await eventually(() =>
       expect(high.transport.status()[0]!.lastError?.error.message).toBe(
-        'cannot connect to slow.example:1 in 20 ms',
+        'cannot connect to slow.example:1 within 20 ms',
       ),
     )
     await high.transport.close()

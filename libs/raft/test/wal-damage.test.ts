@@ -199,7 +199,7 @@ test('the error names the file, the position and what is wrong there', async () 
   const error = await openChanged(sealed, flip((sealed.starts[1]! + 40) * 8))
   expect(error).toMatchObject({ file: `/simulated/${FIRST}`, offset: sealed.starts[1]! })
   expect((error as Error).message).toContain(
-    'the checksum of the batch does not match, yet a later batch is whole',
+    `the checksum of the batch does not match, but a later batch at byte ${sealed.starts[2]!} is intact`,
   )
 })
 

@@ -93,7 +93,7 @@ test('a log that was there and is gone is missed; one that never was is not', as
   await makeLog()
   rmSync(directory, { recursive: true })
   const { wal, lost } = await open()
-  expect(lost).toContain('is gone')
+  expect(lost).toContain('is missing')
   await wal.close()
 })
 
@@ -160,6 +160,6 @@ test('a format that is not known is damage when the checksum of the header does 
   bytes[4] = 2
   writeFileSync(join(directory, FIRST), bytes)
   const opened = await open()
-  expect(opened.lost).toContain('is damaged')
+  expect(opened.lost).toContain('is corrupt')
   await opened.wal.close()
 })

@@ -330,7 +330,7 @@ describe('compaction', () => {
     expect([6, 7, 8].map((index) => log.term(index))).toEqual([undefined, 2, 2])
     expect(log.slice(7, 8)).toBeUndefined()
     await expect(log.read(7, 8, 100)).rejects.toThrow(WalRangeError)
-    expect(() => log.sizeBytes(7)).toThrow('holds no entry 7')
+    expect(() => log.sizeBytes(7)).toThrow('entry 7 is not in the log')
     const before = await describeWal(wal)
     wal = await reopen(wal, directory)
     log = wal.group(groupId(1))!

@@ -138,7 +138,7 @@ test.each([0, 1, 3, 255])(
     expect(() => new FrameParser(1000, 2, () => undefined).push(bytes)).toThrow(
       expect.objectContaining({
         code: 'UNSUPPORTED_VERSION',
-        message: `a frame of version ${byte} on a sluice-rpc/2 connection`,
+        message: `received a frame of version ${byte} on a sluice-rpc/2 connection`,
       }),
     )
   },

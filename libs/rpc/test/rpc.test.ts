@@ -477,7 +477,7 @@ describe('who may connect', () => {
       outcome: 'no',
       message: expect.stringMatching(
         new RegExp(
-          `version ${BUILD_VERSION} speaks ${OFFER}, .* another version, speaks sluice-rpc/9: upgrade`,
+          `version ${BUILD_VERSION} supports ${OFFER}, but the peer \\(another version\\) supports sluice-rpc/9: upgrade`,
         ),
       ),
     })
@@ -492,8 +492,10 @@ describe('who may connect', () => {
     expect(answer).toContain(`Upgrade: ${OFFER}\r\n`)
     const body = JSON.parse(answer.slice(answer.indexOf('{'))) as { message: string }
     expect(body).toMatchObject({ code: 'UNSUPPORTED_VERSION', component: 'broker', outcome: 'no' })
-    expect(body.message).toContain(`version ${BUILD_VERSION} speaks ${OFFER}`)
-    expect(body.message).toContain('version 7.0.0, speaks sluice-rpc/9, sluice-rpc/8: upgrade the older one')
+    expect(body.message).toContain(`version ${BUILD_VERSION} supports ${OFFER}`)
+    expect(body.message).toContain(
+      '(version 7.0.0) supports sluice-rpc/9, sluice-rpc/8: upgrade the older process',
+    )
   })
 
   test.each(PROTOCOL_VERSIONS.map((version) => [version]))(

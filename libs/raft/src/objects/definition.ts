@@ -110,7 +110,8 @@ export function definitionsOf(object: object): readonly MethodDefinition[] {
         `${implementation}: the version must be a non-negative 32-bit integer`,
       )
     const same = found.filter((other) => other.name === name && other.version === version)
-    if (same.length > 1) throw new ReplicatedDefinitionError(`${name} defines version ${version} twice`)
+    if (same.length > 1)
+      throw new ReplicatedDefinitionError(`the method ${name} defines version ${version} twice`)
   }
   return found
 }

@@ -343,7 +343,7 @@ describe('compaction', () => {
     expect(await describeWal(wal)).toEqual(grown)
     expect(() => {
       wal.compact(groupId(1), 13)
-    }).toThrow('not to 13')
+    }).toThrow('cannot truncate the log up to entry 13')
   })
 
   test('lets segments go that no group needs, oldest first, whatever is opened again in between', async () => {

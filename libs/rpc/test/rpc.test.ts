@@ -477,7 +477,7 @@ describe('who may connect', () => {
       outcome: 'no',
       message: expect.stringMatching(
         new RegExp(
-          `version ${BUILD_VERSION} supports ${OFFER}, but the peer \\(another version\\) supports sluice-rpc/9: upgrade`,
+          `version ${BUILD_VERSION} supports ${OFFER}, but the peer \\(unknown version\\) supports sluice-rpc/9: upgrade`,
         ),
       ),
     })

@@ -60,6 +60,8 @@ const COMMANDS = PAGES.flatMap(examplesOf)
 
 /** Returns the examples of a page that this file runs. */
 function runnableOf(page: string): readonly Example[] {
+  // The generated reference shows each request in isolation, with made-up ids.
+  if (page.startsWith('docs/reference/')) return []
   return examplesOf(page).filter(
     (example) =>
       LANGUAGES_RUN.includes(example.language) &&

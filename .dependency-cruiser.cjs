@@ -36,7 +36,17 @@ const below = {
 const floors = {
   'libs/broker/src': {
     base: ['config', 'broker-address', 'broker-peers', 'flush-progress', 'member-parts'],
-    folders: ['partition', 'copying', 'placement', 'metadata', 'upkeep', 'joining', 'forced-recovery'],
+    folders: [
+      'replica',
+      'delivery',
+      'copying',
+      'placement',
+      'metadata',
+      'upkeep',
+      'joining',
+      'forced-recovery',
+      'rpc',
+    ],
   },
   'libs/write-manager/src': { base: ['config'], folders: ['produce', 'admin'] },
   'libs/read-manager/src': { base: ['consumer-directory'], folders: ['consume', 'leases', 'modes'] },

@@ -22,7 +22,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'A publish is acknowledged when the leader has appended the batch, before a majority has it.',
     changes: [
       {
-        file: 'libs/broker/dist/partition/partition-replica.js',
+        file: 'libs/broker/dist/replica/partition-replica.js',
         find: 'projection.appended(index, header, plan.baseOffset, entries);',
         replace: `projection.appended(index, header, plan.baseOffset, entries);
         decided.catch(() => undefined);
@@ -94,7 +94,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'A deposed leader serves stale reads to consumers.',
     changes: [
       {
-        file: 'libs/broker/dist/partition/partition-replica.js',
+        file: 'libs/broker/dist/replica/partition-replica.js',
         find: 'barrier() {',
         replace: 'barrier() { return new Promise((resolve) => setImmediate(resolve));',
       },
@@ -108,7 +108,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'A new leader assigns offsets before it has applied the entries of earlier leaders.',
     changes: [
       {
-        file: 'libs/broker/dist/partition/partition-replica.js',
+        file: 'libs/broker/dist/replica/partition-replica.js',
         find: 'if (role !== Role.LEADER)',
         replace:
           'if (role === Role.LEADER) this.#projection = new LeaderProjection(this.#state);\n        else',
@@ -240,7 +240,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'A failed database transaction is treated as flushed.',
     changes: [
       {
-        file: 'libs/broker/dist/partition/partition-flusher.js',
+        file: 'libs/broker/dist/replica/partition-flusher.js',
         find: `await this.#flush(shares);
                 if (`,
         replace: `await this.#flush(shares).catch(() => undefined);

@@ -1,7 +1,7 @@
 import { statfs } from 'node:fs/promises'
 import type { BrokerStatus, FlushStall } from '@sluice/contracts'
 import { BUILD_VERSION } from '@sluice/foundation'
-import type { PartitionReplica } from './partition/partition-replica.js'
+import type { PartitionReplica } from './replica/partition-replica.js'
 
 /** Builds the response to BROKER_STATUS: disk space, partition sizes, replication lag and flush stalls. */
 export async function brokerStatus(parts: {

@@ -6,11 +6,11 @@ import type { RaftHost } from '@sluice/raft'
 import type { Metrics, SkewChange } from '@sluice/service'
 import { dedupWindowMsOf } from '@sluice/metadata'
 import { backgroundWork } from './background-work.js'
-import { BrokerCalls } from './broker-calls.js'
 import { brokerIdentity, BrokerPeers } from './broker-peers.js'
 import { brokerStatus } from './broker-status.js'
 import { type Copying, openCopying } from './copying/open-copying.js'
 import { type OpenedRaftHost, openRaftHost } from './copying/open-raft-host.js'
+import { openDelivery } from './delivery/open-delivery.js'
 import { describeStall, longestStall } from './flush-progress.js'
 import { ForcedRecovery } from './forced-recovery/forced-recovery.js'
 import { fencedError } from './joining/admission-check.js'
@@ -21,9 +21,10 @@ import { type LoadedMetadata, loadMetadata } from './metadata/load-metadata.js'
 import type { MetadataSource } from './metadata/metadata-source.js'
 import { MetadataUpdates } from './metadata/metadata-updates.js'
 import { type Metadata, openMetadata, openMetadataGroup } from './metadata/open-metadata.js'
-import { openPartitions, type Partitions } from './partition/open-partitions.js'
 import { handOver } from './placement/hand-over.js'
 import { openPlacement, type Placement } from './placement/open-placement.js'
+import { openPartitions, type Partitions } from './replica/open-partitions.js'
+import { BrokerCalls } from './rpc/broker-calls.js'
 import { BackgroundTasks } from './upkeep/background-tasks.js'
 import { openUpkeep, type Upkeep } from './upkeep/open-upkeep.js'
 
@@ -51,7 +52,6 @@ export class ClusterMember {
     const peers = openPeers(parts)
     const partitions = openPartitions({
       ...parts,
-      wasDeregistered: (consumerId) => source.state.wasDeregistered(consumerId),
       dedupWindowMsOf: (name) => {
         const topic = source.state.topic(name)
         return topic === undefined ? undefined : dedupWindowMsOf(topic.settings)
@@ -105,7 +105,11 @@ export class ClusterMember {
     )
     this.calls = new BrokerCalls({
       replicas,
-      fetches: partitions.fetches,
+      fetches: openDelivery({
+        ...parts,
+        store: partitions.store,
+        wasDeregistered: (consumerId) => source.state.wasDeregistered(consumerId),
+      }),
       clock: parts.clock,
       metadata: metadata.replica,
       isGone: (groupId) => source.state.wasRemoved(groupId),

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import { AppendClock } from '../src/partition/append-clock.js'
+import { AppendClock } from '../src/replica/append-clock.js'
 
 test('append times go on at half the pace of the clock until it has caught up', () => {
   const clock = { wall: 10_000, passed: 0 }

@@ -2,7 +2,7 @@ import { afterEach, expect, test } from '@jest/globals'
 import { eventually } from '@sluice/foundation/testing'
 import { appliedChecksumOf } from '@sluice/persistence'
 import { pino } from 'pino'
-import type { PartitionReplica } from '../src/partition/partition-replica.js'
+import type { PartitionReplica } from '../src/replica/partition-replica.js'
 import { BackgroundTasks } from '../src/upkeep/background-tasks.js'
 import { DatabaseWatch, type DatabaseWatchParts } from '../src/upkeep/database-watch.js'
 

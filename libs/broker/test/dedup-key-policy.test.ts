@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals'
 import type { PartitionInfo } from '@sluice/metadata'
 import { DEDUP_KEYS_PER_PARTITION_MAX, DedupKeys } from '@sluice/partition'
-import { DedupKeyPolicy } from '../src/partition/dedup-key-policy.js'
+import { DedupKeyPolicy } from '../src/replica/dedup-key-policy.js'
 
 const WINDOW_MS = 1000
 

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals'
 import { deferred } from '@sluice/foundation'
-import { EarlyAnswers } from '../src/partition/early-answers.js'
+import { EarlyAnswers } from '../src/replica/early-answers.js'
 
 function batchIn(answers: EarlyAnswers, sizeBytes = 1000) {
   const committed = deferred<undefined>()

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals'
 import { ManualClock } from '@sluice/foundation/testing'
-import { EndWaiters } from '../src/partition/end-waiters.js'
+import { EndWaiters } from '../src/replica/end-waiters.js'
 
 test('readers wait for their offset, and no longer than they said by the clock', async () => {
   const clock = new ManualClock()

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import { GroupSweep } from '../src/partition/group-sweep.js'
+import { GroupSweep } from '../src/replica/group-sweep.js'
 
 function sweepOf(count: number) {
   const groups = new Set(Array.from({ length: count }, (_, id) => ({ id })))

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import { LeaderCounts } from '../src/partition/leader-counts.js'
+import { LeaderCounts } from '../src/replica/leader-counts.js'
 
 test('a thousand topics have numbers of their own, and the others share theirs', () => {
   const counts = new LeaderCounts()

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals'
 import { encodeFetchCall, encodeProduceCall, RpcMethod } from '@sluice/contracts'
 import { encodeRecordBatch, toGroupId, withDedupEntries } from '@sluice/domain'
-import { loggedCall } from '../src/logged-call.js'
+import { loggedCall } from '../src/rpc/logged-call.js'
 import { requestId } from './single-replica.js'
 
 test('the log names a call that failed by the ids of the clients’ calls behind it', () => {

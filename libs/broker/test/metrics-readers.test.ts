@@ -3,7 +3,7 @@ import { hashOfKey } from '@sluice/access'
 import { systemClock } from '@sluice/foundation'
 import { DEFAULT_SETTINGS, MetadataState } from '@sluice/metadata'
 import type { MetadataSource } from '../src/metadata/metadata-source.js'
-import { MetricsReaders } from '../src/metrics-readers.js'
+import { MetricsReaders } from '../src/http/metrics-readers.js'
 
 const KEY = 'a-first-key-for-operators-of-this-cluster'
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals'
 import fc from 'fast-check'
-import { type HeldBatch, PageCache, PartitionPages } from '../src/partition/page-cache.js'
+import { type HeldBatch, PageCache, PartitionPages } from '../src/replica/page-cache.js'
 
 /** Batches of `size` messages from offset `from` on, a byte for each message. */
 const batches = (from: number, count: number, size = 10): HeldBatch[] =>

@@ -1,8 +1,8 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import { systemClock } from '@sluice/foundation'
 import { pino } from 'pino'
-import { PartitionFlusher } from '../src/partition/partition-flusher.js'
-import type { PartitionReplica } from '../src/partition/partition-replica.js'
+import { PartitionFlusher } from '../src/replica/partition-flusher.js'
+import type { PartitionReplica } from '../src/replica/partition-replica.js'
 
 /** A replica as the flusher sees it: something is applied, drained, and in the database. */
 class AppliedReplica {

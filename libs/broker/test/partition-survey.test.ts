@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals'
 import { ManualClock } from '@sluice/foundation/testing'
 import type { MetadataState } from '@sluice/metadata'
 import { PartitionSurveys } from '../src/metrics/partition-survey.js'
-import type { PartitionReplica } from '../src/partition/partition-replica.js'
+import type { PartitionReplica } from '../src/replica/partition-replica.js'
 
 interface Peer {
   readonly match: number

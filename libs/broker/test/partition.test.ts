@@ -11,8 +11,8 @@ import {
 import { SeededRandom } from '@sluice/foundation'
 import { WalRangeError } from '@sluice/raft'
 import { eventually } from '@sluice/foundation/testing'
-import { MOVES_PER_ENTRY_MAX } from '../src/partition/partition-proposals.js'
-import { PartitionReader } from '../src/partition/partition-reader.js'
+import { MOVES_PER_ENTRY_MAX } from '../src/replica/partition-proposals.js'
+import { PartitionReader } from '../src/delivery/partition-reader.js'
 import { batchOf, LIMITS, requestId, SingleReplica } from './single-replica.js'
 
 let one: SingleReplica

@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals'
 import { encodeProduceCall, encodeTracedBatch, RpcMethod } from '@sluice/contracts'
 import { encodeRecordBatch, toGroupId, withDedupEntries } from '@sluice/domain'
 import type { Tracing } from '@sluice/service'
-import { TracedCommits } from '../src/traced-commits.js'
+import { TracedCommits } from '../src/rpc/traced-commits.js'
 import { requestId } from './single-replica.js'
 
 const trace = (digit: string): string => `00-${digit.repeat(32)}-${digit.repeat(16)}-01`

@@ -4,7 +4,7 @@ import type { StoredPartition } from '@sluice/persistence'
 import type { SnapshotSource } from '@sluice/raft'
 import type { RpcLink } from '@sluice/rpc'
 import type { Logger } from 'pino'
-import type { ReplicaSnapshots } from '../partition/partition-replica.js'
+import type { ReplicaSnapshots } from '../replica/partition-replica.js'
 import { openRemoteCopy } from './database-copies.js'
 import type { PartitionCatchUp } from './partition-catch-up.js'
 

@@ -9,7 +9,7 @@ import {
 } from '@sluice/persistence'
 import type { SnapshotMeta, SnapshotSource } from '@sluice/raft'
 import { BrokerError } from '@sluice/domain'
-import type { ReplicaSnapshots } from '../partition/partition-replica.js'
+import type { ReplicaSnapshots } from '../replica/partition-replica.js'
 import { PreparedSnapshot } from './partition-catch-up.js'
 import { PartitionHeadSource, PartitionSnapshotSource, readPartitionSnapshot } from './partition-snapshot.js'
 

@@ -1,7 +1,7 @@
 import { type NodeId, type RaftGroupId, RaftHost, type SnapshotExchange } from '@sluice/raft'
 import type { BrokerPeers } from '../broker-peers.js'
 import type { MemberParts } from '../member-parts.js'
-import type { Partitions } from '../partition/open-partitions.js'
+import type { Partitions } from '../replica/open-partitions.js'
 import type { PartitionCatchUp } from './partition-catch-up.js'
 import { snapshotExchange } from './partition-snapshot-exchange.js'
 import { SnapshotArrivals } from './snapshot-arrivals.js'

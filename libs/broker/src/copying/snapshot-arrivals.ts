@@ -1,6 +1,6 @@
 import type { SnapshotSource } from '@sluice/raft'
 import type { Logger } from 'pino'
-import type { PartitionReplica } from '../partition/partition-replica.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { PartitionCatchUp } from './partition-catch-up.js'
 import { readPartitionHead } from './partition-snapshot.js'
 

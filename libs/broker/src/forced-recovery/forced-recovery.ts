@@ -26,7 +26,7 @@ import type { BrokerPeers } from '../broker-peers.js'
 import type { MetadataReplica } from '../metadata/metadata-replica.js'
 import { contextOf, moveIdOf } from '../placement/replica-mover.js'
 import type { ReplicaSet } from '../placement/replica-set.js'
-import { GroupSweep } from '../partition/group-sweep.js'
+import { GroupSweep } from '../replica/group-sweep.js'
 import { FailureDetector } from './failure-detector.js'
 import { unnamedGroups } from './unnamed-groups.js'
 

@@ -19,8 +19,8 @@ import {
   type SnapshotSource,
   type StateMachine,
 } from '@sluice/raft'
-import { EndWaiters } from '../partition/end-waiters.js'
-import { PendingProposals } from '../partition/pending-proposals.js'
+import { EndWaiters } from '../replica/end-waiters.js'
+import { PendingProposals } from '../replica/pending-proposals.js'
 import { MetadataSnapshotSource, readMetadataSnapshot } from './metadata-snapshot.js'
 
 /** Number of recent commands kept for metadata followers. A follower that lags further receives a snapshot. */

@@ -1,6 +1,6 @@
 import type { Clock } from '@sluice/foundation'
 import type { MetadataState } from '@sluice/metadata'
-import type { PartitionReplica } from '../partition/partition-replica.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
 
 /** A consumer's lag, summed over the partitions that this broker leads. */
 export interface ConsumerLag {

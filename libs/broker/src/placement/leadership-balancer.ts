@@ -1,5 +1,5 @@
 import type { NodeId, RaftGroup } from '@sluice/raft'
-import type { PartitionReplica } from '../partition/partition-replica.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
 
 /** Maximum number of leadership transfers per round, so that a restarted broker is not overloaded. */
 const TRANSFERS_PER_ROUND = 4

@@ -1,7 +1,7 @@
 import { messageOf } from '@sluice/foundation'
 import { isClosing, type MetadataCommand, type MetadataState } from '@sluice/metadata'
 import type { Logger } from 'pino'
-import type { PartitionReplica } from '../partition/partition-replica.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
 
 interface CloserParts {
   readonly state: () => MetadataState

@@ -1,7 +1,7 @@
 import { type MetadataCommand, type PartitionInfo, wantedReplicas } from '@sluice/metadata'
 import type { Configuration, ConfigurationChange, NodeId, RaftGroup } from '@sluice/raft'
 import type { Logger } from 'pino'
-import type { PartitionReplica } from '../partition/partition-replica.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
 
 /** Maximum number of reports proposed to the metadata in one round. */
 const REPORTS_PER_ROUND = 32

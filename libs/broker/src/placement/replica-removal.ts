@@ -2,7 +2,7 @@ import { delay } from '@sluice/foundation'
 import type { MetadataState } from '@sluice/metadata'
 import type { RaftGroupId, RaftHost } from '@sluice/raft'
 import type { Logger } from 'pino'
-import type { PartitionReplica, ReplicaOwner } from '../partition/partition-replica.js'
+import type { PartitionReplica, ReplicaOwner } from '../replica/partition-replica.js'
 
 interface RemovalStore {
   /** Deletes all data of the partitions, and stores a tombstone for each so that it is never reopened. */

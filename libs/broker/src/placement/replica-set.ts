@@ -11,7 +11,7 @@ import {
   type ReplicaLimits,
   type ReplicaOwner,
   type ReplicaSnapshots,
-} from '../partition/partition-replica.js'
+} from '../replica/partition-replica.js'
 import type { ReplicaRemoval } from './replica-removal.js'
 
 interface ReplicaStore {

@@ -1,7 +1,7 @@
 import { messageOf } from '@sluice/foundation'
 import { appliedChecksumOf } from '@sluice/persistence'
 import type { Logger } from 'pino'
-import type { PartitionReplica } from '../partition/partition-replica.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
 
 export interface DatabaseWatchParts {
   readonly replicas: () => Iterable<PartitionReplica>

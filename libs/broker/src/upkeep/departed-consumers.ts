@@ -1,6 +1,6 @@
 import { BrokerError } from '@sluice/domain'
 import type { MetadataState } from '@sluice/metadata'
-import type { PartitionReplica } from '../partition/partition-replica.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
 
 interface DepartedConsumersParts {
   readonly metadata: () => Pick<MetadataState, 'wasDeregistered'>

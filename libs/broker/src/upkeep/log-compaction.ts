@@ -1,6 +1,6 @@
 import type { RaftGroup, RaftHost, Wal } from '@sluice/raft'
 import type { BrokerConfig } from '../config.js'
-import type { PartitionReplica } from '../partition/partition-replica.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
 
 export interface CompactionParts {
   readonly host: RaftHost

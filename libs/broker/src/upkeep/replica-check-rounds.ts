@@ -1,5 +1,5 @@
 import type { Logger } from 'pino'
-import type { PartitionReplica } from '../partition/partition-replica.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { ReplicaCheck } from './replica-check.js'
 
 export interface ReplicaCheckRoundsParts {

@@ -2,7 +2,7 @@ import { delay, messageOf } from '@sluice/foundation'
 import { type BatchRange, isComparable, type RangeDigest } from '@sluice/persistence'
 import type { Logger } from 'pino'
 import type { RangeCalls } from '../copying/range-calls.js'
-import type { PartitionReplica } from '../partition/partition-replica.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
 
 /** The result of comparing one offset range across a partition's replicas. */
 export interface RangeCheck {

@@ -4,7 +4,7 @@ import { hasRetention, type TopicSettings } from '@sluice/metadata'
 import { ArrivalMarks } from '@sluice/partition'
 import type { RetentionLimits } from '@sluice/persistence'
 import type { Logger } from 'pino'
-import type { PartitionReplica } from '../partition/partition-replica.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
 
 export interface RetentionParts {
   /** Returns the replicas for one round. It must include all replicas of topics with retention. */

@@ -3,7 +3,7 @@ import { type Clock, delay } from '@sluice/foundation'
 import type { TopicSettings } from '@sluice/metadata'
 import { arrivalOf, BatchCompactor, type LeaderProjection, NewestOfKeys } from '@sluice/partition'
 import type { Logger } from 'pino'
-import type { PartitionReplica } from '../partition/partition-replica.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
 
 export interface TopicCompactionParts {
   readonly replicas: () => Iterable<PartitionReplica>

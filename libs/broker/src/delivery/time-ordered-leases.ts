@@ -14,7 +14,7 @@ import { LeasedMessages } from './leased-messages.js'
 import type { LeaseParts } from './message-leases.js'
 import { boundedTime, newestTime, timesOfBatch } from './message-times.js'
 import { type Gap, gapsIn, type MessageRange, partOf } from './partition-reader.js'
-import type { PartitionReplica } from './partition-replica.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
 
 /**
  * Maximum number of messages in one scan of a partition. If more arrived within the window, the window is shortened.

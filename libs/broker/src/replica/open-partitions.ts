@@ -2,13 +2,11 @@ import { DuplicateBudget, RecentBudget } from '@sluice/partition'
 import { PartitionStore } from '@sluice/persistence'
 import { Histogram, LATENCY_BOUNDS } from '@sluice/service'
 import type { MemberParts } from '../member-parts.js'
-import { ConsumerFetches } from './consumer-fetches.js'
 import { DedupKeyPolicy, type DedupKeyPolicyParts } from './dedup-key-policy.js'
 import { EarlyAnswers } from './early-answers.js'
 import { LeaderCounts } from './leader-counts.js'
 import { PartitionFlusher } from './partition-flusher.js'
 import { PageCache } from './page-cache.js'
-import { PartitionReader } from './partition-reader.js'
 import type { PartitionReplica, ReplicaLimits } from './partition-replica.js'
 
 /** Limit on the bytes that are acknowledged with `acks: leader` but not yet committed. */
@@ -18,13 +16,12 @@ const BATCH_OVERHEAD_BYTES = 1536
 
 interface Needs extends Pick<
   MemberParts,
-  'config' | 'database' | 'batches' | 'featureLevel' | 'diskShortage' | 'clock' | 'logger'
+  'config' | 'database' | 'featureLevel' | 'diskShortage' | 'clock' | 'logger'
 > {
-  readonly wasDeregistered: (consumerId: number) => boolean
   readonly dedupWindowMsOf: DedupKeyPolicyParts['windowMsOf']
 }
 
-/** A broker's open replicas, and the caches, flusher and readers that they share. */
+/** A broker's open replicas, and the caches and flusher that they share. */
 export interface Partitions {
   /** The open replicas by Raft group id. Only `ReplicaSet` adds and removes entries. */
   readonly replicas: Map<number, PartitionReplica>
@@ -33,11 +30,10 @@ export interface Partitions {
   readonly flusher: PartitionFlusher
   /** Duration of the flusher's transactions. */
   readonly flushSeconds: Histogram
-  readonly fetches: ConsumerFetches
 }
 
 export function openPartitions(needs: Needs): Partitions {
-  const { config, database, batches, featureLevel, diskShortage, clock, logger } = needs
+  const { config, database, featureLevel, diskShortage, clock, logger } = needs
   const store = new PartitionStore()
   const flushSeconds = new Histogram(LATENCY_BOUNDS)
   const replicas = new Map<number, PartitionReplica>()
@@ -75,12 +71,5 @@ export function openPartitions(needs: Needs): Partitions {
       logger,
     }),
     flushSeconds,
-    fetches: new ConsumerFetches(
-      new PartitionReader({
-        readBatches: (groupId, offset, bytesMax) => batches.read(groupId, offset, bytesMax),
-        offsetAtTime: (groupId, ms) => store.offsetAtTime(database, groupId, ms, clock.now()),
-      }),
-      needs.wasDeregistered,
-    ),
   }
 }

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import type { LeaseRequest } from '@sluice/contracts'
 import type { Gap } from './partition-reader.js'
-import type { PartitionReplica } from './partition-replica.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
 
 /**
  * Acknowledges leased offsets whose messages were removed by compaction, since they cannot be delivered. If this fails,

@@ -26,7 +26,7 @@ import type { FetchFences } from './fetch-fences.js'
 import { KeyRuns } from './key-runs.js'
 import { confirmedLeases, confirmEmpty, LeasePass } from './lease-pass.js'
 import type { PartitionReader } from './partition-reader.js'
-import type { PartitionReplica } from './partition-replica.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
 
 /** The dependencies of lease handling that all partitions of a broker share. */
 export interface LeaseParts {

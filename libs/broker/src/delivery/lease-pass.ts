@@ -8,7 +8,7 @@ import type { FetchFences } from './fetch-fences.js'
 import { type KeyRun, KeyRuns } from './key-runs.js'
 import { LeasedMessages } from './leased-messages.js'
 import { gapsIn, PAGES_PER_READ, type PartitionReader } from './partition-reader.js'
-import type { PartitionReplica } from './partition-replica.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
 
 /** Maximum number of messages, and approximate bytes, that are read at once to look up keys. */
 const KEYS_AT_ONCE = 1000

@@ -2,7 +2,7 @@ import type { IncomingHttpHeaders } from 'node:http'
 import { AccessControl, type AccessSettings } from '@sluice/access'
 import { authorizationOf } from '@sluice/contracts'
 import type { Clock } from '@sluice/foundation'
-import type { MetadataSource } from './metadata/metadata-source.js'
+import type { MetadataSource } from '../metadata/metadata-source.js'
 
 interface HttpCall {
   readonly routeOptions: { readonly url?: string | undefined }

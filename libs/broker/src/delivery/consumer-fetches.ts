@@ -16,7 +16,7 @@ import { DeliveredTimes } from './delivered-times.js'
 import { FetchFences } from './fetch-fences.js'
 import { ForgottenDeliveries } from './forgotten-deliveries.js'
 import { type MessageRange, PAGES_PER_READ, type PartitionReader } from './partition-reader.js'
-import type { PartitionReplica } from './partition-replica.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
 
 type RequestHolder = Pick<ReleaseRequest, 'consumerId' | 'requestId' | 'holder'>
 

@@ -7,7 +7,7 @@ import {
   withoutBatchHeaders,
 } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
-import type { HeldBatch } from './page-cache.js'
+import type { HeldBatch } from '../replica/page-cache.js'
 
 /** Removes erased messages from batches before they are read. They leave offset gaps, as compaction does. */
 export function withoutErased(

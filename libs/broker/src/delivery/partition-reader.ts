@@ -12,8 +12,8 @@ import { invariant } from '@sluice/foundation'
 import type { StoredBatch } from '@sluice/partition'
 import { WalRangeError } from '@sluice/raft'
 import { withoutErased } from './erased-messages.js'
-import type { HeldBatch, ReadBounds } from './page-cache.js'
-import type { PartitionReplica } from './partition-replica.js'
+import type { HeldBatch, ReadBounds } from '../replica/page-cache.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
 
 /** The storage for messages that are no longer in memory. */
 export interface MessageStore {

@@ -1,0 +1,18 @@
+import type { PartitionStore } from '@sluice/persistence'
+import type { MemberParts } from '../member-parts.js'
+import { ConsumerFetches } from './consumer-fetches.js'
+import { PartitionReader } from './partition-reader.js'
+
+interface Needs extends Pick<MemberParts, 'database' | 'batches' | 'clock'> {
+  readonly store: PartitionStore
+  readonly wasDeregistered: (consumerId: number) => boolean
+}
+
+/** Creates the delivery state that a broker's partitions share, with a reader for the messages in its database. */
+export function openDelivery({ database, batches, store, clock, wasDeregistered }: Needs): ConsumerFetches {
+  const reader = new PartitionReader({
+    readBatches: (groupId, offset, bytesMax) => batches.read(groupId, offset, bytesMax),
+    offsetAtTime: (groupId, ms) => store.offsetAtTime(database, groupId, ms, clock.now()),
+  })
+  return new ConsumerFetches(reader, wasDeregistered)
+}

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto'
 import { invariant } from '@sluice/foundation'
 import type { StoredBatch } from '@sluice/partition'
 import { sql } from 'kysely'
+import { batchAt } from './batch-at.js'
 import { BatchRows } from './batch-rows.js'
 import { inOneSnapshot, inSlices, newestSlice, rangeAt, slicesOf } from './batch-slices.js'
 import type { Database } from './database.js'
@@ -61,7 +62,7 @@ export class BatchRanges {
 
   /** Returns the base offset of the batch that contains `offset`, or `undefined` if there is none. */
   batchAt(db: Database, groupId: number, offset: number): Promise<number | undefined> {
-    return inOneSnapshot(db, (snapshot) => batchAt(snapshot, groupId, offset))
+    return inOneSnapshot(db, (snapshot) => baseOffsetAt(snapshot, groupId, offset))
   }
 
   /** Returns the digest of a range, or `undefined` if the partition is not in the database. */
@@ -85,7 +86,7 @@ export class BatchRanges {
             AND base_offset >= ${range.from} AND base_offset < ${range.to}
           ORDER BY base_offset`.execute(transaction)
         // A compacted batch may begin before the range.
-        const begun = await newestIndexAt(transaction, range)
+        const begun = (await batchAt(transaction, range.groupId, range.from))?.raft_index ?? 0
         return {
           digest: digestOf(rows),
           appliedIndex: state.applied_index,
@@ -120,7 +121,7 @@ export class BatchRanges {
         .executeTakeFirstOrThrow()
       invariant(to <= state.next_offset, 'only flushed batches are replaced')
       const slices = await slicesOf(transaction, groupId, { from, to })
-      const begun = await batchAt(transaction, groupId, from)
+      const begun = await baseOffsetAt(transaction, groupId, from)
       if (begun !== undefined && begun < from)
         throw new Error(`a batch begins at ${begun}, before ${from}: the range was compacted in the meantime`)
       await sql`DELETE FROM record_batches
@@ -194,31 +195,8 @@ async function endOf(db: Database, { groupId, from, to }: BatchRange): Promise<n
   return Math.min(to, rows[0]?.next ?? until)
 }
 
-/** Returns the log index of the batch that contains the range's first offset, or 0 if there is none. */
-async function newestIndexAt(db: Database, { groupId, from }: BatchRange): Promise<number> {
-  const range = await rangeAt(db, groupId, from)
-  const row = await db
-    .selectFrom('record_batches')
-    .select('raft_index')
-    .where('group_id', '=', groupId)
-    .where('slice', '=', range?.slice ?? null)
-    .where('base_offset', '<=', from)
-    .orderBy('base_offset', 'desc')
-    .limit(1)
-    .executeTakeFirst()
-  return row?.raft_index ?? 0
-}
-
-async function batchAt(db: Database, groupId: number, offset: number): Promise<number | undefined> {
-  const range = await rangeAt(db, groupId, offset)
-  if (range === undefined) return undefined
-  const row = await db
-    .selectFrom('record_batches')
-    .select('base_offset')
-    .where('group_id', '=', groupId)
-    .where('slice', '=', range.slice)
-    .where('base_offset', '<=', offset)
-    .where('last_offset', '>=', offset)
-    .executeTakeFirst()
-  return row?.base_offset
+/** Returns the base offset of the batch that contains `offset`, or `undefined` if there is none. */
+async function baseOffsetAt(db: Database, groupId: number, offset: number): Promise<number | undefined> {
+  const batch = await batchAt(db, groupId, offset)
+  return batch !== undefined && batch.last_offset >= offset ? batch.base_offset : undefined
 }

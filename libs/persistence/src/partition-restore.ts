@@ -1,6 +1,7 @@
 import { invariant } from '@sluice/foundation'
 import { type PartitionDelta, type PartitionSnapshot, resident, type StoredBatch } from '@sluice/partition'
 import { sql, type Transaction } from 'kysely'
+import { batchAt } from './batch-at.js'
 import { rangeAt } from './batch-slices.js'
 import { CopiedBatches } from './copied-batches.js'
 import type { Database } from './database.js'
@@ -262,14 +263,7 @@ async function cutPiece(transaction: Transaction<Tables>, groupId: number, keepT
 
 /** Returns the running totals of the last batch before an offset. */
 async function lastBefore(transaction: Transaction<Tables>, groupId: number, offset: number) {
-  const range = await rangeAt(transaction, groupId, offset - 1)
-  return transaction
-    .selectFrom('record_batches')
-    .select(['last_offset', 'latest_timestamp', 'end_bytes', 'slice'])
-    .where('group_id', '=', groupId)
-    .where('slice', '=', range?.slice ?? null)
-    .where('base_offset', '<', offset)
-    .orderBy('base_offset', 'desc')
-    .limit(1)
-    .executeTakeFirstOrThrow(() => new Error(`Raft group ${groupId} has no batch before offset ${offset}`))
+  const batch = await batchAt(transaction, groupId, offset - 1)
+  if (batch === undefined) throw new Error(`Raft group ${groupId} has no batch before offset ${offset}`)
+  return batch
 }

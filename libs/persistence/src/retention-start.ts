@@ -1,6 +1,7 @@
 import { sql } from 'kysely'
 import { FIRST_ENTRY_TIME_AT } from '@sluice/domain'
 import type { ArrivalBounds } from '@sluice/partition'
+import { batchAt } from './batch-at.js'
 import { partsOf, rangeAt } from './batch-slices.js'
 import type { Database } from './database.js'
 
@@ -23,12 +24,6 @@ interface State {
   readonly log_start: number
   readonly end_bytes: number
   readonly compacted: boolean
-}
-
-interface Batch {
-  readonly base_offset: number
-  readonly last_offset: number
-  readonly end_bytes: number
 }
 
 /**
@@ -172,15 +167,4 @@ async function startBySize(
     else high = batch.base_offset
   }
   return low
-}
-
-/** The batch that holds the offset. */
-async function batchAt(db: Database, groupId: number, offset: number): Promise<Batch | undefined> {
-  const range = await rangeAt(db, groupId, offset)
-  if (range === undefined) return undefined
-  const { rows } = await sql<Batch>`
-    SELECT base_offset, last_offset, end_bytes FROM record_batches
-    WHERE group_id = ${groupId} AND slice = ${range.slice} AND base_offset <= ${offset}
-    ORDER BY base_offset DESC LIMIT 1`.execute(db)
-  return rows[0]
 }

@@ -1,0 +1,37 @@
+import { rangeAt } from './batch-slices.js'
+import type { Database } from './database.js'
+import type { Tables } from './tables.js'
+
+const COLUMNS = [
+  'base_offset',
+  'last_offset',
+  'raft_index',
+  'latest_timestamp',
+  'end_bytes',
+  'slice',
+] as const
+
+/** A stored batch's offsets, log index, running totals and slice, without its bytes. */
+type BatchPosition = Pick<Tables['record_batches'], (typeof COLUMNS)[number]>
+
+/**
+ * Returns the last batch that begins at or before an offset, within that offset's slice. It contains the offset unless
+ * the offset is after the stored messages, or batches are missing.
+ */
+export async function batchAt(
+  db: Database,
+  groupId: number,
+  offset: number,
+): Promise<BatchPosition | undefined> {
+  const range = await rangeAt(db, groupId, offset)
+  if (range === undefined) return undefined
+  return db
+    .selectFrom('record_batches')
+    .select(COLUMNS)
+    .where('group_id', '=', groupId)
+    .where('slice', '=', range.slice)
+    .where('base_offset', '<=', offset)
+    .orderBy('base_offset', 'desc')
+    .limit(1)
+    .executeTakeFirst()
+}

@@ -25,6 +25,7 @@ import { handOver } from './placement/hand-over.js'
 import { openPlacement, type Placement } from './placement/open-placement.js'
 import { openPartitions, type Partitions } from './replica/open-partitions.js'
 import { BrokerCalls } from './rpc/broker-calls.js'
+import { SqlCalls } from './rpc/sql-calls.js'
 import { BackgroundTasks } from './upkeep/background-tasks.js'
 import { openUpkeep, type Upkeep } from './upkeep/open-upkeep.js'
 
@@ -117,6 +118,7 @@ export class ClusterMember {
       copies: copying.copies,
       status,
       ranges: copying.ranges,
+      sql: new SqlCalls(parts.config),
     })
     this.host = host
     this.partitions = partitions

@@ -50,9 +50,9 @@ test('a partition forgets consumers that were deregistered, and no others, in it
   expect(await restart()).toEqual([1, 2, 3])
   one.deregistered.add(1).add(2)
   await forget()
-  expect([...one.replica.consumerIds()]).toEqual([3])
+  expect([...one.replica.consumers.ids()]).toEqual([3])
   expect(await restart()).toEqual([3])
-  expect([...one.replica.consumerIds()]).toEqual([3])
+  expect([...one.replica.consumers.ids()]).toEqual([3])
   expect((await fetch(3, 4)).from).toBe(1)
 })
 
@@ -66,7 +66,7 @@ test('a consumer that was deregistered is given nothing, rather than everything 
   for (const n of [1, 3]) await expect(fetch(1, n)).rejects.toMatchObject(refusal)
   await expect(fetch(1, 4, false)).rejects.toMatchObject(refusal)
   for (const n of [2, 5]) await expect(lease(2, n)).rejects.toMatchObject(refusal)
-  expect([...one.replica.consumerIds()]).toEqual([])
+  expect([...one.replica.consumers.ids()]).toEqual([])
 })
 
 test('what a call leaves that was under way is forgotten in the next round', async () => {
@@ -81,7 +81,7 @@ test('what a call leaves that was under way is forgotten in the next round', asy
   await one.leases.settle({ consumerId: 2, settlement: { kind: 'acknowledge' }, messages })
   // A delivery whose response was lost.
   await one.fetches.release({ ...call(1, 1), from: 0, orEarlier: false })
-  expect([...one.replica.consumerIds()]).toEqual([1, 2])
+  expect([...one.replica.consumers.ids()]).toEqual([1, 2])
   await forget()
-  expect([...one.replica.consumerIds()]).toEqual([])
+  expect([...one.replica.consumers.ids()]).toEqual([])
 })

@@ -130,9 +130,9 @@ describe('messages under lease', () => {
     await partition.open()
     expect(await take(2)).toEqual([])
     // Until the clock has caught up, the partition's append clock runs at half speed.
-    expect(partition.replica.countLeased(CONSUMER)).toBe(1)
+    expect(partition.replica.consumers.countLeased(CONSUMER)).toBe(1)
     partition.clock.advance(2 * LEASE_MS)
-    expect(partition.replica.countLeased(CONSUMER)).toBe(0)
+    expect(partition.replica.consumers.countLeased(CONSUMER)).toBe(0)
     expect(await take(3)).toEqual(['a'])
   })
 

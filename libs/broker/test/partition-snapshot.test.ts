@@ -140,7 +140,7 @@ describe('a replica that is sent a snapshot', () => {
     expect(to.replica.flushedIndex).toBe(from.replica.appliedIndex)
     expect(to.replica.pendingBytes).toBe(0)
     expect(to.flusher.unflushedBytes).toBe(0)
-    expect(to.replica.committedUnread(4).position).toBe(7)
+    expect(to.replica.consumers.unread(4).position).toBe(7)
     expect(await to.messagesInDatabase()).toHaveLength(60)
   })
 })

@@ -24,8 +24,7 @@ function replica(
       commit: 100,
       progress: (id: number) => ({ state: 'replicate', isLost: false, ...peers?.[id] }),
     },
-    countUnread,
-    countLeased: () => 1,
+    consumers: { countUnread, countLeased: () => 1 },
   } as unknown as PartitionReplica
 }
 

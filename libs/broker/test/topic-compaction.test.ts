@@ -213,7 +213,7 @@ describe('a consumer that acknowledges each message', () => {
         await one.leases.settle({ consumerId: 1, settlement: { kind: 'acknowledge' }, messages })
       }
       expect(left).toEqual(['a36', 'b37', 'c38', 'd39'])
-      expect(one.replica.countUnread(1)).toBe(0)
+      expect(one.replica.consumers.countUnread(1)).toBe(0)
       one.clock.advance(AGE_MS)
       expect(await lease({ order })).toEqual([])
     },
@@ -261,7 +261,7 @@ describe('a consumer that acknowledges each message', () => {
     await compact()
     await restart()
     expect(await arrivals()).toEqual([36, 37, 38, 39])
-    expect(one.replica.countUnread(1)).toBe(4)
+    expect(one.replica.consumers.countUnread(1)).toBe(4)
     expect((await choose(36, 38)).parts).toMatchObject([{ from: 36, to: 38, deliveries: 1 }])
     expect(await arrivals()).toEqual([38, 39])
   })

@@ -10,11 +10,12 @@ import type {
   SeekTarget,
 } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { invariant, toError } from '@sluice/foundation'
+import { invariant } from '@sluice/foundation'
 import type { CursorGrant, CursorOperation, EarlierGrant, Unread } from '@sluice/partition'
 import { DeliveredTimes } from './delivered-times.js'
 import { FetchFences } from './fetch-fences.js'
 import { ForgottenDeliveries } from './forgotten-deliveries.js'
+import { GroupMemberships } from './group-memberships.js'
 import { type MessageRange, PAGES_PER_READ, type PartitionReader } from './partition-reader.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
@@ -26,6 +27,7 @@ export class ConsumerFetches {
   readonly fences: FetchFences
   readonly forgotten = new ForgottenDeliveries()
   readonly delivered = new DeliveredTimes()
+  readonly memberships = new GroupMemberships()
 
   constructor(reader: PartitionReader, wasDeregistered: (consumerId: number) => boolean) {
     this.reader = reader
@@ -146,7 +148,7 @@ export class PartitionFetches {
       logStart: this.#replica.logStart,
       end: this.#replica.nextOffset,
       cursor: this.#committedStart(consumerId),
-      unread: this.#replica.countUnread(consumerId),
+      unread: this.#replica.consumers.countUnread(consumerId),
       takesMessages: this.#replica.shortage === undefined,
     }
   }
@@ -236,7 +238,7 @@ export class PartitionFetches {
   async #browse(request: FetchRequest): Promise<FetchAnswer> {
     await this.#replica.barrier()
     for (;;) {
-      const unread = this.#replica.committedUnread(request.consumerId)
+      const unread = this.#replica.consumers.unread(request.consumerId)
       const { from, skipped } = unread
       if (skipped > 0 && !request.skipDeleted) throw behindTheStart(this.#replica, unread)
       if (from >= this.#replica.nextOffset) return this.#nothing(request.consumerId)
@@ -330,7 +332,7 @@ export class PartitionFetches {
   async #confirmBehind(consumerId: number): Promise<void> {
     await this.#replica.appliedTo(this.#replica.projection().cursorIndex(consumerId))
     await this.#replica.barrier()
-    const unread = this.#replica.committedUnread(consumerId)
+    const unread = this.#replica.consumers.unread(consumerId)
     if (unread.skipped > 0) throw behindTheStart(this.#replica, unread)
   }
 
@@ -357,7 +359,7 @@ export class PartitionFetches {
 
   /** Returns the offset of the next message to deliver, from committed state and skipping deleted messages. */
   #committedStart(consumerId: number): number {
-    return this.#replica.committedUnread(consumerId).from
+    return this.#replica.consumers.unread(consumerId).from
   }
 
   #nothing(consumerId: number): FetchAnswer {
@@ -411,13 +413,4 @@ export function behindTheStart(
       `read them; seek to offset ${replica.logStart} or later to continue`,
     { component: 'broker', outcome: 'no' },
   )
-}
-
-/** Converts an error from a database read into STORAGE_FAILED, which is retriable. A BrokerError passes unchanged. */
-export function storageFailure(error: unknown): BrokerError {
-  if (error instanceof BrokerError) return error
-  return new BrokerError('STORAGE_FAILED', `could not read from the database: ${toError(error).message}`, {
-    component: 'broker',
-    cause: error,
-  })
 }

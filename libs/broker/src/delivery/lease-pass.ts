@@ -251,7 +251,7 @@ export async function confirmedLeases(
   const inFlight = replica.projection().cursorIndex(consumerId)
   await replica.barrier()
   await replica.appliedTo(inFlight)
-  return replica.committedLeases(consumerId)
+  return replica.consumers.leases(consumerId)
 }
 
 /** Returns true if it is confirmed that the consumer has no message to lease. */

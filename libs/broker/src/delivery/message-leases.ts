@@ -168,7 +168,7 @@ export class MessageLeases {
     const deadline = clock.monotonic() + waitMs
     for (;;) {
       this.#replica.projection()
-      const leases = this.#replica.committedLeases(consumerId)
+      const leases = this.#replica.consumers.leases(consumerId)
       if (leases.abandoned().length > 0) return true
       if (!(isOrdered && leases.isBusy()) && leases.next().from < this.#replica.nextOffset) return true
       const leftMs = deadline - clock.monotonic()
@@ -187,7 +187,7 @@ export class MessageLeases {
     const deadline = clock.monotonic() + waitMs
     for (;;) {
       this.#replica.projection()
-      const held = this.#replica.committedLeases(consumerId).heldBy(requestIds)
+      const held = this.#replica.consumers.leases(consumerId).heldBy(requestIds)
       let count = 0
       let nextEndMs = Infinity
       for (const { from, to, leftMs } of held) {

@@ -125,6 +125,6 @@ export class PartitionSurveys {
 function addLag(consumers: Map<number, ConsumerLag>, id: number, replica: PartitionReplica): void {
   const lag = consumers.get(id) ?? { unread: 0, leased: 0 }
   consumers.set(id, lag)
-  lag.unread += replica.countUnread(id)
-  lag.leased += replica.countLeased(id)
+  lag.unread += replica.consumers.countUnread(id)
+  lag.leased += replica.consumers.countLeased(id)
 }

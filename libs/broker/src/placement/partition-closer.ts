@@ -53,7 +53,7 @@ export class PartitionCloser {
     const consumers = [...this.#parts.state().consumersOf(led.info.topic)]
     // Inactive consumers count too, because they may return. `newestConsumer` guards against one that registers later.
     const isRead =
-      consumers.length > 0 && consumers.every((id) => led.committedUnread(id).from >= led.nextOffset)
+      consumers.length > 0 && consumers.every((id) => led.consumers.unread(id).from >= led.nextOffset)
     if (!isExpired && !isRead) {
       this.#readSince.delete(groupId)
       return

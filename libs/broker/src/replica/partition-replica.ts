@@ -15,7 +15,6 @@ import type { PartitionInfo } from '@sluice/metadata'
 import {
   type AppliedBatch,
   batchOf,
-  type ConsumerLeases,
   type CursorOperation,
   type DedupKeys,
   type DuplicateBudget,
@@ -35,7 +34,6 @@ import {
   type ResidentBatch,
   RETURN_LEVEL,
   type StoredBatch,
-  type Unread,
 } from '@sluice/partition'
 import {
   type Entry,
@@ -49,6 +47,7 @@ import {
   WalCorruptError,
 } from '@sluice/raft'
 import { AppendClock } from './append-clock.js'
+import { CommittedConsumers } from './committed-consumers.js'
 import { DelayedReplication } from './delayed-replication.js'
 import type { DedupKeyPolicy } from './dedup-key-policy.js'
 import type { EarlyAnswers } from './early-answers.js'
@@ -124,6 +123,7 @@ const FREES_MESSAGES: ReadonlySet<CursorOperation['kind']> = new Set([
 
 /** The Raft state machine of one partition replica: its state, its recent batches, and the leader's proposals. */
 export class PartitionReplica implements StateMachine {
+  readonly consumers = new CommittedConsumers({ state: () => this.#state, now: () => this.appendTime })
   #info: PartitionInfo
   #state: PartitionState
   #recent: RecentBatches
@@ -444,36 +444,6 @@ export class PartitionReplica implements StateMachine {
   /** True if all compacted batches have been flushed to the database. */
   get hasFlushedCompaction(): boolean {
     return this.#flushedIndex >= this.#compactedIndex
-  }
-
-  /** Returns a consumer's unread range, from committed state. */
-  committedUnread(consumerId: number): Unread {
-    return this.#state.unread(consumerId)
-  }
-
-  /** Returns the committed leases of a consumer with per-message acknowledgement. */
-  committedLeases(consumerId: number): ConsumerLeases {
-    return this.#state.leases(consumerId, this.appendTime)
-  }
-
-  /** Returns the ids of the consumers that have committed leases. */
-  leasingConsumerIds(): Iterable<number> {
-    return this.#state.leasingConsumers.keys()
-  }
-
-  /** Returns the ids of the consumers that have a committed cursor. */
-  consumerIds(): Iterable<number> {
-    return this.#state.consumerIds()
-  }
-
-  /** Returns a consumer's lag in messages, from committed state. */
-  countUnread(consumerId: number): number {
-    return this.#state.countUnread(consumerId)
-  }
-
-  /** Counts the messages that are leased to a consumer's workers and not yet acknowledged, from committed state. */
-  countLeased(consumerId: number): number {
-    return this.committedLeases(consumerId).countInFlight()
   }
 
   /** Counts messages that were sent to a read manager, for the metrics. */

@@ -135,7 +135,7 @@ export class MemoryPartition {
   }
 
   cursor(consumerId: number): number {
-    return this.replica.committedUnread(consumerId).position
+    return this.replica.consumers.unread(consumerId).position
   }
 
   async produce(batch: Uint8Array): Promise<void> {

@@ -38,7 +38,7 @@ export class DepartedConsumers {
   #departedFrom(replica: PartitionReplica): readonly number[] {
     const metadata = this.#parts.metadata()
     const departed: number[] = []
-    for (const consumerId of replica.consumerIds()) {
+    for (const consumerId of replica.consumers.ids()) {
       if (metadata.wasDeregistered(consumerId)) departed.push(consumerId)
       if (departed.length >= FORGOTTEN_AT_ONCE) break
     }

@@ -1,0 +1,92 @@
+import { BrokerError } from '@sluice/domain'
+import { type Closers, systemClock } from '@sluice/foundation'
+import type { RpcServer } from '@sluice/rpc'
+import {
+  BrowserGuard,
+  countRequests,
+  createHttpService,
+  isProofRequired,
+  type Metrics,
+  requireProof,
+  secureService,
+} from '@sluice/service'
+import type { Logger } from 'pino'
+import type { BrokerConfig } from '../config.js'
+import type { ForcedRecovery } from '../forced-recovery/forced-recovery.js'
+import type { Membership } from '../membership.js'
+import type { Storage } from '../storage.js'
+import { MetricsReaders } from './metrics-readers.js'
+import { statusOf } from './status.js'
+
+const BODY_BYTES_MAX = 64 * 1024
+
+interface Needs {
+  readonly config: BrokerConfig
+  readonly membership: Membership
+  readonly storage: Storage
+  /** Shares the HTTP port, and is closed with it. */
+  readonly rpc: RpcServer
+  readonly metrics: Metrics
+  readonly closers: Closers
+  readonly logger: Logger
+}
+
+/** Starts the broker's HTTP server with its routes for operators, and returns the port. */
+export async function listen(needs: Needs): Promise<number> {
+  const { config, membership, storage, rpc, metrics, closers, logger } = needs
+  const { host, credentials } = config
+  const app = createHttpService({
+    component: 'broker',
+    logger,
+    bodyLimitBytes: BODY_BYTES_MAX,
+    metrics,
+    ready: () => membership.ready,
+  })
+  const browsers = await BrowserGuard.create({
+    settings: config.access.browsers,
+    hosts: [host, config.advertisedHost],
+    isProtected: () => isProofRequired(credentials),
+  })
+  browsers.attach(app)
+  const metricsReaders = new MetricsReaders(config.keys, () => membership.member?.metadataSource, systemClock)
+  requireProof(app, credentials, (request) => metricsReaders.admits(request))
+  countRequests(app, metrics)
+  app.get('/status', () => statusOf(membership, storage))
+  app.post('/verify', ({ body }) => verify(membership, body))
+  app.get('/recovery', async () => ({ status: 'success', ...(await recoveryOf(membership).view()) }))
+  app.post('/recovery/groups', ({ body }) => ({ status: 'success', ...recoveryOf(membership).force(body) }))
+  app.post('/recovery/record', async ({ body }) => ({
+    status: 'success',
+    ...(await recoveryOf(membership).record(body)),
+  }))
+  rpc.attach(app.server)
+  closers.add('http server', () => app.close())
+  secureService(app, credentials.tls, logger)
+  closers.add('connections', () => rpc.close())
+  await app.listen({ host, port: config.port })
+  const address = app.server.address()
+  const port = typeof address === 'object' && address !== null ? address.port : config.port
+  logger.info({ host, port }, 'listening')
+  return port
+}
+
+/** Compares one offset range across the replicas of a partition that this broker leads. */
+async function verify({ member }: Membership, body: unknown): Promise<Record<string, unknown>> {
+  const { partition, from } = (body ?? {}) as { partition?: unknown; from?: unknown }
+  if (typeof partition !== 'string')
+    throw new BrokerError('INVALID_REQUEST', 'partition is missing', { field: 'partition' })
+  if (typeof from !== 'number' || !Number.isSafeInteger(from) || from < 0)
+    throw new BrokerError('INVALID_REQUEST', 'from must be an offset', { field: 'from' })
+  const replica = Array.from(member?.partitions.replicas.values() ?? []).find(
+    ({ info }) => info.name === partition,
+  )
+  if (member === undefined || replica?.isLeading !== true)
+    throw new BrokerError('NOT_LEADER', `this broker is not the leader of ${partition}`, { outcome: 'no' })
+  return { status: 'success', ...(await member.upkeep.check.check(replica, from, { awaitReplicas: true })) }
+}
+
+function recoveryOf({ member }: Membership): ForcedRecovery {
+  if (member === undefined)
+    throw new BrokerError('NOT_LEADER', 'this broker is not part of a cluster yet', { outcome: 'no' })
+  return member.forced
+}

@@ -1,0 +1,64 @@
+import { Role } from '@sluice/raft'
+import type { ClusterMember } from '../cluster-member.js'
+import type { Membership } from '../membership.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
+import type { Storage } from '../storage.js'
+
+/** Builds the response to `GET /status`. */
+export function statusOf({ member, info }: Membership, { log, disk }: Storage): Record<string, unknown> {
+  return {
+    status: 'success',
+    ...info,
+    partitions: Array.from(member?.partitions.replicas.values() ?? [], replicaStatus),
+    database: databaseState(member),
+    database_failure: member?.databaseFailure ?? null,
+    disk_shortage: disk.shortage ?? null,
+    metadata: member?.metadataProgress,
+    replica_checks: replicaChecks(member),
+    catch_up: member?.copying.catchUp.counters,
+    recovering: member?.copying.recovery.recoveries ?? [],
+    log: log.wal.stats(),
+    lostLog: lostLog(member, log.lost) ?? null,
+  }
+}
+
+function replicaStatus(replica: PartitionReplica): Record<string, unknown> {
+  const { state, commit, log } = replica.group
+  return {
+    name: replica.info.name,
+    role: state.role === Role.LEADER ? 'leader' : 'follower',
+    leader: state.leader,
+    term: state.term,
+    start: replica.logStart,
+    end: replica.nextOffset,
+    materialised: replica.flushedOffset,
+    commit,
+    compacted: log.compactedIndex,
+    applied: replica.appliedIndex,
+  }
+}
+
+function databaseState(member: ClusterMember | undefined): string {
+  if (member === undefined) return 'ok'
+  if (member.databaseFailure !== undefined) return 'failing'
+  return member.copying.recovery.recoveries.length > 0 ? 'recovering' : 'ok'
+}
+
+function replicaChecks(member: ClusterMember | undefined): Record<string, unknown> {
+  const counters = member?.upkeep.check.counters
+  return {
+    ranges_checked: counters?.rangesChecked ?? 0,
+    differences: counters?.differences ?? 0,
+    repairs: counters?.repairs ?? 0,
+    alarms: counters?.alarms ?? [],
+  }
+}
+
+/** Reports a lost write-ahead log until all Raft groups have recovered. No Raft group is open during startup. */
+function lostLog(
+  member: ClusterMember | undefined,
+  lost: string | undefined,
+): { readonly lost: string; readonly groups: number } | undefined {
+  if (member !== undefined) return member.copying.logRecovery.status
+  return lost === undefined ? undefined : { lost, groups: 0 }
+}

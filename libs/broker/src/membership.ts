@@ -1,0 +1,171 @@
+import { CLUSTER_PROTOCOL, type NodeInfoAnswer, type NodeJoinCall } from '@sluice/contracts'
+import { BrokerError, toBrokerId } from '@sluice/domain'
+import { BUILD_VERSION, type Clock, type Closers, entropy } from '@sluice/foundation'
+import { FEATURES } from '@sluice/metadata'
+import type { Metrics } from '@sluice/service'
+import type { Logger } from 'pino'
+import { type BrokerAddress, toBrokerAddress } from './broker-address.js'
+import { brokerIdentity } from './broker-peers.js'
+import { ClusterMember } from './cluster-member.js'
+import type { BrokerConfig } from './config.js'
+import { checkAdmission } from './joining/admission-check.js'
+import { agreeOnBootstrapMembers } from './joining/bootstrap.js'
+import type { IdentityFile } from './joining/identity-file.js'
+import type { Storage } from './storage.js'
+
+interface MembershipParts {
+  readonly config: BrokerConfig
+  readonly identity: IdentityFile
+  readonly storage: Storage
+  /** Returns the port on which the broker listens, which is known only after it has started listening. */
+  readonly port: () => number
+  readonly clock: Clock
+  readonly metrics: Metrics
+  readonly closers: Closers
+  readonly logger: Logger
+  /** Aborted when the broker is stopping. */
+  readonly signal: AbortSignal
+  readonly onFatal: (error: Error) => void
+}
+
+/** Makes a broker a cluster member: as a bootstrap member, after a restart, or when a write manager adds it. */
+export class Membership {
+  readonly #parts: MembershipParts
+  #member: ClusterMember | undefined
+  #joining: Promise<void> | undefined
+
+  constructor(parts: MembershipParts) {
+    this.#parts = parts
+  }
+
+  /** `undefined` until the broker has joined a cluster. */
+  get member(): ClusterMember | undefined {
+    return this.#member
+  }
+
+  /** True if the broker is ready to serve requests, otherwise the reason why it is not. */
+  get ready(): true | string {
+    if (this.#member !== undefined) return this.#member.ready
+    return this.#parts.identity.current.clusterId === ''
+      ? 'this broker is waiting to be added to a cluster'
+      : 'this broker is waiting for every bootstrap member to respond'
+  }
+
+  /** The response to NODE_INFO. */
+  get info(): NodeInfoAnswer {
+    const { current, savedLevel } = this.#parts.identity
+    const { clusterId, nodeUuid, brokerId, isPlaced, founders, since } = current
+    return {
+      clusterId,
+      nodeUuid,
+      brokerId: brokerId === 0 ? null : brokerId,
+      isPlaced,
+      founders,
+      state: this.#member === undefined ? 'waiting' : 'serving',
+      protocol: CLUSTER_PROTOCOL,
+      groups: this.#member?.partitions.replicas.size ?? 0,
+      features: FEATURES,
+      version: BUILD_VERSION,
+      featureLevel: savedLevel,
+      since,
+    }
+  }
+
+  /** Joins the cluster named in node.json or the configuration. Without one, the broker waits for `join`. */
+  async start(): Promise<void> {
+    const { identity, port, logger } = this.#parts
+    if (identity.current.clusterId === '') {
+      logger.info({ port: port() }, 'waiting to be added to a cluster: POST /broker')
+      return
+    }
+    await this.#checkAdmission()
+    await this.#startMember()
+  }
+
+  /** Handles NODE_JOIN, which is idempotent. @throws BrokerError INVALID_REQUEST, BROKER_REFUSED */
+  async join(json: unknown): Promise<void> {
+    const { clusterId, brokerId, brokers } = (json ?? {}) as Partial<Record<keyof NodeJoinCall, unknown>>
+    if (typeof clusterId !== 'string' || clusterId === '' || !Array.isArray(brokers))
+      throw new BrokerError(
+        'INVALID_REQUEST',
+        'a join request needs a cluster id, a broker id and a list of brokers',
+      )
+    const id = toBrokerId(brokerId)
+    const { identity } = this.#parts
+    const { current } = identity
+    if (current.clusterId === clusterId && current.brokerId === id) return
+    if (current.clusterId !== '' || this.#joining !== undefined)
+      throw new BrokerError('BROKER_REFUSED', `this broker already belongs to cluster ${current.clusterId}`)
+    this.#joining = identity
+      .updateOnceSaved({ clusterId, brokerId: id, isPlaced: true, brokers: brokers.map(toBrokerAddress) })
+      .then(() => this.#startMember())
+    await this.#joining
+  }
+
+  async #checkAdmission(): Promise<void> {
+    const { config, identity, logger, signal } = this.#parts
+    const { clusterId, brokerId, nodeUuid, isPlaced } = identity.current
+    const others = isPlaced ? this.#addresses() : config.bootstrap
+    const parts = {
+      brokerId,
+      identity: brokerIdentity({ clusterId, brokerId, config }),
+      others: others.filter(({ id }) => id !== brokerId),
+      random: entropy(),
+      logger,
+      signal,
+    }
+    if (isPlaced) return checkAdmission(parts)
+    const agreed = await agreeOnBootstrapMembers({ ...parts, nodeUuid })
+    await identity.update({ isPlaced: true, founders: agreed })
+  }
+
+  async #startMember(): Promise<void> {
+    const { config, identity, storage, port, clock, metrics, closers, logger, signal, onFatal } = this.#parts
+    const { clusterId, brokerId, nodeUuid, starts } = identity.current
+    const { database, batches, log, snapshots, disk } = storage
+    const member = await ClusterMember.start({
+      config,
+      clusterId,
+      brokerId,
+      nodeUuid,
+      brokers: this.#addresses(),
+      addressesGiven: new Set(this.#configuredAddresses().map(({ id }) => id)),
+      founders: config.bootstrap,
+      address: { host: config.advertisedHost, port: port() },
+      database,
+      batches,
+      wal: log.wal,
+      diskShortage: () => disk.shortage,
+      starts,
+      lostLog: { lost: log.lost, recovered: () => log.recovered() },
+      snapshots,
+      clock,
+      signal,
+      random: entropy(),
+      logger: logger.child({ brokerId }),
+      onFatal,
+      onFeatureLevel: (featureLevel) => {
+        if (featureLevel > identity.current.featureLevel) identity.updateInBackground({ featureLevel })
+      },
+      highestLevel: () => identity.current.featureLevel,
+      featureLevel: () => Math.max(identity.savedLevel, FEATURES.min),
+      onBrokersChanged: (brokers) => identity.updateInBackground({ brokers }),
+    })
+    this.#member = member
+    member.measure(metrics)
+    closers.add('membership', () => member.stop())
+    logger.info({ clusterId, brokerId }, 'joined the cluster')
+  }
+
+  /** Broker addresses from the configuration. They override those stored in node.json and in the metadata. */
+  #configuredAddresses(): readonly BrokerAddress[] {
+    const { bootstrap, peers } = this.#parts.config
+    return [...bootstrap, ...peers]
+  }
+
+  #addresses(): readonly BrokerAddress[] {
+    const configured = this.#configuredAddresses()
+    const { brokers } = this.#parts.identity.current
+    return [...configured, ...brokers.filter(({ id }) => !configured.some((one) => one.id === id))]
+  }
+}

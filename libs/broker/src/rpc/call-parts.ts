@@ -1,0 +1,62 @@
+import type { BrokerStatus } from '@sluice/contracts'
+import { BrokerError } from '@sluice/domain'
+import { type Clock, toError } from '@sluice/foundation'
+import type { DatabaseCopies } from '../copying/database-copies.js'
+import type { RangeCalls } from '../copying/range-calls.js'
+import type { ConsumerFetches } from '../delivery/consumer-fetches.js'
+import type { ActivityGatherer } from '../metadata/activity-gatherer.js'
+import type { MetadataReplica } from '../metadata/metadata-replica.js'
+import type { ReplicaSet } from '../placement/replica-set.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
+import type { SqlCalls } from './sql-calls.js'
+
+/** Maximum bytes of messages that one request may ask for. */
+const FETCH_BYTES_MAX = 8 * 1024 * 1024
+
+/** The parts of a cluster member that RPC handlers use. */
+export interface CallParts {
+  readonly replicas: Pick<ReplicaSet, 'get' | 'all'>
+  readonly fetches: ConsumerFetches
+  readonly clock: Clock
+  readonly metadata: MetadataReplica
+  /** Returns true if the Raft group belongs to a deleted partition. */
+  readonly isGone: (groupId: number) => boolean
+  readonly activity: ActivityGatherer
+  readonly copies: DatabaseCopies
+  readonly status: () => Promise<BrokerStatus>
+  readonly ranges: RangeCalls
+  readonly sql: SqlCalls
+}
+
+/** Returns this broker's replica of a partition. @throws BrokerError TOPIC_NOT_FOUND, NOT_LEADER */
+export function replicaOf({ replicas, isGone }: CallParts, groupId: number): PartitionReplica {
+  const replica = replicas.get(groupId)
+  if (replica !== undefined) return replica
+  if (isGone(groupId)) throw new BrokerError('TOPIC_NOT_FOUND', 'the topic was deleted', { outcome: 'no' })
+  throw new BrokerError('NOT_LEADER', `this broker has no replica of Raft group ${groupId}`, {
+    outcome: 'no',
+  })
+}
+
+/** Caps the size of a request for messages. @throws BrokerError INVALID_REQUEST if it asks for none */
+export function bounded<Request extends { readonly messagesMax: number; readonly bytesMax: number }>(
+  request: Request,
+  kind: 'fetch' | 'read' | 'lease',
+): Request {
+  if (request.messagesMax < 1)
+    throw new BrokerError('INVALID_REQUEST', `a ${kind} request must ask for at least one message`)
+  return { ...request, bytesMax: Math.min(request.bytesMax, FETCH_BYTES_MAX) }
+}
+
+/** Runs an operation that reads the database, and converts its failure into the retriable STORAGE_FAILED. */
+export async function reading<T>(read: () => Promise<T>): Promise<T> {
+  try {
+    return await read()
+  } catch (error) {
+    if (error instanceof BrokerError) throw error
+    throw new BrokerError('STORAGE_FAILED', `could not read from the database: ${toError(error).message}`, {
+      component: 'broker',
+      cause: error,
+    })
+  }
+}

@@ -1,0 +1,28 @@
+import { decodeMemberCall, decodeOffsetsCall, encodeJson } from '@sluice/contracts'
+import { type CallParts, replicaOf } from './call-parts.js'
+
+/** Handles a group member's heartbeat, and returns its partitions. A session timeout of 0 leaves the group. */
+export async function member(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
+  const { groupId, consumerId, silenceMs, ...sign } = decodeMemberCall(payload)
+  const { clock, metadata, fetches } = parts
+  const replica = replicaOf(parts, groupId)
+  // projection() throws unless this replica is the leader. The barrier confirms that it still is.
+  replica.projection()
+  await replica.barrier()
+  const times = { now: clock.monotonic(), date: clock.now() }
+  const group = fetches.memberships.of({ groupId, consumerId }, times.now)
+  if (silenceMs === 0) {
+    group.leave(sign.member)
+    return encodeJson([])
+  }
+  const partitions = metadata.state.partitionsOf(replica.info.topic).map(({ number }) => number)
+  return encodeJson(group.show({ ...sign, silenceMs }, partitions, times))
+}
+
+/** Returns a consumer group's members and its recent reassignments. */
+export function members(parts: CallParts, payload: Uint8Array): Uint8Array {
+  const { groupId, consumerId } = decodeOffsetsCall(payload)
+  replicaOf(parts, groupId).projection()
+  const now = parts.clock.monotonic()
+  return encodeJson(parts.fetches.memberships.of({ groupId, consumerId }, now).view(now))
+}

@@ -1,0 +1,142 @@
+import {
+  type DeadBacklog,
+  decodeArrivalsCall,
+  decodeAwaitLeaseCall,
+  decodeHeldCall,
+  decodeIsEmptyCall,
+  decodeLeaseCall,
+  decodeLeaseChosenCall,
+  decodeOffsetsCall,
+  decodeResolveDeadCall,
+  decodeSettleCall,
+  encodeArrivalsAnswer,
+  encodeHeldRanges,
+  encodeIsEmptyAnswer,
+  encodeJson,
+  encodeLeaseAnswer,
+  encodePosition,
+  encodeRanges,
+  type LeaseAnswer,
+  type LeaseCall,
+  WAIT_MS_MAX,
+} from '@sluice/contracts'
+import { BrokerError } from '@sluice/domain'
+import { type LeaseParts, MessageLeases } from '../delivery/message-leases.js'
+import { TimeOrderedLeases } from '../delivery/time-ordered-leases.js'
+import { bounded, type CallParts, reading, replicaOf } from './call-parts.js'
+import { fetchesOf } from './cursor-calls.js'
+
+/** Maximum number of entries in one FIND_DEAD response. */
+const DEAD_BACKLOGS_MAX = 10_000
+
+export async function lease(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
+  const request = bounded(decodeLeaseCall(payload), 'lease')
+  const leases = leasesOf(parts, request.groupId)
+  return encodeLeased(parts, request, await reading(() => leases.lease(request)))
+}
+
+export async function leaseDead(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
+  const request = bounded(decodeLeaseCall(payload), 'lease')
+  const leases = leasesOf(parts, request.groupId)
+  // Unblocks only if the read manager and this broker both see the new setting: either may have stale metadata.
+  if (request.parksDead !== true) {
+    const terms = parts.metadata.state.consumer(request.consumerId)?.leases
+    if (terms !== undefined && terms.parksDead !== true) await leases.unpark(request.consumerId)
+  }
+  return encodeLeased(parts, request, await reading(() => leases.leaseDead(request)))
+}
+
+/** Lists the consumers that have work for the dead-letter mover in the partitions that this broker leads. */
+export function findDead({ replicas, metadata }: CallParts): Uint8Array {
+  const found: DeadBacklog[] = []
+  for (const { isLeading, hasLeaseTable, consumers, info } of replicas.all()) {
+    if (!isLeading || !hasLeaseTable) continue
+    for (const consumerId of consumers.leasingIds()) {
+      const terms = metadata.state.consumer(consumerId)?.leases
+      if (terms === undefined) continue
+      const leases = consumers.leases(consumerId)
+      const isUnblocked = terms.parksDead !== true && leases.counts.parked > 0
+      if (!isUnblocked && leases.nextDead(terms.deliveriesMax) === undefined) continue
+      if (found.push({ groupId: info.groupId, consumerId }) === DEAD_BACKLOGS_MAX) return encodeJson(found)
+    }
+  }
+  return encodeJson(found)
+}
+
+export async function resolveDead(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
+  const request = decodeResolveDeadCall(payload)
+  const { groupId, consumerId } = request
+  const { info } = replicaOf(parts, groupId)
+  const consumer = parts.metadata.state.consumer(consumerId)
+  if (consumer?.leases === undefined || consumer.topic !== info.topic)
+    throw new BrokerError('CONSUMER_NOT_FOUND', `Consumer ${consumerId} has no leases in ${info.name}.`, {
+      outcome: 'no',
+    })
+  const terms = consumer.leases
+  return encodeJson(await reading(() => leasesOf(parts, groupId).resolveDead(request, terms)))
+}
+
+export async function counts(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
+  const { groupId, consumerId } = decodeOffsetsCall(payload)
+  return encodeJson(await leasesOf(parts, groupId).counts(consumerId))
+}
+
+export async function arrivals(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
+  const request = decodeArrivalsCall(payload)
+  return encodeArrivalsAnswer(await reading(() => timeOrderedOf(parts, request.groupId).arrivals(request)))
+}
+
+export async function leaseChosen(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
+  const request = decodeLeaseChosenCall(payload)
+  return encodeLeased(
+    parts,
+    request,
+    await reading(() => timeOrderedOf(parts, request.groupId).lease(request)),
+  )
+}
+
+export async function settle(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
+  const request = decodeSettleCall(payload)
+  return encodeRanges(await leasesOf(parts, request.groupId).settle(request))
+}
+
+export async function awaitLease(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
+  const call = decodeAwaitLeaseCall(payload)
+  const request = { ...call, waitMs: Math.min(call.waitMs, WAIT_MS_MAX) }
+  return encodePosition((await leasesOf(parts, call.groupId).awaitFree(request)) ? 1 : 0)
+}
+
+export async function held(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
+  const call = decodeHeldCall(payload)
+  const request = { ...call, waitMs: Math.min(call.waitMs, WAIT_MS_MAX) }
+  return encodeHeldRanges(await leasesOf(parts, call.groupId).held(request))
+}
+
+/** Checks whether a consumer, with or without leases, has nothing to receive from a partition. */
+export async function isEmpty(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
+  const request = decodeIsEmptyCall(payload)
+  const partition = request.isLeased ? leasesOf(parts, request.groupId) : fetchesOf(parts, request.groupId)
+  return encodeIsEmptyAnswer(await partition.isEmpty(request))
+}
+
+/** Counts the leased messages for the metrics, and encodes the response. */
+function encodeLeased(
+  { replicas }: CallParts,
+  { groupId, isLegacy }: Pick<LeaseCall, 'groupId' | 'isLegacy'>,
+  response: LeaseAnswer,
+): Uint8Array {
+  replicas.get(groupId)?.wasRead(response.parts.reduce((sum, { from, to }) => sum + to - from, 0))
+  return encodeLeaseAnswer(response, isLegacy)
+}
+
+function leasesOf(parts: CallParts, groupId: number): MessageLeases {
+  return new MessageLeases(replicaOf(parts, groupId), leaseParts(parts))
+}
+
+function timeOrderedOf(parts: CallParts, groupId: number): TimeOrderedLeases {
+  return new TimeOrderedLeases(replicaOf(parts, groupId), leaseParts(parts), parts.fetches.delivered)
+}
+
+function leaseParts({ fetches, clock }: CallParts): LeaseParts {
+  return { reader: fetches.reader, fences: fetches.fences, clock }
+}

@@ -1,0 +1,31 @@
+import {
+  decodeProduceCall,
+  decodeResolveKeysCall,
+  decodeTrimCall,
+  encodeJson,
+  encodeProduceAnswer,
+  encodeResolveKeysAnswer,
+} from '@sluice/contracts'
+import type { Durability } from '@sluice/domain'
+import { type CallParts, replicaOf } from './call-parts.js'
+
+export async function produce(parts: CallParts, payload: Uint8Array, acks: Durability): Promise<Uint8Array> {
+  const { groupId, batch } = decodeProduceCall(payload)
+  return encodeProduceAnswer(await replicaOf(parts, groupId).produce(batch, acks))
+}
+
+export async function resolveKeys(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
+  const { groupId, ids } = decodeResolveKeysCall(payload)
+  return encodeResolveKeysAnswer(await replicaOf(parts, groupId).resolveKeys(ids))
+}
+
+export async function findDedupKeys(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
+  const { groupId, ids } = decodeResolveKeysCall(payload)
+  return encodeResolveKeysAnswer(await replicaOf(parts, groupId).findDedupKeys(ids))
+}
+
+export async function trim(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
+  const { groupId, logStart } = decodeTrimCall(payload)
+  await replicaOf(parts, groupId).trim(logStart)
+  return encodeJson({})
+}

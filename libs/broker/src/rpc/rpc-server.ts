@@ -1,0 +1,143 @@
+import { decodeJson, encodeJson, errorBody, type NodeInfoAnswer, RpcMethod } from '@sluice/contracts'
+import { BrokerError } from '@sluice/domain'
+import { messageOf, systemClock } from '@sluice/foundation'
+import { type NodeId, RaftDecodeError, type RaftHost } from '@sluice/raft'
+import { type RpcIdentity, type RpcPeer, RpcServer } from '@sluice/rpc'
+import { type ClockSync, strangerLog, type Tracing } from '@sluice/service'
+import type { Logger } from 'pino'
+import { brokerIdOf, nodeName } from '../broker-peers.js'
+import type { BrokerConfig } from '../config.js'
+import type { IdentityFile } from '../joining/identity-file.js'
+import type { BrokerCalls } from './broker-calls.js'
+import type { CallTimes } from './call-times.js'
+import { loggedCall } from './logged-call.js'
+import { TracedCommits } from './traced-commits.js'
+
+/** A cluster member, as the RPC server uses it. */
+interface Member {
+  readonly calls: BrokerCalls
+  readonly host: RaftHost
+  fenceAgainst(brokerId: number): string | undefined
+}
+
+interface RpcParts {
+  readonly config: Pick<BrokerConfig, 'credentials'>
+  readonly identity: IdentityFile
+  readonly membership: {
+    /** `undefined` until the broker has joined a cluster. */
+    readonly member: Member | undefined
+    readonly info: NodeInfoAnswer
+    join(json: unknown): Promise<void>
+  }
+  readonly time: Pick<ClockSync, 'report'>
+  readonly callTimes: CallTimes
+  readonly tracing: Tracing | undefined
+  readonly logger: Logger
+}
+
+/** Creates the broker's RPC server. The caller attaches it to the HTTP server, and closes it. */
+export function createRpcServer(parts: RpcParts): RpcServer {
+  const { logger } = parts
+  const endpoint = new RpcEndpoint(parts)
+  return new RpcServer({
+    identity: () => endpoint.identity,
+    handlers: {
+      request: (method, payload, peer) => endpoint.respond(method, payload, peer),
+      message: (method, payload, peer) => endpoint.receive(method, payload, peer),
+    },
+    admit: (peer) => endpoint.admit(peer),
+    encodeError: (error) => ({ ...errorBody(endpoint.toFailure(error), 'broker') }),
+    onError: (err, peer) => logger.debug({ err, peer: peer.nodeId }, 'an RPC connection failed'),
+    onUntrusted: strangerLog(logger),
+  })
+}
+
+/** Handles the methods that work without a cluster, and authorises, times and traces all others. */
+class RpcEndpoint {
+  readonly #parts: RpcParts
+  readonly #tracedCommits: TracedCommits | undefined
+
+  constructor(parts: RpcParts) {
+    this.#parts = parts
+    this.#tracedCommits = parts.tracing === undefined ? undefined : new TracedCommits(parts.tracing)
+  }
+
+  /** The identity that this broker presents in the connection handshake. */
+  get identity(): RpcIdentity {
+    const { clusterId, brokerId, nodeUuid } = this.#parts.identity.current
+    const nodeId = brokerId === 0 ? `waiting-${nodeUuid}` : nodeName(brokerId)
+    return { clusterId, nodeId, role: 'broker', credentials: this.#parts.config.credentials }
+  }
+
+  async respond(method: number, payload: Uint8Array, peer: RpcPeer): Promise<Uint8Array> {
+    const { membership, time, callTimes } = this.#parts
+    if (method === RpcMethod.NODE_INFO) return encodeJson(membership.info)
+    if (method === RpcMethod.CLOCK) return encodeJson(time.report)
+    if (method === RpcMethod.NODE_JOIN) {
+      await membership.join(decodeJson(payload))
+      return encodeJson({})
+    }
+    if (peer.role === 'admin')
+      throw new BrokerError('INVALID_REQUEST', 'only cluster members may call this RPC method', {
+        outcome: 'no',
+      })
+    const { member } = membership
+    if (member === undefined)
+      throw new BrokerError('NOT_LEADER', 'this broker is not part of a cluster yet', { outcome: 'no' })
+    if (method === RpcMethod.TRACED_BATCH) {
+      this.#tracedCommits?.announced(payload)
+      return encodeJson({})
+    }
+    const startedMs = systemClock.monotonic()
+    try {
+      const response = await (this.#tracedCommits === undefined
+        ? member.calls.answer(method, payload)
+        : this.#tracedCommits.during(method, payload, () => member.calls.answer(method, payload)))
+      callTimes.succeeded(method, startedMs)
+      return response
+    } catch (error) {
+      callTimes.failed(method, startedMs)
+      throw this.toFailure(error, loggedCall(method, payload))
+    }
+  }
+
+  /** Passes a Raft frame from another broker to the Raft host. Any other one-way message is dropped. */
+  receive(method: number, payload: Uint8Array, peer: RpcPeer): void {
+    const { member } = this.#parts.membership
+    const from = brokerIdOf(peer.nodeId)
+    if (
+      method !== RpcMethod.RAFT ||
+      peer.role !== 'broker' ||
+      from === undefined ||
+      member === undefined ||
+      member.fenceAgainst(from) !== undefined
+    )
+      return
+    try {
+      member.host.receive(from as NodeId, payload)
+    } catch (err) {
+      if (!(err instanceof RaftDecodeError)) throw err
+      this.#parts.logger.warn({ err, peer: peer.nodeId }, 'could not decode a Raft frame from another broker')
+    }
+  }
+
+  /** Rejects connections from a broker that a forced recovery fenced, so that its stale data cannot return. */
+  admit({ nodeId }: RpcPeer): { readonly code: string; readonly message: string } | undefined {
+    const id = brokerIdOf(nodeId)
+    const message = id === undefined ? undefined : this.#parts.membership.member?.fenceAgainst(id)
+    return message === undefined ? undefined : { code: 'BROKER_FENCED', message }
+  }
+
+  /**
+   * Logs an unexpected error and converts it to INTERNAL. A BrokerError passes unchanged.
+   * @param call fields that identify the failed request in the log
+   */
+  toFailure(error: unknown, call: Readonly<Record<string, unknown>> = {}): BrokerError {
+    if (error instanceof BrokerError) return error
+    this.#parts.logger.error({ err: error, ...call }, 'an RPC request failed with an internal error')
+    return new BrokerError('INTERNAL', `internal error in a broker: ${messageOf(error)}`, {
+      outcome: 'unknown',
+      cause: error,
+    })
+  }
+}

@@ -1,0 +1,139 @@
+import path from 'node:path'
+import { BrokerError } from '@sluice/domain'
+import type { Closers } from '@sluice/foundation'
+import {
+  BatchReader,
+  type Database,
+  ensureDatabase,
+  isUnused,
+  migrateDatabase,
+  openDatabase,
+} from '@sluice/persistence'
+import {
+  type OpenedLog,
+  openOrReplaceWal,
+  openSnapshotStore,
+  type SnapshotStore,
+  type Wal,
+} from '@sluice/raft'
+import { Histogram, LATENCY_BOUNDS, type Metrics } from '@sluice/service'
+import type { Logger } from 'pino'
+import type { BrokerConfig } from './config.js'
+import type { NodeIdentity } from './joining/node-identity.js'
+import { describeStorage } from './metrics/describe-storage.js'
+import { BackgroundTasks } from './upkeep/background-tasks.js'
+import { DiskWatch, type DiskWatchParts, freeBytesOf } from './upkeep/disk-watch.js'
+
+const DISK_CHECK_MS = 500
+
+/** A broker's database, write-ahead log and snapshot directory, and the monitor of their disk. */
+export interface Storage {
+  readonly database: Database
+  readonly batches: BatchReader
+  readonly log: OpenedLog
+  readonly snapshots: SnapshotStore
+  readonly disk: DiskWatch
+}
+
+interface Needs extends Pick<DiskWatchParts, 'freeElsewhere'> {
+  readonly config: BrokerConfig
+  readonly identity: NodeIdentity
+  readonly metrics: Metrics
+  /** Receives everything that is opened, so that the caller can also close it after a failure. */
+  readonly closers: Closers
+  readonly logger: Logger
+  readonly onFatal: (error: Error) => void
+}
+
+/** Opens and migrates a broker's storage. @throws BrokerError BROKER_REFUSED, UNSUPPORTED_VERSION; DatabaseError */
+export async function openStorage(needs: Needs): Promise<Storage> {
+  const { config, identity, closers, logger } = needs
+  const { database, batches } = await connect(needs)
+  if (!identity.isPlaced) await checkUnused(database, config)
+  const { log, disk } = await openLog(needs)
+  const snapshots = await openSnapshotStore({
+    directory: path.join(config.dataDirectory, 'snapshots'),
+    onEvent: (event) => logger.debug(event, 'snapshot store event'),
+  })
+  closers.add('snapshots', () => snapshots.close())
+  return { database, batches, log, snapshots, disk }
+}
+
+export function logDirectory({ dataDirectory }: BrokerConfig): string {
+  return path.join(dataDirectory, 'log')
+}
+
+async function connect(needs: Needs): Promise<Pick<Storage, 'database' | 'batches'>> {
+  const { config, identity, closers, logger } = needs
+  await ensureDatabase(config.databaseUrl)
+  // A third of the connections is reserved for reads by lagging consumers.
+  const readersMax = Math.max(1, Math.floor(config.databasePoolMax / 3))
+  const connections = {
+    url: config.databaseUrl,
+    mayBeOff: config.databaseMayBeOff,
+    applicationName: `sluice broker ${identity.brokerId}`,
+    onError: (err: Error) => logger.warn({ err }, 'lost a database connection'),
+  }
+  await migrateDatabase(connections)
+  const database = await openDatabase({
+    ...connections,
+    poolMax: Math.max(2, config.databasePoolMax - readersMax),
+  })
+  closers.add('database', () => database.destroy())
+  const batches = new BatchReader({ ...connections, poolMax: readersMax })
+  closers.add('database readers', () => batches.close())
+  return { database, batches }
+}
+
+/** Rejects a used database beside an empty data directory: the directory was lost, or the database is another broker's. */
+async function checkUnused(database: Database, { dataDirectory }: BrokerConfig): Promise<void> {
+  if (await isUnused(database)) return
+  throw new BrokerError(
+    'BROKER_REFUSED',
+    `the data directory ${dataDirectory} is empty, but the database already contains a broker's partitions: restore the data directory that belongs to this database, or use an empty database`,
+    { component: 'broker', outcome: 'no' },
+  )
+}
+
+/** The disk watch starts first, because the log reserves space only while the disk has enough. */
+async function openLog(needs: Needs): Promise<Pick<Storage, 'log' | 'disk'>> {
+  const { config, identity, metrics, closers, logger, onFatal } = needs
+  const opened: { wal?: Wal } = {}
+  const disk = await watchDisk(needs, () => opened.wal?.adjustReserve())
+  const syncSeconds = new Histogram(LATENCY_BOUNDS)
+  const log = await openOrReplaceWal({
+    directory: logDirectory(config),
+    isUsed: identity.isPlaced,
+    nodeUuid: new Uint8Array(Buffer.from(identity.nodeUuid, 'hex')),
+    segmentBytes: config.segmentBytes,
+    cacheBytesMax: config.logCacheBytesMax,
+    mayReserve: () => disk.shortage === undefined,
+    onWritten: (tookMs) => syncSeconds.observe(tookMs / 1000),
+    onFatal,
+  })
+  const { wal } = log
+  opened.wal = wal
+  describeStorage(metrics, { wal, syncSeconds, dataDirectory: config.dataDirectory })
+  closers.add('log', () => wal.close())
+  logger.info(wal.report, 'opened the write-ahead log')
+  return { log, disk }
+}
+
+async function watchDisk(needs: Needs, changed: () => void): Promise<DiskWatch> {
+  const { config, freeElsewhere, closers, logger } = needs
+  const disk = new DiskWatch({
+    freeBytes: () => freeBytesOf(config.dataDirectory),
+    segmentBytes: config.segmentBytes,
+    freeElsewhere,
+    changed,
+    logger,
+  })
+  await disk.look()
+  const tasks = new BackgroundTasks(
+    [{ name: 'disk watch', everyMs: DISK_CHECK_MS, run: () => disk.look() }],
+    logger,
+  )
+  tasks.start()
+  closers.add('disk watch', () => tasks.stop())
+  return disk
+}

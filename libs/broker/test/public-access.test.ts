@@ -34,6 +34,6 @@ test('a broker that ran with a version without secrets goes on, with a warning',
   expect(lines).toHaveLength(1)
   expect(JSON.parse(lines[0]!)).toMatchObject({
     level: 40,
-    msg: expect.stringMatching(/BROKER_HOST=192\.0\.2\.1.*goes on as it was/),
+    msg: expect.stringMatching(/BROKER_HOST=192\.0\.2\.1.*is starting anyway/),
   })
 })

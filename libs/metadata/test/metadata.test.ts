@@ -171,7 +171,7 @@ describe('topics', () => {
       error: {
         code: 'NOT_ENOUGH_BROKERS',
         message: expect.stringMatching(
-          /^no broker can take a new partition: 2 in maintenance, 1 dead; POST .*"enabled": false/,
+          /^no broker can take a new partition: 2 in maintenance, 1 dead; to end maintenance on a broker, use POST .*"enabled": false/,
         ) as unknown,
       },
     }

@@ -72,7 +72,7 @@ test('a later version whose tables this one cannot use is refused before anythin
     code: 'UNSUPPORTED_VERSION',
     outcome: 'no',
     message: expect.stringMatching(
-      new RegExp(`version 7.0.0 changed .*9999_of_the_future.* version ${BUILD_VERSION} cannot run`),
+      new RegExp(`version 7.0.0 migrated .*9999_of_the_future.* version ${BUILD_VERSION} cannot run`),
     ),
   })
   const { rows } = await sql`SELECT FROM kysely_migration WHERE name = '0013_log_configuration'`.execute(db)

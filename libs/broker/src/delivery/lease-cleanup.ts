@@ -40,7 +40,10 @@ export async function passGaps(
   await Promise.all(leased)
 }
 
-/** Ends the expired leases of messages that retention has deleted, so that they count as skipped. Resolves once that is committed. */
+/**
+ * Ends the expired leases of messages that retention has deleted, so that they count as skipped. Resolves once that is
+ * committed.
+ */
 export function dropAbandoned(replica: PartitionReplica, consumerId: number): Promise<unknown> | undefined {
   const messages = replica.projection().leases(consumerId, replica.appendTime).abandoned()
   if (messages.length === 0) return undefined

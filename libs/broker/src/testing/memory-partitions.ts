@@ -19,7 +19,10 @@ const BYTES_MAX = 1024 ** 3
 
 const noDatabase = (): Promise<never> => Promise.reject(new Error('A test cluster has no database.'))
 
-/** The real broker code for the partitions of a test cluster. Each is a Raft group of one replica, with its log in memory. */
+/**
+ * The real broker code for the partitions of a test cluster. Each is a Raft group of one replica, with its log in
+ * memory.
+ */
 export class MemoryPartitions {
   readonly #state: MetadataState
   readonly #partitions = new Map<number, MemoryPartition>()

@@ -13,7 +13,10 @@ export const LEASED_MESSAGES_MAX = 10_000
  * million blocked ones.
  */
 export const CONSUMER_LEASE_BYTES_MAX = 64 * 1024 * 1024
-/** Above this size of a partition's leases, each of its consumers is limited to `LEASED_MESSAGES_MAX` unfinished messages. */
+/**
+ * Above this size of a partition's leases, each of its consumers is limited to `LEASED_MESSAGES_MAX` unfinished
+ * messages.
+ */
 const PARTITION_LEASE_BYTES_MAX = 160 * 1024 * 1024
 
 const EMPTY = new LeaseTable()

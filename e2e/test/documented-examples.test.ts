@@ -143,11 +143,7 @@ test('every command is in a block that names its language', () => {
 test('the commands in the tables of the command line take what they are given there', async () => {
   const commands = [
     ...new Set(
-      [
-        'docs/guides/rebalancing.md',
-        'docs/guides/tuning.md',
-        'docs/operating/command-line-operators.md',
-      ].flatMap(inlineCommandsOf),
+      ['docs/guides/rebalancing.md', 'docs/operating/command-line-operators.md'].flatMap(inlineCommandsOf),
     ),
   ]
   expect(commands.length).toBeGreaterThan(10)

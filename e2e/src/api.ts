@@ -1,6 +1,6 @@
 import http from 'node:http'
 
-export interface Answer {
+export interface Reply {
   readonly status: number
   readonly body: Record<string, unknown>
 }
@@ -25,11 +25,11 @@ export class Api {
     this.#ports = ports
   }
 
-  post(path: string, body: unknown): Promise<Answer> {
+  post(path: string, body: unknown): Promise<Reply> {
     return this.raw('POST', path, JSON.stringify(body))
   }
 
-  get(path: string, body?: unknown): Promise<Answer> {
+  get(path: string, body?: unknown): Promise<Reply> {
     return this.raw('GET', path, body === undefined ? undefined : JSON.stringify(body))
   }
 
@@ -38,7 +38,7 @@ export class Api {
     path: string,
     body: string | undefined,
     headers: http.OutgoingHttpHeaders = {},
-  ): Promise<Answer> {
+  ): Promise<Reply> {
     return new Promise((resolve, reject) => {
       const request = http.request(
         {
@@ -80,12 +80,12 @@ export class Api {
 
   /** Sends a request and returns the response body. Throws unless the request succeeds. */
   async must(method: 'GET' | 'POST', path: string, body?: unknown): Promise<Record<string, unknown>> {
-    const answer = await this.raw(method, path, body === undefined ? undefined : JSON.stringify(body))
-    if (answer.status !== 200 && answer.status !== 201)
+    const response = await this.raw(method, path, body === undefined ? undefined : JSON.stringify(body))
+    if (response.status !== 200 && response.status !== 201)
       throw new Error(
-        `${method} ${path} ${JSON.stringify(body)} → ${answer.status} ${JSON.stringify(answer.body)}`,
+        `${method} ${path} ${JSON.stringify(body)} → ${response.status} ${JSON.stringify(response.body)}`,
       )
-    return answer.body
+    return response.body
   }
 
   async registerProducer(topic: string): Promise<number> {

@@ -68,12 +68,12 @@ export class BackgroundLoad {
     let due = last
     for (let n = 0; !this.#stopping; n++) {
       const message = `${lane.lane}-${n}`
-      const answer = await api
+      const response = await api
         .post('/producer/produce', { producer_id: lane.producerId, topic_name: lane.topic, message })
         .catch(() => undefined)
-      if (answer?.status === 200) {
+      if (response?.status === 200) {
         this.#acknowledged.push(message)
-        if (answer.body['durability'] === 'leader') this.#leaderOnly.push(message)
+        if (response.body['durability'] === 'leader') this.#leaderOnly.push(message)
         this.#longestGapMs = Math.max(this.#longestGapMs, performance.now() - last)
         last = performance.now()
       } else this.#failed++

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { parseArgs } from 'node:util'
 import { delay, messageOf } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
-import { type Answer, Api, repeatableAs } from './api.js'
+import { type Reply, Api, repeatableAs } from './api.js'
 import { type ClusterProcess, LocalCluster } from './local-cluster.js'
 
 export interface KillManagersOptions {
@@ -81,7 +81,7 @@ class TwiceClient {
   }
 }
 
-function textOf(outcome: Answer | string): string {
+function textOf(outcome: Reply | string): string {
   return typeof outcome === 'string' ? outcome : `${outcome.status} ${JSON.stringify(outcome.body)}`
 }
 

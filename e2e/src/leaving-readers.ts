@@ -63,8 +63,8 @@ async function run(cluster: LocalCluster): Promise<readonly string[]> {
     // Read the rest, including the messages that are still being requeued after the last disconnects.
     while (new Set(got).size < MESSAGES) {
       const body = { consumer_id: consumer, topic_name: topic, max_messages: 1000, wait_ms: 5000 }
-      const answer = await api.must('POST', '/consumer/consume', body)
-      const messages = answer['messages'] as { readonly message: string }[]
+      const response = await api.must('POST', '/consumer/consume', body)
+      const messages = response['messages'] as { readonly message: string }[]
       if (messages.length === 0) break
       got.push(...messages.map(({ message }) => message))
     }

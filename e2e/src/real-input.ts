@@ -1,4 +1,4 @@
-import type { Answer, Api } from './api.js'
+import type { Reply, Api } from './api.js'
 import { producerLog } from './producer-logs.js'
 
 export const TOPICS = ['T-1', 'T-2', 'T-3'] as const
@@ -53,17 +53,17 @@ export async function runRealInput(
     let last = performance.now()
     for (const [number, { topic, message }] of log.entries()) {
       for (;;) {
-        const answer: Answer = await api
+        const response: Reply = await api
           .post('/producer/produce', { producer_id: ids.get(topic), topic_name: topic, message })
           .catch((error: unknown) => ({ status: 0, body: { message: String(error) } }))
-        if (answer.status === 200) {
-          const { partition, offset } = answer.body as { partition: string; offset: number }
+        if (response.status === 200) {
+          const { partition, offset } = response.body as { partition: string; offset: number }
           published.push({ producer, number, topic, message, partition, offset })
           break
         }
         refused++
-        if (answer.body['retriable'] !== true && answer.status !== 0)
-          throw new Error(`produce failed with ${answer.status} ${JSON.stringify(answer.body)}`)
+        if (response.body['retriable'] !== true && response.status !== 0)
+          throw new Error(`produce failed with ${response.status} ${JSON.stringify(response.body)}`)
       }
       const now = performance.now()
       longestGapMs = Math.max(longestGapMs, now - last)
@@ -80,14 +80,14 @@ export async function runRealInput(
       for (;;) {
         // Check this before the request: an empty response is final only if the request started after the last publish.
         const mayEnd = !publishing
-        const answer = await api.get('/consumer/consume', { consumer_id: consumer, topic_name: topic })
-        if (answer.status === 200) {
-          const { partition, offset, message } = answer.body as unknown as Delivered
+        const response = await api.get('/consumer/consume', { consumer_id: consumer, topic_name: topic })
+        if (response.status === 200) {
+          const { partition, offset, message } = response.body as unknown as Delivered
           delivered.push({ topic, partition, offset, message })
-        } else if (answer.body['code'] === 'NO_MESSAGES') {
+        } else if (response.body['code'] === 'NO_MESSAGES') {
           if (mayEnd) return
-        } else if (answer.body['retriable'] !== true) {
-          throw new Error(`consume failed with ${answer.status} ${JSON.stringify(answer.body)}`)
+        } else if (response.body['retriable'] !== true) {
+          throw new Error(`consume failed with ${response.status} ${JSON.stringify(response.body)}`)
         }
       }
     })

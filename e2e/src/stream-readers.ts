@@ -87,9 +87,9 @@ export class StreamReaders {
   async #acknowledge({ message, ack_id }: Delivered): Promise<void> {
     const call = { ...this.#consumer, ack_ids: [ack_id] }
     for (;;) {
-      const answer = await this.#api.post('/consumer/ack', call).catch(() => undefined)
-      if (answer?.status === 200) this.done.add(message)
-      if (answer !== undefined && answer.body['retriable'] !== true) return
+      const response = await this.#api.post('/consumer/ack', call).catch(() => undefined)
+      if (response?.status === 200) this.done.add(message)
+      if (response !== undefined && response.body['retriable'] !== true) return
       await delay(20)
     }
   }

@@ -1,7 +1,7 @@
 import { parseArgs } from 'node:util'
 import { delay, messageOf } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
-import type { Answer, Api } from './api.js'
+import type { Reply, Api } from './api.js'
 import { LocalCluster } from './local-cluster.js'
 
 export interface WorkersOptions {
@@ -96,9 +96,9 @@ class Workers {
     const { messagesMax } = this.#options
     while (!this.#stop.aborted) {
       const askedAt = performance.now()
-      const answer = await this.#call('/consumer/consume', { max_messages: messagesMax, wait_ms: 1000 })
-      if (answer?.status !== 200) continue
-      const messages = answer.body['messages'] as readonly Delivered[]
+      const response = await this.#call('/consumer/consume', { max_messages: messagesMax, wait_ms: 1000 })
+      if (response?.status !== 200) continue
+      const messages = response.body['messages'] as readonly Delivered[]
       // Compare with the request's start: a request in flight may carry a message that another worker has acknowledged
       // since.
       for (const { message } of messages)
@@ -122,11 +122,11 @@ class Workers {
     const fails = message.startsWith('poison')
     if (!fails) this.#acknowledged.add(message)
     const body = { ack_ids: [ack_id], ...(fails ? { error: 'cannot be done' } : {}) }
-    const answer = await this.#untilAnswered(fails ? '/consumer/nack' : '/consumer/ack', body)
-    if (answer === undefined) return
-    if (answer.status === 200 && !fails) this.done.set(message, performance.now())
-    else if (answer.status !== 200 && answer.body['code'] !== 'LEASE_EXPIRED')
-      this.faults.push(`${message}: ${JSON.stringify(answer.body)}`)
+    const response = await this.#untilResponse(fails ? '/consumer/nack' : '/consumer/ack', body)
+    if (response === undefined) return
+    if (response.status === 200 && !fails) this.done.set(message, performance.now())
+    else if (response.status !== 200 && response.body['code'] !== 'LEASE_EXPIRED')
+      this.faults.push(`${message}: ${JSON.stringify(response.body)}`)
   }
 
   /** Returns the previous message with the same key, ignoring poison messages. */
@@ -140,16 +140,16 @@ class Workers {
   }
 
   /** Retries an idempotent request until it gets a final response or the drill ends. */
-  async #untilAnswered(path: string, body: object): Promise<Answer | undefined> {
+  async #untilResponse(path: string, body: object): Promise<Reply | undefined> {
     while (!this.#stop.aborted) {
-      const answer = await this.#call(path, body)
-      if (answer !== undefined && answer.body['retriable'] !== true) return answer
+      const response = await this.#call(path, body)
+      if (response !== undefined && response.body['retriable'] !== true) return response
       await delay(50)
     }
     return undefined
   }
 
-  #call(path: string, body: object): Promise<Answer | undefined> {
+  #call(path: string, body: object): Promise<Reply | undefined> {
     return this.#api
       .post(path, { consumer_id: this.#topic.consumer, topic_name: this.#topic.name, ...body })
       .catch(() => undefined)

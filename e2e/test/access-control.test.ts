@@ -11,7 +11,7 @@ import { Sluice } from '@sluice/client'
 import { guardedCalls } from '@sluice/contracts/testing'
 import { EventStream } from '@sluice/foundation/testing'
 import { WebSocket } from 'ws'
-import { type Answer, Api } from '../src/api.js'
+import { type Reply, Api } from '../src/api.js'
 import { CLI } from '../src/cli-program.js'
 import { sluice } from '../src/command.js'
 import { LocalCluster } from '../src/local-cluster.js'
@@ -45,7 +45,7 @@ function call(
     key,
     api = cluster.api,
   }: { readonly body?: object; readonly key?: string; readonly api?: Api } = {},
-): Promise<Answer> {
+): Promise<Reply> {
   const text = body === undefined ? undefined : JSON.stringify(body)
   return api.raw(method, url, text, key === undefined ? {} : bearer(key))
 }
@@ -65,8 +65,8 @@ async function stateNow(): Promise<unknown> {
     '/audit-events',
     '/health-checks?type=producer',
   ]
-  const answers = await Promise.all(paths.map((url) => call('GET', url, { key: adminKey })))
-  return answers.map(({ status, body }) => {
+  const responses = await Promise.all(paths.map((url) => call('GET', url, { key: adminKey })))
+  return responses.map(({ status, body }) => {
     expect(status).toBe(200)
     return body
   })
@@ -209,18 +209,18 @@ test('a key with a limit hears of it through the load balancer, and the client l
     const headers = { 'content-type': 'application/json', ...bearer(key) }
     const text = JSON.stringify({ topic: 'paced', ...more })
     const response = await fetch(`${url}${path}`, { method: 'POST', headers, body: text })
-    const answer = (await response.json()) as Record<string, unknown>
-    return [response.status, response.headers.get('ratelimit'), answer]
+    const reply = (await response.json()) as Record<string, unknown>
+    return [response.status, response.headers.get('ratelimit'), reply]
   }
   const limit = expect.stringMatching(/^"key";a=[0-3];w=[12]$/)
   const [status, ...registered] = await ask('/producer/register', {})
   expect([status, registered]).toEqual([200, [limit, expect.anything()]])
   const { producer_id } = registered[1]
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     [1, 2, 3, 4, 5, 6].map((message) => ask('/producer/produce', { producer_id, message: `${message}` })),
   )
-  for (const answer of answers) expect(answer[1]).toEqual(limit)
-  expect(new Set(answers.map(([code]) => code))).toEqual(new Set([200, 429]))
+  for (const response of responses) expect(response[1]).toEqual(limit)
+  expect(new Set(responses.map(([code]) => code))).toEqual(new Set([200, 429]))
   const retries: string[] = []
   const sluice = new Sluice(url, { key, onRetry: ({ code }) => retries.push(code) })
   for (const message of ['a', 'b']) await sluice.publish('paced', message)

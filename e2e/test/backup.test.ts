@@ -5,7 +5,7 @@ import path from 'node:path'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
-import type { Answer } from '../src/api.js'
+import type { Reply } from '../src/api.js'
 import { type Ended, sluice } from '../src/command.js'
 import { FAULT_SETTINGS } from '../src/fault-settings.js'
 import { inDatabase } from '../src/in-database.js'
@@ -32,15 +32,15 @@ afterAll(async () => {
   await rm(folder, { recursive: true, force: true })
 })
 
-function call(method: string, url: string, body?: object, key = adminKey): Promise<Answer> {
+function call(method: string, url: string, body?: object, key = adminKey): Promise<Reply> {
   const text = body === undefined ? undefined : JSON.stringify(body)
   return cluster.api.raw(method, url, text, { authorization: `Bearer ${key}` })
 }
 
 async function must(method: string, url: string, body?: object): Promise<Record<string, unknown>> {
-  const answer = await call(method, url, body)
-  expect([method, url, answer.status, answer.body]).toEqual([method, url, 200, answer.body])
-  return answer.body
+  const response = await call(method, url, body)
+  expect([method, url, response.status, response.body]).toEqual([method, url, 200, response.body])
+  return response.body
 }
 
 /** The command of the manual that begins so, with the backup and the cluster of this test. */

@@ -189,29 +189,32 @@ const CASES: readonly Case[] = [
 test.each(CASES)('$name: $code from the $component', async ({ call, status, code, component, field }) => {
   const before = await cluster.api.must('GET', '/topics')
   const [method, path, body] = call()
-  const answer = await cluster.api.raw(method, path, JSON.stringify(body))
-  expect(answer.body).toMatchObject({
+  const response = await cluster.api.raw(method, path, JSON.stringify(body))
+  expect(response.body).toMatchObject({
     status: 'failure',
     code,
     component,
     ...(field === undefined ? {} : { field }),
   })
-  expect(answer.status).toBe(status)
+  expect(response.status).toBe(status)
   expect(await cluster.api.must('GET', '/topics')).toEqual(before)
   expect((await cluster.api.get('/size', { consumer_id: consumer, topic_name: 'good' })).body['size']).toBe(0)
 })
 
 test('malformed JSON names the component', async () => {
-  const answer = await cluster.api.raw('POST', '/producer/produce', '{"producer_id": 1,', {
+  const response = await cluster.api.raw('POST', '/producer/produce', '{"producer_id": 1,', {
     'content-type': 'application/json',
   })
-  expect(answer).toMatchObject({ status: 400, body: { code: 'MALFORMED_JSON', component: 'write-manager' } })
+  expect(response).toMatchObject({
+    status: 400,
+    body: { code: 'MALFORMED_JSON', component: 'write-manager' },
+  })
 })
 
 test('a broker address where nothing listens: nothing is added', async () => {
   const before = await cluster.api.must('GET', '/brokers')
-  const answer = await cluster.api.post('/broker', { port: await freePort() })
-  expect(answer.body).toMatchObject({ status: 'failure', code: 'BROKER_UNREACHABLE', field: 'port' })
+  const response = await cluster.api.post('/broker', { port: await freePort() })
+  expect(response.body).toMatchObject({ status: 'failure', code: 'BROKER_UNREACHABLE', field: 'port' })
   const after = await cluster.api.must('GET', '/brokers')
   expect((after['brokers'] as unknown[]).length).toBe((before['brokers'] as unknown[]).length)
 })

@@ -2,7 +2,7 @@ import { rm } from 'node:fs/promises'
 import { ScriptedBroker } from '@sluice/broker/testing'
 import { FEATURES } from '@sluice/metadata'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
-import type { Answer } from '../src/api.js'
+import type { Reply } from '../src/api.js'
 import { ExtraBroker } from '../src/extra-broker.js'
 import { inDatabase } from '../src/in-database.js'
 import { freePort, LocalCluster, until } from '../src/index.js'
@@ -35,14 +35,14 @@ async function everything({ api }: LocalCluster): Promise<unknown> {
   }
 }
 
-async function refusalOf(of: LocalCluster, call: () => Promise<Answer>): Promise<Answer> {
+async function refusalOf(of: LocalCluster, call: () => Promise<Reply>): Promise<Reply> {
   const before = await everything(of)
-  const answer = await call()
+  const response = await call()
   expect(await everything(of)).toEqual(before)
-  return answer
+  return response
 }
 
-const add = (port: number) => (): Promise<Answer> => cluster.api.post('/broker', { port })
+const add = (port: number) => (): Promise<Reply> => cluster.api.post('/broker', { port })
 
 test('a broker that is there already: BROKER_EXISTS', async () => {
   const { port } = cluster.process('broker', 1)
@@ -84,7 +84,7 @@ test('a broker of a version that the cluster does not understand, or that does n
     const node = new ScriptedBroker({
       nodeId: 'waiting',
       clusterId: () => '',
-      answer: (method) => {
+      respond: (method) => {
         asked.push(method)
         return new TextEncoder().encode(JSON.stringify({ ...info, protocol, features }))
       },

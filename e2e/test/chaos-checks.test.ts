@@ -45,7 +45,7 @@ test('a run in which everything was kept has no violation', () => {
       ],
       leased: [],
       registrations: [registration(1)],
-      wrongAnswers: [],
+      wrongResponses: [],
       kept: new Map(),
     },
     contents(STORED),
@@ -55,8 +55,8 @@ test('a run in which everything was kept has no violation', () => {
 })
 
 test('a correct call that is refused for good is a violation', () => {
-  const wrongAnswers = [{ call: 'produce of a#0', status: 500, body: '{}', atMs: 1 }]
-  const history = { sent: THREE, consumers: [], leased: [], registrations: [], wrongAnswers, kept: new Map() }
+  const wrongResponses = [{ call: 'produce of a#0', status: 500, body: '{}', atMs: 1 }]
+  const history = { sent: THREE, consumers: [], leased: [], registrations: [], wrongResponses, kept: new Map() }
   expect(checks(checkEverything(history, contents(STORED), 3))).toEqual(['wrong-answer'])
 })
 

@@ -18,7 +18,7 @@ const RESULT: RunResult = {
     consumers: [],
     leased: [],
     registrations: [],
-    wrongAnswers: [],
+    wrongResponses: [],
     kept: new Map(),
   },
   violations: [],

@@ -136,8 +136,8 @@ test('what a member of a group had when it left goes to the next one at once', a
 
 test('a consumer without a group leaves nothing behind', async () => {
   const countConsumers = async (): Promise<number> => {
-    const answer = await sluice.request('GET', '/health-checks?type=consumer')
-    return (answer['health_checks'] as readonly unknown[]).length
+    const response = await sluice.request('GET', '/health-checks?type=consumer')
+    return (response['health_checks'] as readonly unknown[]).length
   }
   await sluice.publish('once', 'hello')
   const before = await countConsumers()

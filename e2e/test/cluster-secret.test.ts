@@ -40,8 +40,8 @@ describe('a cluster with a secret', () => {
     const producer_id = await api.registerProducer(topic)
     const consumer_id = await api.registerConsumer(topic)
     await api.must('POST', '/producer/produce', { producer_id, topic_name: topic, message: topic })
-    const answer = await api.must('GET', '/consumer/consume', { consumer_id, topic_name: topic })
-    expect(answer['message']).toBe(topic)
+    const response = await api.must('GET', '/consumer/consume', { consumer_id, topic_name: topic })
+    expect(response['message']).toBe(topic)
   }
 
   test('works, with the secret that `sluice start` made for its owner alone', async () => {

@@ -52,41 +52,41 @@ function begin(script: string): { readonly child: ChildProcess; readonly ended: 
 const type = (script: string): Promise<Ended> => begin(script).ended
 
 /** As `type`, of something that works: its standard output. */
-async function answer(script: string): Promise<string> {
+async function respond(script: string): Promise<string> {
   const { code, out, errors } = await type(script)
   expect({ script, code, errors }).toEqual({ script, code: 0, errors: '' })
   return out
 }
 
 test('npm links the command in a checkout of the repository', async () => {
-  expect(await answer(`"${ROOT}/node_modules/.bin/sluice" --version`)).toBe(`${BUILD_VERSION}\n`)
+  expect(await respond(`"${ROOT}/node_modules/.bin/sluice" --version`)).toBe(`${BUILD_VERSION}\n`)
 })
 
 test('messages of the command line, of standard input and of a file come back in order', async () => {
-  expect(await answer("sluice produce orders 'first order'")).toBe(
+  expect(await respond("sluice produce orders 'first order'")).toBe(
     '1 message is stored, in orders.1 at offset 0.\n',
   )
-  await answer(
+  await respond(
     String.raw`printf 'k1\tone\n\r\nk2\ttwo' | sluice produce orders --key-separator '\t' --header from=me`,
   )
-  expect(await answer('sluice consume orders --no-follow')).toBe('first order\none\ntwo\n')
+  expect(await respond('sluice consume orders --no-follow')).toBe('first order\none\ntwo\n')
   expect(
-    await answer(
+    await respond(
       "sluice consume orders --from 1 --no-follow --format '{offset} {key}={value} {header:from}'",
     ),
   ).toBe('1 k1=one me\n2 k2=two me\n')
-  await answer('sluice consume orders --no-follow --json > saved.jsonl')
-  await answer('sluice produce copy --json --file saved.jsonl')
-  expect(await answer('sluice consume copy --no-follow --json')).toBe(
-    (await answer('cat saved.jsonl')).replaceAll('orders.1', 'copy.1'),
+  await respond('sluice consume orders --no-follow --json > saved.jsonl')
+  await respond('sluice produce copy --json --file saved.jsonl')
+  expect(await respond('sluice consume copy --no-follow --json')).toBe(
+    (await respond('cat saved.jsonl')).replaceAll('orders.1', 'copy.1'),
   )
 })
 
 test('a topic says what its producers wait for, and that can be changed', async () => {
-  await answer('sluice topic create readings --partitions 1 --acks leader')
-  expect(await answer('sluice topic describe readings')).toMatch(/^acks +leader$/m)
-  await answer('sluice topic alter readings --acks quorum')
-  expect(await answer('sluice topic describe readings')).not.toContain('leader')
+  await respond('sluice topic create readings --partitions 1 --acks leader')
+  expect(await respond('sluice topic describe readings')).toMatch(/^acks +leader$/m)
+  await respond('sluice topic alter readings --acks quorum')
+  expect(await respond('sluice topic describe readings')).not.toContain('leader')
   expect((await type('sluice topic alter readings --acks all')).errors).toContain(
     'Allowed choices are quorum, leader',
   )
@@ -95,8 +95,8 @@ test('a topic says what its producers wait for, and that can be changed', async 
 test('a file gives the same messages however it is saved, and one that is no text is refused before anything is sent', async () => {
   const text = 'Zoë\n😀 two\n'
   writeFileSync(path.join(directory, 'utf16.txt'), `\ufeff${text.replaceAll('\n', '\r\n')}`, 'utf16le')
-  await answer('sluice produce saved --file utf16.txt')
-  expect(await answer('sluice consume saved --no-follow')).toBe(text)
+  await respond('sluice produce saved --file utf16.txt')
+  expect(await respond('sluice consume saved --no-follow')).toBe(text)
 
   writeFileSync(path.join(directory, 'latin1.txt'), 'fine\nZo\xeb\n', 'latin1')
   const refused = await type('sluice produce unsaved --file latin1.txt')
@@ -107,7 +107,7 @@ test('a file gives the same messages however it is saved, and one that is no tex
 test('a file whose sending is killed and stopped goes on with --resume, and every line is stored once', async () => {
   const lines = Array.from({ length: 40_000 }, (_, i) => `line ${i}`)
   writeFileSync(path.join(directory, 'lines.txt'), lines.join('\n'))
-  await answer('sluice topic create lines --partitions 3')
+  await respond('sluice topic create lines --partitions 3')
   const watcher = { consumer_id: await cluster.api.registerConsumer('lines'), topic_name: 'lines' }
   const command = 'exec sluice produce lines --file lines.txt --rate 8000'
   const stopBehind = async (flags: string, count: number, signal: NodeJS.Signals): Promise<Ended> => {
@@ -131,11 +131,11 @@ test('a file whose sending is killed and stopped goes on with --resume, and ever
   writeFileSync(path.join(directory, 'lines.txt'), ['changed', ...lines.slice(1)].join('\n'))
   expect((await type(`${command} --resume`)).errors).toContain('have changed. Nothing was sent')
   writeFileSync(path.join(directory, 'lines.txt'), lines.join('\n'))
-  expect(await answer(`${command} --resume`)).toMatch(
+  expect(await respond(`${command} --resume`)).toMatch(
     /^\d+ messages are stored in lines, after \d+ from an earlier run\.\n$/,
   )
 
-  const stored = (await answer('sluice consume lines --no-follow')).trimEnd().split('\n')
+  const stored = (await respond('sluice consume lines --no-follow')).trimEnd().split('\n')
   expect(stored.sort()).toEqual(lines.sort())
   expect((await type(`${command} --resume`)).errors).toContain('there is nothing to resume')
 }, 240_000)
@@ -143,14 +143,14 @@ test('a file whose sending is killed and stopped goes on with --resume, and ever
 test('a reader ends at a count, at a time, or when the program behind it does, and leaves nothing behind', async () => {
   const consumers = async (): Promise<unknown> =>
     (await cluster.api.get('/health-checks?type=consumer')).body['health_checks']
-  await answer('sluice produce times a b c')
+  await respond('sluice produce times a b c')
   const before = await consumers()
-  expect(await answer('sluice consume times --count 2')).toBe('a\nb\n')
-  expect(await answer('sluice consume times | head -n 1')).toBe('a\n')
+  expect(await respond('sluice consume times --count 2')).toBe('a\nb\n')
+  expect(await respond('sluice consume times | head -n 1')).toBe('a\n')
   const now = new Date().toISOString()
-  await answer('sluice produce times d')
-  expect(await answer(`sluice consume times --until ${now}`)).toBe('a\nb\nc\n')
-  expect(await answer(`sluice consume times --from ${now} --no-follow`)).toBe('d\n')
+  await respond('sluice produce times d')
+  expect(await respond(`sluice consume times --until ${now}`)).toBe('a\nb\nc\n')
+  expect(await respond(`sluice consume times --from ${now} --no-follow`)).toBe('d\n')
 
   const { child, ended } = begin('exec sluice consume times --from latest')
   await until(
@@ -164,27 +164,27 @@ test('a reader ends at a count, at a time, or when the program behind it does, a
 })
 
 test('a group goes on where it was, and can be looked at, moved, paused and deleted', async () => {
-  await answer('sluice produce jobs a b c d')
-  expect(await answer('sluice consume jobs --group billing --count 2')).toBe('a\nb\n')
-  expect(await answer('sluice consume jobs --group billing --count 1')).toBe('c\n')
-  expect(await answer('sluice group list')).toMatch(
+  await respond('sluice produce jobs a b c d')
+  expect(await respond('sluice consume jobs --group billing --count 2')).toBe('a\nb\n')
+  expect(await respond('sluice consume jobs --group billing --count 1')).toBe('c\n')
+  expect(await respond('sluice group list')).toMatch(
     /^group +topic +ack +state\nbilling +jobs +each +active\n$/,
   )
-  expect(await answer('sluice group describe billing')).toMatch(/\njobs\.1 +3 +4 +1 +active +20/)
+  expect(await respond('sluice group describe billing')).toMatch(/\njobs\.1 +3 +4 +1 +active +20/)
 
   const refused = await type('sluice group seek billing --to 1')
   expect(refused).toMatchObject({ code: 1, errors: 'an offset refers to one partition: add --partition\n' })
-  await answer('sluice group seek billing --to 1 --partition 1')
-  expect(await answer('sluice consume jobs --group billing --count 1')).toBe('b\n')
+  await respond('sluice group seek billing --to 1 --partition 1')
+  expect(await respond('sluice consume jobs --group billing --count 1')).toBe('b\n')
   expect((await type('sluice consume jobs --group billing --from earliest')).errors).toContain(
     'already has offsets in jobs',
   )
 
-  await answer('sluice group pause billing')
-  expect(await answer('sluice consume jobs --group billing --no-follow')).toBe('')
-  await answer('sluice group resume billing')
-  expect(await answer('sluice consume jobs --group billing --no-follow')).toBe('c\nd\n')
-  await answer('sluice group delete billing')
+  await respond('sluice group pause billing')
+  expect(await respond('sluice consume jobs --group billing --no-follow')).toBe('')
+  await respond('sluice group resume billing')
+  expect(await respond('sluice consume jobs --group billing --no-follow')).toBe('c\nd\n')
+  await respond('sluice group delete billing')
   expect(await type('sluice group describe billing')).toMatchObject({
     code: 1,
     errors: 'no topic has a group billing\n',
@@ -192,24 +192,24 @@ test('a group goes on where it was, and can be looked at, moved, paused and dele
 })
 
 test('consume joins with the settings of the group, and uses up no attempt of what it did not print', async () => {
-  await answer('sluice produce letters a b c d e')
+  await respond('sluice produce letters a b c d e')
   const registration = { topic_name: 'letters', group: 'once', ack: 'each', deliveries_max: 2 }
   await cluster.api.must('POST', '/consumer/register', registration)
   for (const letter of 'abc')
-    expect(await answer('sluice consume letters --group once --count 1')).toBe(`${letter}\n`)
-  expect(await answer('sluice consume letters --group once --no-follow')).toBe('d\ne\n')
+    expect(await respond('sluice consume letters --group once --count 1')).toBe(`${letter}\n`)
+  expect(await respond('sluice consume letters --group once --no-follow')).toBe('d\ne\n')
 })
 
 test('consumers without a group are looked after by their number, and a cluster is measured', async () => {
-  await answer('sluice produce numbered one two three')
+  await respond('sluice produce numbered one two three')
   const { body } = await cluster.api.post('/consumer/register', { topic_name: 'numbered' })
   const consumer = `${String(body['consumer_id'])} numbered`
-  expect(await answer('sluice consumer list')).toContain(String(body['consumer_id']))
-  expect(await answer(`sluice consumer describe ${consumer}`)).toMatch(/numbered\.1 +0 +3 +3/)
-  expect(await answer(`sluice consumer seek ${consumer} --to latest`)).toMatch(/numbered\.1 +3/)
-  await answer(`sluice consumer delete ${consumer}`)
+  expect(await respond('sluice consumer list')).toContain(String(body['consumer_id']))
+  expect(await respond(`sluice consumer describe ${consumer}`)).toMatch(/numbered\.1 +0 +3 +3/)
+  expect(await respond(`sluice consumer seek ${consumer} --to latest`)).toMatch(/numbered\.1 +3/)
+  await respond(`sluice consumer delete ${consumer}`)
   expect(await type(`sluice consumer describe ${consumer}`)).toMatchObject({ code: 1 })
 
-  expect(JSON.parse(await answer('sluice bench --messages 2000 --json'))).toMatchObject({ messages: 2000 })
-  expect(await answer('sluice topic list')).not.toContain('bench-')
+  expect(JSON.parse(await respond('sluice bench --messages 2000 --json'))).toMatchObject({ messages: 2000 })
+  expect(await respond('sluice topic list')).not.toContain('bench-')
 })

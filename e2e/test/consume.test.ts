@@ -29,13 +29,13 @@ test('8 readers of one consumer share 2000 messages: each delivered once, nobody
   const toldEmptyAt: number[] = []
   const read = async (): Promise<void> => {
     for (;;) {
-      const answer = await api.get('/consumer/consume', { consumer_id: consumer, topic_name: 'shared' })
-      if (answer.status === 404) {
+      const response = await api.get('/consumer/consume', { consumer_id: consumer, topic_name: 'shared' })
+      if (response.status === 404) {
         toldEmptyAt.push(delivered.length)
         return
       }
-      expect(answer.status).toBe(200)
-      delivered.push(answer.body['message'] as string)
+      expect(response.status).toBe(200)
+      delivered.push(response.body['message'] as string)
     }
   }
   await Promise.all(Array.from({ length: 8 }, read))
@@ -81,8 +81,8 @@ describe('the consumer API', () => {
       topic_name: 'query',
       message: 'über',
     })
-    const answer = await api.get(`/consumer/consume?consumer_id=${consumer}&topic_name=query`)
-    expect(answer.body).toMatchObject({ message: 'über', partition: 'query.1', offset: 0 })
+    const response = await api.get(`/consumer/consume?consumer_id=${consumer}&topic_name=query`)
+    expect(response.body).toMatchObject({ message: 'über', partition: 'query.1', offset: 0 })
   })
 
   test('manual acknowledgement delivers again until it is acknowledged', async () => {

@@ -41,11 +41,11 @@ test('a read manager that stood still takes and gives back nothing that another 
   const read = async (): Promise<number> => {
     const id = randomBytes(16).toString('hex')
     for (;;) {
-      const answer = await api.raw('POST', '/consumer/consume', JSON.stringify(call), {
+      const response = await api.raw('POST', '/consumer/consume', JSON.stringify(call), {
         'idempotency-key': id,
       })
-      if (answer.status !== 200) continue
-      const messages = answer.body['messages'] as { message: string }[]
+      if (response.status !== 200) continue
+      const messages = response.body['messages'] as { message: string }[]
       delivered.push(...messages.map(({ message }) => message))
       return messages.length
     }

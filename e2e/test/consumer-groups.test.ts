@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { until } from '@sluice/foundation/testing'
-import type { Answer } from '../src/api.js'
+import type { Reply } from '../src/api.js'
 import { sluice } from '../src/command.js'
 import { LocalCluster } from '../src/local-cluster.js'
 
@@ -33,7 +33,7 @@ async function createTopic(topic: string) {
   return { publish, join, post, take }
 }
 
-const alter = (group: string, fields: object): Promise<Answer> =>
+const alter = (group: string, fields: object): Promise<Reply> =>
   cluster.api.raw('PATCH', `/groups/${group}`, JSON.stringify(fields))
 const describeGroup = async (group: string): Promise<readonly Fields[]> =>
   (await cluster.api.must('GET', `/groups/${group}`))['topics'] as readonly Fields[]

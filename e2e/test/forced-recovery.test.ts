@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { cp, rm } from 'node:fs/promises'
 import path from 'node:path'
 import { afterEach, expect, test } from '@jest/globals'
-import { type Answer, Api } from '../src/api.js'
+import { type Reply, Api } from '../src/api.js'
 import { launchOf, relaunch, sluice } from '../src/command.js'
 import { acknowledgedInEachDatabase } from '../src/databases.js'
 import { ExtraBroker } from '../src/extra-broker.js'
@@ -75,9 +75,9 @@ async function destroy(running: LocalCluster, broker: ClusterProcess, copyTo?: s
 }
 
 /** Retries a produce request under one idempotency key, because it can time out on a busy machine. */
-async function store({ api }: LocalCluster, body: object): Promise<Answer> {
+async function store({ api }: LocalCluster, body: object): Promise<Reply> {
   const headers = { 'idempotency-key': randomUUID() }
-  let response: Answer | undefined
+  let response: Reply | undefined
   await until(
     async () => {
       response = await api.raw('POST', '/producer/produce', JSON.stringify(body), headers)
@@ -202,9 +202,9 @@ async function nothingIsForcedOnTheHealthy(running: LocalCluster): Promise<void>
       [{ ...order, lost: 'all' }, 'INVALID_REQUEST', /lost must be a list/],
       [{ ...order, format: 2 }, 'UNSUPPORTED_VERSION', /format 1/],
     ] as const) {
-      const answer = await api.post('/recovery/groups', body)
-      expect(answer.body).toMatchObject({ code })
-      expect(answer.body['message']).toMatch(why)
+      const response = await api.post('/recovery/groups', body)
+      expect(response.body).toMatchObject({ code })
+      expect(response.body['message']).toMatch(why)
     }
     const step = { kind: 'begin', operator: 'ann', lost: [2], skips_ids: true, summary: 'no' }
     const record = await api.post('/recovery/record', { format: 1, plan_id: 'x', cluster_id, step })

@@ -101,8 +101,8 @@ test('a plan that is called off moves nothing more, undoes what is under way, an
     () => 'no move begins',
   )
   const id = '00000000000000000000000000000042'
-  const answer = await cluster.api.raw('DELETE', '/rebalance', undefined, { 'x-request-id': id })
-  expect(answer).toMatchObject({ status: 200 })
+  const response = await cluster.api.raw('DELETE', '/rebalance', undefined, { 'x-request-id': id })
+  expect(response).toMatchObject({ status: 200 })
   const plan = await ended()
   expect(plan.state).toBe('cancelled')
   const states = plan.moves.map(({ state }) => state)

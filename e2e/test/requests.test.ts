@@ -5,12 +5,12 @@ import { runRequests } from '../src/requests/run-requests.js'
 const NEVER_DONE = ['addBroker', 'removeBroker', 'removeBrokerByBody']
 
 test('every answer to generated requests is as the OpenAPI document says', async () => {
-  const { sent, answers, neverDone, faults } = await runRequests({ requests: 500, seed: 4, single: true })
+  const { sent, responses, neverDone, faults } = await runRequests({ requests: 500, seed: 4, single: true })
   expect(faults).toEqual([])
   expect(sent).toBe(500)
   expect(neverDone).toEqual(expect.arrayContaining(NEVER_DONE))
   // Most operations must have been carried out, or the requests were about nothing.
   // The others need a real ack id, group or dead letter, which is rarely generated.
   expect(neverDone.length).toBeLessThan(18)
-  expect(answers.get('produce 200')).toBeGreaterThan(3)
+  expect(responses.get('produce 200')).toBeGreaterThan(3)
 }, 120_000)

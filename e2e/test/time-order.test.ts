@@ -31,12 +31,12 @@ async function reader(topic: string): Promise<(count: number) => Promise<readonl
   return async (count) => {
     const all: Delivered[] = []
     while (all.length < count) {
-      const answer = await api.must('POST', '/consumer/consume', {
+      const response = await api.must('POST', '/consumer/consume', {
         ...consumer,
         max_messages: 50,
         wait_ms: 10_000,
       })
-      const messages = answer['messages'] as readonly Delivered[]
+      const messages = response['messages'] as readonly Delivered[]
       if (messages.length === 0) break
       all.push(...messages)
       const ackIds = messages.map(({ ack_id }) => ack_id)

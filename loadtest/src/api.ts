@@ -40,7 +40,7 @@ export class Api {
     const { brokers } = await this.#call('GET', '/brokers')
     if (!Array.isArray(brokers)) throw new Error('the response has no list of brokers')
     return {
-      brokerVersions: brokers.map(({ version }: Answer) => text(version) || 'unknown'),
+      brokerVersions: brokers.map(({ version }: Reply) => text(version) || 'unknown'),
       replicationFactor: integer(await this.#call('GET', '/settings'), 'replication_factor'),
     }
   }
@@ -70,15 +70,15 @@ export class Api {
 
   /** Returns a consumer's next messages, or an empty list if there are none. */
   async consume(topic: string, consumerId: number, messagesMax: number): Promise<Delivered[]> {
-    const answer = await this.#post('/consumer/consume', {
+    const response = await this.#post('/consumer/consume', {
       consumer_id: consumerId,
       topic_name: topic,
       max_messages: messagesMax,
     })
-    const { messages } = answer
+    const { messages } = response
     if (!Array.isArray(messages)) throw new Error('the consume response has no list of messages')
     return messages.map((message: unknown) => {
-      const record = message as Answer
+      const record = message as Reply
       if (typeof record.partition !== 'string') throw new Error('a message has no partition')
       return { partition: record.partition, offset: integer(record, 'offset') }
     })
@@ -101,7 +101,7 @@ export class Api {
     return integer(await this.#call('GET', `/size?${query.toString()}`), 'size')
   }
 
-  #post(path: string, body: object): Promise<Answer> {
+  #post(path: string, body: object): Promise<Reply> {
     return this.#call('POST', path, JSON.stringify(body))
   }
 
@@ -121,16 +121,16 @@ export class Api {
     }
   }
 
-  async #call(method: string, path: string, body?: string): Promise<Answer> {
+  async #call(method: string, path: string, body?: string): Promise<Reply> {
     const response = await this.#send(method, path, body)
-    const answer = (await response.json()) as Answer
-    if (response.ok) return answer
-    throw new ApiError(`${method} ${path}`, response.status, text(answer.code), text(answer.message))
+    const reply = (await response.json()) as Reply
+    if (response.ok) return reply
+    throw new ApiError(`${method} ${path}`, response.status, text(reply.code), text(reply.message))
   }
 }
 
 /** The response fields that the load test reads, before validation. */
-interface Answer {
+interface Reply {
   readonly code?: unknown
   readonly message?: unknown
   readonly messages?: unknown
@@ -149,10 +149,10 @@ function text(value: unknown): string {
 }
 
 function integer(
-  answer: Answer,
+  response: Reply,
   name: 'offset' | 'size' | 'producer_id' | 'consumer_id' | 'replication_factor',
 ): number {
-  const value = answer[name]
+  const value = response[name]
   if (typeof value !== 'number' || !Number.isSafeInteger(value))
     throw new Error(`the response has no ${name}`)
   return value

@@ -2,7 +2,7 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import path from 'node:path'
 
-const ANSWER_LIMIT_MS = 60_000
+const RESPONSE_LIMIT_MS = 60_000
 
 /** A child process that exits when this process disconnects or exits. */
 export class ChildProgram {
@@ -35,7 +35,7 @@ export class ChildProgram {
   /** Waits for the child's next IPC message. @throws Error when the child exits first */
   async heard<T>(): Promise<T> {
     const unwanted = new AbortController()
-    const signal = AbortSignal.any([unwanted.signal, AbortSignal.timeout(ANSWER_LIMIT_MS)])
+    const signal = AbortSignal.any([unwanted.signal, AbortSignal.timeout(RESPONSE_LIMIT_MS)])
     try {
       const ended = this.#exited.then(() => {
         throw new Error(`${this.#name} exited before it responded`)
@@ -49,9 +49,9 @@ export class ChildProgram {
 
   /** Sends an IPC message to the child, and resolves with its response. */
   ask<T>(question: object): Promise<T> {
-    const answer = this.heard<T>()
+    const response = this.heard<T>()
     this.#child.send(question)
-    return answer
+    return response
   }
 
   async stop(): Promise<void> {

@@ -65,10 +65,10 @@ export async function fire(load: Load): Promise<LoadResult> {
   })
   const statuses: Record<number, number> = {}
   const latenciesMs: number[] = []
-  let answers = 0
+  let responses = 0
   let endedEarly = false
   instance.on('response', (_client: unknown, status: number, _bytes: number, latencyMs: number) => {
-    answers += 1
+    responses += 1
     statuses[status] = (statuses[status] ?? 0) + 1
     if (status >= 200 && status < 300) {
       latenciesMs.push(latencyMs)
@@ -85,7 +85,7 @@ export async function fire(load: Load): Promise<LoadResult> {
     statuses,
     errors: result.errors - result.timeouts,
     timeouts: result.timeouts,
-    unanswered: Math.max(0, result.requests.sent - answers),
+    unanswered: Math.max(0, result.requests.sent - responses),
     durationSeconds: result.duration,
     requestsPerSecond: result.duration > 0 ? latenciesMs.length / result.duration : 0,
     p50Ms: quantile(latenciesMs, 0.5),

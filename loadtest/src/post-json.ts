@@ -2,13 +2,13 @@ import type { Dispatcher } from 'undici'
 
 const HEADERS = ['content-type', 'application/json']
 
-export interface RawAnswer {
+export interface RawResponse {
   readonly status: number
   readonly body: Buffer
 }
 
 /** Sends a POST request without a response stream, which would take CPU time from the cluster under test. */
-export function postJson(client: Dispatcher, path: string, body: string): Promise<RawAnswer> {
+export function postJson(client: Dispatcher, path: string, body: string): Promise<RawResponse> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = []
     let status = 0

@@ -35,18 +35,18 @@ export const produceScenario: Scenario = {
     const warmUp = await fire({ ...load, seconds: warmUpSeconds })
     const measured = await fire({ ...load, seconds })
     const acknowledged = warmUp.acknowledged + measured.acknowledged
-    const unanswered = warmUp.unanswered + measured.unanswered + warmUp.timeouts + measured.timeouts
+    const pending = warmUp.unanswered + measured.unanswered + warmUp.timeouts + measured.timeouts
     say(`reading back ${acknowledged} acknowledged messages`)
     const readable = await countReadable(api, topic, reader, acknowledged)
     const notes = [
       `acknowledged ${acknowledged}, read back ${readable.count}, /size reported ${readable.sizeBefore}` +
-        `; up to ${unanswered} more were in flight when the load ended`,
+        `; up to ${pending} more were in flight when the load ended`,
     ]
     const faults = [...faultsOf(warmUp, connections), ...faultsOf(measured, connections)]
     if (readable.count < acknowledged)
       faults.push(`${acknowledged - readable.count} acknowledged messages are missing`)
-    if (readable.count > acknowledged + unanswered) {
-      faults.push(`${readable.count - acknowledged - unanswered} more messages were read than were sent`)
+    if (readable.count > acknowledged + pending) {
+      faults.push(`${readable.count - acknowledged - pending} more messages were read than were sent`)
     }
     if (readable.duplicates > 0) faults.push(`${readable.duplicates} messages were delivered twice`)
     if (readable.sizeBefore < acknowledged) faults.push(`/size reported only ${readable.sizeBefore} messages`)

@@ -10,7 +10,7 @@ export interface Readable {
 
 const batchMax = 1000
 /** After this many consecutive empty responses, outstanding messages count as lost. */
-const emptyAnswersMax = 20
+const emptyResponsesMax = 20
 
 /** Reads and counts all of a consumer's unread messages. */
 export async function countReadable(
@@ -22,7 +22,7 @@ export async function countReadable(
   const sizeBefore = await api.size(topic, consumerId)
   const seen = new Set<string>()
   let duplicates = 0
-  let emptyAnswers = 0
+  let emptyResponses = 0
   for (;;) {
     const messages = await api.consume(topic, consumerId, batchMax)
     for (const { partition, offset } of messages) {
@@ -30,9 +30,9 @@ export async function countReadable(
       if (seen.has(place)) duplicates += 1
       else seen.add(place)
     }
-    emptyAnswers = messages.length === 0 ? emptyAnswers + 1 : 0
+    emptyResponses = messages.length === 0 ? emptyResponses + 1 : 0
     // One empty response ends the read. If messages are missing, retry before counting them as lost.
-    if (emptyAnswers > 0 && (seen.size >= expected || emptyAnswers >= emptyAnswersMax)) break
+    if (emptyResponses > 0 && (seen.size >= expected || emptyResponses >= emptyResponsesMax)) break
   }
   return { count: seen.size, duplicates, sizeBefore }
 }

@@ -74,8 +74,8 @@ export function describeReport(rows: readonly ReportRow[]): string[] {
 
 /** Counts error responses, connection errors and timeouts. Requests in flight at the end of the run are excluded. */
 export function failedCount(load: LoadResult): number {
-  const answers = Object.values(load.statuses).reduce((sum, count) => sum + count, 0)
-  return answers - load.acknowledged + load.errors + load.timeouts
+  const responses = Object.values(load.statuses).reduce((sum, count) => sum + count, 0)
+  return responses - load.acknowledged + load.errors + load.timeouts
 }
 
 /** Formats the predecessor's throughput, which is known for only one number of connections. */

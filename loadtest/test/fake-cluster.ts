@@ -42,8 +42,8 @@ export class FakeCluster {
             ? { consumer_id: Number(url.searchParams.get('consumer_id')) }
             : {}),
         }
-        const [status, answer] = this.#answer(url.pathname, { ...query, ...body })
-        response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(answer))
+        const [status, reply] = this.#respond(url.pathname, { ...query, ...body })
+        response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(reply))
       })
     })
   }
@@ -66,7 +66,7 @@ export class FakeCluster {
     await new Promise((resolve) => this.#server.close(resolve))
   }
 
-  #answer(path: string, call: Call): [number, object] {
+  #respond(path: string, call: Call): [number, object] {
     const topic = call.topic_name ?? ''
     const consumer = call.consumer_id ?? 0
     const end = this.#counts.get(topic) ?? 0

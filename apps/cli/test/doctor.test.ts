@@ -38,6 +38,7 @@ const view: BrokerView = {
   replicas: 3,
   preferred: 1,
   leads: 1,
+  appended: 0,
   lag: 0,
   version: '0.3.0',
   disk: { free_bytes: 100 * GIB, total_bytes: 200 * GIB },
@@ -46,7 +47,7 @@ const report = (more: Partial<BrokerReport> = {}): BrokerReport => ({
   name: 'broker 2',
   address: '127.0.0.1:7002',
   view,
-  answer: { status, clock: { min: -500, max: 500 } },
+  response: { status, clock: { min: -500, max: 500 } },
   ...more,
 })
 const codes = ({ findings }: CheckResult): readonly string[] => findings.map(({ code }) => code)
@@ -69,11 +70,11 @@ async function listen(): Promise<number> {
 describe('the clock', () => {
   const checkAgainst = async (shiftMs: number): Promise<CheckResult> => {
     const address = `127.0.0.1:${await listen()}`
-    const answer = await askBroker(address, {
+    const response = await askBroker(address, {
       clock: { ...systemClock, now: () => Date.now() + shiftMs },
       fetchBroker: brokerFetch({}),
     })
-    return checkClock([report({ address, answer })])
+    return checkClock([report({ address, response })])
   }
 
   test('is well when a broker answers with the same time', async () => {
@@ -169,14 +170,14 @@ test('the lowest limit of open files counts', () => {
 })
 
 test('several versions are found, this command included', () => {
-  const older = report({ answer: { status: { ...status, version: '0.2.0' }, clock: undefined } })
+  const older = report({ response: { status: { ...status, version: '0.2.0' }, clock: undefined } })
   expect(checkVersions('0.3.0', [report(), older]).findings).toMatchObject([
     {
       code: 'versions-differ',
       problem: 'Different versions are running: 0.3.0 (this command, broker 2); 0.2.0 (broker 2).',
     },
   ])
-  expect(codes(checkVersions('0.3.0', [report(), report({ answer: 'gone' })]))).toEqual([])
+  expect(codes(checkVersions('0.3.0', [report(), report({ response: 'gone' })]))).toEqual([])
 })
 
 test('directories and brokers of another cluster are found', () => {
@@ -184,7 +185,9 @@ test('directories and brokers of another cluster are found', () => {
     { path: '/data/broker-1', clusterId: 'a'.repeat(32) },
     { path: '/data/broker-2', clusterId: 'b'.repeat(32) },
   ]
-  const stranger = report({ answer: { status: { ...status, clusterId: 'c'.repeat(32) }, clock: undefined } })
+  const stranger = report({
+    response: { status: { ...status, clusterId: 'c'.repeat(32) }, clock: undefined },
+  })
   const { findings } = checkClusters('a'.repeat(32), directories, [report(), stranger])
   expect(findings).toMatchObject([
     { code: 'clusters-mixed', subject: '/data/broker-2' },
@@ -205,7 +208,7 @@ describe('the peers', () => {
   })
 
   test('a broker that does not answer the cluster is missing, and is told once', () => {
-    const silent = report({ view: { ...view, version: null }, answer: 'connect ECONNREFUSED' })
+    const silent = report({ view: { ...view, version: null }, response: 'connect ECONNREFUSED' })
     const processes = [process('broker-1', true), process('broker-2', false)]
     expect(checkPeers({ ...facts, processes, brokers: [silent] }).findings).toMatchObject([
       { code: 'broker-missing', subject: 'broker/2' },
@@ -220,7 +223,7 @@ describe('the peers', () => {
   })
 
   test('a broker that only this machine cannot reach is no fault, but not everything was checked', () => {
-    const hidden = report({ answer: 'connect ETIMEDOUT' })
+    const hidden = report({ response: 'connect ETIMEDOUT' })
     const { findings, unchecked } = checkPeers({ ...facts, brokers: [hidden] })
     expect(findings).toEqual([])
     expect(unchecked).toEqual([expect.stringContaining('broker 2 is serving the cluster') as unknown])
@@ -239,7 +242,7 @@ describe('the peers', () => {
 
 test('a database that nobody serves, and one that a broker reports, are found without the password', async () => {
   const port = await listen()
-  const failing = report({ answer: { status: { ...status, database_failure: 'gone' }, clock: undefined } })
+  const failing = report({ response: { status: { ...status, database_failure: 'gone' }, clock: undefined } })
   const url = `postgres://me:secret@127.0.0.1:${port}/postgres`
   const { findings } = await checkDatabases([url, `postgres://me:secret@127.0.0.1:${port}/other`], [failing])
   expect(findings.map(({ code }) => code)).toEqual(['database-unreachable', 'database-failing'])

@@ -23,7 +23,7 @@ export function signIn(key: string): void {
 export async function call<T>(method: Method, path: string, body?: object): Promise<T> {
   const key = sessionStorage.getItem(KEY_ITEM)
   let response: Response
-  let answer: Record<string, unknown>
+  let reply: Record<string, unknown>
   try {
     response = await fetch(`../${path}`, {
       method,
@@ -34,12 +34,12 @@ export async function call<T>(method: Method, path: string, body?: object): Prom
       ...(body === undefined ? {} : { body: JSON.stringify(body) }),
       signal: AbortSignal.timeout(TIMEOUT_MS),
     })
-    answer = (await response.json()) as Record<string, unknown>
+    reply = (await response.json()) as Record<string, unknown>
   } catch {
     throw new ApiFailure('UNREACHABLE', 'Cannot reach the load balancer. Check that the cluster is running.')
   }
-  if (response.ok) return answer as T
-  throw new ApiFailure(String(answer['code']), String(answer['message']))
+  if (response.ok) return reply as T
+  throw new ApiFailure(String(reply['code']), String(reply['message']))
 }
 
 /** Builds a URL path from escaped segments: `at('topics', name)`. */

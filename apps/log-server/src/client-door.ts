@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { browserProblem } from './browser-request.js'
-import { HeldAnswer } from './held-answer.js'
+import { HeldResponse } from './held-response.js'
 import type { LogNode } from './log-node.js'
 
 /** Maximum size of one log entry. */
@@ -105,8 +105,8 @@ export class ClientDoor {
     request.on('end', () => {
       if (isTooLarge) return
       let withdraw = (): void => undefined
-      const answer = new HeldAnswer(response, () => withdraw())
-      withdraw = this.#node.put(Buffer.concat(parts), (outcome) => answer.settle(outcome))
+      const reply = new HeldResponse(response, () => withdraw())
+      withdraw = this.#node.put(Buffer.concat(parts), (outcome) => reply.settle(outcome))
     })
   }
 

@@ -11,7 +11,7 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 
 const MAIN = fileURLToPath(new URL('../dist/main.js', import.meta.url))
 
-interface Answer {
+interface Reply {
   readonly status: number
   readonly text: string
   readonly bytes: Buffer
@@ -24,7 +24,7 @@ function ask(
   path: string,
   body?: Uint8Array,
   headers = {},
-): Promise<Answer | undefined> {
+): Promise<Reply | undefined> {
   return new Promise((resolve) => {
     const sent = request({ host: '127.0.0.1', port, path, method, headers, agent: false }, (response) => {
       const chunks: Buffer[] = []
@@ -59,7 +59,7 @@ async function start(count: number): Promise<readonly number[]> {
   return servers.ports
 }
 
-async function put(port: number, text: string): Promise<Answer | undefined> {
+async function put(port: number, text: string): Promise<Reply | undefined> {
   return ask(port, 'PUT', '/', Buffer.from(text))
 }
 
@@ -143,7 +143,7 @@ describe('what makes no sense', () => {
 
   test('an upgrade of somebody who is no node is refused', async () => {
     const [one] = (await start(1)) as [number]
-    const answer = await new Promise<string>((resolve, reject) => {
+    const response = await new Promise<string>((resolve, reject) => {
       const socket = connect(one, '127.0.0.1')
       let text = ''
       socket.on('data', (chunk) => (text += chunk.toString()))
@@ -151,7 +151,7 @@ describe('what makes no sense', () => {
       socket.on('error', reject)
       socket.write('GET /peers HTTP/1.1\r\nhost: x\r\nconnection: upgrade\r\nupgrade: sluice-log/1\r\n\r\n')
     })
-    expect(answer).toMatch(/^HTTP\/1\.1 403 .*\r\nx-log-refused: the output id or the list of nodes differs/s)
+    expect(response).toMatch(/^HTTP\/1\.1 403 .*\r\nx-log-refused: the output id or the list of nodes differs/s)
   })
 
   test.each<[string, readonly string[], RegExp]>([

@@ -12,7 +12,7 @@ export interface SimulatedPut {
   readonly text: string
   readonly node: number
   outcome: PutOutcome | undefined
-  answeredAtMs: number
+  respondedAtMs: number
 }
 
 /** Nodes of the log in virtual time, on a network that delays and loses frames. */
@@ -72,11 +72,11 @@ export class SimulatedLog {
   }
 
   put(text: string, node: number): void {
-    const put: SimulatedPut = { text, node, outcome: undefined, answeredAtMs: Infinity }
+    const put: SimulatedPut = { text, node, outcome: undefined, respondedAtMs: Infinity }
     this.puts.push(put)
     this.nodes[node - 1]!.put(Buffer.from(text), (outcome) => {
       put.outcome = outcome
-      put.answeredAtMs = this.nowMs
+      put.respondedAtMs = this.nowMs
     })
   }
 

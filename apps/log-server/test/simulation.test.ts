@@ -37,7 +37,7 @@ function live(seed: number): SimulatedLog {
 function verdictOf(log: SimulatedLog): ReturnType<typeof judge> {
   const logged = log.puts.filter(({ outcome }) => outcome === 'stored')
   return judge(
-    logged.map(({ text, answeredAtMs }) => ({ text, sentAtMs: 0, answeredAtMs })),
+    logged.map(({ text, respondedAtMs }) => ({ text, sentAtMs: 0, respondedAtMs })),
     log.nodes.map((_, i) => ({
       name: `node ${i + 1}`,
       lines: log.log(i + 1),

@@ -4,7 +4,7 @@ import { judge, type LoggedEntry } from '../src/demo/verdict.js'
 const logged: readonly LoggedEntry[] = ['a', 'b', 'c'].map((text, i) => ({
   text,
   sentAtMs: i * 100,
-  answeredAtMs: i * 100 + 10,
+  respondedAtMs: i * 100 + 10,
 }))
 
 function server(lines: readonly string[], crashedAtMs?: number): Parameters<typeof judge>[1][number] {

@@ -1,13 +1,13 @@
 import { delay, type Random } from '@sluice/foundation'
-import type { Answer, Api } from '../api.js'
+import type { Reply, Api } from '../api.js'
 
 /** The outcome of one attempt, as the client sees it. */
 export type CallOutcome =
   | { readonly kind: 'success'; readonly body: Record<string, unknown> }
   /** The request definitely had no effect. */
-  | { readonly kind: 'refused'; readonly retriable: boolean; readonly answer: Answer }
+  | { readonly kind: 'refused'; readonly retriable: boolean; readonly response: Reply }
   /** The request may have taken effect. */
-  | { readonly kind: 'unknown'; readonly retriable: boolean; readonly answer: Answer | undefined }
+  | { readonly kind: 'unknown'; readonly retriable: boolean; readonly response: Reply | undefined }
 
 /** Sends a request once. Never throws: connection errors are returned as outcomes. */
 export async function attempt(
@@ -16,25 +16,25 @@ export async function attempt(
   body: unknown,
   headers: Readonly<Record<string, string>> = {},
 ): Promise<CallOutcome> {
-  let answer: Answer
+  let response: Reply
   try {
-    answer = await api.raw('POST', path, JSON.stringify(body), headers)
+    response = await api.raw('POST', path, JSON.stringify(body), headers)
   } catch (error) {
     // If the connection was refused, the request was never sent and cannot have had an effect.
     const refused = (error as NodeJS.ErrnoException).code === 'ECONNREFUSED'
     return refused
-      ? { kind: 'refused', retriable: true, answer: { status: 0, body: {} } }
-      : { kind: 'unknown', retriable: true, answer: undefined }
+      ? { kind: 'refused', retriable: true, response: { status: 0, body: {} } }
+      : { kind: 'unknown', retriable: true, response: undefined }
   }
-  if (answer.status === 200 || answer.status === 201) return { kind: 'success', body: answer.body }
-  const retriable = answer.body['retriable'] === true
-  return { kind: answer.body['outcome'] === 'no' ? 'refused' : 'unknown', retriable, answer }
+  if (response.status === 200 || response.status === 201) return { kind: 'success', body: response.body }
+  const retriable = response.body['retriable'] === true
+  return { kind: response.body['outcome'] === 'no' ? 'refused' : 'unknown', retriable, response }
 }
 
 /** The final outcome of a request: success, or an error that is not retriable. */
-export type FinalAnswer =
+export type FinalResponse =
   | { readonly kind: 'success'; readonly body: Record<string, unknown> }
-  | { readonly kind: 'refused'; readonly answer: Answer }
+  | { readonly kind: 'refused'; readonly response: Reply }
 
 const RETRY_MS = 50
 
@@ -43,7 +43,7 @@ const RETRY_MS = 50
  * @param options.failures collects the error code of each failed attempt
  * @returns undefined if `giveUp` aborts first
  */
-export async function untilAnswered(
+export async function untilResponse(
   api: Pick<Api, 'raw'>,
   path: string,
   body: unknown,
@@ -52,14 +52,14 @@ export async function untilAnswered(
     readonly headers?: Readonly<Record<string, string>>
     readonly failures?: string[]
   },
-): Promise<FinalAnswer | undefined> {
+): Promise<FinalResponse | undefined> {
   const { giveUp, headers = {}, failures = [] } = options
   while (!giveUp.aborted) {
     const outcome = await attempt(api, path, body, headers)
     if (outcome.kind === 'success') return outcome
-    const { answer, retriable } = outcome
-    if (!retriable && answer !== undefined) return { kind: 'refused', answer }
-    const code = answer?.body['code']
+    const { response, retriable } = outcome
+    if (!retriable && response !== undefined) return { kind: 'refused', response }
+    const code = response?.body['code']
     failures.push(typeof code === 'string' ? code : 'no response')
     await delay(RETRY_MS, giveUp).catch(() => undefined)
   }

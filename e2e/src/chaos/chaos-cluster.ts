@@ -350,8 +350,8 @@ export class ChaosCluster {
   async #ask(port: number, url: string): Promise<Record<string, unknown> | undefined> {
     const api = new Api(port)
     try {
-      const answer = await api.get(url)
-      return answer.status === 200 ? answer.body : undefined
+      const response = await api.get(url)
+      return response.status === 200 ? response.body : undefined
     } catch {
       return undefined
     } finally {

@@ -8,7 +8,7 @@ import { checkOrder } from './check-order.js'
 import { checkReplicas } from './check-replicas.js'
 import { checkRetention } from './check-retention.js'
 import { groupBy } from './grouping.js'
-import type { Contents, History, Violation, WrongAnswer } from './history.js'
+import type { Contents, History, Violation, WrongResponse } from './history.js'
 import type { FaultSpan } from './produce-gap.js'
 
 /** Checks every guarantee against the clients' history and the final contents of the cluster. */
@@ -28,14 +28,14 @@ export function checkEverything(
     ...checkEmptiness(history.consumers, history.sent),
     ...checkLeases(history, contents, spans),
     ...checkMetadata(history.registrations, contents),
-    ...wrongAnswers(history.wrongAnswers),
+    ...wrongResponses(history.wrongResponses),
   ]
 }
 
 /** Returns one violation per status and error code, with the number of requests and the first example. */
-function wrongAnswers(answers: readonly WrongAnswer[]): readonly Violation[] {
+function wrongResponses(responses: readonly WrongResponse[]): readonly Violation[] {
   const groups = groupBy(
-    answers,
+    responses,
     ({ status, body }) => `${status} ${/"code":"[A-Z_]+"/.exec(body)?.[0] ?? ''}`,
   )
   return Array.from(groups.values(), (group) => {

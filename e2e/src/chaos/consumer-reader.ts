@@ -1,7 +1,7 @@
 import { delay, type Random } from '@sluice/foundation'
 import { type Api, repeatableAs } from '../api.js'
-import { newRequestId, untilAnswered } from './call-outcome.js'
-import type { ConsumerHistory, Place, WrongAnswer } from './history.js'
+import { newRequestId, untilResponse } from './call-outcome.js'
+import type { ConsumerHistory, Place, WrongResponse } from './history.js'
 
 export interface ReaderOptions {
   readonly api: Pick<Api, 'raw'>
@@ -15,7 +15,7 @@ export interface ReaderOptions {
   /** The pause between requests, so that retention can overtake the consumer. */
   readonly paceMs?: number
   readonly random: Random
-  readonly onWrongAnswer: (answer: WrongAnswer) => void
+  readonly onWrongResponse: (response: WrongResponse) => void
 }
 
 const MESSAGES_MAX = 50
@@ -25,7 +25,7 @@ interface Delivered extends Place {
   readonly message: string
 }
 
-interface Answer {
+interface Reply {
   readonly delivered: readonly Delivered[]
   /** Messages that were deleted before they were read, by partition. */
   readonly skipped: Readonly<Record<string, number>>
@@ -58,9 +58,9 @@ export class ConsumerReader {
     while (!giveUp.aborted) {
       const mayEnd = drain.aborted
       const startedMs = performance.now()
-      const answer = await this.#consume(giveUp)
-      if (answer === undefined) return
-      const { delivered, skipped, call } = answer
+      const response = await this.#consume(giveUp)
+      if (response === undefined) return
+      const { delivered, skipped, call } = response
       for (const [partition, count] of Object.entries(skipped))
         this.history.events.push({ kind: 'skipped', partition, count })
       const atMs = performance.now()
@@ -77,7 +77,7 @@ export class ConsumerReader {
   }
 
   /** @returns undefined if `giveUp` aborts, or the request fails permanently */
-  async #consume(giveUp: AbortSignal): Promise<Answer | undefined> {
+  async #consume(giveUp: AbortSignal): Promise<Reply | undefined> {
     const { consumerId, topic, random } = this.#options
     const requestId = newRequestId(random)
     const startedMs = performance.now()
@@ -94,7 +94,7 @@ export class ConsumerReader {
     return {
       call: failures.length === 0 ? begun : `${begun}, after ${failures.slice(-6).join(', ')}`,
       delivered: body['messages'] as readonly Delivered[],
-      skipped: (body['skipped'] ?? {}) as Answer['skipped'],
+      skipped: (body['skipped'] ?? {}) as Reply['skipped'],
     }
   }
 
@@ -116,13 +116,13 @@ export class ConsumerReader {
     giveUp: AbortSignal,
     failures: string[] = [],
   ): Promise<Record<string, unknown> | undefined> {
-    const { api, name, isStrict, onWrongAnswer } = this.#options
-    const final = await untilAnswered(api, path, call, { headers, giveUp, failures })
+    const { api, name, isStrict, onWrongResponse } = this.#options
+    const final = await untilResponse(api, path, call, { headers, giveUp, failures })
     if (final?.kind !== 'refused') return final?.body
-    const { status, body } = final.answer
+    const { status, body } = final.response
     if (isStrict === true && body['code'] === 'OFFSET_OUT_OF_RANGE') this.history.end = 'refused'
     else
-      onWrongAnswer({
+      onWrongResponse({
         call: `${path} of ${name}`,
         status,
         body: JSON.stringify(body),

@@ -106,7 +106,7 @@ export interface Registration {
 }
 
 /** A valid request that failed with an error that is not retriable. */
-export interface WrongAnswer {
+export interface WrongResponse {
   readonly call: string
   readonly status: number
   readonly body: string
@@ -119,7 +119,7 @@ export interface History {
   readonly consumers: readonly ConsumerHistory[]
   readonly leased: readonly LeasedHistory[]
   readonly registrations: readonly Registration[]
-  readonly wrongAnswers: readonly WrongAnswer[]
+  readonly wrongResponses: readonly WrongResponse[]
   /** The number of messages that each partition must retain, by topic. Topics without retention are omitted. */
   readonly kept: ReadonlyMap<string, number>
 }

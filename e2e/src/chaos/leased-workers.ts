@@ -1,7 +1,7 @@
 import { delay, type Random } from '@sluice/foundation'
 import { type Api, repeatableAs } from '../api.js'
-import { newRequestId, untilAnswered } from './call-outcome.js'
-import type { LeasedDelivery, LeasedHistory, SentMessage, Settlement, WrongAnswer } from './history.js'
+import { newRequestId, untilResponse } from './call-outcome.js'
+import type { LeasedDelivery, LeasedHistory, SentMessage, Settlement, WrongResponse } from './history.js'
 
 export interface LeasedWorkersOptions {
   readonly api: Pick<Api, 'raw'>
@@ -16,7 +16,7 @@ export interface LeasedWorkersOptions {
   readonly sent: () => readonly SentMessage[]
   /** Returns the values read from the dead-letter topic so far. */
   readonly deadLetters: () => ReadonlySet<string>
-  readonly onWrongAnswer: (answer: WrongAnswer) => void
+  readonly onWrongResponse: (response: WrongResponse) => void
 }
 
 interface Delivered {
@@ -146,7 +146,7 @@ export class LeasedWorkers {
     const final = await this.#call(`/consumer/${path}`, { ack_ids: ackIds, ...fields }, giveUp)
     if (final === undefined) return
     const endedMs = performance.now()
-    const expired = final.kind === 'refused' ? (final.answer.body['ack_ids'] as readonly string[]) : []
+    const expired = final.kind === 'refused' ? (final.response.body['ack_ids'] as readonly string[]) : []
     for (const [i, { settlements, ackId, value }] of deliveries.entries()) {
       const done = !expired.includes(ackId)
       settlements[begun[i]!] = { kind, startedMs, endedMs, done }
@@ -159,16 +159,16 @@ export class LeasedWorkers {
     fields: object,
     giveUp: AbortSignal,
     headers: Readonly<Record<string, string>> = {},
-  ): ReturnType<typeof untilAnswered> {
-    const { api, consumerId, topic, name, onWrongAnswer } = this.#options
+  ): ReturnType<typeof untilResponse> {
+    const { api, consumerId, topic, name, onWrongResponse } = this.#options
     const body = { consumer_id: consumerId, topic_name: topic, ...fields }
-    const final = await untilAnswered(api, path, body, { giveUp, headers })
-    if (final?.kind !== 'refused' || final.answer.body['code'] === 'LEASE_EXPIRED') return final
-    const { answer } = final
-    onWrongAnswer({
+    const final = await untilResponse(api, path, body, { giveUp, headers })
+    if (final?.kind !== 'refused' || final.response.body['code'] === 'LEASE_EXPIRED') return final
+    const { response } = final
+    onWrongResponse({
       call: `${path} of ${name}`,
-      status: answer.status,
-      body: JSON.stringify(answer.body),
+      status: response.status,
+      body: JSON.stringify(response.body),
       atMs: performance.now(),
     })
     return undefined

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { delay } from '@sluice/foundation'
 import { type Api, repeatableAs } from '../api.js'
 import { attempt } from './call-outcome.js'
-import type { Place, SentMessage, WrongAnswer } from './history.js'
+import type { Place, SentMessage, WrongResponse } from './history.js'
 
 export interface LaneOptions {
   readonly api: Pick<Api, 'raw'>
@@ -20,7 +20,7 @@ export interface LaneOptions {
   /** How the cluster deduplicates retries. */
   readonly knownBy: 'message-id' | 'idempotency-key'
   readonly onAcknowledged: (count: number, atMs: number) => void
-  readonly onWrongAnswer: (answer: WrongAnswer) => void
+  readonly onWrongResponse: (response: WrongResponse) => void
 }
 
 const RETRY_MS = 50
@@ -55,7 +55,7 @@ export class ProducerLane {
   }
 
   async #sendOne(giveUp: AbortSignal): Promise<void> {
-    const { api, onAcknowledged, onWrongAnswer } = this.#options
+    const { api, onAcknowledged, onWrongResponse } = this.#options
     const messages = this.#next()
     const body = this.#body(messages)
     const headers =
@@ -72,12 +72,12 @@ export class ProducerLane {
       for (const message of messages)
         if (outcome.kind === 'unknown') message.unknownAttempts++
         else message.refusedAttempts++
-      if (!outcome.retriable && outcome.answer !== undefined) {
+      if (!outcome.retriable && outcome.response !== undefined) {
         // The error is not retriable, so record it and move on.
-        onWrongAnswer({
+        onWrongResponse({
           call: `produce of ${messages[0]!.lane}#${messages[0]!.number}`,
-          status: outcome.answer.status,
-          body: JSON.stringify(outcome.answer.body),
+          status: outcome.response.status,
+          body: JSON.stringify(outcome.response.body),
           atMs,
         })
         return

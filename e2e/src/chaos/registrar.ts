@@ -1,13 +1,13 @@
 import { delay } from '@sluice/foundation'
 import type { Api } from '../api.js'
 import { attempt } from './call-outcome.js'
-import type { Registration, WrongAnswer } from './history.js'
+import type { Registration, WrongResponse } from './history.js'
 
 export interface RegistrarOptions {
   readonly api: Api
   /** Called for each new producer. It publishes one message, which must work immediately. */
   readonly onProducer: (topic: string, producerId: number) => Promise<void>
-  readonly onWrongAnswer: (answer: WrongAnswer) => void
+  readonly onWrongResponse: (response: WrongResponse) => void
 }
 
 const PACE_MS = 300
@@ -65,11 +65,11 @@ export class Registrar {
     }
     if (outcome.kind === 'unknown')
       this.registrations.push({ kind, topic, startedMs, endedMs, outcome: 'unknown' })
-    if (!outcome.retriable && outcome.answer !== undefined)
-      this.#options.onWrongAnswer({
+    if (!outcome.retriable && outcome.response !== undefined)
+      this.#options.onWrongResponse({
         call: `${path} of ${topic}`,
-        status: outcome.answer.status,
-        body: JSON.stringify(outcome.answer.body),
+        status: outcome.response.status,
+        body: JSON.stringify(outcome.response.body),
         atMs: endedMs,
       })
     return undefined

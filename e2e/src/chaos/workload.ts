@@ -3,7 +3,7 @@ import { delay, type Random } from '@sluice/foundation'
 import { Api } from '../api.js'
 import { attempt } from './call-outcome.js'
 import { ConsumerReader } from './consumer-reader.js'
-import type { Acknowledgement, History, WrongAnswer } from './history.js'
+import type { Acknowledgement, History, WrongResponse } from './history.js'
 import { LeasedWorkers } from './leased-workers.js'
 import { ProducerLane } from './producer-lane.js'
 import { Registrar } from './registrar.js'
@@ -45,7 +45,7 @@ export class Workload {
   /** The consumers of the dead-letter topics, which must keep reading until the workers have finished. */
   readonly #deadLetterReaders: ConsumerReader[] = []
   readonly #registrar: Registrar
-  readonly #wrongAnswers: WrongAnswer[] = []
+  readonly #wrongResponses: WrongResponse[] = []
   readonly #acknowledged: Acknowledgement[] = []
   readonly #stopProducing = new AbortController()
   readonly #drain = new AbortController()
@@ -63,7 +63,7 @@ export class Workload {
     this.#api = api
     this.#registrar = new Registrar({
       api,
-      onWrongAnswer: (answer) => this.#wrongAnswers.push(answer),
+      onWrongResponse: (response) => this.#wrongResponses.push(response),
       onProducer: async (topic, producerId) => {
         const lane = this.#lane({
           topic,
@@ -155,7 +155,7 @@ export class Workload {
       consumers: [...this.#readers, ...this.#deadLetterReaders].map((reader) => reader.history),
       leased: this.#workers.map(({ history }) => history),
       registrations: this.#registrar.registrations,
-      wrongAnswers: this.#wrongAnswers,
+      wrongResponses: this.#wrongResponses,
       kept: new Map([[KEPT.topic, KEPT.messages]]),
     }
   }
@@ -194,7 +194,7 @@ export class Workload {
             ack,
             paceMs: topic === KEPT.topic ? SLOW_PACE_MS : 0,
             random,
-            onWrongAnswer: (answer) => this.#wrongAnswers.push(answer),
+            onWrongResponse: (response) => this.#wrongResponses.push(response),
           }),
         )
       }
@@ -231,7 +231,7 @@ export class Workload {
       const common = {
         api: this.#api,
         random,
-        onWrongAnswer: (answer: WrongAnswer) => this.#wrongAnswers.push(answer),
+        onWrongResponse: (response: WrongResponse) => this.#wrongResponses.push(response),
       }
       const reader = new ConsumerReader({
         ...common,
@@ -279,7 +279,7 @@ export class Workload {
         isLate: true,
         paceMs: SLOW_PACE_MS,
         random,
-        onWrongAnswer: (answer) => this.#wrongAnswers.push(answer),
+        onWrongResponse: (response) => this.#wrongResponses.push(response),
       })
       this.#readers.push(reader)
       await reader.run(this.#drain.signal, this.#giveUp.signal)
@@ -301,7 +301,7 @@ export class Workload {
       api: this.#api,
       knownBy: lane.messagesPerCall > 1 ? 'idempotency-key' : 'message-id',
       onAcknowledged: (count, atMs) => this.#acknowledged.push({ lane: lane.name, atMs, count }),
-      onWrongAnswer: (answer) => this.#wrongAnswers.push(answer),
+      onWrongResponse: (response) => this.#wrongResponses.push(response),
     })
     this.#lanes.push(made)
     return made

@@ -85,8 +85,8 @@ export class FixedRate {
       failedAttempts++
       if (outcome.kind === 'unknown') message.unknownAttempts++
       else message.refusedAttempts++
-      const { answer } = outcome
-      failure ||= answer === undefined ? 'no response' : `${answer.status} ${JSON.stringify(answer.body)}`
+      const { response } = outcome
+      failure ||= response === undefined ? 'no response' : `${response.status} ${JSON.stringify(response.body)}`
       if (!outcome.retriable) break
       await delay(RETRY_MS, giveUp).catch(() => undefined)
     }

@@ -2,7 +2,7 @@ import { delay, median } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
 import { Api } from '../api.js'
 import type { ChaosCluster } from '../chaos/chaos-cluster.js'
-import type { Acknowledgement, WrongAnswer } from '../chaos/history.js'
+import type { Acknowledgement, WrongResponse } from '../chaos/history.js'
 import { type FaultSpan, longestLaneGapMs } from '../chaos/produce-gap.js'
 import { ProducerLane } from '../chaos/producer-lane.js'
 import { table } from '../chaos/report.js'
@@ -59,7 +59,7 @@ export async function drillLeader(options: LeaderDrillOptions): Promise<DrillRes
         ...(isDone
           ? []
           : [{ check: 'recovery', detail: 'the last requests of the streams did not complete' }]),
-        ...streams.wrongAnswers.map(({ call, status, body }) => ({
+        ...streams.wrongResponses.map(({ call, status, body }) => ({
           check: 'wrong-answer',
           detail: `${call} failed with ${status} ${body.slice(0, 300)}`,
         })),
@@ -181,7 +181,7 @@ function tell(
 class Streams {
   readonly partition: string
   readonly acknowledged: Acknowledgement[]
-  readonly wrongAnswers: WrongAnswer[]
+  readonly wrongResponses: WrongResponse[]
   readonly #api: Api
   readonly #lanes: readonly ProducerLane[]
   readonly #stop = new AbortController()
@@ -193,11 +193,11 @@ class Streams {
     readonly partition: string
     readonly lanes: readonly ProducerLane[]
     readonly acknowledged: Acknowledgement[]
-    readonly wrongAnswers: WrongAnswer[]
+    readonly wrongResponses: WrongResponse[]
   }) {
     this.partition = parts.partition
     this.acknowledged = parts.acknowledged
-    this.wrongAnswers = parts.wrongAnswers
+    this.wrongResponses = parts.wrongResponses
     this.#api = parts.api
     this.#lanes = parts.lanes
     this.#running = Promise.all(parts.lanes.map((lane) => lane.run(this.#stop.signal, this.#giveUp.signal)))
@@ -208,7 +208,7 @@ class Streams {
     await api.must('POST', '/topics', { topic_name: TOPIC, partitions: PARTITIONS })
     const producerId = await api.registerProducer(TOPIC)
     const acknowledged: Acknowledgement[] = []
-    const wrongAnswers: WrongAnswer[] = []
+    const wrongResponses: WrongResponse[] = []
     const lanes = Array.from({ length: STREAMS }, (_, i) => {
       const lane = `stream-${i + 1}`
       return new ProducerLane({
@@ -221,14 +221,14 @@ class Streams {
         key: KEY,
         knownBy: 'message-id',
         onAcknowledged: (count, atMs) => acknowledged.push({ lane, atMs, count }),
-        onWrongAnswer: (answer) => wrongAnswers.push(answer),
+        onWrongResponse: (response) => wrongResponses.push(response),
       })
     })
     // The first message reveals which partition the key maps to.
     await lanes[0]!.runOnce(AbortSignal.timeout(BACK_LIMIT_MS))
     const partition = lanes[0]!.sent[0]!.acknowledged?.partition
     if (partition === undefined) throw new Error('the first message was not acknowledged')
-    return new Streams({ api, partition, lanes, acknowledged, wrongAnswers })
+    return new Streams({ api, partition, lanes, acknowledged, wrongResponses })
   }
 
   get sent() {

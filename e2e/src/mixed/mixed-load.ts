@@ -1,7 +1,7 @@
 import { SeededRandom } from '@sluice/foundation'
 import type { Api } from '../api.js'
 import { ConsumerReader } from '../chaos/consumer-reader.js'
-import type { ConsumerHistory, SentMessage, WrongAnswer } from '../chaos/history.js'
+import type { ConsumerHistory, SentMessage, WrongResponse } from '../chaos/history.js'
 import { ProducerLane } from '../chaos/producer-lane.js'
 
 const LANES = 6
@@ -14,7 +14,7 @@ export class MixedLoad {
   readonly #stop = new AbortController()
   readonly #drain = new AbortController()
   readonly #giveUp = new AbortController()
-  readonly #wrong: WrongAnswer[] = []
+  readonly #wrong: WrongResponse[] = []
   readonly #lanes: readonly ProducerLane[]
   readonly #readers: readonly ConsumerReader[]
   readonly #producing: Promise<unknown>
@@ -27,8 +27,8 @@ export class MixedLoad {
     ids: { readonly producerId: number; readonly consumers: number[] },
   ) {
     this.#topic = topic
-    const onWrongAnswer = (answer: WrongAnswer): void => {
-      this.#wrong.push(answer)
+    const onWrongResponse = (response: WrongResponse): void => {
+      this.#wrong.push(response)
     }
     this.#lanes = Array.from(
       { length: LANES },
@@ -45,7 +45,7 @@ export class MixedLoad {
           onAcknowledged: (count) => {
             this.#acknowledged += count
           },
-          onWrongAnswer,
+          onWrongResponse,
         }),
     )
     this.#readers = ids.consumers.map(
@@ -58,7 +58,7 @@ export class MixedLoad {
           ack: i % 2 === 0 ? 'auto' : 'manual',
           paceMs: PACE_MS,
           random: new SeededRandom(i),
-          onWrongAnswer,
+          onWrongResponse,
         }),
     )
     const { signal: giveUp } = this.#giveUp
@@ -128,11 +128,11 @@ export class MixedLoad {
 function patient(api: Api): Pick<Api, 'raw'> {
   return {
     raw: async (...call) => {
-      const answer = await api.raw(...call)
-      const { status, error } = answer.body
-      if (answer.status === 503 && status === undefined && error === 'Service Unavailable')
+      const response = await api.raw(...call)
+      const { status, error } = response.body
+      if (response.status === 503 && status === undefined && error === 'Service Unavailable')
         throw Object.assign(new Error('the load balancer is shutting down'), { code: 'ECONNREFUSED' })
-      return answer
+      return response
     },
   }
 }

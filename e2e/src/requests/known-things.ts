@@ -21,8 +21,8 @@ export class KnownThings {
   readonly #keys: { readonly id: string; readonly key: string }[] = []
 
   /** Records the resources in a successful response. */
-  learn(operationId: string, answer: Readonly<Record<string, unknown>>): void {
-    const name = String(answer['topic'])
+  learn(operationId: string, response: Readonly<Record<string, unknown>>): void {
+    const name = String(response['topic'])
     switch (operationId) {
       case 'createTopic':
         this.#topic(name)
@@ -31,27 +31,27 @@ export class KnownThings {
         this.#topics.delete(name)
         break
       case 'deregisterProducer':
-        remove(this.#topic(name).producers, (id) => id === answer['producer_id'])
+        remove(this.#topic(name).producers, (id) => id === response['producer_id'])
         break
       case 'deregisterConsumer':
-        remove(this.#topic(name).consumers, ({ id }) => id === answer['consumer_id'])
+        remove(this.#topic(name).consumers, ({ id }) => id === response['consumer_id'])
         break
       case 'registerProducer':
-        keep(this.#topic(name).producers, answer['producer_id'] as number)
+        keep(this.#topic(name).producers, response['producer_id'] as number)
         break
       case 'registerConsumer': {
-        const group = answer['group'] as string | undefined
-        keep(this.#topic(name).consumers, { id: answer['consumer_id'] as number, group, ackIds: [] })
+        const group = response['group'] as string | undefined
+        keep(this.#topic(name).consumers, { id: response['consumer_id'] as number, group, ackIds: [] })
         break
       }
       case 'createAccessKey':
-        keep(this.#keys, { id: String(answer['key_id']), key: String(answer['key']) })
+        keep(this.#keys, { id: String(response['key_id']), key: String(response['key']) })
     }
   }
 
   /** Records the ack ids in a consume response. */
-  learnDelivery(consumerId: unknown, answer: Readonly<Record<string, unknown>>): void {
-    const messages = (answer['messages'] ?? [answer]) as readonly { readonly ack_id?: string }[]
+  learnDelivery(consumerId: unknown, response: Readonly<Record<string, unknown>>): void {
+    const messages = (response['messages'] ?? [response]) as readonly { readonly ack_id?: string }[]
     for (const { consumers } of this.#topics.values())
       for (const { id, ackIds } of consumers)
         if (id === Number(consumerId))

@@ -7,12 +7,12 @@ const { values } = parseArgs({
 const seed = values.seed === undefined ? Date.now() % 1_000_000 : numberOf(values.seed, 'seed')
 const requests = numberOf(values.requests, 'requests')
 console.log(`npm run e2e:requests -- --requests ${requests} --seed ${seed}`)
-const { answers, neverDone, sent, slowestMs, faults } = await runRequests({
+const { responses, neverDone, sent, slowestMs, faults } = await runRequests({
   requests,
   seed,
   say: (text) => console.log(text),
 })
-for (const [answer, count] of [...answers].toSorted()) console.log(`${answer}: ${count}`)
+for (const [response, count] of [...responses].toSorted()) console.log(`${response}: ${count}`)
 console.log(`${sent} requests, the slowest took ${Math.round(slowestMs)} ms`)
 if (neverDone.length > 0) console.log(`never succeeded: ${neverDone.join(', ')}`)
 for (const fault of faults) console.log(`FAILED: ${fault}`)

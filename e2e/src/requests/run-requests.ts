@@ -3,11 +3,11 @@ import http from 'node:http'
 import net from 'node:net'
 import path from 'node:path'
 import { LocalCluster } from '../local-cluster.js'
-import { AnswerCheck } from './answer-check.js'
+import { ResponseCheck } from './response-check.js'
 import { type ApiDocument, operationsOf } from './api-document.js'
 import { KnownThings } from './known-things.js'
 import { type MadeRequest, RequestMaker } from './request-maker.js'
-import { type GivenAnswer, send } from './sent-request.js'
+import { type SentResponse, send } from './sent-request.js'
 
 export interface RequestsOptions {
   readonly requests: number
@@ -20,7 +20,7 @@ export interface RequestsOptions {
 export interface RequestsResult {
   readonly sent: number
   /** Response counts by operation and outcome, such as `createTopic 200` or `createTopic 409 TOPIC_EXISTS`. */
-  readonly answers: ReadonlyMap<string, number>
+  readonly responses: ReadonlyMap<string, number>
   /** Operations of the document that never succeeded. */
   readonly neverDone: readonly string[]
   readonly slowestMs: number
@@ -29,7 +29,7 @@ export interface RequestsResult {
 }
 
 /** The request timeout. It exceeds the longest legitimate latency, even on a busy machine. */
-const ANSWER_MS_MAX = 30_000
+const RESPONSE_MS_MAX = 30_000
 const READY_CHECK_EVERY = 100
 const FAULTS_MAX = 100
 
@@ -46,7 +46,7 @@ export async function runRequests({
   try {
     const document = (await cluster.api.must('GET', '/openapi.json')) as unknown as ApiDocument
     const operations = operationsOf(document)
-    const check = new AnswerCheck(document)
+    const check = new ResponseCheck(document)
     const known = new KnownThings()
     const maker = new RequestMaker({
       operations,
@@ -54,26 +54,26 @@ export async function runRequests({
       adminKey: readFileSync(path.join(cluster.dataDirectory, 'admin.key'), 'utf8').trim(),
       ownPorts: [cluster.process('broker').port, (closing.address() as net.AddressInfo).port],
     })
-    const answers = new Map<string, number>()
+    const responses = new Map<string, number>()
     const faults: string[] = []
     let slowestMs = 0
     let sent = 0
     while (sent < requests && faults.length < FAULTS_MAX) {
       const request = maker.make(seed * 1_000_003 + sent)
       sent += 1
-      const answer = await answerTo(request, { port: cluster.port, agent })
-      if (typeof answer === 'string') {
-        faults.push(described(request, answer, sent))
+      const response = await responseTo(request, { port: cluster.port, agent })
+      if (typeof response === 'string') {
+        faults.push(described(request, response, sent))
         continue
       }
-      slowestMs = Math.max(slowestMs, answer.tookMs)
-      const code = /"code":"(\w+)"/.exec(answer.text)?.[1]
-      const outcome = answer.status === 200 || code === undefined ? '' : ` ${code}`
-      const key = `${request.operation.operationId} ${answer.status}${outcome}`
-      answers.set(key, (answers.get(key) ?? 0) + 1)
-      const fault = check.faultOf(request, answer)
-      if (fault !== undefined) faults.push(described(request, `${fault}: ${shown(answer)}`, sent))
-      else if (answer.status === 200) learn(known, request, answer)
+      slowestMs = Math.max(slowestMs, response.tookMs)
+      const code = /"code":"(\w+)"/.exec(response.text)?.[1]
+      const outcome = response.status === 200 || code === undefined ? '' : ` ${code}`
+      const key = `${request.operation.operationId} ${response.status}${outcome}`
+      responses.set(key, (responses.get(key) ?? 0) + 1)
+      const fault = check.faultOf(request, response)
+      if (fault !== undefined) faults.push(described(request, `${fault}: ${shown(response)}`, sent))
+      else if (response.status === 200) learn(known, request, response)
       if (sent % READY_CHECK_EVERY === 0) {
         const ready = await cluster.api.get('/health/ready')
         if (ready.status !== 200)
@@ -81,8 +81,8 @@ export async function runRequests({
       }
       if (sent % 1000 === 0) say?.(`${sent} requests, ${faults.length} faults`)
     }
-    const neverDone = operations.map((one) => one.operationId).filter((id) => !answers.has(`${id} 200`))
-    return { sent, answers, neverDone, slowestMs, faults }
+    const neverDone = operations.map((one) => one.operationId).filter((id) => !responses.has(`${id} 200`))
+    return { sent, responses, neverDone, slowestMs, faults }
   } finally {
     agent.destroy()
     closing.close()
@@ -90,12 +90,12 @@ export async function runRequests({
   }
 }
 
-async function answerTo(
+async function responseTo(
   request: MadeRequest,
   to: { readonly port: number; readonly agent: http.Agent },
-): Promise<GivenAnswer | string> {
+): Promise<SentResponse | string> {
   try {
-    return await send(request, { ...to, limitMs: ANSWER_MS_MAX })
+    return await send(request, { ...to, limitMs: RESPONSE_MS_MAX })
   } catch (error) {
     return `no response: ${String(error)}`
   }
@@ -104,12 +104,12 @@ async function answerTo(
 function learn(
   known: KnownThings,
   { method, operation, fields }: MadeRequest,
-  { text, mediaType }: GivenAnswer,
+  { text, mediaType }: SentResponse,
 ): void {
   if (method !== operation.method || mediaType !== 'application/json') return
-  const answer = JSON.parse(text) as Readonly<Record<string, unknown>>
-  known.learn(operation.operationId, answer)
-  if (operation.path === '/consumer/consume') known.learnDelivery(fields['consumer_id'], answer)
+  const response = JSON.parse(text) as Readonly<Record<string, unknown>>
+  known.learn(operation.operationId, response)
+  if (operation.path === '/consumer/consume') known.learnDelivery(fields['consumer_id'], response)
 }
 
 function described({ kind, method, url, headers, body }: MadeRequest, fault: string, place: number): string {
@@ -122,7 +122,7 @@ function described({ kind, method, url, headers, body }: MadeRequest, fault: str
   return `request ${place} (${kind}): ${fault}\n  ${sent.join(' ')}`
 }
 
-function shown({ status, text }: GivenAnswer): string {
+function shown({ status, text }: SentResponse): string {
   return `${status} ${text.slice(0, 600)}`
 }
 

@@ -5,7 +5,7 @@ import type { MadeRequest } from './request-maker.js'
 
 const unzipped = promisify(gunzip)
 
-export interface GivenAnswer {
+export interface SentResponse {
   readonly status: number
   /** The media type in lower case, without parameters. */
   readonly mediaType: string
@@ -24,7 +24,7 @@ export interface SendOptions {
 export async function send(
   request: MadeRequest,
   { port, agent, limitMs }: SendOptions,
-): Promise<GivenAnswer> {
+): Promise<SentResponse> {
   const { method, url: path, headers, body } = request
   const startedMs = performance.now()
   const signal = AbortSignal.timeout(limitMs)

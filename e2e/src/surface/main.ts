@@ -7,7 +7,7 @@
  * supply the response fields.
  */
 import { writeFileSync } from 'node:fs'
-import { answeredFields } from './answered-fields.js'
+import { responseFields } from './response-fields.js'
 import { publicSurface } from './public-surface.js'
 
 const [checkout, cluster, file] = process.argv.slice(2)
@@ -15,5 +15,5 @@ if (checkout === undefined || cluster === undefined || file === undefined) {
   console.error('usage: node e2e/dist/surface/main.js <built checkout> <its running cluster> <file>')
   process.exit(2)
 }
-const lines = new Set([...publicSurface(checkout), ...(await answeredFields(cluster))])
+const lines = new Set([...publicSurface(checkout), ...(await responseFields(cluster))])
 writeFileSync(file, `${[...lines].sort().join('\n')}\n`)

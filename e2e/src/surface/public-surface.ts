@@ -73,7 +73,7 @@ function routes(document: string): string[] {
       return [
         route,
         ...[...places].flatMap(([place, schema]) => requestFields(schema, `${route} ${place} `)),
-        ...answerFields(schemaOf(responses['200']), `${route} ${RESPONSE_MARKER} `),
+        ...responseFields(schemaOf(responses['200']), `${route} ${RESPONSE_MARKER} `),
       ]
     }),
   )
@@ -103,8 +103,8 @@ function requestFields(schema: Schema, path: string): string[] {
   ]
 }
 
-function answerFields(schema: Schema, path: string): string[] {
-  return parts(schema, path).flatMap(({ part, at }) => [at, ...answerFields(part, at)])
+function responseFields(schema: Schema, path: string): string[] {
+  return parts(schema, path).flatMap(({ part, at }) => [at, ...responseFields(part, at)])
 }
 
 interface Part {

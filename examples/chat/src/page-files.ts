@@ -18,11 +18,11 @@ function script(path: string, file: string): { path: string; file: string; type:
 
 /** @param chatAddresses the addresses of all chat servers, which the page is allowed to connect to */
 export async function openPage(chatAddresses: readonly string[]): Promise<RequestListener> {
-  const answers = new Map<string | undefined, { readonly type: string; readonly body: Buffer | string }>([
+  const responses = new Map<string | undefined, { readonly type: string; readonly body: Buffer | string }>([
     ['/servers.json', { type: 'application/json', body: JSON.stringify(chatAddresses) }],
   ])
   for (const { path, file, type } of FILES)
-    answers.set(path, { type, body: await readFile(new URL(file, import.meta.url)) })
+    responses.set(path, { type, body: await readFile(new URL(file, import.meta.url)) })
   const sockets = chatAddresses.map((address) => address.replace(/^http/, 'ws'))
   const policy = [
     "default-src 'none'",
@@ -35,18 +35,18 @@ export async function openPage(chatAddresses: readonly string[]): Promise<Reques
     "frame-ancestors 'none'",
   ].join('; ')
   return ({ method, url = '/' }, response) => {
-    const answer = answers.get(url.split('?', 1)[0])
+    const reply = responses.get(url.split('?', 1)[0])
     if (method !== 'GET' && method !== 'HEAD') response.writeHead(405, { allow: 'GET, HEAD' }).end()
-    else if (answer === undefined) response.writeHead(404).end()
+    else if (reply === undefined) response.writeHead(404).end()
     else
       response
         .writeHead(200, {
-          'content-type': `${answer.type}; charset=utf-8`,
+          'content-type': `${reply.type}; charset=utf-8`,
           'content-security-policy': policy,
           'cache-control': 'no-cache',
           'referrer-policy': 'no-referrer',
           'x-content-type-options': 'nosniff',
         })
-        .end(answer.body)
+        .end(reply.body)
   }
 }

@@ -30,7 +30,7 @@ export class Session {
     const { id, request, problem } = parseRequest(text)
     try {
       if (request === undefined) throw new ChatError('INVALID_REQUEST', problem)
-      this.#reply(await this.#answer(request))
+      this.#reply(await this.#respond(request))
     } catch (error) {
       if (!(error instanceof ChatError)) console.error('A request failed:', error)
       const known =
@@ -59,7 +59,7 @@ export class Session {
     this.#send(JSON.stringify(reply))
   }
 
-  async #answer(request: Request): Promise<Reply> {
+  async #respond(request: Request): Promise<Reply> {
     const { type, id } = request
     const { state } = this.#replica
     switch (type) {

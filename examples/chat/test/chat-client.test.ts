@@ -30,7 +30,7 @@ class FakeSocket implements Socket {
   }
 
   /** Waits for a request and responds to it. */
-  async answer(type: string, reply: { readonly type: string; readonly payload: object }): Promise<string> {
+  async respond(type: string, reply: { readonly type: string; readonly payload: object }): Promise<string> {
     const find = (): Sent | undefined => this.sent.find((one) => one.type === type)
     await until(
       () => find() !== undefined,
@@ -71,8 +71,8 @@ async function loggedIn(onChange: () => void = () => undefined): Promise<FakeSoc
   client = new ChatClient({ addresses: ['http://one', 'http://two'], openSocket, onChange })
   const socket = await connection(1)
   const login = client.logIn('ann', 'password')
-  await socket.answer('L', { type: 'S', payload: { username: 'Ann' } })
-  await socket.answer('GM', { type: 'BM', payload: { messages: [], position: 1 } })
+  await socket.respond('L', { type: 'S', payload: { username: 'Ann' } })
+  await socket.respond('GM', { type: 'BM', payload: { messages: [], position: 1 } })
   await login
   return socket
 }
@@ -88,10 +88,10 @@ test('messages that were missed during a failover come before those that are new
   first.happens('message', { type: 'M', position: 2, payload: messageOf(2) })
   first.happens('close')
   const second = await connection(2)
-  await second.answer('L', { type: 'S', payload: { username: 'Ann' } })
+  await second.respond('L', { type: 'S', payload: { username: 'Ann' } })
   second.happens('message', { type: 'M', position: 4, payload: messageOf(4) })
   const messages = [2, 3, 4].map(messageOf)
-  await second.answer('GM', { type: 'BM', payload: { messages, position: 4 } })
+  await second.respond('GM', { type: 'BM', payload: { messages, position: 4 } })
   expect([...new Set(seen)]).toEqual(['', '2', '2,3,4'])
 })
 
@@ -100,9 +100,9 @@ test('a write whose answer was lost is sent again under its id, and a refusal fo
   const sending = client.send('bob', 'hello')
   first.happens('close')
   const second = await connection(2)
-  await second.answer('L', { type: 'S', payload: { username: 'Ann' } })
+  await second.respond('L', { type: 'S', payload: { username: 'Ann' } })
   const failure = { code: 'NO_QUORUM', message: 'Most servers are down.', retriable: true, outcome: 'no' }
-  const id = await second.answer('M', { type: 'E', payload: failure })
+  const id = await second.respond('M', { type: 'E', payload: failure })
   const idsSent = (): readonly string[] =>
     [...first.sent, ...second.sent].flatMap((one) => (one.type === 'M' ? [one.id] : []))
   await until(
@@ -111,6 +111,6 @@ test('a write whose answer was lost is sent again under its id, and a refusal fo
     () => 'it is not sent again',
   )
   expect(idsSent()).toEqual([id, id, id])
-  await second.answer('M', { type: 'S', payload: { position: 5 } })
+  await second.respond('M', { type: 'S', payload: { position: 5 } })
   await expect(sending).resolves.toBeUndefined()
 })

@@ -54,15 +54,16 @@ async function ask({ host, port }: TimeServer, now: () => number): Promise<Sampl
     const sentAt = now()
     socket.send(request)
     for (;;) {
-      const [answer] = (await once(socket, 'message', { signal })) as [Buffer]
+      const [response] = (await once(socket, 'message', { signal })) as [Buffer]
       const arrivedAt = now()
-      if (answer.length < PACKET_BYTES || !answer.subarray(ORIGINATE_AT, RECEIVE_AT).equals(cookie)) continue
-      if (answer[1] === 0 || answer[1]! > STRATUM_MAX) throw new Error('its clock is not synchronised')
-      const receivedAt = readTime(answer, RECEIVE_AT)
-      const answeredAt = readTime(answer, TRANSMIT_AT)
+      if (response.length < PACKET_BYTES || !response.subarray(ORIGINATE_AT, RECEIVE_AT).equals(cookie))
+        continue
+      if (response[1] === 0 || response[1]! > STRATUM_MAX) throw new Error('its clock is not synchronised')
+      const receivedAt = readTime(response, RECEIVE_AT)
+      const respondedAt = readTime(response, TRANSMIT_AT)
       return {
-        offsetMs: (receivedAt - sentAt + (answeredAt - arrivedAt)) / 2,
-        roundTripMs: arrivedAt - sentAt - (answeredAt - receivedAt),
+        offsetMs: (receivedAt - sentAt + (respondedAt - arrivedAt)) / 2,
+        roundTripMs: arrivedAt - sentAt - (respondedAt - receivedAt),
       }
     }
   } catch (error) {
@@ -79,13 +80,13 @@ export async function serveTime(at: TimeServer, now: () => number): Promise<Time
   socket.on('message', (request, { address, port }) => {
     const receivedAt = now()
     if (request.length < PACKET_BYTES) return
-    const answer = Buffer.alloc(PACKET_BYTES)
-    answer[0] = SERVER
-    answer[1] = LOCAL_CLOCK_STRATUM
-    request.copy(answer, ORIGINATE_AT, TRANSMIT_AT, PACKET_BYTES)
-    writeTime(answer, RECEIVE_AT, receivedAt)
-    writeTime(answer, TRANSMIT_AT, now())
-    socket.send(answer, port, address)
+    const response = Buffer.alloc(PACKET_BYTES)
+    response[0] = SERVER
+    response[1] = LOCAL_CLOCK_STRATUM
+    request.copy(response, ORIGINATE_AT, TRANSMIT_AT, PACKET_BYTES)
+    writeTime(response, RECEIVE_AT, receivedAt)
+    writeTime(response, TRANSMIT_AT, now())
+    socket.send(response, port, address)
   })
   socket.bind(at.port, at.host)
   await once(socket, 'listening')

@@ -118,10 +118,10 @@ export class RecordLog {
   async replicaAt(place: number): Promise<Replica | undefined> {
     const { brokers } = await this.#sluice.request('GET', 'brokers')
     const { host, port } = (brokers as readonly BrokerAddress[])[place - 1]!
-    const answer = await fetch(`http://${host}:${port}/status`, {
+    const response = await fetch(`http://${host}:${port}/status`, {
       signal: AbortSignal.timeout(BROKER_TIMEOUT_MS),
     })
-    const { partitions } = (await answer.json()) as { readonly partitions: readonly Replica[] }
+    const { partitions } = (await response.json()) as { readonly partitions: readonly Replica[] }
     return partitions.find(({ name }) => name === `${this.#settings.topic}.1`)
   }
 

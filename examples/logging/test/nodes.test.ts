@@ -34,9 +34,9 @@ test('another site can link to the page, and cannot read the log', async () => {
 
 test('a record that is sent to all nodes at once is stored once', async () => {
   const record = { id: randomUUID(), service: 'twice', message: 'one of a kind', level: 'warn' }
-  const answers = await Promise.all([1, 2, 3, 1, 2, 3].map((node) => log.send(node, record)))
-  expect(answers.map(({ status }) => status)).toEqual([200, 200, 200, 200, 200, 200])
-  const duplicates = answers.filter(({ body }) => (body as { duplicate?: true }).duplicate)
+  const responses = await Promise.all([1, 2, 3, 1, 2, 3].map((node) => log.send(node, record)))
+  expect(responses.map(({ status }) => status)).toEqual([200, 200, 200, 200, 200, 200])
+  const duplicates = responses.filter(({ body }) => (body as { duplicate?: true }).duplicate)
   expect(duplicates).toHaveLength(5)
   expect(await recordsOf('twice')).toEqual([expect.objectContaining(record)])
 })

@@ -6,7 +6,7 @@ import { LocalCluster, until } from '@sluice/e2e'
 const PROGRAM = fileURLToPath(new URL('../dist/main.js', import.meta.url))
 const LIMIT_MS = 60_000
 
-export interface Answer {
+export interface Reply {
   readonly status: number
   readonly body: unknown
 }
@@ -50,7 +50,7 @@ export class RunningLog {
   }
 
   /** Sends records to a node. @param node 1 for the first one */
-  async send(node: number, body: unknown): Promise<Answer> {
+  async send(node: number, body: unknown): Promise<Reply> {
     return this.call(node, '/logs/', {
       method: 'POST',
       headers: { 'content-type': 'application/json' },
@@ -58,7 +58,7 @@ export class RunningLog {
     })
   }
 
-  async call(node: number, path: string, init?: RequestInit): Promise<Answer> {
+  async call(node: number, path: string, init?: RequestInit): Promise<Reply> {
     const response = await fetch(`${this.urls[node - 1]!}${path}`, init)
     return { status: response.status, body: await response.json() }
   }

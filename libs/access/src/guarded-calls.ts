@@ -66,20 +66,20 @@ function needsOf({ method, routeOptions }: FastifyRequest): ReturnType<typeof ne
 
 /**
  * Authenticates a relayed request and applies the rate limit of its key, before its body is parsed.
- * @param answerHeaders receives alternating names and values of headers to add to the response, whether it succeeds or
+ * @param responseHeaders receives alternating names and values of headers to add to the response, whether it succeeds or
  * fails
  * @returns the scope check, which needs the parsed fields
  */
 export function admitRelayedCall(
   access: AccessControl,
   call: RelayedCall,
-  answerHeaders: string[],
+  responseHeaders: string[],
 ): Authorize | Promise<Authorize> {
   const needs = needsAt(relayedMethodOf(call), call.path)
   const admit = (caller: Caller | undefined): Authorize => {
     if (caller === undefined) return allowAll
     const admission = access.admit(caller)
-    if (admission !== undefined) answerHeaders.push(...admission.headers)
+    if (admission !== undefined) responseHeaders.push(...admission.headers)
     if (admission?.refusal !== undefined) throw admission.refusal
     return (input) => access.check(caller, needs, [input])
   }

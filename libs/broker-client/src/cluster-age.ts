@@ -16,7 +16,7 @@ export async function predatesCredentials(
 ): Promise<boolean> {
   for (;;) {
     signal.throwIfAborted()
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       brokers.map(async (address) => {
         const node = connect(address)
         try {
@@ -28,7 +28,7 @@ export async function predatesCredentials(
         }
       }),
     )
-    const found = answers.flat()
+    const found = responses.flat()
     // One old broker is enough, because brokers that were added later are newer than their cluster.
     if (found.length > 0) return found.some(({ since }) => since === '')
     await delay(RETRY_MS, signal)

@@ -97,9 +97,9 @@ export class GroupLeader {
       const member = this.#route.pick(this.#group.members())
       if (member !== undefined) {
         try {
-          const answer = await this.#try(member, call, remainingMs)
+          const response = await this.#try(member, call, remainingMs)
           this.#route.succeeded(member)
-          return answer
+          return response
         } catch (thrown) {
           call.signal?.throwIfAborted()
           last = judgeFailure(thrown)
@@ -131,12 +131,13 @@ export class GroupLeader {
    */
   #try(member: BrokerAddress, call: LeaderCall, remainingMs: number): Promise<Uint8Array> {
     const tryTimeoutMs = call.tryTimeoutMs ?? (call.repeatable ? TRY_TIMEOUT_MS : remainingMs)
-    const answer = this.#links.to(member).request(call.method, call.payload, {
+    const response = this.#links.to(member).request(call.method, call.payload, {
       timeoutMs: Math.min(remainingMs, tryTimeoutMs),
       signal: call.signal,
     })
     // A request with its own attempt timeout is a long poll, so its silence is expected.
-    if (this.#group.probe === undefined || !call.repeatable || call.tryTimeoutMs !== undefined) return answer
+    if (this.#group.probe === undefined || !call.repeatable || call.tryTimeoutMs !== undefined)
+      return response
     return new Promise((resolve, reject) => {
       let isOver = false
       const watch = async (turn: number): Promise<void> => {
@@ -153,8 +154,8 @@ export class GroupLeader {
         isOver = true
         clearTimeout(timer)
       }
-      answer.then(resolve, reject)
-      answer.then(stopWatching, stopWatching)
+      response.then(resolve, reject)
+      response.then(stopWatching, stopWatching)
     })
   }
 

@@ -9,7 +9,7 @@ import { retryDelayMs } from './retry-delay.js'
 import { addressText, type BrokerAddress } from './broker-address.js'
 import type { BrokerLinks } from './broker-links.js'
 import { GroupLeader } from './group-leader.js'
-import { parseFollowAnswer, parseProposeAnswer, parseVersionAnswer } from './metadata-answers.js'
+import { parseFollowResponse, parseProposeResponse, parseVersionResponse } from './metadata-responses.js'
 import { SharedRun } from './shared-run.js'
 import { VersionWaiters } from './version-waiters.js'
 
@@ -143,12 +143,12 @@ export class MetadataFollower {
     options: { readonly timeoutMs: number; readonly repeatable?: boolean },
   ): Promise<Record<string, unknown>> {
     const deadline = this.#clock.monotonic() + options.timeoutMs
-    const answer = await this.callLeader(RpcMethod.META_PROPOSE, encodeJson(command), {
+    const response = await this.callLeader(RpcMethod.META_PROPOSE, encodeJson(command), {
       timeoutMs: options.timeoutMs,
       repeatable: options.repeatable ?? false,
       kind: 'change',
     })
-    const { version, result } = parseProposeAnswer(decodeJson(answer))
+    const { version, result } = parseProposeResponse(decodeJson(response))
     await this.awaitVersion(version, Math.max(deadline - this.#clock.monotonic(), 1000))
     return result
   }
@@ -203,12 +203,12 @@ export class MetadataFollower {
   }
 
   async #refreshNow(): Promise<void> {
-    const answer = await this.callLeader(RpcMethod.META_VERSION, new Uint8Array(0), {
+    const response = await this.callLeader(RpcMethod.META_VERSION, new Uint8Array(0), {
       timeoutMs: REFRESH_TIMEOUT_MS,
       repeatable: true,
       kind: 'question',
     })
-    await this.awaitVersion(parseVersionAnswer(decodeJson(answer)), REFRESH_TIMEOUT_MS)
+    await this.awaitVersion(parseVersionResponse(decodeJson(response)), REFRESH_TIMEOUT_MS)
   }
 
   async #follow(): Promise<void> {
@@ -253,7 +253,7 @@ export class MetadataFollower {
       timeoutMs: FOLLOW_TIMEOUT_MS,
       signal: this.#polling.signal,
     })
-    const { snapshot, entries, version } = parseFollowAnswer(decodeJson(bytes))
+    const { snapshot, entries, version } = parseFollowResponse(decodeJson(bytes))
     const before = this.#state.version
     let replaced = false
     if (snapshot !== undefined) {

@@ -1,7 +1,7 @@
 import {
   decodeJson,
   encodeJson,
-  type NodeInfoAnswer,
+  type NodeInfoResponse,
   type NodeJoinCall,
   RpcMethod,
   toBrokerError,
@@ -62,7 +62,7 @@ export class NodeCalls {
     const json = await this.#ask(RpcMethod.NODE_INFO, new Uint8Array(0))
     const { clusterId, nodeUuid, brokerId, state, protocol, features, since } = (
       typeof json === 'object' && json !== null ? json : {}
-    ) as Partial<Record<keyof NodeInfoAnswer, unknown>>
+    ) as Partial<Record<keyof NodeInfoResponse, unknown>>
     if (
       typeof clusterId !== 'string' ||
       typeof nodeUuid !== 'string' ||

@@ -1,23 +1,23 @@
 import {
-  type ArrivalsAnswer,
+  type ArrivalsResponse,
   type ArrivalsRequest,
-  decodeArrivalsAnswer,
-  decodeFetchAnswer,
+  decodeArrivalsResponse,
+  decodeFetchResponse,
   decodeHeldRanges,
-  decodeIsEmptyAnswer,
+  decodeIsEmptyResponse,
   type DeadBacklog,
   decodeJson,
   encodeResolveDeadCall,
   type LeaseCounts,
   type ResolveDeadOutcome,
   type ResolveDeadRequest,
-  decodeLeaseAnswer,
-  decodeOffsetsAnswer,
+  decodeLeaseResponse,
+  decodeOffsetsResponse,
   decodePosition,
-  decodePositionAnswer,
-  decodeProduceAnswer,
+  decodePositionResponse,
+  decodeProduceResponse,
   decodeRanges,
-  decodeResolveKeysAnswer,
+  decodeResolveKeysResponse,
   encodeArrivalsCall,
   encodeAwaitCall,
   encodeAwaitLeaseCall,
@@ -37,24 +37,24 @@ import {
   encodeTimeOffsetCall,
   encodeTracedBatch,
   encodeTrimCall,
-  type FetchAnswer,
+  type FetchResponse,
   type FetchRequest,
   type HeldRange,
   type HeldRequest,
-  type IsEmptyAnswer,
+  type IsEmptyResponse,
   type IsEmptyRequest,
-  type LeaseAnswer,
+  type LeaseResponse,
   type LeaseChosenRequest,
   type LeasedRange,
   type LeaseRequest,
   type MemberCall,
-  type MembersAnswer,
-  type OffsetsAnswer,
-  type PositionAnswer,
-  type ProduceAnswer,
+  type MembersResponse,
+  type OffsetsResponse,
+  type PositionResponse,
+  type ProduceResponse,
   type ReadRequest,
   type ReleaseRequest,
-  type RepeatedAnswer,
+  type RepeatedResponse,
   RpcMethod,
   type SeekTarget,
   type SettleRequest,
@@ -127,15 +127,15 @@ export class PartitionClient {
     groupId: GroupId,
     batch: Uint8Array,
     { timeoutMs, acks = 'quorum' }: ProduceOptions,
-  ): Promise<ProduceAnswer | RepeatedAnswer> {
-    const answer = await this.#leader(groupId).call({
+  ): Promise<ProduceResponse | RepeatedResponse> {
+    const response = await this.#leader(groupId).call({
       method: acks === 'leader' ? RpcMethod.PRODUCE_TO_LEADER : RpcMethod.PRODUCE,
       payload: encodeProduceCall({ groupId, batch }),
       timeoutMs,
       repeatable: true,
       kind: 'change',
     })
-    return decodeProduceAnswer(answer)
+    return decodeProduceResponse(response)
   }
 
   /**
@@ -158,8 +158,8 @@ export class PartitionClient {
     groupId: GroupId,
     wish: FetchRequest,
     { timeoutMs, isWanted }: FetchTime,
-  ): Promise<FetchAnswer> {
-    const answer = await this.#leader(groupId).call({
+  ): Promise<FetchResponse> {
+    const response = await this.#leader(groupId).call({
       method: RpcMethod.FETCH,
       payload: encodeFetchCall({ groupId, ...wish }),
       timeoutMs,
@@ -167,34 +167,38 @@ export class PartitionClient {
       repeatable: true,
       kind: 'question',
     })
-    return decodeFetchAnswer(answer)
+    return decodeFetchResponse(response)
   }
 
   /** Checks whether a consumer has no messages to fetch. @throws BrokerError UNSUPPORTED_VERSION from a 0.2.0 broker */
-  async isEmpty(groupId: GroupId, request: IsEmptyRequest, { timeoutMs }: CallTime): Promise<IsEmptyAnswer> {
-    const answer = await this.#leader(groupId).call({
+  async isEmpty(
+    groupId: GroupId,
+    request: IsEmptyRequest,
+    { timeoutMs }: CallTime,
+  ): Promise<IsEmptyResponse> {
+    const response = await this.#leader(groupId).call({
       method: RpcMethod.IS_EMPTY,
       payload: encodeIsEmptyCall({ groupId, ...request }),
       timeoutMs,
       repeatable: true,
       kind: 'question',
     })
-    return decodeIsEmptyAnswer(answer)
+    return decodeIsEmptyResponse(response)
   }
 
   /**
    * Reads messages from an offset, without moving any consumer's cursor. The result is empty at the end of the
    * partition.
    */
-  async read(groupId: GroupId, request: ReadRequest, { timeoutMs }: CallTime): Promise<FetchAnswer> {
-    const answer = await this.#leader(groupId).call({
+  async read(groupId: GroupId, request: ReadRequest, { timeoutMs }: CallTime): Promise<FetchResponse> {
+    const response = await this.#leader(groupId).call({
       method: RpcMethod.READ,
       payload: encodeReadCall({ groupId, ...request }),
       timeoutMs,
       repeatable: true,
       kind: 'question',
     })
-    return decodeFetchAnswer(answer)
+    return decodeFetchResponse(response)
   }
 
   /**
@@ -207,14 +211,14 @@ export class PartitionClient {
     ids: readonly string[],
     { timeoutMs }: CallTime,
   ): Promise<readonly KeyOutcome[]> {
-    const answer = await this.#leader(groupId).call({
+    const response = await this.#leader(groupId).call({
       method: RpcMethod.RESOLVE_KEYS,
       payload: encodeResolveKeysCall({ groupId, ids }),
       timeoutMs,
       repeatable: true,
       kind: 'question',
     })
-    return decodeResolveKeysAnswer(answer)
+    return decodeResolveKeysResponse(response)
   }
 
   /** Finds the messages with these hashes of dedup keys. An outcome other than `stored` means that there is none. */
@@ -223,14 +227,14 @@ export class PartitionClient {
     keyHashes: readonly string[],
     { timeoutMs }: CallTime,
   ): Promise<readonly KeyOutcome[]> {
-    const answer = await this.#leader(groupId).call({
+    const response = await this.#leader(groupId).call({
       method: RpcMethod.FIND_DEDUP_KEYS,
       payload: encodeResolveKeysCall({ groupId, ids: keyHashes }),
       timeoutMs,
       repeatable: true,
       kind: 'question',
     })
-    return decodeResolveKeysAnswer(answer)
+    return decodeResolveKeysResponse(response)
   }
 
   /**
@@ -242,8 +246,8 @@ export class PartitionClient {
     groupId: GroupId,
     request: LeaseRequest,
     { timeoutMs, isWanted }: FetchTime,
-  ): Promise<LeaseAnswer> {
-    const answer = await this.#leader(groupId).call({
+  ): Promise<LeaseResponse> {
+    const response = await this.#leader(groupId).call({
       method: RpcMethod.LEASE,
       payload: encodeLeaseCall({ groupId, ...request }),
       timeoutMs,
@@ -251,7 +255,7 @@ export class PartitionClient {
       repeatable: true,
       kind: 'question',
     })
-    return decodeLeaseAnswer(answer)
+    return decodeLeaseResponse(response)
   }
 
   /**
@@ -262,8 +266,8 @@ export class PartitionClient {
     groupId: GroupId,
     request: ArrivalsRequest,
     { timeoutMs, isWanted }: FetchTime,
-  ): Promise<ArrivalsAnswer> {
-    const answer = await this.#leader(groupId).call({
+  ): Promise<ArrivalsResponse> {
+    const response = await this.#leader(groupId).call({
       method: RpcMethod.ARRIVALS,
       payload: encodeArrivalsCall({ groupId, ...request }),
       timeoutMs,
@@ -271,7 +275,7 @@ export class PartitionClient {
       repeatable: true,
       kind: 'question',
     })
-    return decodeArrivalsAnswer(answer)
+    return decodeArrivalsResponse(response)
   }
 
   /** Like `lease`, but for specific messages. Messages that another request has leased meanwhile are omitted. */
@@ -279,8 +283,8 @@ export class PartitionClient {
     groupId: GroupId,
     request: LeaseChosenRequest,
     { timeoutMs, isWanted }: FetchTime,
-  ): Promise<LeaseAnswer> {
-    const answer = await this.#leader(groupId).call({
+  ): Promise<LeaseResponse> {
+    const response = await this.#leader(groupId).call({
       method: RpcMethod.LEASE_CHOSEN,
       payload: encodeLeaseChosenCall({ groupId, ...request }),
       timeoutMs,
@@ -288,7 +292,7 @@ export class PartitionClient {
       repeatable: true,
       kind: 'question',
     })
-    return decodeLeaseAnswer(answer)
+    return decodeLeaseResponse(response)
   }
 
   /**
@@ -300,29 +304,29 @@ export class PartitionClient {
     request: SettleRequest,
     { timeoutMs }: CallTime,
   ): Promise<readonly LeasedRange[]> {
-    const answer = await this.#leader(groupId).call({
+    const response = await this.#leader(groupId).call({
       method: RpcMethod.SETTLE,
       payload: encodeSettleCall({ groupId, ...request }),
       timeoutMs,
       repeatable: true,
       kind: 'change',
     })
-    return decodeRanges(answer)
+    return decodeRanges(response)
   }
 
   /**
    * Leases only messages whose attempts are used up, for the move to the dead-letter topic.
    * @throws BrokerError UNSUPPORTED_VERSION from a broker of version 0.3.0
    */
-  async leaseDead(groupId: GroupId, request: LeaseRequest, { timeoutMs }: CallTime): Promise<LeaseAnswer> {
-    const answer = await this.#leader(groupId).call({
+  async leaseDead(groupId: GroupId, request: LeaseRequest, { timeoutMs }: CallTime): Promise<LeaseResponse> {
+    const response = await this.#leader(groupId).call({
       method: RpcMethod.LEASE_DEAD,
       payload: encodeLeaseCall({ groupId, ...request }),
       timeoutMs,
       repeatable: true,
       kind: 'question',
     })
-    return decodeLeaseAnswer(answer)
+    return decodeLeaseResponse(response)
   }
 
   /**
@@ -349,26 +353,26 @@ export class PartitionClient {
     request: ResolveDeadRequest,
     { timeoutMs }: CallTime,
   ): Promise<readonly ResolveDeadOutcome[]> {
-    const answer = await this.#leader(groupId).call({
+    const response = await this.#leader(groupId).call({
       method: RpcMethod.RESOLVE_DEAD,
       payload: encodeResolveDeadCall({ groupId, ...request }),
       timeoutMs,
       repeatable: true,
       kind: 'change',
     })
-    return decodeJson(answer) as ResolveDeadOutcome[]
+    return decodeJson(response) as ResolveDeadOutcome[]
   }
 
   /** @throws BrokerError UNSUPPORTED_VERSION from a broker of version 0.3.0 */
   async leaseCounts(groupId: GroupId, consumerId: number, { timeoutMs }: CallTime): Promise<LeaseCounts> {
-    const answer = await this.#leader(groupId).call({
+    const response = await this.#leader(groupId).call({
       method: RpcMethod.LEASE_COUNTS,
       payload: encodeOffsetsCall({ groupId, consumerId }),
       timeoutMs,
       repeatable: true,
       kind: 'question',
     })
-    return decodeJson(answer) as LeaseCounts
+    return decodeJson(response) as LeaseCounts
   }
 
   /** Deletes the messages before `logStart`. */
@@ -389,7 +393,7 @@ export class PartitionClient {
     options: { readonly waitMs: number; readonly isOrdered: boolean; readonly signal: AbortSignal },
   ): Promise<boolean> {
     const { waitMs, isOrdered, signal } = options
-    const answer = await this.#leader(groupId).call({
+    const response = await this.#leader(groupId).call({
       method: RpcMethod.AWAIT_LEASE,
       payload: encodeAwaitLeaseCall({ groupId, consumerId, waitMs, isOrdered }),
       timeoutMs: waitMs + AWAIT_SLACK_MS,
@@ -398,7 +402,7 @@ export class PartitionClient {
       repeatable: true,
       kind: 'question',
     })
-    return decodePosition(answer) === 1
+    return decodePosition(response) === 1
   }
 
   /** Returns the messages that the given requests still hold: neither settled nor leased to another request since. */
@@ -407,7 +411,7 @@ export class PartitionClient {
     request: HeldRequest,
     { timeoutMs, signal }: CallTime & { readonly signal?: AbortSignal },
   ): Promise<readonly HeldRange[]> {
-    const answer = await this.#leader(groupId).call({
+    const response = await this.#leader(groupId).call({
       method: RpcMethod.HELD,
       payload: encodeHeldCall({ groupId, ...request }),
       timeoutMs: request.waitMs + timeoutMs,
@@ -416,7 +420,7 @@ export class PartitionClient {
       repeatable: true,
       kind: 'question',
     })
-    return decodeHeldRanges(answer)
+    return decodeHeldRanges(response)
   }
 
   /**
@@ -428,29 +432,29 @@ export class PartitionClient {
     call: Omit<MemberCall, 'groupId'>,
     { timeoutMs }: CallTime,
   ): Promise<readonly number[]> {
-    const answer = await this.#leader(groupId).call({
+    const response = await this.#leader(groupId).call({
       method: RpcMethod.MEMBER,
       payload: encodeMemberCall({ groupId, ...call }),
       timeoutMs,
       repeatable: true,
       kind: 'question',
     })
-    return decodeJson(answer) as readonly number[]
+    return decodeJson(response) as readonly number[]
   }
 
   /**
    * Lists the members of a consumer group. `groupId` is the topic's first partition, whose leader coordinates the
    * group.
    */
-  async members(groupId: GroupId, consumerId: number, { timeoutMs }: CallTime): Promise<MembersAnswer> {
-    const answer = await this.#leader(groupId).call({
+  async members(groupId: GroupId, consumerId: number, { timeoutMs }: CallTime): Promise<MembersResponse> {
+    const response = await this.#leader(groupId).call({
       method: RpcMethod.MEMBERS,
       payload: encodeOffsetsCall({ groupId, consumerId }),
       timeoutMs,
       repeatable: true,
       kind: 'question',
     })
-    return decodeJson(answer) as MembersAnswer
+    return decodeJson(response) as MembersResponse
   }
 
   /**
@@ -468,27 +472,27 @@ export class PartitionClient {
   }
 
   /** @param consumerId 0 to get only the partition's own offsets */
-  async offsets(groupId: GroupId, consumerId: number, { timeoutMs }: CallTime): Promise<OffsetsAnswer> {
-    const answer = await this.#leader(groupId).call({
+  async offsets(groupId: GroupId, consumerId: number, { timeoutMs }: CallTime): Promise<OffsetsResponse> {
+    const response = await this.#leader(groupId).call({
       method: RpcMethod.OFFSETS,
       payload: encodeOffsetsCall({ groupId, consumerId }),
       timeoutMs,
       repeatable: true,
       kind: 'question',
     })
-    return decodeOffsetsAnswer(answer)
+    return decodeOffsetsResponse(response)
   }
 
   /** Returns the offset of the first message at or after a time, or the end offset if there is none. */
   async timeOffset(groupId: GroupId, ms: number, { timeoutMs }: CallTime): Promise<number> {
-    const answer = await this.#leader(groupId).call({
+    const response = await this.#leader(groupId).call({
       method: RpcMethod.TIME_OFFSET,
       payload: encodeTimeOffsetCall({ groupId, ms }),
       timeoutMs,
       repeatable: true,
       kind: 'question',
     })
-    return decodePosition(answer)
+    return decodePosition(response)
   }
 
   /** Returns the broker to which the next request goes first. After a successful request, that is the leader. */
@@ -500,16 +504,16 @@ export class PartitionClient {
    * Returns a consumer's offset and its number of undelivered messages, and whether the partition accepts new messages.
    * @param consumerId 0 to get only the partition's state
    */
-  async position(groupId: GroupId, consumerId: number, time: CallTime): Promise<PositionAnswer> {
+  async position(groupId: GroupId, consumerId: number, time: CallTime): Promise<PositionResponse> {
     try {
-      const answer = await this.#leader(groupId).call({
+      const response = await this.#leader(groupId).call({
         method: RpcMethod.POSITION,
         payload: encodeOffsetsCall({ groupId, consumerId }),
         timeoutMs: time.timeoutMs,
         repeatable: true,
         kind: 'question',
       })
-      return decodePositionAnswer(answer)
+      return decodePositionResponse(response)
     } catch (error) {
       // A 0.2.0 broker reports neither the count nor the state of its disk.
       if (!(error instanceof BrokerError) || error.code !== 'UNSUPPORTED_VERSION') throw error
@@ -524,14 +528,14 @@ export class PartitionClient {
     seek: { readonly consumerId: number; readonly requestId: string; readonly target: SeekTarget },
     { timeoutMs }: CallTime,
   ): Promise<number> {
-    const answer = await this.#leader(groupId).call({
+    const response = await this.#leader(groupId).call({
       method: RpcMethod.SEEK,
       payload: encodeSeekCall({ groupId, ...seek }),
       timeoutMs,
       repeatable: true,
       kind: 'change',
     })
-    return decodePosition(answer)
+    return decodePosition(response)
   }
 
   /** Waits up to `waitMs` until the partition's end offset exceeds `offset`, and returns the end offset. */
@@ -541,7 +545,7 @@ export class PartitionClient {
     options: { readonly waitMs: number; readonly signal: AbortSignal },
   ): Promise<number> {
     const { waitMs, signal } = options
-    const answer = await this.#leader(groupId).call({
+    const response = await this.#leader(groupId).call({
       method: RpcMethod.AWAIT,
       payload: encodeAwaitCall({ groupId, offset, waitMs }),
       timeoutMs: waitMs + AWAIT_SLACK_MS,
@@ -550,7 +554,7 @@ export class PartitionClient {
       repeatable: true,
       kind: 'question',
     })
-    return decodePosition(answer)
+    return decodePosition(response)
   }
 
   #leader(groupId: GroupId): GroupLeader {

@@ -153,11 +153,11 @@ describe('the metadata follower', () => {
 
   test('a proposal whose answer is lost is not made again unless it may be', async () => {
     cluster.script = async (call, next) => {
-      const answer = await next()
-      if (call.method !== RpcMethod.META_PROPOSE) return answer
+      const response = await next()
+      if (call.method !== RpcMethod.META_PROPOSE) return response
       cluster.script = (_call, now) => now()
       await cluster.broker(call.brokerId).stop()
-      return answer
+      return response
     }
     const proposed = client.metadata.propose(
       { kind: 'register-producer', at: 1, topic: 'orders' },
@@ -206,8 +206,8 @@ describe('the partition client', () => {
       return new Promise(() => undefined)
     }
     // Less than what one try may take: it would be the only one.
-    const answer = await client.partitions.produce(groupId, batch(0, 'a'), { timeoutMs: 2900 })
-    expect(answer).toMatchObject({ baseOffset: 0 })
+    const response = await client.partitions.produce(groupId, batch(0, 'a'), { timeoutMs: 2900 })
+    expect(response).toMatchObject({ baseOffset: 0 })
   })
 
   test('a slow leader that still leads is not sent the same again', async () => {
@@ -230,15 +230,15 @@ describe('the partition client', () => {
     await client.metadata.refresh()
     const groupId = toGroupId(cluster.groupOf('orders'))
     cluster.script = async (call, next) => {
-      const answer = await next()
-      if (call.method !== RpcMethod.PRODUCE) return answer
+      const response = await next()
+      if (call.method !== RpcMethod.PRODUCE) return response
       cluster.script = (_call, now) => now()
       cluster.moveLeader(groupId, (call.brokerId % 3) + 1)
       await cluster.broker(call.brokerId).stop()
-      return answer
+      return response
     }
-    const answer = await client.partitions.produce(groupId, batch(0, 'a', 'b'), { timeoutMs: 5000 })
-    expect(answer).toEqual({ baseOffset: 0, endOffset: 2, duplicate: true, durability: 'quorum' })
+    const response = await client.partitions.produce(groupId, batch(0, 'a', 'b'), { timeoutMs: 5000 })
+    expect(response).toEqual({ baseOffset: 0, endOffset: 2, duplicate: true, durability: 'quorum' })
     expect(cluster.partition('orders').end).toBe(2)
   })
 
@@ -314,8 +314,8 @@ describe('the partition client', () => {
       if (call.method !== RpcMethod.PRODUCE || refusals++ >= 3) return next()
       throw new BrokerError('PARTITION_NOT_FOUND', 'no such group here', { outcome: 'no' })
     }
-    const answer = await client.partitions.produce(groupId, batch(0, 'a'), { timeoutMs: 5000 })
-    expect(answer).toMatchObject({ baseOffset: 0 })
+    const response = await client.partitions.produce(groupId, batch(0, 'a'), { timeoutMs: 5000 })
+    expect(response).toMatchObject({ baseOffset: 0 })
   })
 
   test('a wait for the end is answered when a message comes', async () => {
@@ -381,7 +381,7 @@ describe('activity', () => {
 
 describe('calls to a broker process that is not of this cluster', () => {
   test('nothing listens: BROKER_UNREACHABLE', async () => {
-    const gone = new ScriptedBroker({ nodeId: 'x', clusterId: () => '', answer: () => new Uint8Array(0) })
+    const gone = new ScriptedBroker({ nodeId: 'x', clusterId: () => '', respond: () => new Uint8Array(0) })
     await gone.start()
     await gone.stop()
     const node = client.node({ host: '127.0.0.1', port: gone.port })
@@ -414,7 +414,7 @@ describe('calls to a broker process that is not of this cluster', () => {
     const stranger = new ScriptedBroker({
       nodeId: 'x',
       clusterId: () => 'another',
-      answer: () => new TextEncoder().encode('{"hello":1}'),
+      respond: () => new TextEncoder().encode('{"hello":1}'),
     })
     await stranger.start()
     const node = client.node({ host: '127.0.0.1', port: stranger.port })

@@ -1,4 +1,4 @@
-import { CLUSTER_PROTOCOL, type NodeInfoAnswer, type NodeJoinCall } from '@sluice/contracts'
+import { CLUSTER_PROTOCOL, type NodeInfoResponse, type NodeJoinCall } from '@sluice/contracts'
 import { BrokerError, toBrokerId } from '@sluice/domain'
 import { BUILD_VERSION, type Clock, type Closers, entropy } from '@sluice/foundation'
 import { FEATURES } from '@sluice/metadata'
@@ -52,7 +52,7 @@ export class Membership {
   }
 
   /** The response to NODE_INFO. */
-  get info(): NodeInfoAnswer {
+  get info(): NodeInfoResponse {
     const { current, savedLevel } = this.#parts.identity
     const { clusterId, nodeUuid, brokerId, isPlaced, founders, since } = current
     return {

@@ -20,7 +20,7 @@ function start(parts: Partial<DatabaseWatchParts>): DatabaseWatch {
     repairSchema: () => Promise.resolve(),
     lost: () => undefined,
     checkMetadata: () => Promise.resolve(),
-    answerMs: 20,
+    responseMs: 20,
     logger,
     ...parts,
   })
@@ -30,12 +30,12 @@ function start(parts: Partial<DatabaseWatchParts>): DatabaseWatch {
 }
 
 test('a database that does not answer is failing while it is waited for, and not once it answers', async () => {
-  let answer: (indexes: ReadonlyMap<number, number>) => void = () => undefined
-  const silent = new Promise<ReadonlyMap<number, number>>((resolve) => (answer = resolve))
+  let respond: (indexes: ReadonlyMap<number, number>) => void = () => undefined
+  const silent = new Promise<ReadonlyMap<number, number>>((resolve) => (respond = resolve))
   const database = start({ appliedIndexes: () => silent })
   expect(database.failure).toBeUndefined()
   await eventually(() => expect(database.failure).toBe('PostgreSQL has not responded for 20 ms'))
-  answer(new Map())
+  respond(new Map())
   await eventually(() => expect(database.failure).toBeUndefined())
 })
 

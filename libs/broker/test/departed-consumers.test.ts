@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
-import type { FetchAnswer, LeaseAnswer } from '@sluice/contracts'
+import type { FetchResponse, LeaseResponse } from '@sluice/contracts'
 import { DepartedConsumers } from '../src/upkeep/departed-consumers.js'
 import { batchOf, requestId, SingleReplica } from './single-replica.js'
 
@@ -20,9 +20,9 @@ const call = (consumerId: number, n: number) => ({
   lookupOnly: false,
   skipDeleted: true,
 })
-const fetch = (consumerId: number, n: number, autoAck = true): Promise<FetchAnswer> =>
+const fetch = (consumerId: number, n: number, autoAck = true): Promise<FetchResponse> =>
   one.fetches.fetch({ ...call(consumerId, n), autoAck })
-const lease = (consumerId: number, n: number): Promise<LeaseAnswer> =>
+const lease = (consumerId: number, n: number): Promise<LeaseResponse> =>
   one.leases.lease({
     ...call(consumerId, n),
     leaseMs: 1000,

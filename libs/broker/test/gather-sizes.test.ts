@@ -10,12 +10,12 @@ const status = (led: BrokerStatus['led']): BrokerStatus => ({
   behind: [],
 })
 
-function peers(answers: Readonly<Record<number, () => Promise<Uint8Array>>>): {
+function peers(responses: Readonly<Record<number, () => Promise<Uint8Array>>>): {
   link(id: number): RpcLink | undefined
 } {
   return {
     link: (id) => {
-      const request = answers[id]
+      const request = responses[id]
       return request === undefined ? undefined : ({ request } as unknown as RpcLink)
     },
   }

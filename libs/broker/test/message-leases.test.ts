@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
-import type { LeaseAnswer, LeasedRange, LeaseRequest, Settlement } from '@sluice/contracts'
+import type { LeaseResponse, LeasedRange, LeaseRequest, Settlement } from '@sluice/contracts'
 import { decodeRecords, encodeRecordBatch } from '@sluice/domain'
 import { SeededRandom } from '@sluice/foundation'
 import { batchOf, LIMITS, requestId as id, SingleReplica } from './single-replica.js'
@@ -28,7 +28,7 @@ describe('messages under lease', () => {
 
   const produce = (...values: readonly string[]) => partition.replica.produce(batchOf(values))
 
-  const lease = (call: number, fields: Partial<LeaseRequest> = {}): Promise<LeaseAnswer> =>
+  const lease = (call: number, fields: Partial<LeaseRequest> = {}): Promise<LeaseResponse> =>
     partition.leases.lease({
       consumerId: CONSUMER,
       requestId: id(call),
@@ -45,7 +45,7 @@ describe('messages under lease', () => {
     })
 
   /** Two batches may hold the same message: each is a piece of what is stored. */
-  const valuesOf = ({ batches, parts }: LeaseAnswer): string[] => {
+  const valuesOf = ({ batches, parts }: LeaseResponse): string[] => {
     const values = new Map(
       batches.flatMap((batch) => decodeRecords(batch)).map(({ offset, value }) => [Number(offset), value!]),
     )
@@ -279,7 +279,7 @@ describe('messages under lease', () => {
 
   const byKey = { order: 'key', messagesMax: 8, deliveriesMax: 2 } as const
   const ACK = { kind: 'acknowledge' } as const
-  const leaseDead = (call: number): Promise<LeaseAnswer> =>
+  const leaseDead = (call: number): Promise<LeaseResponse> =>
     partition.leases.leaseDead({
       consumerId: CONSUMER,
       requestId: id(call),

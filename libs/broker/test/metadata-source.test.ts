@@ -118,7 +118,7 @@ test.each(['leader', 'voter', 'added broker'])(
   'a refusal is a result on a broker that is a %s',
   async (kind) => {
     const decision = { version: 1, result: REFUSAL }
-    const answer = encodeJson(decision)
+    const response = encodeJson(decision)
     const clock = new ManualClock()
     const copy = new Copy()
     const waitedFor: number[] = []
@@ -133,7 +133,7 @@ test.each(['leader', 'voter', 'added broker'])(
       },
       peers: {
         link: (id) =>
-          id === 2 ? ({ request: () => Promise.resolve(answer) } as unknown as RpcLink) : undefined,
+          id === 2 ? ({ request: () => Promise.resolve(response) } as unknown as RpcLink) : undefined,
       },
       activity: { brokerSeen: () => undefined },
       brokerId: 1,
@@ -145,7 +145,7 @@ test.each(['leader', 'voter', 'added broker'])(
         ready: true,
         refresh: () => Promise.resolve(),
         onChange: () => () => undefined,
-        callLeader: () => Promise.resolve(answer),
+        callLeader: () => Promise.resolve(response),
         awaitVersion: (version) => {
           waitedFor.push(version)
           return Promise.resolve()

@@ -74,8 +74,8 @@ function catchUp(): PartitionCatchUp {
           request: (method, payload) => {
             if (method === RpcMethod.RANGE_READ && ++pieces >= diesAt)
               return Promise.reject(new Error('the connection broke'))
-            if (method !== RpcMethod.RANGE_READ) return sender.answer(method, payload)
-            return onPiece().then(() => sender.answer(method, payload))
+            if (method !== RpcMethod.RANGE_READ) return sender.respond(method, payload)
+            return onPiece().then(() => sender.respond(method, payload))
           },
         },
   )
@@ -252,7 +252,7 @@ describe('a replica that lacks part of a partition', () => {
     await produce(from, ['1', '2', '3'])
     await produce(to, ['1', 'another', '3'])
     const ranges = new RangeCalls(to.database, () => ({
-      request: (method, payload) => new RangeCalls(to.database, () => undefined).answer(method, payload),
+      request: (method, payload) => new RangeCalls(to.database, () => undefined).respond(method, payload),
     }))
     const { database } = to
     await new CopiedBatches().add(database, 2, await ranges.readFrom(2, { groupId: 2, from: 2, to: 6 }))

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, test } from '@jest/globals'
-import type { FetchAnswer, FetchRequest } from '@sluice/contracts'
+import type { FetchResponse, FetchRequest } from '@sluice/contracts'
 import {
   appendTimeOf,
   decodeRecords,
@@ -34,10 +34,10 @@ const request = (fields: Partial<FetchRequest> = {}): FetchRequest => ({
   ...fields,
 })
 
-function valuesOf(answer: FetchAnswer): string[] {
-  return answer.batches
-    .flatMap((batch) => decodeRecords(batch, toOffset(answer.from)))
-    .filter((record) => record.offset >= answer.from && record.offset < answer.to)
+function valuesOf(response: FetchResponse): string[] {
+  return response.batches
+    .flatMap((batch) => decodeRecords(batch, toOffset(response.from)))
+    .filter((record) => record.offset >= response.from && record.offset < response.to)
     .map((record) => new TextDecoder().decode(record.value ?? new Uint8Array()))
 }
 
@@ -64,8 +64,8 @@ describe('deliveries of one turn', () => {
     await one.replica.produce(batchOf([...texts, 'next']))
     const indexBefore = one.replica.appliedIndex
     const calls = [...texts.map(() => request()), request({ consumerId: 2, messagesMax: 2 })]
-    const answers = await Promise.all(calls.map((call) => one.fetches.fetch(call)))
-    expect(answers.map(valuesOf)).toEqual([...texts.map((text) => [text]), ['0', '1']])
+    const responses = await Promise.all(calls.map((call) => one.fetches.fetch(call)))
+    expect(responses.map(valuesOf)).toEqual([...texts.map((text) => [text]), ['0', '1']])
     expect(one.replica.appliedIndex).toBe(indexBefore + 2)
     await one.close()
     await one.open()
@@ -156,11 +156,11 @@ describe('produce', () => {
 
   test('of one batch many times at once stores it once', async () => {
     one = await SingleReplica.start()
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       Array.from({ length: 10 }, () => one.replica.produce(batchOf(['a'], { sequence: 0 }))),
     )
-    expect(answers).toMatchObject(new Array(10).fill({ baseOffset: 0 }))
-    expect(answers.filter((answer) => 'duplicate' in answer && !answer.duplicate)).toHaveLength(1)
+    expect(responses).toMatchObject(new Array(10).fill({ baseOffset: 0 }))
+    expect(responses.filter((response) => 'duplicate' in response && !response.duplicate)).toHaveLength(1)
   })
 
   test('refuses an older sequence and a damaged batch, and stores nothing of them', async () => {
@@ -286,8 +286,8 @@ describe('consume', () => {
     one = await SingleReplica.start()
     const all = Array.from({ length: 200 }, (_, i) => `m${i}`)
     for (let i = 0; i < 200; i += 20) await one.replica.produce(batchOf(all.slice(i, i + 20)))
-    const answers = await Promise.all(all.map(() => one.fetches.fetch(request())))
-    expect(answers.flatMap(valuesOf).sort()).toEqual([...all].sort())
+    const responses = await Promise.all(all.map(() => one.fetches.fetch(request())))
+    expect(responses.flatMap(valuesOf).sort()).toEqual([...all].sort())
     const empty = await one.fetches.fetch(request())
     expect(empty).toMatchObject({ granted: false, cursor: 200, end: 200, batches: [] })
   })
@@ -338,10 +338,10 @@ describe('consume', () => {
     const lost: { readonly id: string; readonly from: number }[] = []
     const read: string[] = []
     const visit = async (id: string): Promise<void> => {
-      const answer = await one.fetches.fetch(request({ requestId: id, messagesMax: 2 }))
+      const response = await one.fetches.fetch(request({ requestId: id, messagesMax: 2 }))
       const got = random.below(3)
-      read.push(...valuesOf(answer).slice(0, got))
-      if (got < 2) lost.push({ id, from: got === 0 ? 0 : answer.from + got })
+      read.push(...valuesOf(response).slice(0, got))
+      if (got < 2) lost.push({ id, from: got === 0 ? 0 : response.from + got })
     }
     await Promise.all(Array.from({ length: 200 }, (_, call) => visit(requestId(8_000_000 + call))))
     // In any order, and some twice.
@@ -655,9 +655,9 @@ describe('deleted messages', () => {
     const reads = Array.from({ length: 40 }, async (_, i) => {
       if (i % 4 === 0) await one.replica.trim(i * 2)
       const startBefore = one.replica.logStart
-      const answer = await one.fetches.fetch(request({ messagesMax: 3 }))
-      expect(answer.from).toBeGreaterThanOrEqual(startBefore)
-      return { count: answer.to - answer.from, skipped: answer.skipped }
+      const response = await one.fetches.fetch(request({ messagesMax: 3 }))
+      expect(response.from).toBeGreaterThanOrEqual(startBefore)
+      return { count: response.to - response.from, skipped: response.skipped }
     })
     const given = await Promise.all(reads)
     const total = given.reduce((sum, { count, skipped }) => sum + count + skipped, 0)

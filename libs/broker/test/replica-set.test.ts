@@ -7,7 +7,7 @@ import { DuplicateBudget, RecentBudget } from '@sluice/partition'
 import { type NodeId, type RaftGroupId, RaftHost, VolatileStore } from '@sluice/raft'
 import { pino } from 'pino'
 import { DedupKeyPolicy } from '../src/replica/dedup-key-policy.js'
-import { EarlyAnswers } from '../src/replica/early-answers.js'
+import { EarlyResponses } from '../src/replica/early-responses.js'
 import { LeaderCounts } from '../src/replica/leader-counts.js'
 import { PageCache } from '../src/replica/page-cache.js'
 import type { PartitionReplica } from '../src/replica/partition-replica.js'
@@ -76,7 +76,7 @@ function replicaSet(): ReplicaSet {
       duplicates: new DuplicateBudget(),
       dedupKeyPolicy: new DedupKeyPolicy({ windowMsOf: () => undefined, replicas: () => [] }),
       pages: new PageCache({ bytesMax: 1000 }),
-      earlyAnswers: new EarlyAnswers({ bytesMax: 1000 }),
+      earlyResponses: new EarlyResponses({ bytesMax: 1000 }),
       counts: new LeaderCounts(),
     },
     owner: { dirty: () => undefined, backlogBytes: () => 0, exclusively: (_replica, run) => run() },

@@ -12,7 +12,7 @@ import { type NodeId, openWal, type RaftGroupId, RaftHost, type Wal } from '@slu
 import { pino } from 'pino'
 import { DatabaseSnapshots } from '../src/copying/database-snapshots.js'
 import { DedupKeyPolicy } from '../src/replica/dedup-key-policy.js'
-import { EarlyAnswers } from '../src/replica/early-answers.js'
+import { EarlyResponses } from '../src/replica/early-responses.js'
 import { LeaderCounts } from '../src/replica/leader-counts.js'
 import { ConsumerFetches, type PartitionFetches } from '../src/delivery/consumer-fetches.js'
 import { PartitionFlusher } from '../src/replica/partition-flusher.js'
@@ -38,7 +38,7 @@ export const INFO: PartitionInfo = {
 /** The replica's limits, with the memory budgets given in bytes. */
 interface Limits extends Omit<
   ReplicaLimits,
-  'duplicates' | 'dedupKeyPolicy' | 'recent' | 'pages' | 'clock' | 'earlyAnswers' | 'counts'
+  'duplicates' | 'dedupKeyPolicy' | 'recent' | 'pages' | 'clock' | 'earlyResponses' | 'counts'
 > {
   readonly pagesBytesMax: number
   readonly recentBytesMax: number
@@ -137,7 +137,7 @@ export class SingleReplica {
         duplicates: new DuplicateBudget(),
         dedupKeyPolicy: new DedupKeyPolicy({ windowMsOf: () => undefined, replicas: () => [] }),
         pages: new PageCache({ bytesMax: limits.pagesBytesMax }),
-        earlyAnswers: new EarlyAnswers({ bytesMax: 1_000_000 }),
+        earlyResponses: new EarlyResponses({ bytesMax: 1_000_000 }),
         counts: new LeaderCounts(),
         recent: new RecentBudget({ bytesMax: limits.recentBytesMax, heldBytesMax: limits.heldBytesMax }),
       },

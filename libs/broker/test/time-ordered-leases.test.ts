@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
-import type { ArrivalsAnswer, LeaseAnswer } from '@sluice/contracts'
+import type { ArrivalsResponse, LeaseResponse } from '@sluice/contracts'
 import { clockOffsetHeader, decodeRecords, encodeRecordBatch, withAppendTime } from '@sluice/domain'
 import { Role } from '@sluice/raft'
 import { requestId, SingleReplica } from './single-replica.js'
@@ -22,7 +22,7 @@ async function append(value: string, agoMs: number, offMs = 0): Promise<void> {
 }
 
 let call = 1
-function arrivals(id = call++): Promise<ArrivalsAnswer> {
+function arrivals(id = call++): Promise<ArrivalsResponse> {
   const request = {
     consumerId: CONSUMER,
     requestId: requestId(id),
@@ -38,13 +38,13 @@ function lease(
   newest = 1,
   id = call++,
   { deliveriesMax = 10, isAlone = offsets.length === 1 } = {},
-): Promise<LeaseAnswer> {
+): Promise<LeaseResponse> {
   const request = { consumerId: CONSUMER, requestId: requestId(id), holder: 1, leaseMs: 30_000, newest }
   const ranges = offsets.map((from) => ({ from, to: from + 1 }))
   return one.inOrder.lease({ ...request, deliveriesMax, isAlone, ranges })
 }
 
-const offsetsOf = ({ arrivals: all }: ArrivalsAnswer): readonly number[] => all.map(({ offset }) => offset)
+const offsetsOf = ({ arrivals: all }: ArrivalsResponse): readonly number[] => all.map(({ offset }) => offset)
 
 test('says when messages came, and corrects their times by what their producers said', async () => {
   const start = one.clock.now()
@@ -52,9 +52,9 @@ test('says when messages came, and corrects their times by what their producers 
   one.clock.advance(50)
   await append('b', 70, 500)
   await append('ahead', -3_600_000)
-  const answer = await arrivals()
-  expect(answer).toMatchObject({ completeTo: start + 50, newest: 0 })
-  expect(answer.arrivals).toMatchObject([
+  const response = await arrivals()
+  expect(response).toMatchObject({ completeTo: start + 50, newest: 0 })
+  expect(response.arrivals).toMatchObject([
     { offset: 0, appendedAt: start, time: start - 10, deliveries: 0 },
     { offset: 1, appendedAt: start + 50, time: start - 20 },
     { offset: 2, time: start + 50 + WINDOW_MS },

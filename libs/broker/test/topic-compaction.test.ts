@@ -62,13 +62,13 @@ async function restart(): Promise<void> {
   begin()
 }
 
-interface Answer {
+interface Reply {
   readonly from: number
   readonly to: number
   readonly batches: readonly Uint8Array[]
 }
 
-function valuesOf({ from, to, batches }: Answer): string[] {
+function valuesOf({ from, to, batches }: Reply): string[] {
   return batches
     .flatMap((batch) => decodeRecords(batch, toOffset(from)))
     .filter(({ offset }) => offset >= from && offset < to)
@@ -181,7 +181,7 @@ describe('a partition that keeps the newest message of each key', () => {
 
 describe('a consumer that acknowledges each message', () => {
   const lease = async (fields: Partial<LeaseRequest> = {}) => {
-    const answer = await one.leases.lease({
+    const response = await one.leases.lease({
       consumerId: 1,
       requestId: requestId(call++),
       holder: 1,
@@ -195,7 +195,7 @@ describe('a consumer that acknowledges each message', () => {
       hasOthers: false,
       ...fields,
     })
-    return answer.parts.map((part) => valuesOf({ ...part, batches: answer.batches }).join())
+    return response.parts.map((part) => valuesOf({ ...part, batches: response.batches }).join())
   }
 
   test.each(['any', 'key', 'partition'] as const)(

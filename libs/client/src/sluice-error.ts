@@ -89,6 +89,8 @@ export interface ErrorDetails {
   readonly retriable: boolean
   readonly outcome: 'no' | 'unknown'
   readonly retryAfterMs?: number | undefined
+  readonly response?: Readonly<Record<string, unknown>> | undefined
+  /** The name of `response` in earlier releases. */
   readonly answer?: Readonly<Record<string, unknown>> | undefined
   readonly cause?: unknown
 }
@@ -107,7 +109,9 @@ export class SluiceError extends Error {
   /** How long to wait before a retry, from the Retry-After header, in milliseconds. 0 without that header. */
   readonly retryAfterMs: number
   /** The body of the cluster's error response, or an empty object if there was no response. */
-  readonly answer: Readonly<Record<string, unknown>>
+  readonly response: Readonly<Record<string, unknown>>
+  /** The name of `response` in earlier releases. */
+  declare readonly answer: Readonly<Record<string, unknown>>
 
   constructor(code: ErrorCode, message: string, details: ErrorDetails) {
     super(message, details.cause === undefined ? undefined : { cause: details.cause })
@@ -115,7 +119,9 @@ export class SluiceError extends Error {
     this.retriable = details.retriable
     this.outcome = details.outcome
     this.retryAfterMs = details.retryAfterMs ?? 0
-    this.answer = details.answer ?? {}
+    this.response = details.response ?? details.answer ?? {}
+    // Not enumerable, so that a printed error shows the body once.
+    Object.defineProperty(this, 'answer', { value: this.response })
   }
 }
 

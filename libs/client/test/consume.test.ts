@@ -18,11 +18,14 @@ const leased = (offset: number, more = {}) =>
   message(offset, { ack_id: `id-${offset}`, delivery_count: 1, ...more })
 
 /** Gives the messages with the first call, and none later. */
-function given(messages: readonly object[], answer: (call: Call) => ReturnType<typeof failure> = () => ({})) {
+function given(
+  messages: readonly object[],
+  respond: (call: Call) => ReturnType<typeof failure> = () => ({}),
+) {
   return (call: Call, nth: number) => {
     if (call.path === '/consumer/register') return { consumer_id: 7 }
     if (call.path === '/consumer/consume') return { messages: nth === 1 ? messages : [] }
-    return answer(call)
+    return respond(call)
   }
 }
 

@@ -28,16 +28,16 @@ const range = (count: number) => Array.from({ length: count }, (_, offset) => le
 interface Script {
   readonly settings?: object
   /** Overrides the response to a request. */
-  readonly answer?: (call: Call, nth: number) => ReturnType<typeof failure> | undefined
+  readonly respond?: (call: Call, nth: number) => ReturnType<typeof failure> | undefined
 }
 
 /** Starts a cluster that responds to the fetches with these messages, and with none afterwards. */
 async function start(
   fetches: readonly (readonly object[])[],
-  { settings, answer }: Script = {},
+  { settings, respond }: Script = {},
 ): Promise<void> {
   stub = await StubCluster.start((call, nth) => {
-    const scripted = answer?.(call, nth)
+    const scripted = respond?.(call, nth)
     if (scripted !== undefined) return scripted
     if (call.path === '/consumer/register')
       return { consumer_id: 7, settings: { lease_ms: 30_000, deliveries_max: 5, order: 'any', ...settings } }
@@ -72,7 +72,7 @@ test('break nacks the message that the loop had, and releases the prefetched one
 test('a fetch that races with the stop is retried under its key, and its messages are released', async () => {
   const stop = new AbortController()
   await start([[leased(0)], [leased(0)]], {
-    answer: ({ path }) => {
+    respond: ({ path }) => {
       if (path === '/consumer/consume') stop.abort()
       return undefined
     },
@@ -87,7 +87,7 @@ test('a fetch that races with the stop is retried under its key, and its message
 
 test('a cluster below feature level 5 gets nacks in place of releases and immediate dead letters', async () => {
   await start([range(2)], {
-    answer: ({ path, body }) =>
+    respond: ({ path, body }) =>
       path === '/consumer/release' || 'dead_letter' in body ? failure('UNSUPPORTED_VERSION') : undefined,
   })
   for await (const message of sluice.subscribe('t', { group: 'g' })) {
@@ -140,7 +140,7 @@ test('a busy partition does not hold up another one', async () => {
 
 test('a last attempt is fetched when the other messages are done, and runs with no request in flight', async () => {
   await start([[leased(0)], [], [last(1)]], {
-    answer: ({ body }) =>
+    respond: ({ body }) =>
       body['has_others'] === true ? { messages: [], last_attempt_waits: true } : undefined,
   })
   const first = gate()
@@ -180,7 +180,7 @@ test('a last attempt runs alone even when its response has later messages', asyn
 
 test('a read manager of 0.3.0 behind a new load balancer is asked again without the newer fields', async () => {
   await start([[leased(0)]], {
-    answer: ({ body }) => {
+    respond: ({ body }) => {
       const field = ['has_others', 'stack'].find((name) => name in body)
       return field === undefined ? undefined : failure('INVALID_REQUEST', { field })
     },
@@ -208,7 +208,7 @@ test('with a single attempt nothing is prefetched, and each ack precedes the nex
 
 test('a lost lease aborts the signal, and neither that message nor a prefetched one is acknowledged or extended again', async () => {
   await start([], {
-    answer: ({ path, body }, nth) => {
+    respond: ({ path, body }, nth) => {
       if (path === '/consumer/extend') return failure('LEASE_EXPIRED', { ack_ids: body['ack_ids'] })
       // The lease of the response counts, not that of the registration.
       return path === '/consumer/consume' && nth === 1 ? { messages: range(2), lease_ms: 1000 } : undefined
@@ -239,7 +239,7 @@ test('handlers that only compute let acks and extensions through', async () => {
 
 test('close lets handlers and loop bodies publish, and rejects publishes afterwards', async () => {
   await start([[leased(0)]], {
-    answer: ({ body }) => (body['max_messages'] === 200 ? { messages: [leased(1)] } : undefined),
+    respond: ({ body }) => (body['max_messages'] === 200 ? { messages: [leased(1)] } : undefined),
   })
   const { opened, open } = gate()
   let started = 0
@@ -284,7 +284,7 @@ test('a loop body may await close, and its message is still acknowledged', async
 
 test('follow: false continues past empty responses until nothing is undelivered, and reports skipped messages', async () => {
   await start([[], [], [], [leased(3)]], {
-    answer: ({ path }, nth) => {
+    respond: ({ path }, nth) => {
       if (path === '/consumer/consume' && nth === 1) return { messages: [], skipped: { 't.1': 3 } }
       if (path === '/consumer/consume' && nth === 2)
         return failure('TIMEOUT', { retriable: true, skipped: { 't.2': 4 } })

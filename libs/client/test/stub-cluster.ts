@@ -8,7 +8,7 @@ export interface Call {
   readonly body: Record<string, unknown>
 }
 
-type Answer = Record<string, unknown> | 'hang up' | { readonly html: number }
+type Reply = Record<string, unknown> | 'hang up' | { readonly html: number }
 
 /** A server that responds as the test specifies, and records the requests. */
 export class StubCluster {
@@ -21,7 +21,7 @@ export class StubCluster {
     this.url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
   }
 
-  static async start(answer: (call: Call, nth: number) => Answer): Promise<StubCluster> {
+  static async start(respond: (call: Call, nth: number) => Reply): Promise<StubCluster> {
     const serve = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
       const chunks: Buffer[] = []
       for await (const chunk of request) chunks.push(chunk as Buffer)
@@ -33,12 +33,12 @@ export class StubCluster {
         body: (text === '' ? {} : JSON.parse(text)) as Record<string, unknown>,
       }
       stub.calls.push(call)
-      const answered = answer(call, stub.calls.filter(({ path }) => path === call.path).length)
-      if (answered === 'hang up') request.socket.destroy()
-      else if ('html' in answered) response.writeHead(answered.html as number).end('<html>')
+      const responded = respond(call, stub.calls.filter(({ path }) => path === call.path).length)
+      if (responded === 'hang up') request.socket.destroy()
+      else if ('html' in responded) response.writeHead(responded.html as number).end('<html>')
       else {
-        if (answered['code'] === 'RATE_LIMITED') response.writeHead(429, { 'retry-after': '60' })
-        response.end(JSON.stringify({ status: 'success', ...answered }))
+        if (responded['code'] === 'RATE_LIMITED') response.writeHead(429, { 'retry-after': '60' })
+        response.end(JSON.stringify({ status: 'success', ...responded }))
       }
     }
     const server = createServer((request, response) => void serve(request, response))
@@ -66,6 +66,6 @@ export function placesOf({ body }: Call): Record<string, unknown> {
 export function failure(
   code: string,
   { retriable = false, outcome = 'no', ...more }: Record<string, unknown> = {},
-): Answer {
+): Reply {
   return { status: 'failure', code, message: `it says ${code}`, retriable, outcome, ...more }
 }

@@ -48,11 +48,11 @@ export { Grants, type Need } from './access/scopes.js'
 export { type ActivityReport, parseActivityReport } from './calls/activity.js'
 export {
   type Arrival,
-  type ArrivalsAnswer,
+  type ArrivalsResponse,
   type ArrivalsRequest,
-  decodeArrivalsAnswer,
+  decodeArrivalsResponse,
   decodeArrivalsCall,
-  encodeArrivalsAnswer,
+  encodeArrivalsResponse,
   encodeArrivalsCall,
 } from './calls/arrivals.js'
 export { type AwaitCall, decodeAwaitCall, encodeAwaitCall } from './calls/await-end.js'
@@ -61,7 +61,7 @@ export {
   decodeMemberCall,
   encodeMemberCall,
   type MemberCall,
-  type MembersAnswer,
+  type MembersResponse,
 } from './calls/group-member.js'
 export {
   type BrokerStatus,
@@ -72,9 +72,9 @@ export {
 export { type ClockReport, type ComparedClock, parseClockReport } from './calls/clock-report.js'
 export {
   type ResolveKeysCall,
-  decodeResolveKeysAnswer,
+  decodeResolveKeysResponse,
   decodeResolveKeysCall,
-  encodeResolveKeysAnswer,
+  encodeResolveKeysResponse,
   encodeResolveKeysCall,
 } from './calls/resolve-keys.js'
 export {
@@ -88,43 +88,43 @@ export {
 } from './calls/held.js'
 export { decodeReceipt, type DeliveryReceipt, encodeReceipt } from './calls/delivery-receipt.js'
 export {
-  decodeFetchAnswer,
+  decodeFetchResponse,
   decodeFetchCall,
-  encodeFetchAnswer,
+  encodeFetchResponse,
   encodeFetchCall,
-  type FetchAnswer,
+  type FetchResponse,
   type FetchCall,
   type FetchRequest,
 } from './calls/fetch.js'
 export { type CallFacts, ManagerHeader, readCallFacts } from './calls/manager-headers.js'
 export { type MetadataFollowCall, parseMetadataFollowCall } from './calls/metadata-follow.js'
-export type { NodeInfoAnswer } from './calls/node-info.js'
+export type { NodeInfoResponse } from './calls/node-info.js'
 export type { NodeJoinCall } from './calls/node-join.js'
 export {
-  decodeOffsetsAnswer,
+  decodeOffsetsResponse,
   decodeOffsetsCall,
-  encodeOffsetsAnswer,
+  encodeOffsetsResponse,
   encodeOffsetsCall,
-  type OffsetsAnswer,
+  type OffsetsResponse,
   type OffsetsCall,
 } from './calls/offsets.js'
 export { decodePosition, encodePosition } from './calls/one-offset.js'
-export { decodePositionAnswer, encodePositionAnswer, type PositionAnswer } from './calls/position.js'
+export { decodePositionResponse, encodePositionResponse, type PositionResponse } from './calls/position.js'
 export {
-  decodeProduceAnswer,
+  decodeProduceResponse,
   decodeProduceCall,
-  encodeProduceAnswer,
+  encodeProduceResponse,
   encodeProduceCall,
-  type ProduceAnswer,
+  type ProduceResponse,
   type ProduceCall,
-  type RepeatedAnswer,
+  type RepeatedResponse,
 } from './calls/produce.js'
 export {
-  decodeRelayedAnswer,
+  decodeRelayedResponse,
   decodeRelayedCall,
-  encodeRelayedAnswer,
+  encodeRelayedResponse,
   encodeRelayedCall,
-  type RelayedAnswer,
+  type RelayedResponse,
   type RelayedCall,
 } from './calls/relayed-call.js'
 export { decodeTracedBatch, encodeTracedBatch, type TracedBatch } from './calls/traced-batch.js'
@@ -140,7 +140,7 @@ export { ackIdOf, ackIdSuffix, type DeliveredMessage } from './ack-id.js'
 export { openApiDocument } from './openapi.js'
 export { errorBody, type FailureBody, problemDetails, PROBLEMS, toBrokerError } from './problem.js'
 export {
-  type ForceAnswer,
+  type ForceResponse,
   type ForceOutcome,
   type ForceRequest,
   type GroupOrder,
@@ -157,21 +157,21 @@ export { TOPIC_SPELLINGS_ALL } from './request-fields.js'
 export { toTimestamp } from './timestamp.js'
 export { type AwaitLeaseCall, decodeAwaitLeaseCall, encodeAwaitLeaseCall } from './calls/await-lease.js'
 export {
-  decodeIsEmptyAnswer,
+  decodeIsEmptyResponse,
   decodeIsEmptyCall,
-  encodeIsEmptyAnswer,
+  encodeIsEmptyResponse,
   encodeIsEmptyCall,
-  type IsEmptyAnswer,
+  type IsEmptyResponse,
   type IsEmptyCall,
   type IsEmptyRequest,
 } from './calls/is-empty.js'
 export {
-  decodeLeaseAnswer,
+  decodeLeaseResponse,
   decodeLeaseCall,
   type DeliveryHistory,
-  encodeLeaseAnswer,
+  encodeLeaseResponse,
   encodeLeaseCall,
-  type LeaseAnswer,
+  type LeaseResponse,
   type LeaseCall,
   type LeasedPart,
   type LeaseRequest,
@@ -204,5 +204,5 @@ export {
 } from './calls/dead-letters.js'
 export type { LeaseCounts } from './calls/lease-counts.js'
 export { decodeTrimCall, encodeTrimCall, type TrimCall } from './calls/trim.js'
-export { parseSqlCall, type SqlAnswer, type SqlCall } from './calls/sql.js'
+export { parseSqlCall, type SqlResponse, type SqlCall } from './calls/sql.js'
 export { decodeTimeOffsetCall, encodeTimeOffsetCall, type TimeOffsetCall } from './calls/time-offset.js'

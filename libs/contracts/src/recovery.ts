@@ -107,7 +107,7 @@ export interface ForceRequest {
  */
 export type ForceOutcome = 'done' | 'wait' | 'refused'
 
-export interface ForceAnswer {
+export interface ForceResponse {
   readonly groups: readonly {
     readonly group_id: number
     readonly outcome: ForceOutcome

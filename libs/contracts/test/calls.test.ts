@@ -35,21 +35,21 @@ describe('calls survive the wire', () => {
       { duplicate: true, durability: 'quorum' as const },
       { duplicate: false, durability: 'leader' as const },
     )
-    const answer = fc
+    const response = fc
       .tuple(fc.record({ baseOffset: natural, endOffset: natural }), kept)
       .map(([offsets, how]) => ({ ...offsets, ...how }))
-    roundTrip(answer, contracts.encodeProduceAnswer, contracts.decodeProduceAnswer)
+    roundTrip(response, contracts.encodeProduceResponse, contracts.decodeProduceResponse)
     const repeated = fc
       .array(fc.tuple(u32, earlierRun), { maxLength: 5 })
       .map((entries) => ({ repeated: new Map(entries) }))
-    roundTrip(repeated, contracts.encodeProduceAnswer, contracts.decodeProduceAnswer)
+    roundTrip(repeated, contracts.encodeProduceResponse, contracts.decodeProduceResponse)
   })
 
   test('resolve keys', () => {
     const call = fc.record({ groupId: u32, ids: fc.array(requestId, { maxLength: 5 }) })
     roundTrip(call, contracts.encodeResolveKeysCall, contracts.decodeResolveKeysCall)
-    const answer = fc.array(earlierRun, { maxLength: 5 })
-    roundTrip(answer, contracts.encodeResolveKeysAnswer, contracts.decodeResolveKeysAnswer)
+    const response = fc.array(earlierRun, { maxLength: 5 })
+    roundTrip(response, contracts.encodeResolveKeysResponse, contracts.decodeResolveKeysResponse)
   })
 
   test('fetch', () => {
@@ -65,7 +65,7 @@ describe('calls survive the wire', () => {
       skipDeleted: fc.boolean(),
     })
     roundTrip(call, contracts.encodeFetchCall, contracts.decodeFetchCall)
-    const answer = fc.record({
+    const response = fc.record({
       from: natural,
       to: natural,
       cursor: natural,
@@ -75,7 +75,7 @@ describe('calls survive the wire', () => {
       skipped: natural,
       batches: fc.array(bytes, { maxLength: 4 }),
     })
-    roundTrip(answer, contracts.encodeFetchAnswer, contracts.decodeFetchAnswer)
+    roundTrip(response, contracts.encodeFetchResponse, contracts.decodeFetchResponse)
   })
 
   test('release', () => {
@@ -111,8 +111,8 @@ describe('calls survive the wire', () => {
         newest: natural,
         now: natural,
       }),
-      contracts.encodeArrivalsAnswer,
-      contracts.decodeArrivalsAnswer,
+      contracts.encodeArrivalsResponse,
+      contracts.decodeArrivalsResponse,
     )
     const ranges = fc.array(fc.record({ from: natural, to: natural }), { maxLength: 4 })
     roundTrip(
@@ -152,13 +152,13 @@ describe('calls survive the wire', () => {
       deliveredAt: fc.array(natural, { maxLength: 4 }),
       error: fc.string({ unit: 'grapheme' }),
     })
-    const answer = fc.record({
+    const response = fc.record({
       parts: fc.array(part, { maxLength: 4 }),
       skipped: natural,
       lastWaits: fc.boolean(),
       batches: fc.array(bytes, { maxLength: 4 }),
     })
-    roundTrip(answer, contracts.encodeLeaseAnswer, contracts.decodeLeaseAnswer)
+    roundTrip(response, contracts.encodeLeaseResponse, contracts.decodeLeaseResponse)
     const settlement: fc.Arbitrary<contracts.Settlement> = fc.oneof(
       fc.record({ kind: fc.constant('acknowledge' as const) }),
       fc.record({ kind: fc.constant('extend' as const), forMs: u32 }),
@@ -187,8 +187,8 @@ describe('calls survive the wire', () => {
     )
     roundTrip(
       fc.record({ isEmpty: fc.boolean(), end: natural }),
-      contracts.encodeIsEmptyAnswer,
-      contracts.decodeIsEmptyAnswer,
+      contracts.encodeIsEmptyResponse,
+      contracts.decodeIsEmptyResponse,
     )
     const member = fc.record({
       groupId: u32,
@@ -212,7 +212,7 @@ describe('calls survive the wire', () => {
       contracts.decodeOffsetsCall,
     )
     const offsets = fc.record({ logStart: natural, end: natural, cursor: natural })
-    roundTrip(offsets, contracts.encodeOffsetsAnswer, contracts.decodeOffsetsAnswer)
+    roundTrip(offsets, contracts.encodeOffsetsResponse, contracts.decodeOffsetsResponse)
     const target: fc.Arbitrary<contracts.SeekTarget> = fc.oneof(
       fc.record({ kind: fc.constantFrom('offset' as const, 'acknowledge' as const), offset: natural }),
       fc.record({ kind: fc.constantFrom('earliest' as const, 'latest' as const) }),
@@ -235,21 +235,21 @@ describe('calls survive the wire', () => {
 test('random bytes are refused with INVALID_REQUEST or read, never anything else', () => {
   const decoders = [
     contracts.decodeProduceCall,
-    contracts.decodeProduceAnswer,
+    contracts.decodeProduceResponse,
     contracts.decodeFetchCall,
-    contracts.decodeFetchAnswer,
+    contracts.decodeFetchResponse,
     contracts.decodeOffsetsCall,
-    contracts.decodeOffsetsAnswer,
+    contracts.decodeOffsetsResponse,
     contracts.decodeSeekCall,
     contracts.decodeAwaitCall,
     contracts.decodePosition,
     contracts.decodeLeaseCall,
-    contracts.decodeLeaseAnswer,
+    contracts.decodeLeaseResponse,
     contracts.decodeSettleCall,
     contracts.decodeRanges,
     contracts.decodeAwaitLeaseCall,
     contracts.decodeIsEmptyCall,
-    contracts.decodeIsEmptyAnswer,
+    contracts.decodeIsEmptyResponse,
     contracts.decodeTrimCall,
     contracts.decodeJson,
   ]

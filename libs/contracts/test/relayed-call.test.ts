@@ -1,10 +1,10 @@
 import { expect, test } from '@jest/globals'
 import {
   decodeReceipt,
-  decodeRelayedAnswer,
+  decodeRelayedResponse,
   decodeRelayedCall,
   encodeReceipt,
-  encodeRelayedAnswer,
+  encodeRelayedResponse,
   encodeRelayedCall,
 } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
@@ -27,7 +27,7 @@ const call = fc.record({
   authorization: fc.string({ unit: 'grapheme', maxLength: 30 }),
   body: bytes,
 })
-const answer = fc.record({
+const response = fc.record({
   status: fc.integer({ min: 200, max: 599 }),
   isProblem: fc.boolean(),
   headers: fc.array(fc.stringMatching(/^[ -~]{1,20}$/), { maxLength: 6 }),
@@ -49,7 +49,7 @@ test.each([
     encodeRelayedCall,
     decodeRelayedCall,
   ],
-  ['an answer', answer, encodeRelayedAnswer, decodeRelayedAnswer],
+  ['an answer', response, encodeRelayedResponse, decodeRelayedResponse],
   ['a receipt', receipt, encodeReceipt, decodeReceipt],
 ])(
   '%s is read as it was written, and cut short it is refused or shorter',

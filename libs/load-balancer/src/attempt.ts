@@ -1,11 +1,11 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Dispatcher } from 'undici'
-import { type Answer, defectOf, isRefusal, passedOnHeaders } from './answer.js'
+import { type Reply, defectOf, isRefusal, passedOnHeaders } from './response.js'
 import { classify, type UpstreamFailure } from './upstream-failure.js'
 
 /** Receives the result of an attempt exactly once, unless the attempt is abandoned first. */
 export interface AttemptListener {
-  answered(answer: Answer): void
+  responded(response: Reply): void
   failed(failure: UpstreamFailure): void
 }
 
@@ -28,7 +28,7 @@ export interface Try {
  */
 export class Attempt implements Try, Dispatcher.DispatchHandler {
   readonly #address: string
-  readonly #answerBytesMax: number
+  readonly #responseBytesMax: number
   readonly #listener: AttemptListener
   #controller: Dispatcher.DispatchController | undefined
   #sent = false
@@ -39,9 +39,9 @@ export class Attempt implements Try, Dispatcher.DispatchHandler {
   #rest: Buffer[] | undefined
   #sizeBytes = 0
 
-  constructor(address: string, answerBytesMax: number, listener: AttemptListener) {
+  constructor(address: string, responseBytesMax: number, listener: AttemptListener) {
     this.#address = address
-    this.#answerBytesMax = answerBytesMax
+    this.#responseBytesMax = responseBytesMax
     this.#listener = listener
   }
 
@@ -80,11 +80,11 @@ export class Attempt implements Try, Dispatcher.DispatchHandler {
 
   onResponseData(_controller: Dispatcher.DispatchController, chunk: Buffer): void {
     this.#sizeBytes += chunk.length
-    if (this.#sizeBytes > this.#answerBytesMax) {
+    if (this.#sizeBytes > this.#responseBytesMax) {
       this.#fail({
         kind: 'too-large',
         address: this.#address,
-        reason: `sent a response that exceeds the limit of ${this.#answerBytesMax} bytes`,
+        reason: `sent a response that exceeds the limit of ${this.#responseBytesMax} bytes`,
       })
       this.#controller?.abort(new Error('the response is too large'))
       return
@@ -114,11 +114,11 @@ export class Attempt implements Try, Dispatcher.DispatchHandler {
       return
     }
     this.#ended = true
-    this.#listener.answered({ status: this.#status, headers: passedOnHeaders(headers), body })
+    this.#listener.responded({ status: this.#status, headers: passedOnHeaders(headers), body })
   }
 
   onResponseError(_controller: Dispatcher.DispatchController, error: Error): void {
-    this.#fail(classify(error, this.#address, { sent: this.#sent, answered: this.#headers !== undefined }))
+    this.#fail(classify(error, this.#address, { sent: this.#sent, responded: this.#headers !== undefined }))
   }
 
   #fail(failure: UpstreamFailure): void {

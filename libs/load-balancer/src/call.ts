@@ -1,6 +1,6 @@
 import { ManagerHeader } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import type { Answer } from './answer.js'
+import type { Reply } from './response.js'
 import { Attempt, type AttemptListener, type Try } from './attempt.js'
 import type { ManagerGroup } from './manager-group.js'
 import type { Manager, UpstreamRequest, Waiting } from './manager.js'
@@ -25,7 +25,7 @@ export interface CallOptions {
   readonly deadlineMs: number
   /** The time from the start of the request to its deadline, in milliseconds. */
   readonly timeoutMs: number
-  readonly answerBytesMax: number
+  readonly responseBytesMax: number
   readonly undelivered: Undelivered
   /**
    * The number of the request's first attempt, higher than the attempt numbers of all earlier requests. Retries use the
@@ -35,7 +35,7 @@ export interface CallOptions {
 }
 
 /** Called once, with either the manager's response or the error to send to the client. */
-export type CallDone = (answer: Answer | undefined, error: BrokerError | undefined) => void
+export type CallDone = (response: Reply | undefined, error: BrokerError | undefined) => void
 
 /**
  * Forwards one client request, and retries it on other managers. Every result passes through `#finish`, so the client
@@ -68,9 +68,9 @@ export class Call implements AttemptListener, Waiting {
     if (!this.#finished) this.#try()
   }
 
-  answered(answer: Answer): void {
+  responded(response: Reply): void {
     this.#settle()
-    this.#finish(answer, undefined)
+    this.#finish(response, undefined)
   }
 
   failed(failure: UpstreamFailure): void {
@@ -137,7 +137,7 @@ export class Call implements AttemptListener, Waiting {
   }
 
   #relay(manager: Manager, tryNumber: number): Try | undefined {
-    const { request, undelivered, timeoutMs, answerBytesMax } = this.#options
+    const { request, undelivered, timeoutMs, responseBytesMax } = this.#options
     const { relayed } = request
     const link = relayed === undefined ? undefined : manager.relay(relayed)
     if (relayed === undefined || link === undefined) return undefined
@@ -147,7 +147,7 @@ export class Call implements AttemptListener, Waiting {
       listener: this,
       link,
       undelivered,
-      answerBytesMax,
+      responseBytesMax,
       call: {
         path: call.path,
         requestId: call.requestId,
@@ -168,8 +168,8 @@ export class Call implements AttemptListener, Waiting {
   }
 
   #send(manager: Manager, tryNumber: number): Try {
-    const { request, answerBytesMax } = this.#options
-    const attempt = new Attempt(manager.address.label, answerBytesMax, this)
+    const { request, responseBytesMax } = this.#options
+    const attempt = new Attempt(manager.address.label, responseBytesMax, this)
     const given = request.headers()
     const headers = [
       ...given,
@@ -207,11 +207,11 @@ export class Call implements AttemptListener, Waiting {
     this.#tried[this.#tried.length - 1]?.settled(this)
   }
 
-  #finish(answer: Answer | undefined, error: BrokerError | undefined): void {
+  #finish(response: Reply | undefined, error: BrokerError | undefined): void {
     if (this.#finished) return
     this.#finished = true
     this.#settle()
     if (error !== undefined) this.#attempt?.abandon(error)
-    this.#done(answer, error)
+    this.#done(response, error)
   }
 }

@@ -47,7 +47,7 @@ export class DeliveryWatch {
   }
 
   /** Starts tracking a response that contains messages. Call this before writing the response. */
-  answering(socket: Socket, response: ServerResponse, receipt: Uint8Array): void {
+  responding(socket: Socket, response: ServerResponse, receipt: Uint8Array): void {
     const watched = this.#watched.get(socket) ?? this.#watch(socket)
     watched.receipt = receipt
     watched.resetsUntilMs = response.shouldKeepAlive ? this.#clock.monotonic() + RESET_MS : 0

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { CHALLENGE } from '@sluice/contracts'
 import type { BrokerError } from '@sluice/domain'
-import { failureAnswer, wantsProblem } from '@sluice/service'
+import { failureResponse, wantsProblem } from '@sluice/service'
 
 /** A fully received client request and its pending response. */
 export interface Exchange {
@@ -14,12 +14,12 @@ export interface Exchange {
 }
 
 /** Sends an error response that comes from the load balancer instead of a manager. */
-export function answerFailure(
+export function respondWithFailure(
   { request, response, id }: Omit<Exchange, 'body'>,
   error: BrokerError,
   { closes = false }: { readonly closes?: boolean } = {},
 ): void {
-  const { status, contentType, body } = failureAnswer(error, {
+  const { status, contentType, body } = failureResponse(error, {
     component: 'load-balancer',
     wantsProblem: wantsProblem(request.headers.accept),
     url: request.url ?? '/',

@@ -3,13 +3,13 @@ import { authorizationOf, ManagerHeader } from '@sluice/contracts'
 import { arrivalsSeen, type Clock } from '@sluice/foundation'
 import { BrokerError } from '@sluice/domain'
 import { type CallCounts, type Tracing, wantsProblem } from '@sluice/service'
-import type { Answer } from './answer.js'
-import type { AnswerEncoding } from './answer-encoding.js'
+import type { Reply } from './response.js'
+import type { ResponseEncoding } from './response-encoding.js'
 import { Call } from './call.js'
 import { beginTrace } from './call-trace.js'
 import type { CallIdentities, CallIdentity } from './call-identity.js'
 import { DeliveryWatch } from './delivery-watch.js'
-import { answerFailure, type Exchange, hasLeft } from './exchange.js'
+import { respondWithFailure, type Exchange, hasLeft } from './exchange.js'
 import type { ManagerGroup } from './manager-group.js'
 import type { RelayedRequest, UpstreamRequest } from './manager.js'
 import { OpenCalls } from './open-calls.js'
@@ -28,7 +28,7 @@ export interface ForwarderLimits {
    * The maximum size of a manager's response, in bytes. Responses are buffered, so that a partial response is never
    * forwarded.
    */
-  readonly answerBytesMax: number
+  readonly responseBytesMax: number
 }
 
 /**
@@ -46,7 +46,7 @@ export class Forwarder {
   readonly #identities: CallIdentities
   readonly #undelivered: Undelivered
   readonly #deliveries: DeliveryWatch
-  readonly #encode: AnswerEncoding
+  readonly #encode: ResponseEncoding
   readonly #calls: CallCounts
   readonly #tracing: Tracing | undefined
   #lastNumber = 0
@@ -65,7 +65,7 @@ export class Forwarder {
       readonly clock: Clock
       readonly identities: CallIdentities
       readonly undelivered: Undelivered
-      readonly encode: AnswerEncoding
+      readonly encode: ResponseEncoding
       readonly calls: CallCounts
       readonly tracing?: Tracing | undefined
     },
@@ -137,15 +137,15 @@ export class Forwarder {
         leavesDoubt: rule.warnsOfUnknownOutcome,
         deadlineMs: startedMs + timeoutMs,
         timeoutMs,
-        answerBytesMax: this.#limits.answerBytesMax,
+        responseBytesMax: this.#limits.responseBytesMax,
         undelivered: this.#undelivered,
         firstTry: this.#tries.next(),
         number: this.#nextNumber(),
       },
-      (answer, error) => {
-        if (answer !== undefined) {
+      (response, error) => {
+        if (response !== undefined) {
           // The request counts as in flight while its response is compressed, so that a shutdown waits for it.
-          this.#encode(answer, request, (encoded) => {
+          this.#encode(response, request, (encoded) => {
             this.#open.delete(call)
             this.#passOn(encoded, exchange)
           })
@@ -154,7 +154,7 @@ export class Forwarder {
         this.#open.delete(call)
         if (error === undefined) return
         counts.failedWith(error.code)
-        answerFailure(exchange, error)
+        respondWithFailure(exchange, error)
       },
     )
     this.#open.add(call)
@@ -162,7 +162,7 @@ export class Forwarder {
       this.#open.delete(call)
       call.cancel()
       const seconds = (this.#clock.monotonic() - startedMs) / 1000
-      if (response.writableFinished) counts.answered(response.statusCode, seconds)
+      if (response.writableFinished) counts.responded(response.statusCode, seconds)
       else counts.abandoned.observe(seconds)
       step?.end(response.writableFinished ? response.statusCode : undefined)
       if (rule.waits && !response.writableFinished) this.#deliveries.cutOff(socket)
@@ -177,20 +177,20 @@ export class Forwarder {
     return this.#lastNumber
   }
 
-  #passOn(answer: Answer, exchange: Exchange): void {
+  #passOn(reply: Reply, exchange: Exchange): void {
     const { request, response, id } = exchange
-    const receipt = answer.receipt ?? NO_RECEIPT
+    const receipt = reply.receipt ?? NO_RECEIPT
     if (receipt.length > 0) {
       if (hasLeft(exchange)) {
         this.#undelivered.add(receipt)
         return
       }
-      this.#deliveries.answering(request.socket, response, receipt)
+      this.#deliveries.responding(request.socket, response, receipt)
     }
-    const headers = [...answer.headers, 'content-length', String(answer.body.length), 'x-request-id', id]
+    const headers = [...reply.headers, 'content-length', String(reply.body.length), 'x-request-id', id]
     if (this.#stopping) headers.push('connection', 'close')
-    response.writeHead(answer.status, headers)
-    response.end(answer.body)
+    response.writeHead(reply.status, headers)
+    response.end(reply.body)
   }
 }
 

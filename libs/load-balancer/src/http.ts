@@ -8,7 +8,7 @@ import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { Logger } from 'pino'
 import { BodyReader } from './body-reader.js'
 import type { ClientAccess } from './client-access.js'
-import { answerFailure, type Exchange } from './exchange.js'
+import { respondWithFailure, type Exchange } from './exchange.js'
 import type { Forwarder } from './forwarder.js'
 import type { ManagerGroup } from './manager-group.js'
 import { servePages } from './pages.js'
@@ -65,9 +65,9 @@ export function buildHttp(parts: HttpParts): FastifyInstance {
     await parts.access.checkView(authorization)
     return parts.clocks(authorization)
   })
-  const answer = answering(parts)
-  for (const [path, rules] of rulesByPath(ROUTES)) addRoutes(app, path, rules, answer)
-  serveDirectly(app, answer, parts)
+  const response = responding(parts)
+  for (const [path, rules] of rulesByPath(ROUTES)) addRoutes(app, path, rules, response)
+  serveDirectly(app, response, parts)
   serveWebSockets(app, parts)
   return app
 }
@@ -76,7 +76,7 @@ function addRoutes(
   app: FastifyInstance,
   path: string,
   rules: readonly RouteRule[],
-  answer: (rule: RouteRule, exchange: Omit<Exchange, 'body'>) => void,
+  respond: (rule: RouteRule, exchange: Omit<Exchange, 'body'>) => void,
 ): void {
   for (const rule of rules)
     app.route({
@@ -85,7 +85,7 @@ function addRoutes(
       exposeHeadRoute: false,
       handler: (request, reply) => {
         reply.hijack()
-        answer(rule, { request: request.raw, response: reply.raw, id: request.id })
+        respond(rule, { request: request.raw, response: reply.raw, id: request.id })
       },
     })
   const allowed = ['GET', 'POST', 'PATCH', 'DELETE'].filter((method) =>
@@ -106,7 +106,7 @@ function addRoutes(
 }
 
 /** Returns a handler that reads a request's body and forwards the request to a manager. */
-function answering(parts: HttpParts): (rule: RouteRule, exchange: Omit<Exchange, 'body'>) => void {
+function responding(parts: HttpParts): (rule: RouteRule, exchange: Omit<Exchange, 'body'>) => void {
   const { forwarder, streams, writeManagers, readManagers, logger, metrics } = parts
   const bodies = new BodyReader(parts)
   return (rule, call) =>
@@ -125,10 +125,10 @@ function answering(parts: HttpParts): (rule: RouteRule, exchange: Omit<Exchange,
             ? error
             : new BrokerError('INTERNAL', 'internal error; the log of this component has the details')
         const counts = metrics.calls.of(call.request.method ?? '', rule.path)
-        counts.answered(PROBLEMS[failure.code].status, 0)
+        counts.responded(PROBLEMS[failure.code].status, 0)
         counts.failedWith(failure.code)
         // Close the connection if the client's upload has stalled.
-        answerFailure(call, failure, { closes: failure.code === 'REQUEST_TIMEOUT' })
+        respondWithFailure(call, failure, { closes: failure.code === 'REQUEST_TIMEOUT' })
       }
     })
 }
@@ -136,7 +136,7 @@ function answering(parts: HttpParts): (rule: RouteRule, exchange: Omit<Exchange,
 /** Bypasses Fastify for the high-volume (relayed) operations, which need only its routing. */
 function serveDirectly(
   app: FastifyInstance,
-  answer: (rule: RouteRule, exchange: Omit<Exchange, 'body'>) => void,
+  respond: (rule: RouteRule, exchange: Omit<Exchange, 'body'>) => void,
   { forwarder, browsers, requestIds, stopping }: HttpParts,
 ): void {
   const rules = rulesByPath(ROUTES.filter(({ relayed }) => relayed))
@@ -156,7 +156,7 @@ function serveDirectly(
       return
     }
     const id = givenRequestId(headers['x-request-id']) ?? requestIds.next()
-    answer(rule, { request, response, id })
+    respond(rule, { request, response, id })
   })
 }
 
@@ -188,7 +188,7 @@ function serveWebSockets(app: FastifyInstance, parts: HttpParts): void {
       streams.connect(readManagers, exchange, head)
     } catch (error) {
       if (!(error instanceof BrokerError)) throw error
-      answerFailure(exchange, error)
+      respondWithFailure(exchange, error)
     }
   })
 }

@@ -12,7 +12,7 @@ import {
   type Tracing,
 } from '@sluice/service'
 import type { Logger } from 'pino'
-import { gzipWhereTaken, identity } from './answer-encoding.js'
+import { gzipWhereTaken, identity } from './response-encoding.js'
 import { CallIdentities } from './call-identity.js'
 import { ClientAccess } from './client-access.js'
 import { describeClocks } from './clocks.js'

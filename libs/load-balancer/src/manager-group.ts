@@ -22,10 +22,10 @@ export class ManagerGroup {
 
   /** Returns true if a healthy manager can publish messages, or else the reason why none can. */
   async publishes(): Promise<true | string> {
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       this.managers.filter((manager) => manager.up).map((manager) => manager.publishes()),
     )
-    return answers.includes(true) || (answers[0] ?? `no ${this.component} is ready`)
+    return responses.includes(true) || (responses[0] ?? `no ${this.component} is ready`)
   }
 
   /**
@@ -36,8 +36,8 @@ export class ManagerGroup {
     for (;;) {
       for (const manager of this.managers) {
         signal.throwIfAborted()
-        const answer = await manager.openness().catch(() => undefined)
-        if (answer !== undefined) return answer
+        const response = await manager.openness().catch(() => undefined)
+        if (response !== undefined) return response
       }
       await delay(AGE_RETRY_MS, signal)
     }

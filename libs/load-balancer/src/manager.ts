@@ -6,7 +6,7 @@ import { RelayLink, type RelayLinkOptions } from '@sluice/relay'
 import { OPENNESS, type Openness } from '@sluice/service'
 import type { ManagerAddress } from './address.js'
 import type { Attempt } from './attempt.js'
-import { requestUpgrade, type UpgradeAnswer } from './upgrade.js'
+import { requestUpgrade, type UpgradeResponse } from './upgrade.js'
 
 type ClusterTls = NonNullable<RelayLinkOptions['credentials']>['tls']
 
@@ -43,7 +43,7 @@ export interface ManagerLimits {
 }
 
 /** A manager's streaming response. */
-export type StreamedAnswer = Pick<Dispatcher.ResponseData, 'statusCode' | 'headers' | 'body'>
+export type StreamedResponse = Pick<Dispatcher.ResponseData, 'statusCode' | 'headers' | 'body'>
 
 /** An in-flight request that is notified if its manager becomes unresponsive. */
 export interface Waiting {
@@ -157,7 +157,7 @@ export class Manager {
     path: string,
     headers: Readonly<Record<string, string>>,
     signal: AbortSignal,
-  ): Promise<UpgradeAnswer> {
+  ): Promise<UpgradeResponse> {
     return requestUpgrade(new URL(path, this.address.origin), headers, signal, secureContextOf(this.#tls))
   }
 
@@ -165,7 +165,7 @@ export class Manager {
    * Opens a streaming response from the manager.
    * @throws Error if the manager does not respond
    */
-  stream(path: string, headers: string[], signal: AbortSignal): Promise<StreamedAnswer> {
+  stream(path: string, headers: string[], signal: AbortSignal): Promise<StreamedResponse> {
     return this.#streams.request({ method: 'GET', path, headers, signal })
   }
 
@@ -248,10 +248,10 @@ export class Manager {
       headers: authorization === undefined ? {} : { authorization },
       signal,
     })
-    const answer = await body.json()
-    if (statusCode === 401 || statusCode === 403) throw toBrokerError(answer)
+    const response = await body.json()
+    if (statusCode === 401 || statusCode === 403) throw toBrokerError(response)
     if (statusCode !== 200) throw new Error(`HTTP error ${statusCode}`)
-    return answer
+    return response
   }
 
   /**

@@ -1,7 +1,7 @@
-import { CHALLENGE, type RelayedAnswer, type RelayedCall } from '@sluice/contracts'
+import { CHALLENGE, type RelayedResponse, type RelayedCall } from '@sluice/contracts'
 import { asBuffer, messageOf } from '@sluice/foundation'
 import type { RelayLink } from '@sluice/relay'
-import { isRefusal } from './answer.js'
+import { isRefusal } from './response.js'
 import type { AttemptListener, Try } from './attempt.js'
 import type { Undelivered } from './undelivered.js'
 
@@ -13,7 +13,7 @@ export class RelayedAttempt implements Try {
   readonly #link: RelayLink
   readonly #undelivered: Undelivered
   readonly #tryNumber: number
-  readonly #answerBytesMax: number
+  readonly #responseBytesMax: number
   #ended = false
 
   constructor(parts: {
@@ -23,16 +23,16 @@ export class RelayedAttempt implements Try {
     readonly undelivered: Undelivered
     readonly call: RelayedCall
     readonly timeoutMs: number
-    readonly answerBytesMax: number
+    readonly responseBytesMax: number
   }) {
     this.#address = parts.address
     this.#listener = parts.listener
     this.#link = parts.link
     this.#undelivered = parts.undelivered
     this.#tryNumber = parts.call.tryNumber
-    this.#answerBytesMax = parts.answerBytesMax
+    this.#responseBytesMax = parts.responseBytesMax
     parts.link.call(parts.call, parts.timeoutMs).then(
-      (answer) => this.#answered(answer),
+      (response) => this.#responded(response),
       (error: unknown) => this.#failed(error),
     )
   }
@@ -48,16 +48,16 @@ export class RelayedAttempt implements Try {
     this.#listener.failed({ kind: 'lost', address: this.#address, reason })
   }
 
-  #answered({ status, isProblem, headers: more, receipt, body }: RelayedAnswer): void {
+  #responded({ status, isProblem, headers: more, receipt, body }: RelayedResponse): void {
     if (this.#ended) {
       // The manager responded before it learned that the attempt was cancelled, so any messages must be requeued.
       this.#undelivered.add(receipt)
       return
     }
     this.#ended = true
-    if (body.length > this.#answerBytesMax) {
+    if (body.length > this.#responseBytesMax) {
       this.#undelivered.add(receipt)
-      const reason = `sent a response that exceeds the limit of ${this.#answerBytesMax} bytes`
+      const reason = `sent a response that exceeds the limit of ${this.#responseBytesMax} bytes`
       this.#listener.failed({ kind: 'too-large', address: this.#address, reason })
       return
     }
@@ -70,7 +70,7 @@ export class RelayedAttempt implements Try {
     const contentType = isProblem ? 'application/problem+json' : 'application/json; charset=utf-8'
     const headers = ['content-type', contentType, ...more]
     if (status === 401) headers.push('www-authenticate', CHALLENGE)
-    this.#listener.answered({ status, headers, body: bytes, receipt })
+    this.#listener.responded({ status, headers, body: bytes, receipt })
   }
 
   #failed(error: unknown): void {

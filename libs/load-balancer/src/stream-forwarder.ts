@@ -3,8 +3,8 @@ import type { Socket } from 'node:net'
 import { pipeline } from 'node:stream/promises'
 import { authorizationOf } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { passedOnHeaders } from './answer.js'
-import { answerFailure, type Exchange } from './exchange.js'
+import { passedOnHeaders } from './response.js'
+import { respondWithFailure, type Exchange } from './exchange.js'
 import type { ManagerGroup } from './manager-group.js'
 import type { Manager } from './manager.js'
 import { headOf } from './upgrade.js'
@@ -75,16 +75,16 @@ export class StreamForwarder {
 
   async #pass(group: ManagerGroup, exchange: Exchange, signal: AbortSignal): Promise<void> {
     const headers = ['x-request-id', exchange.id, ...givenHeaders(exchange, PASSED_ON)]
-    const answer = await this.#ask(group, exchange, signal, (manager) =>
+    const reply = await this.#ask(group, exchange, signal, (manager) =>
       manager.stream(exchange.request.url ?? '/', headers, signal),
     )
-    if (answer === undefined) return
+    if (reply === undefined) return
     const { response, id } = exchange
     // Closing the connection marks the end of the stream. Chunked encoding would cost three writes per chunk instead of
     // one.
     response.removeHeader('transfer-encoding')
-    response.writeHead(answer.statusCode, [
-      ...passedOnHeaders(answer.headers),
+    response.writeHead(reply.statusCode, [
+      ...passedOnHeaders(reply.headers),
       'connection',
       'close',
       'x-request-id',
@@ -93,7 +93,7 @@ export class StreamForwarder {
     // Send the headers now, so that the client knows the stream is open before the first message arrives.
     response.flushHeaders()
     // If either side disconnects, the pipeline closes the other, so there is no client left to report the error to.
-    await pipeline(answer.body, response).catch(() => undefined)
+    await pipeline(reply.body, response).catch(() => undefined)
   }
 
   async #join(group: ManagerGroup, exchange: Exchange, head: Buffer, signal: AbortSignal): Promise<void> {
@@ -104,21 +104,21 @@ export class StreamForwarder {
       manager.upgrade(request.url ?? '/', headers, signal),
     )
     if (found === undefined) return
-    const { answer } = found
+    const { response: reply } = found
     if (found.kind === 'refused') {
-      response.writeHead(answer.statusCode!, [
-        ...passedOnHeaders(answer.headers),
+      response.writeHead(reply.statusCode!, [
+        ...passedOnHeaders(reply.headers),
         'connection',
         'close',
         'x-request-id',
         id,
       ])
-      await pipeline(answer, response).catch(() => undefined)
+      await pipeline(reply, response).catch(() => undefined)
       return
     }
     const { socket: client } = request
     response.detachSocket(client)
-    client.write(headOf('HTTP/1.1 101 Switching Protocols', [...answer.rawHeaders, 'X-Request-ID', id]))
+    client.write(headOf('HTTP/1.1 101 Switching Protocols', [...reply.rawHeaders, 'X-Request-ID', id]))
     client.write(found.head)
     found.socket.write(head)
     client.setTimeout(0)
@@ -156,7 +156,7 @@ export class StreamForwarder {
       }
     }
     const { component } = group
-    answerFailure(
+    respondWithFailure(
       exchange,
       new BrokerError('MANAGER_UNAVAILABLE', `no ${component} responds`, { component, outcome: 'no' }),
     )

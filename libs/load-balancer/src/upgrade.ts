@@ -3,14 +3,14 @@ import type { Socket } from 'node:net'
 import { connect as connectSecurely, type SecureContext } from 'node:tls'
 
 /** A manager's response to a WebSocket upgrade request. */
-export type UpgradeAnswer =
+export type UpgradeResponse =
   | {
       readonly kind: 'upgraded'
-      readonly answer: IncomingMessage
+      readonly response: IncomingMessage
       readonly socket: Socket
       readonly head: Buffer
     }
-  | { readonly kind: 'refused'; readonly answer: IncomingMessage }
+  | { readonly kind: 'refused'; readonly response: IncomingMessage }
 
 /** How long to wait for a manager's response to a WebSocket upgrade request. */
 const UPGRADE_MS = 15_000
@@ -25,7 +25,7 @@ export function requestUpgrade(
   headers: Readonly<Record<string, string>>,
   signal: AbortSignal,
   secureContext: SecureContext | undefined,
-): Promise<UpgradeAnswer> {
+): Promise<UpgradeResponse> {
   return new Promise((resolve, reject) => {
     const { hostname, port } = url
     const host = hostname.replace(/^\[(.+)\]$/, '$1')
@@ -42,14 +42,14 @@ export function requestUpgrade(
     )
     upstream.once('close', () => clearTimeout(timer))
     upstream.on('error', reject)
-    upstream.once('response', (answer) => {
+    upstream.once('response', (response) => {
       clearTimeout(timer)
-      resolve({ kind: 'refused', answer })
+      resolve({ kind: 'refused', response })
     })
-    upstream.once('upgrade', (answer, socket, head) => {
+    upstream.once('upgrade', (response, socket, head) => {
       clearTimeout(timer)
       socket.on('error', () => socket.destroy())
-      resolve({ kind: 'upgraded', answer, socket, head })
+      resolve({ kind: 'upgraded', response, socket, head })
     })
     upstream.end()
   })

@@ -43,7 +43,7 @@ export interface AttemptProgress {
   /** True if the request may have reached the manager. */
   readonly sent: boolean
   /** True if the response headers have arrived. */
-  readonly answered: boolean
+  readonly responded: boolean
 }
 
 /** Converts an error from the HTTP client into an `UpstreamFailure`. */
@@ -68,7 +68,7 @@ export function classify(error: unknown, address: string, progress: AttemptProgr
   if (error instanceof errors.HeadersTimeoutError || error instanceof errors.BodyTimeoutError) {
     return { kind: 'time-out', address, reason: 'did not respond in time (timeout)' }
   }
-  if (progress.answered) {
+  if (progress.responded) {
     return { kind: 'broken', address, reason: `sent a truncated response (connection error: ${message})` }
   }
   if (error instanceof errors.SocketError && message === 'other side closed') {

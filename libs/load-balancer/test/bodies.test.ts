@@ -19,13 +19,13 @@ const start = async (limits: Partial<LoadBalancerConfig> = {}): Promise<void> =>
   }))
 }
 
-interface Answer {
+interface Reply {
   readonly status: number | undefined
   readonly body: Failure
 }
 
 /** Sends the pieces of a body chunked, without its length, as .NET and others do. */
-function post(pieces: readonly Buffer[], headers: Record<string, string> = {}): Promise<Answer> {
+function post(pieces: readonly Buffer[], headers: Record<string, string> = {}): Promise<Reply> {
   return new Promise((resolve, reject) => {
     const call = request(
       `${world.url}/producer/produce`,
@@ -94,8 +94,10 @@ describe('an upload that stands still', () => {
     await start({ bodiesBytesMax: 150_000, idleTimeoutMs: 1000 })
     const socket = connect(world.port, '127.0.0.1')
     socket.write(`${head}content-length: 140000\r\n\r\n${'x'.repeat(130_000)}`)
-    const answer = await text(socket)
-    expect(answer).toMatch(/^HTTP\/1\.1 408 [^]*"code":"REQUEST_TIMEOUT"[^]*"retriable":true,"outcome":"no"/)
+    const response = await text(socket)
+    expect(response).toMatch(
+      /^HTTP\/1\.1 408 [^]*"code":"REQUEST_TIMEOUT"[^]*"retriable":true,"outcome":"no"/,
+    )
     expect((await post([Buffer.alloc(100_000, 'x')])).status).toBe(201)
     expect(bodies()).toHaveLength(1)
   })

@@ -26,8 +26,8 @@ describe.each(['/producer/produce', '/consumer/consume'])('%s', (path) => {
   test('is a new call each time under an id that tracing passes on, which the answer has', async () => {
     await start()
     for (let i = 0; i < 2; i++) {
-      const answer = await world.post(path, {}, { headers: { 'x-request-id': TRACE } })
-      expect(answer.headers.get('x-request-id')).toBe(TRACE)
+      const response = await world.post(path, {}, { headers: { 'x-request-id': TRACE } })
+      expect(response.headers.get('x-request-id')).toBe(TRACE)
     }
     const [first, second] = identities() as { id: string }[]
     expect(first).toMatchObject({ isClients: false, isRetry: false })
@@ -64,9 +64,9 @@ describe.each(['/producer/produce', '/consumer/consume'])('%s', (path) => {
 
   test.each([['', 'x'.repeat(201)]])('is refused with a key of no use', async (key) => {
     await start()
-    const answer = await world.post(path, {}, { headers: { 'idempotency-key': key } })
-    expect(answer.status).toBe(400)
-    expect(await failureOf(answer)).toMatchObject({ code: 'INVALID_REQUEST', field: 'Idempotency-Key' })
+    const response = await world.post(path, {}, { headers: { 'idempotency-key': key } })
+    expect(response.status).toBe(400)
+    expect(await failureOf(response)).toMatchObject({ code: 'INVALID_REQUEST', field: 'Idempotency-Key' })
     expect(identities()).toEqual([])
   })
 })

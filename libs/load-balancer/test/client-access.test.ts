@@ -21,7 +21,7 @@ test('what the load balancer answers by itself is for those whom a manager lets 
     return { status: response.status, body: (await response.json()) as object }
   }
   write!.accessKey = KEY
-  write!.answers.set('/clock', () => ({}))
+  write!.responses.set('/clock', () => ({}))
   await eventually(async () => expect((await read('/time')).status).toBe(401))
   expect(await read('/time')).toMatchObject({ body: { code: 'UNAUTHENTICATED', component: 'write-manager' } })
   expect((await read('/time', { authorization: KEY })).status).toBe(200)
@@ -53,7 +53,7 @@ test('a body that is compressed, large or of unknown size is read only after its
   world = await World.start({ read: 1 }, (config) => ({ ...config, bodyBytesMax: 100_000 }))
   const write = world.write[0]!
   write.accessKey = KEY
-  write.answers.set('/clock', () => ({}))
+  write.responses.set('/clock', () => ({}))
   await eventually(async () => expect((await world!.get('/time')).status).toBe(401))
   const send = (body: NonNullable<RequestInit['body']>, headers: object): Promise<Response> =>
     fetch(`${world!.url}/producer/produce`, { method: 'POST', body, headers: { ...headers }, duplex: 'half' })

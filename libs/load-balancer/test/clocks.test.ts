@@ -31,9 +31,9 @@ const clock = (aheadMs: number): object => ({
 test('GET /time says how far the clocks of all processes are apart', async () => {
   world = await World.start({ write: 2, read: 1 })
   const [dead, write] = world.write
-  write!.answers.set('/clock', () => clock(2000))
-  write!.answers.set('/broker-clocks', () => ({ 1: { ...clock(0), skewMs: -5000 }, 2: null }))
-  world.read[0]!.answers.set('/clock', () => clock(0))
+  write!.responses.set('/clock', () => clock(2000))
+  write!.responses.set('/broker-clocks', () => ({ 1: { ...clock(0), skewMs: -5000 }, 2: null }))
+  world.read[0]!.responses.set('/clock', () => clock(0))
   const body = (await (await world.get('/time')).json()) as Clocks
   expect(undocumented('GET', '/time', body)).toBeUndefined()
   expect(body.processes.map(({ process, skew_ms: skew, failure }) => [process, skew, failure])).toEqual([

@@ -46,7 +46,7 @@ export class FakeManager {
   /** The number of health checks received. */
   checks = 0
   /** Builds the response for each path that the load balancer requests itself. Called for every request. */
-  readonly answers = new Map<string, () => object>()
+  readonly responses = new Map<string, () => object>()
   #server: Server | undefined
   #port = 0
 
@@ -104,9 +104,9 @@ export class FakeManager {
         response.writeHead(404, { 'content-type': 'application/json' }).end('{}')
         return
       }
-      const answer = this.answers.get(url)
-      if (answer !== undefined) {
-        response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(answer()))
+      const respond = this.responses.get(url)
+      if (respond !== undefined) {
+        response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(respond()))
         return
       }
       this.calls.push({ method, url, headers, body: Buffer.concat(chunks).toString() })

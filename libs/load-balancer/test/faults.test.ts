@@ -246,7 +246,7 @@ describe('a call always ends', () => {
     const made = [1, 2].map(() => world.post('/partition'))
     await eventually(() => expect(hanging!.calls).toHaveLength(2))
     hanging!.hangs = true
-    for (const answer of await Promise.all(calls)) expect(answer.status).toBe(201)
+    for (const response of await Promise.all(calls)) expect(response.status).toBe(201)
     const retried = other!.calls.filter(({ headers }) => headers['x-sluice-retry'] === '1')
     expect(retried.map(({ url }) => url)).toEqual(['/producer/produce'])
     const statuses = await Promise.all(made.map(async (call) => (await call).status))

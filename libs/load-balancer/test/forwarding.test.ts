@@ -206,7 +206,7 @@ describe('limits', () => {
     await world.stop()
     world = await World.start({}, (config) => ({
       ...config,
-      calls: { ...config.calls, answerBytesMax: 1024 },
+      calls: { ...config.calls, responseBytesMax: 1024 },
     }))
     world.write[0]!.behaviour = 'huge'
     const failure = await failureOf(await world.post('/topics'))

@@ -17,11 +17,11 @@ describe('an answer', () => {
   let world: World
   afterEach(() => world.stop())
 
-  async function ask(headers: OutgoingHttpHeaders): Promise<{ answer: IncomingMessage; body: Buffer }> {
+  async function ask(headers: OutgoingHttpHeaders): Promise<{ response: IncomingMessage; body: Buffer }> {
     const request = get(`${world.url}/topics`, { headers })
-    const [answer] = (await once(request, 'response')) as [IncomingMessage]
-    const chunks = (await answer.toArray()) as Buffer[]
-    return { answer, body: Buffer.concat(chunks) }
+    const [response] = (await once(request, 'response')) as [IncomingMessage]
+    const chunks = (await response.toArray()) as Buffer[]
+    return { response, body: Buffer.concat(chunks) }
   }
 
   test.each(['gzip', 'deflate, GZIP;q=0.5', 'br;q=1.0, gzip ; q=0.001'])(
@@ -29,8 +29,8 @@ describe('an answer', () => {
     async (encoding) => {
       world = await World.start({}, (config) => ({ ...config, gzip: true }))
       world.write[0]!.behaviour = 'huge'
-      const { answer, body } = await ask({ 'accept-encoding': encoding })
-      expect(answer.headers).toMatchObject({
+      const { response, body } = await ask({ 'accept-encoding': encoding })
+      expect(response.headers).toMatchObject({
         'content-type': 'application/json; charset=utf-8',
         'content-encoding': 'gzip',
         'content-length': String(body.length),
@@ -46,9 +46,12 @@ describe('an answer', () => {
     async (encoding) => {
       world = await World.start({}, (config) => ({ ...config, gzip: true }))
       world.write[0]!.behaviour = 'huge'
-      const { answer, body } = await ask(encoding === undefined ? {} : { 'accept-encoding': encoding })
-      expect(answer.headers).toMatchObject({ vary: 'accept-encoding', 'content-length': String(body.length) })
-      expect(answer.headers).not.toHaveProperty('content-encoding')
+      const { response, body } = await ask(encoding === undefined ? {} : { 'accept-encoding': encoding })
+      expect(response.headers).toMatchObject({
+        vary: 'accept-encoding',
+        'content-length': String(body.length),
+      })
+      expect(response.headers).not.toHaveProperty('content-encoding')
       expect(JSON.parse(body.toString())).toEqual({ text: 'x'.repeat(100_000) })
     },
   )
@@ -59,9 +62,9 @@ describe('an answer', () => {
   ] as const)('that %s goes out as it is', async (_name, gzip, behaviour) => {
     world = await World.start({}, (config) => ({ ...config, gzip }))
     world.write[0]!.behaviour = behaviour
-    const { answer, body } = await ask({ 'accept-encoding': 'gzip' })
-    expect(answer.headers).not.toHaveProperty('content-encoding')
-    expect(answer.headers).not.toHaveProperty('vary')
+    const { response, body } = await ask({ 'accept-encoding': 'gzip' })
+    expect(response.headers).not.toHaveProperty('content-encoding')
+    expect(response.headers).not.toHaveProperty('vary')
     expect(JSON.parse(body.toString())).toBeInstanceOf(Object)
   })
 })
@@ -78,7 +81,7 @@ describe('a client that leaves while its answer is compressed', () => {
   ])('%s', async (_name, receipt, returned) => {
     const lost: string[] = []
     const compressed: (() => void)[] = []
-    const answer = {
+    const reply = {
       status: 200,
       isProblem: false,
       headers: [],
@@ -89,10 +92,10 @@ describe('a client that leaves while its answer is compressed', () => {
       address: { label: '' },
       awaited: () => undefined,
       settled: () => undefined,
-      relay: () => ({ call: () => Promise.resolve(answer) }),
+      relay: () => ({ call: () => Promise.resolve(reply) }),
     }
     const forwarder = new Forwarder(
-      { callTimeoutMs: 60_000, waitTimeoutMs: 60_000, callsMax: 1, answerBytesMax: 1000 },
+      { callTimeoutMs: 60_000, waitTimeoutMs: 60_000, callsMax: 1, responseBytesMax: 1000 },
       {
         clock: systemClock,
         identities: { of: () => ({ id: '', isClients: false }) } as unknown as CallIdentities,

@@ -72,13 +72,13 @@ test('Prometheus is told where every process is, also those that are down', asyn
     { host: 'broker-1', port: 7001 },
     { host: '2001:db8::1', port: 7002 },
   ]
-  write!.answers.set('/brokers', () => ({ status: 'success', brokers }))
+  write!.responses.set('/brokers', () => ({ status: 'success', brokers }))
   await read!.stop()
-  const answer = await world.get('/metrics/targets')
-  expect(answer.headers.get('content-type')).toMatch(/^application\/json/)
+  const response = await world.get('/metrics/targets')
+  expect(response.headers.get('content-type')).toMatch(/^application\/json/)
   const own = new URL(world.url).host
   const targets = [own, write!.address, read!.address, 'broker-1:7001', '[2001:db8::1]:7002']
-  expect(await answer.json()).toEqual([{ targets }])
+  expect(await response.json()).toEqual([{ targets }])
   await write!.stop()
   expect((await world.get('/metrics/targets')).status).toBe(503)
 })

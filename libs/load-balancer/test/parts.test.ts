@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals'
 import { errors } from 'undici'
 import { parseManagerAddress } from '../src/address.js'
-import { defectOf, isRefusal, passedOnHeaders } from '../src/answer.js'
+import { defectOf, isRefusal, passedOnHeaders } from '../src/response.js'
 import { readLoadBalancerConfig } from '../src/config.js'
 import { givenRequestId, RequestIds } from '../src/request-id.js'
 import { classify } from '../src/upstream-failure.js'
@@ -96,7 +96,7 @@ describe('an error of the HTTP client', () => {
   const at = 'a:1'
 
   test('before the call was sent leaves no doubt', () => {
-    const failure = classify(new errors.ConnectTimeoutError('slow'), at, { sent: false, answered: false })
+    const failure = classify(new errors.ConnectTimeoutError('slow'), at, { sent: false, responded: false })
     expect(failure).toMatchObject({ kind: 'refused', address: at })
   })
 
@@ -108,6 +108,6 @@ describe('an error of the HTTP client', () => {
     [new Error('ECONNRESET'), 'lost'],
     [new errors.InvalidArgumentError('invalid request path'), 'unsendable'],
   ])('afterwards says what happened: %s', (error, kind) => {
-    expect(classify(error, at, { sent: true, answered: false }).kind).toBe(kind)
+    expect(classify(error, at, { sent: true, responded: false }).kind).toBe(kind)
   })
 })

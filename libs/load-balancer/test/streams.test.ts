@@ -133,9 +133,9 @@ test('a WebSocket is joined with a manager, and each end hears what the other on
   const heard = once(upstream!, 'message')
   client.send('question')
   expect(String((await heard)[0])).toBe('question')
-  const answered = once(client, 'message')
+  const responded = once(client, 'message')
   upstream!.send('x'.repeat(1_000_000))
-  expect(String((await answered)[0])).toHaveLength(1_000_000)
+  expect(String((await responded)[0])).toHaveLength(1_000_000)
   const closed = once(upstream!, 'close')
   client.close(1001, 'bye')
   expect((await closed)[0]).toBe(1001)
@@ -194,14 +194,14 @@ test('without a manager a WebSocket is refused with the error of other streams',
 
 test('a request that offers a protocol which nobody speaks is served as if it offered none', async () => {
   const socket = connect(balancer.port, '127.0.0.1')
-  const answers: string[] = []
-  socket.on('data', (data) => answers.push(data.toString()))
+  const responses: string[] = []
+  socket.on('data', (data) => responses.push(data.toString()))
   const offer =
     'Host: localhost\r\nConnection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AA\r\n'
   socket.write(`POST /consumer/ack HTTP/1.1\r\n${offer}Content-Length: 7\r\n\r\n`)
   socket.write('{"a":1}')
-  await eventually(() => expect(answers.join('')).toMatch(/^HTTP\/1.1 200 .*\{"a":1\}$/s))
+  await eventually(() => expect(responses.join('')).toMatch(/^HTTP\/1.1 200 .*\{"a":1\}$/s))
   socket.write(`GET /nowhere HTTP/1.1\r\n${offer}\r\n`)
-  await eventually(() => expect(answers.join('')).toContain('ROUTE_NOT_FOUND'))
+  await eventually(() => expect(responses.join('')).toContain('ROUTE_NOT_FOUND'))
   socket.destroy()
 })

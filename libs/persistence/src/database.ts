@@ -1,7 +1,7 @@
 import { Kysely, sql } from 'kysely'
 import pg from 'pg'
 import { invariant, messageOf } from '@sluice/foundation'
-import { answeredPool } from './answered-pool.js'
+import { timedPool } from './timed-pool.js'
 import { CrashSafeDialect, crashSafetyOff, type CrashSafetySetting, commitsOnDisk } from './crash-safety.js'
 import type { Tables } from './tables.js'
 import { VerifyingClient } from './verifying-client.js'
@@ -56,8 +56,8 @@ export async function openDatabase(options: DatabaseOptions): Promise<Database> 
   pool.on('error', onError)
   // The pool handles errors of idle connections only. One that breaks inside a transaction must not crash the process.
   pool.on('connect', (client) => client.on('error', onError))
-  const answered = answeredPool(pool, options.statementTimeoutMs ?? STATEMENT_TIMEOUT_MS)
-  const db = new Kysely<Tables>({ dialect: new CrashSafeDialect({ pool: answered }) })
+  const responded = timedPool(pool, options.statementTimeoutMs ?? STATEMENT_TIMEOUT_MS)
+  const db = new Kysely<Tables>({ dialect: new CrashSafeDialect({ pool: responded }) })
   try {
     await checkVersion(db)
     await checkCrashSafety(db, options.mayBeOff ?? [])

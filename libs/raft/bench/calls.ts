@@ -27,13 +27,13 @@ export function tellEvent(value: unknown): void {
 /** Serves the parent's calls, and exits when the parent disconnects. */
 export function serveCalls<T extends Calls<T>>(calls: T): void {
   const byName = new Map(Object.entries<(...args: never[]) => unknown>(calls))
-  const answer = async ({ id, name, args }: CallMessage): Promise<void> => {
+  const respond = async ({ id, name, args }: CallMessage): Promise<void> => {
     try {
       tell({ kind: 'result', id, value: await byName.get(name)!(...(args as never[])) })
     } catch (error) {
       tell({ kind: 'error', id, message: toError(error).stack ?? toError(error).message })
     }
   }
-  process.on('message', (message) => void answer(message as CallMessage))
+  process.on('message', (message) => void respond(message as CallMessage))
   process.on('disconnect', () => process.exit(0))
 }

@@ -43,13 +43,13 @@ export class Child<T extends Calls<T>> {
     ...args: Parameters<T[Name]>
   ): Promise<Awaited<ReturnType<T[Name]>>> {
     const id = this.#nextId++
-    const answer = deferred<unknown>()
-    this.#waiting.set(id, answer)
+    const response = deferred<unknown>()
+    this.#waiting.set(id, response)
     const message: CallMessage = { id, name, args }
     this.#process.send(message, (error) => {
-      if (error !== null) answer.reject(error)
+      if (error !== null) response.reject(error)
     })
-    return (await answer.promise) as Awaited<ReturnType<T[Name]>>
+    return (await response.promise) as Awaited<ReturnType<T[Name]>>
   }
 
   signal(signal: 'SIGKILL' | 'SIGSTOP' | 'SIGCONT'): void {
@@ -74,14 +74,14 @@ export class Child<T extends Calls<T>> {
       onEvent?.(message.value)
       return
     }
-    const answer = this.#waiting.get(message.id)
+    const response = this.#waiting.get(message.id)
     this.#waiting.delete(message.id)
-    if (message.kind === 'result') answer?.resolve(message.value)
-    else answer?.reject(new Error(`${this.name}: ${message.message}`))
+    if (message.kind === 'result') response?.resolve(message.value)
+    else response?.reject(new Error(`${this.name}: ${message.message}`))
   }
 
   #ended(error: Error): void {
-    for (const answer of this.#waiting.values()) answer.reject(error)
+    for (const response of this.#waiting.values()) response.reject(error)
     this.#waiting.clear()
   }
 }

@@ -10,7 +10,7 @@ import { ModelLog } from './model-log.js'
  * arrival. The response is the number of the last durable message: f64, little endian.
  */
 const HEADER_BYTES = 4
-const ANSWER_BYTES = 8
+const RESPONSE_BYTES = 8
 
 /**
  * The simplest possible replication, without terms, votes or a readable log. The leader and the followers write in
@@ -45,9 +45,9 @@ export class ModelNode implements ModelCalls, LoadTarget {
         let rest: Uint8Array = new Uint8Array(0)
         socket.on('data', (chunk: Buffer) => {
           const bytes = rest.length === 0 ? chunk : Buffer.concat([rest, chunk])
-          const end = bytes.length - (bytes.length % ANSWER_BYTES)
+          const end = bytes.length - (bytes.length % RESPONSE_BYTES)
           rest = bytes.subarray(end)
-          if (end > 0) this.#durableUpTo(i + 1, bytes.readDoubleLE(end - ANSWER_BYTES))
+          if (end > 0) this.#durableUpTo(i + 1, bytes.readDoubleLE(end - RESPONSE_BYTES))
         })
         return socket
       }),
@@ -92,9 +92,9 @@ export class ModelNode implements ModelCalls, LoadTarget {
 
   #serve(socket: Socket, path: string): void {
     const log = new ModelLog(path, (sequence) => {
-      const answer = Buffer.allocUnsafe(ANSWER_BYTES)
-      answer.writeDoubleLE(sequence)
-      socket.write(answer)
+      const response = Buffer.allocUnsafe(RESPONSE_BYTES)
+      response.writeDoubleLE(sequence)
+      socket.write(response)
     })
     let sequence = 0
     let rest: Buffer = Buffer.alloc(0)

@@ -15,7 +15,7 @@ const sync = await SyncObject.open({
   config: { ...(dataDirectory === undefined ? {} : { dataDirectory }) },
 })
 
-async function answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+async function respond(request: IncomingMessage, response: ServerResponse): Promise<void> {
   const key = decodeURIComponent((request.url ?? '/').slice(1))
   const options = { timeoutMs: 5000 }
   switch (request.method) {
@@ -36,6 +36,6 @@ async function answer(request: IncomingMessage, response: ServerResponse): Promi
 }
 
 createServer((request, response) => {
-  answer(request, response).catch((error: unknown) => response.writeHead(503).end(`${String(error)}\n`))
+  respond(request, response).catch((error: unknown) => response.writeHead(503).end(`${String(error)}\n`))
 }).listen(Number(port), '127.0.0.1')
 process.once('SIGINT', () => void sync.destroy().then(() => process.exit(0)))

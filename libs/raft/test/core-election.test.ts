@@ -8,33 +8,33 @@ function request(fields: Partial<RaftMessage>): RaftMessage {
 }
 
 /** Delivers a request, makes the writes durable, and returns the response. */
-function answer(driver: CoreDriver, fields: Partial<RaftMessage>): RaftMessage | undefined {
+function respond(driver: CoreDriver, fields: Partial<RaftMessage>): RaftMessage | undefined {
   driver.takeSent()
   driver.receive(request(fields))
   driver.settle()
-  const answers: readonly MessageKind[] = [MessageKind.VOTE_RESPONSE, MessageKind.PRE_VOTE_RESPONSE]
-  return driver.takeSent().find((sent) => answers.includes(sent.kind))
+  const responses: readonly MessageKind[] = [MessageKind.VOTE_RESPONSE, MessageKind.PRE_VOTE_RESPONSE]
+  return driver.takeSent().find((sent) => responses.includes(sent.kind))
 }
 
 describe('votes', () => {
   test('"Each server will vote for at most one candidate in a given term, on a first-come-first-served basis"', () => {
     const driver = new CoreDriver()
-    expect(answer(driver, { from: nodeId(2), term: 1 })?.reject).toBe(false)
-    expect(answer(driver, { from: nodeId(3), term: 1 })?.reject).toBe(true)
+    expect(respond(driver, { from: nodeId(2), term: 1 })?.reject).toBe(false)
+    expect(respond(driver, { from: nodeId(3), term: 1 })?.reject).toBe(true)
   })
 
   test('the same candidate is granted its vote again, since the first answer may be lost', () => {
     const driver = new CoreDriver()
-    expect(answer(driver, { term: 1 })?.reject).toBe(false)
-    expect(answer(driver, { term: 1 })?.reject).toBe(false)
+    expect(respond(driver, { term: 1 })?.reject).toBe(false)
+    expect(respond(driver, { term: 1 })?.reject).toBe(false)
   })
 
   test('a restarted server votes for nobody else in the same term', () => {
     const driver = new CoreDriver()
-    answer(driver, { from: nodeId(2), term: 4 })
+    respond(driver, { from: nodeId(2), term: 4 })
     const restarted = new CoreDriver({ hardState: driver.hardState })
     expect(restarted.core.vote).toBe(2)
-    expect(answer(restarted, { from: nodeId(3), term: 4 })?.reject).toBe(true)
+    expect(respond(restarted, { from: nodeId(3), term: 4 })?.reject).toBe(true)
   })
 
   test('a candidate votes for nobody else in its term', () => {
@@ -42,7 +42,7 @@ describe('votes', () => {
     driver.timeOut()
     driver.receive(request({ kind: MessageKind.PRE_VOTE_RESPONSE, term: 1 }))
     expect(driver.core.role).toBe(Role.CANDIDATE)
-    expect(answer(driver, { from: nodeId(3), term: 1 })?.reject).toBe(true)
+    expect(respond(driver, { from: nodeId(3), term: 1 })?.reject).toBe(true)
   })
 
   test('"Updated on stable storage before responding": a vote leaves only after it is durable', () => {
@@ -57,7 +57,7 @@ describe('votes', () => {
 
   test('a candidate of an earlier term is refused and learns the term', () => {
     const driver = new CoreDriver({ hardState: { term: 5, vote: 0, commit: 0 } })
-    expect(answer(driver, { term: 4 })).toMatchObject({ reject: true, term: 5 })
+    expect(respond(driver, { term: 4 })).toMatchObject({ reject: true, term: 5 })
   })
 
   test.each([
@@ -71,7 +71,7 @@ describe('votes', () => {
     ({ index, logTerm, granted }) => {
       for (const kind of [MessageKind.VOTE, MessageKind.PRE_VOTE]) {
         const driver = new CoreDriver({ log: MemoryLog.of(entriesOfTerms([1, 2, 3])) })
-        expect(answer(driver, { kind, term: 9, index, logTerm })?.reject).toBe(!granted)
+        expect(respond(driver, { kind, term: 9, index, logTerm })?.reject).toBe(!granted)
       }
     },
   )
@@ -79,7 +79,7 @@ describe('votes', () => {
   // Thesis §4.1: "servers process incoming RPC requests without consulting their current configurations".
   test('a server that is not known to be a member gets a vote like any other', () => {
     const driver = new CoreDriver()
-    expect(answer(driver, { from: nodeId(9), term: 7 })?.reject).toBe(false)
+    expect(respond(driver, { from: nodeId(9), term: 7 })?.reject).toBe(false)
     expect([driver.core.term, driver.core.vote]).toEqual([7, 9])
   })
 })
@@ -89,8 +89,8 @@ describe('pre-vote', () => {
     const driver = new CoreDriver()
     driver.tick(9)
     const before = driver.hardState
-    expect(answer(driver, { kind: MessageKind.PRE_VOTE, term: 5 })).toMatchObject({ reject: false, term: 5 })
-    expect(answer(driver, { kind: MessageKind.PRE_VOTE, from: nodeId(3), term: 5 })?.reject).toBe(false)
+    expect(respond(driver, { kind: MessageKind.PRE_VOTE, term: 5 })).toMatchObject({ reject: false, term: 5 })
+    expect(respond(driver, { kind: MessageKind.PRE_VOTE, from: nodeId(3), term: 5 })?.reject).toBe(false)
     expect([driver.core.term, driver.core.vote, driver.hardState]).toEqual([0, 0, before])
     driver.tick(10)
     expect(driver.core.role).toBe(Role.PRE_CANDIDATE)
@@ -120,17 +120,17 @@ describe('pre-vote', () => {
       const driver = new CoreDriver()
       driver.receive(request({ kind: MessageKind.HEARTBEAT, from: nodeId(3), term: 2 }))
       driver.tick(9)
-      expect(answer(driver, { kind, term: 3 })).toBeUndefined()
+      expect(respond(driver, { kind, term: 3 })).toBeUndefined()
       expect(driver.core.term).toBe(2)
       driver.tick()
-      expect(answer(driver, { kind, term: 3 })?.reject).toBe(false)
+      expect(respond(driver, { kind, term: 3 })?.reject).toBe(false)
     }
   })
 
   test('a vote that the leader asked for is given although the leader is heard', () => {
     const driver = new CoreDriver()
     driver.receive(request({ kind: MessageKind.HEARTBEAT, from: nodeId(3), term: 2 }))
-    expect(answer(driver, { term: 3, hint: BY_TRANSFER })?.reject).toBe(false)
+    expect(respond(driver, { term: 3, hint: BY_TRANSFER })?.reject).toBe(false)
   })
 
   test('a long log of an early term and a short log of a late term elect a leader', () => {
@@ -242,7 +242,7 @@ describe('elections', () => {
     driver.tick(100)
     driver.core.campaign()
     expect([driver.core.role, driver.core.term]).toEqual([Role.LEARNER, 0])
-    expect(answer(driver, { to: nodeId(4), term: 2 })?.reject).toBe(false)
+    expect(respond(driver, { to: nodeId(4), term: 2 })?.reject).toBe(false)
     expect([driver.core.role, driver.core.vote]).toEqual([Role.LEARNER, 2])
   })
 

@@ -20,7 +20,7 @@ function asking(voterCount = 3): { driver: CoreDriver; number: number } {
   return { driver, number: question?.context ?? 0 }
 }
 
-interface Answer {
+interface Reply {
   readonly term: number
   readonly number: number
   /** The index that the node must have before it votes, according to the responding leader. */
@@ -29,7 +29,7 @@ interface Answer {
   readonly configurationIndex?: number
 }
 
-function answer(driver: CoreDriver, sender: number, given: Answer): void {
+function respond(driver: CoreDriver, sender: number, given: Reply): void {
   const { term, number: context, leads = 0, voters = [1, 2, 3].map(nodeId), configurationIndex = 1 } = given
   const data = encodeConfiguration(simpleConfiguration(voters))
   driver.receive(
@@ -83,7 +83,7 @@ describe('a node whose disk has lost its log', () => {
     const voters = Array.from({ length: voterCount }, (_, i) => nodeId(i + 1))
     for (let i = 1; i <= enough; i++) {
       expect(driver.core.isSilent).toBe(true)
-      answer(driver, 1 + i, { term: 3, number, voters })
+      respond(driver, 1 + i, { term: 3, number, voters })
     }
     expect(driver.core.isSilent).toBe(false)
   })
@@ -98,7 +98,7 @@ describe('a node whose disk has lost its log', () => {
 
   test('answers to another question, and answers without members, count for nothing', () => {
     const { driver, number } = asking()
-    for (const sender of [2, 3]) answer(driver, sender, { term: 3, number: number + 1 })
+    for (const sender of [2, 3]) respond(driver, sender, { term: 3, number: number + 1 })
     for (const sender of [2, 3])
       driver.receive(from(sender, MessageKind.RECOVERY_RESPONSE, { term: 3, context: number }))
     driver.settle()
@@ -108,12 +108,12 @@ describe('a node whose disk has lost its log', () => {
   test('the newest members that anybody knows of are the ones that count', () => {
     const { driver, number } = asking(3)
     const voters = [1, 4, 5, 6, 7].map(nodeId)
-    answer(driver, 2, { term: 3, number })
-    answer(driver, 4, { term: 3, number, voters, configurationIndex: 9 })
-    answer(driver, 3, { term: 3, number })
+    respond(driver, 2, { term: 3, number })
+    respond(driver, 4, { term: 3, number, voters, configurationIndex: 9 })
+    respond(driver, 3, { term: 3, number })
     expect(driver.core.isSilent).toBe(true)
-    answer(driver, 5, { term: 3, number, voters, configurationIndex: 9 })
-    answer(driver, 6, { term: 3, number, voters, configurationIndex: 9 })
+    respond(driver, 5, { term: 3, number, voters, configurationIndex: 9 })
+    respond(driver, 6, { term: 3, number, voters, configurationIndex: 9 })
     expect(driver.core.isSilent).toBe(false)
   })
 
@@ -128,8 +128,8 @@ describe('a node whose disk has lost its log', () => {
 
   test('enters the latest term of those who answered, and votes for nobody there', () => {
     const { driver, number } = asking()
-    answer(driver, 2, { term: 4, number })
-    answer(driver, 3, { term: 6, number })
+    respond(driver, 2, { term: 4, number })
+    respond(driver, 3, { term: 6, number })
     expect(driver.hardState).toMatchObject({ term: 6, vote: 1 })
     driver.takeSent()
     driver.receive(from(3, MessageKind.VOTE, { term: 6, index: 9, logTerm: 6 }))
@@ -143,15 +143,15 @@ describe('a node whose disk has lost its log', () => {
 
   test('acknowledges nothing to a leader that may not know of the recovery', () => {
     const { driver, number } = asking()
-    answer(driver, 2, { term: 4, number })
-    answer(driver, 3, { term: 4, number })
+    respond(driver, 2, { term: 4, number })
+    respond(driver, 3, { term: 4, number })
     driver.takeSent()
     const append = from(2, MessageKind.APPEND, { term: 4, count: 1 })
     driver.receive(append, entriesOfTerms([4]))
     driver.core.restoreSnapshot({ index: 5, term: 4, configuration: driver.core.configurationAt(0) })
     driver.settle()
     expect([driver.takeSent(MessageKind.APPEND_RESPONSE), driver.log.lastIndex]).toEqual([[], 0])
-    answer(driver, 2, { term: 4, number, leads: 1 })
+    respond(driver, 2, { term: 4, number, leads: 1 })
     driver.receive(append, entriesOfTerms([4]))
     driver.settle()
     expect(driver.takeSent(MessageKind.APPEND_RESPONSE)).toMatchObject([{ index: 1, reject: false }])
@@ -159,9 +159,9 @@ describe('a node whose disk has lost its log', () => {
 
   test('enters the term of the leader that tells from where on it counts', () => {
     const { driver, number } = asking()
-    answer(driver, 2, { term: 4, number })
-    answer(driver, 3, { term: 4, number })
-    answer(driver, 3, { term: 6, number, leads: 3 })
+    respond(driver, 2, { term: 4, number })
+    respond(driver, 3, { term: 4, number })
+    respond(driver, 3, { term: 6, number, leads: 3 })
     driver.takeSent()
     driver.receive(from(2, MessageKind.APPEND, { term: 4, count: 1 }), entriesOfTerms([4]))
     driver.settle()
@@ -170,8 +170,8 @@ describe('a node whose disk has lost its log', () => {
 
   test('acknowledges what comes, but votes only once it has what the leader appended for it', () => {
     const { driver, number } = asking()
-    answer(driver, 2, { term: 4, number, leads: 3 })
-    answer(driver, 3, { term: 4, number })
+    respond(driver, 2, { term: 4, number, leads: 3 })
+    respond(driver, 3, { term: 4, number })
     expect(driver.core.isRecovering).toBe(true)
     driver.takeSent()
     driver.receive(from(2, MessageKind.APPEND, { term: 4, count: 2, commit: 2 }), entriesOfTerms([1, 4]))
@@ -196,7 +196,7 @@ describe('a node whose disk has lost its log', () => {
     driver.tick()
     driver.settle()
     const number = driver.takeSent(MessageKind.RECOVERY)[0]!.context
-    for (const sender of [2, 3]) answer(driver, sender, { term: 2, number })
+    for (const sender of [2, 3]) respond(driver, sender, { term: 2, number })
     driver.receive(from(2, MessageKind.HEARTBEAT, { term: 2, commit: 3, index: 3 }))
     driver.settle()
     expect(driver.core.commit).toBe(0)

@@ -119,8 +119,8 @@ describe('a follower’s log', () => {
     const log = MemoryLog.of(entriesOfTerms([1, 1, 1, 1]))
     log.compact(3)
     const driver = new CoreDriver({ log, applied: 3, hardState: { term: 1, vote: 0, commit: 3 } })
-    const answer = append(driver, { term: 2, index: 1, logTerm: 1, terms: [1, 1, 1, 2] })
-    expect(answer).toMatchObject({ reject: false, index: 5 })
+    const response = append(driver, { term: 2, index: 1, logTerm: 1, terms: [1, 1, 1, 2] })
+    expect(response).toMatchObject({ reject: false, index: 5 })
     expect(driver.log.lastIndex).toBe(5)
   })
 

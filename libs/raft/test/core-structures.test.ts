@@ -36,9 +36,9 @@ describe('quorums', () => {
   })
 
   test('an election is decided exactly when the missing answers cannot change it', () => {
-    const answers = fc.array(fc.constantFrom(true, false, undefined), { minLength: 1, maxLength: 7 })
+    const responses = fc.array(fc.constantFrom(true, false, undefined), { minLength: 1, maxLength: 7 })
     fc.assert(
-      fc.property(answers, (votes) => {
+      fc.property(responses, (votes) => {
         const granted = votes.filter((vote) => vote === true).length
         const refused = votes.filter((vote) => vote === false).length
         const open = votes.length - granted - refused

@@ -66,8 +66,8 @@ describe('leadership transfer', () => {
       logTerm: 1,
     })
     target.settle()
-    const answers = target.takeSent(MessageKind.VOTE_RESPONSE)
-    expect(answers.map(({ reject }) => reject)).toEqual([true])
+    const responses = target.takeSent(MessageKind.VOTE_RESPONSE)
+    expect(responses.map(({ reject }) => reject)).toEqual([true])
   })
 
   test('a command to take over from someone who does not lead is ignored', () => {

@@ -4,9 +4,9 @@ import type { Call } from '../src/testing/call.js'
 import { checkRegister } from '../src/testing/linearizability.js'
 import { call } from './invariant-fixture.js'
 
-const at = (invokedAt: number, answeredAt: number): Pick<Call, 'invokedAt' | 'answeredAt'> => ({
+const at = (invokedAt: number, respondedAt: number): Pick<Call, 'invokedAt' | 'answeredAt'> => ({
   invokedAt,
-  answeredAt,
+  answeredAt: respondedAt,
 })
 
 describe('whether the calls to a register can be put in an order', () => {

@@ -38,14 +38,14 @@ describe('raft-admin against running nodes', () => {
     await submit(members[0]!, 'x')
     // Who leads, and who is connected, may change on a busy machine.
     await eventually(async () => {
-      const answers = await Promise.all(members.map((member) => admin(member, 'status')))
-      for (const [i, { code, out }] of answers.entries()) {
+      const responses = await Promise.all(members.map((member) => admin(member, 'status')))
+      for (const [i, { code, out }] of responses.entries()) {
         expect(code).toBe(0)
         expect(out).toContain(`self: ${members[i]!.address!}\n`)
         expect(out).toContain('has_quorum: true\n')
         expect(out).toContain('partner_nodes_count: 2\n')
       }
-      expect(answers.filter(({ out }) => out.includes('state: LEADER\n'))).toHaveLength(1)
+      expect(responses.filter(({ out }) => out.includes('state: LEADER\n'))).toHaveLength(1)
     })
   })
 

@@ -68,8 +68,8 @@ class Model {
     this.#underWay.push(() => {
       const asked = this.nodes.get(to)!
       this.#hear(to, asked, from, question)
-      const answer = viewOf(asked)
-      this.#underWay.push(() => this.#hear(from, asker, to, answer))
+      const response = viewOf(asked)
+      this.#underWay.push(() => this.#hear(from, asker, to, response))
     })
   }
 

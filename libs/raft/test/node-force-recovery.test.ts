@@ -147,7 +147,7 @@ describe('recovery by force', () => {
 
 describe('raft-admin', () => {
   function world(
-    answer: AdminResponse | Error = { kind: 'ok', message: 'done', values: { term: 3, leader: null } },
+    response: AdminResponse | Error = { kind: 'ok', message: 'done', values: { term: 3, leader: null } },
   ) {
     const asked: { target: AdminTarget; request: AdminRequest }[] = []
     const text = { out: '', err: '' }
@@ -155,7 +155,7 @@ describe('raft-admin', () => {
       runAdmin(args, {
         ask: (target, request) => {
           asked.push({ target, request })
-          return answer instanceof Error ? Promise.reject(answer) : Promise.resolve(answer)
+          return response instanceof Error ? Promise.reject(response) : Promise.resolve(response)
         },
         out: (part) => void (text.out += part),
         err: (part) => void (text.err += part),

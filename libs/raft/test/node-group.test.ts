@@ -233,7 +233,7 @@ describe('when leaders change', () => {
 
   test('a command whose acceptance was not heard of is still told its result', async () => {
     const all = await startAll(['a:1', 'b:1', 'c:1'])
-    network.losesAnswers = true
+    network.losesResponses = true
     const [follower] = await followersOf(all)
     expect(await submit(follower!, 'x')).toBe(1)
     await eventually(() => {
@@ -308,8 +308,8 @@ describe('membership', () => {
     await submit(all[0]!, 'before')
     const joining = await start('c:1', ['a:1', 'b:1'], { join: true })
     const [follower] = await followersOf(all)
-    const answer = await follower!.group.operators.perform({ kind: 'add', address: 'c:1' })
-    expect(answer).toMatchObject({ kind: 'ok' })
+    const response = await follower!.group.operators.perform({ kind: 'add', address: 'c:1' })
+    expect(response).toMatchObject({ kind: 'ok' })
     await joining.group.ready
     await eventually(() => expect(all[0]!.group.node.group.configuration.voters).toHaveLength(3))
     expect(joining.machine.texts).toEqual(['before'])

@@ -15,7 +15,7 @@ export class MemoryNetwork {
   /** The UUID of the data directory that each node last started with. */
   readonly #uuids = new Map<NodeId, string>()
   /** While this is set, requests are delivered but their responses are lost. */
-  losesAnswers = false
+  losesResponses = false
 
   readonly open: OpenNodeTransport = (parts) => new MemoryTransport(this, parts)
 
@@ -94,10 +94,10 @@ class MemoryTransport implements NodeTransport {
     const other = this.#network.reach(this, peer)
     if (other === undefined) throw new TransportError('NOT_CONNECTED', 'no link')
     await new Promise((resolve) => setImmediate(resolve))
-    const answer = await other.handlers.request(this.id, payload)
-    if (this.#network.losesAnswers || this.#network.reach(this, peer) === undefined)
+    const response = await other.handlers.request(this.id, payload)
+    if (this.#network.losesResponses || this.#network.reach(this, peer) === undefined)
       throw new TransportError('CONNECTION_LOST', 'the link broke', { outcome: 'unknown' })
-    return answer
+    return response
   }
 
   link(peer: NodeId): 'connected' | 'disconnected' {

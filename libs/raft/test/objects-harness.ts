@@ -13,7 +13,7 @@ export class LocalGroup {
   barriers = 0
   timeMs = 1_000_000
   /** If set, the next command is applied but its response is lost. */
-  losesNextAnswer = false
+  losesNextResponse = false
 
   constructor(machine: ReplicatedMachine) {
     this.machine = machine
@@ -25,8 +25,8 @@ export class LocalGroup {
         if (signal?.aborted === true) return Promise.reject(signal.reason as Error)
         this.log.push({ payload, timeMs: this.timeMs })
         const result = applyAt(this.machine, this.log, this.log.length)
-        if (!this.losesNextAnswer) return Promise.resolve(result)
-        this.losesNextAnswer = false
+        if (!this.losesNextResponse) return Promise.resolve(result)
+        this.losesNextResponse = false
         return Promise.reject(Object.assign(new Error('the leader is gone'), { outcome: 'unknown' }))
       },
       barrier: () => {

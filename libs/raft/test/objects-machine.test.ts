@@ -204,7 +204,7 @@ describe('sessions', () => {
   test('a call whose answer was lost is sent again, and carried out once', async () => {
     const { group: local, account } = made()
     const session = await local.machine.openSession()
-    local.losesNextAnswer = true
+    local.losesNextResponse = true
     expect(await account.with({ session }).deposit(5)).toBe(5)
     expect(local.log).toHaveLength(3)
     expect(account.local.history).toEqual([5])
@@ -212,7 +212,7 @@ describe('sessions', () => {
 
   test('without a session the same call is an error whose outcome is unknown', async () => {
     const { group: local, account } = made()
-    local.losesNextAnswer = true
+    local.losesNextResponse = true
     await expect(account.deposit(5)).rejects.toMatchObject({ outcome: 'unknown' })
   })
 

@@ -48,13 +48,13 @@ describe('requests to a server', () => {
   })
 
   test('§8 "having the leader exchange heartbeat messages with a majority of the cluster before responding to read-only requests": a majority, whichever', () => {
-    for (const answering of subsets([2, 3, 4, 5])) {
+    for (const responding of subsets([2, 3, 4, 5])) {
       const driver = establishedLeader()
       driver.core.readIndex(1)
       driver.settle()
       const context = driver.takeSent(MessageKind.HEARTBEAT)[0]?.context ?? 0
-      for (const id of answering) echo(driver, id, context)
-      expect(driver.reads).toHaveLength(answering.length >= 2 ? 1 : 0)
+      for (const id of responding) echo(driver, id, context)
+      expect(driver.reads).toHaveLength(responding.length >= 2 ? 1 : 0)
     }
   })
 

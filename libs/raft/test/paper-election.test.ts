@@ -191,8 +191,8 @@ describe('pre-vote and check quorum', () => {
     driver.receive(messageFrom(3, MessageKind.VOTE, { term: 1 }))
     driver.receive(messageFrom(2, MessageKind.VOTE, { term: 1 }))
     driver.settle()
-    const answers = driver.takeSent()
-    expect(answers.map(({ to, kind, reject }) => [to, kind, reject])).toEqual([
+    const responses = driver.takeSent()
+    expect(responses.map(({ to, kind, reject }) => [to, kind, reject])).toEqual([
       [2, MessageKind.PRE_VOTE_RESPONSE, false],
       [3, MessageKind.PRE_VOTE_RESPONSE, false],
       [3, MessageKind.VOTE_RESPONSE, false],

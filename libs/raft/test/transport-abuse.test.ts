@@ -108,9 +108,9 @@ describe('the handshake', () => {
     payload.writeUInt16LE(9, 6)
     client.socket.write(wire({ kind: FrameKind.HELLO, payload }))
     await eventually(() => expect(client.closed).toBe(true))
-    const [answer] = framesOf(client)
-    expect(answer!.kind).toBe(FrameKind.REFUSAL)
-    expect(decodeRefusal(answer!.payload).code).toBe('VERSION')
+    const [response] = framesOf(client)
+    expect(response!.kind).toBe(FrameKind.REFUSAL)
+    expect(decodeRefusal(response!.payload).code).toBe('VERSION')
     expect(node.refusalCodes('self')).toEqual(['VERSION'])
   })
 

@@ -73,12 +73,12 @@ describe('listening', () => {
     expect(await started).toMatchObject({ code: 'CLOSED' })
     await eventually(async () => {
       const socket = net.connect({ host: LOCALHOST, port })
-      const answer = await new Promise<string>((resolve) => {
+      const response = await new Promise<string>((resolve) => {
         socket.once('connect', () => resolve('connected'))
         socket.once('error', () => resolve('refused'))
       })
       socket.destroy()
-      expect(answer).toBe('refused')
+      expect(response).toBe('refused')
     })
   })
 })
@@ -190,13 +190,13 @@ describe('names', () => {
 
   test('an answer is believed for its time, a failure for a shorter one', async () => {
     let asked = 0
-    let answer: () => Promise<readonly (typeof v4)[]> = () => Promise.reject(new Error('not yet'))
+    let respond: () => Promise<readonly (typeof v4)[]> = () => Promise.reject(new Error('not yet'))
     const [names, clock] = cacheWith(() => {
       asked++
-      return answer()
+      return respond()
     })
     await expect(names.resolve('a')).rejects.toMatchObject({ code: 'CONNECT_FAILED' })
-    answer = () => Promise.resolve([v4])
+    respond = () => Promise.resolve([v4])
     await expect(names.resolve('a')).rejects.toThrow('not yet')
     expect(asked).toBe(1)
     clock.advance(100)

@@ -208,12 +208,12 @@ describe('requests', () => {
       await new Promise((resolve) => setImmediate(resolve))
       return bytesOf(`${from.id} asks ${Buffer.from(payload).toString()}`)
     }
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       Array.from({ length: 50 }, (_, i) =>
         high!.transport.request(low!.id, bytesOf(`q${i}`), { timeoutMs: 10_000 }),
       ),
     )
-    expect(answers.map((answer) => Buffer.from(answer).toString())).toEqual(
+    expect(responses.map((response) => Buffer.from(response).toString())).toEqual(
       Array.from({ length: 50 }, (_, i) => `2 asks q${i}`),
     )
     const echo = await low!.transport.request(high!.id, new Uint8Array(0), { timeoutMs: 10_000 })
@@ -268,8 +268,8 @@ describe('requests', () => {
       )
     const ask = (size: number): Promise<Uint8Array> =>
       high!.transport.request(low!.id, new Uint8Array(size), { timeoutMs: 10_000 })
-    const answers = [ask(0), ask(4096 - 16)]
-    const settled = Promise.allSettled(answers)
+    const responses = [ask(0), ask(4096 - 16)]
+    const settled = Promise.allSettled(responses)
     await expect(ask(1)).rejects.toMatchObject({ code: 'OVERLOADED', outcome: 'no' })
     await eventually(() => expect(release).toHaveLength(2))
     for (const free of release) free()
@@ -321,8 +321,8 @@ describe('observers and administrators', () => {
       const utility = await UtilityConnection.open({ address, ...(clusterId ? { clusterId } : {}) })
       network.defer(() => utility.close())
       expect(utility.peer).toEqual({ ...helloOf(4), version: 2 })
-      const answer = await utility.request(bytesOf('status'), { timeoutMs: 10_000 })
-      expect(Buffer.from(answer).toString()).toBe('admin: status')
+      const response = await utility.request(bytesOf('status'), { timeoutMs: 10_000 })
+      expect(Buffer.from(response).toString()).toBe('admin: status')
       await Promise.all([utility.close(), utility.close()])
       await expect(utility.request(bytesOf('x'), { timeoutMs: 1000 })).rejects.toMatchObject({
         code: 'NOT_CONNECTED',

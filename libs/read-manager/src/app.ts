@@ -63,7 +63,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
   const sweep = new DeadLetterSweep({ metadata, partitions, deadLetters, random, timeoutMs, logger })
   closers.add('dead-letter sweep', () => sweep.close())
   const members = new MemberPartitions({ directory, partitions, clock, timeoutMs })
-  const { partitionTimeoutMs, answerBytesMax } = config
+  const { partitionTimeoutMs, responseBytesMax } = config
   const consumeService = new ConsumeService({
     directory,
     partitions,
@@ -78,7 +78,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
     random,
     served: new ServedPartitions(),
     suspects: new SuspectPartitions(clock),
-    limits: { timeoutMs, partitionTimeoutMs, answerBytesMax },
+    limits: { timeoutMs, partitionTimeoutMs, responseBytesMax },
   })
   const redrive = new Redrive({ directory, metadata, partitions, clock, timeoutMs })
   const settlement = new MessageSettlement({

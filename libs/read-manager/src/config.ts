@@ -13,7 +13,7 @@ export interface ReadManagerConfig extends ManagerConfig {
   /** How long an unresponsive partition may delay the messages of other partitions, in milliseconds. */
   readonly partitionTimeoutMs: number
   /** The approximate maximum size of the messages in one response, in bytes. */
-  readonly answerBytesMax: number
+  readonly responseBytesMax: number
 }
 
 const KIB = 1024
@@ -33,7 +33,11 @@ export function readReadManagerConfig(env: NodeJS.ProcessEnv): ReadManagerConfig
       max: 60_000,
       fallback: 1000,
     }),
-    answerBytesMax: reader.integer('SLUICE_ANSWER_BYTES_MAX', { min: KIB, max: 12 * MIB, fallback: 8 * MIB }),
+    responseBytesMax: reader.integer('SLUICE_ANSWER_BYTES_MAX', {
+      min: KIB,
+      max: 12 * MIB,
+      fallback: 8 * MIB,
+    }),
   }
   checkLogLevel(reader)
   reader.finish()

@@ -2,7 +2,7 @@ import type { ActivityReporter, MetadataFollower } from '@sluice/broker-client'
 import {
   type AlterGroupRequest,
   checkSettings,
-  type MembersAnswer,
+  type MembersResponse,
   type NamedSettings,
   type RegisterConsumerRequest,
 } from '@sluice/contracts'
@@ -26,7 +26,7 @@ export interface GroupPosition {
   readonly consumer: ConsumerInfo
   readonly partitions: readonly PartitionPosition[]
   /** The members and their partitions. Only set with `order: partition`. */
-  readonly readers: MembersAnswer | undefined
+  readonly readers: MembersResponse | undefined
 }
 
 const RECREATE =

@@ -2,7 +2,7 @@ import { type AccessControl, admitRelayedCall } from '@sluice/access'
 import { API, decodeReceipt, encodeReceipt, parseConsumeRequest } from '@sluice/contracts'
 import { type RelayHandler, RelayServer, type RelayServerOptions } from '@sluice/relay'
 import { type HttpServiceOptions, relayedCalls, strangerLog } from '@sluice/service'
-import { consumeAnswer } from './consume-answer.js'
+import { consumeResponse } from './consume-response.js'
 import type { ConsumeService } from './consume-service.js'
 
 /** Serves the consume requests that load balancers relay, with the same responses as over HTTP. */
@@ -34,14 +34,14 @@ export function relayedConsume(
             tryNumber,
             caller,
           })
-          const body = consumeAnswer(call, delivery)
+          const body = consumeResponse(call, delivery)
           const { receipt } = delivery
           return receipt === undefined ? { body } : { body, receipt: encodeReceipt(receipt) }
         },
       ],
     ]),
     service,
-    (call, answerHeaders) => admitRelayedCall(access, call, answerHeaders),
+    (call, responseHeaders) => admitRelayedCall(access, call, responseHeaders),
   )
   return new RelayServer({
     nodeId,

@@ -1,11 +1,11 @@
 import { askerOf, type Caller, callerOf as keyHolderOf, type GuardedStreams } from '@sluice/access'
-import { API, type MembersAnswer, type NamedSettings, type ResponseOf } from '@sluice/contracts'
+import { API, type MembersResponse, type NamedSettings, type ResponseOf } from '@sluice/contracts'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { BrokerError } from '@sluice/domain'
 import { type ConsumerInfo, settingsOf } from '@sluice/metadata'
 import { serve } from '@sluice/service'
 import type { TopicBrowser } from './browse/topic-browser.js'
-import { consumeAnswer } from './consume-answer.js'
+import { consumeResponse } from './consume-response.js'
 import type { ConsumeService } from './consume-service.js'
 import type { ConsumerGroups } from './consumer-groups.js'
 import { type ConsumerOffsets, totalsOf } from './consumer-offsets.js'
@@ -88,7 +88,7 @@ function addConsumeRoutes(
         caller,
       })
       if (caller.gone) consumeService.undelivered(delivery.receipt)
-      return consumeAnswer(request, delivery)
+      return consumeResponse(request, delivery)
     })
 }
 
@@ -162,7 +162,7 @@ function consumerView(consumer: ConsumerInfo): ConsumerView {
 
 function membersView(
   { topic }: ConsumerInfo,
-  { members, moves }: MembersAnswer,
+  { members, moves }: MembersResponse,
 ): Pick<ResponseOf<'getGroup'>['topics'][number], 'members' | 'moves'> {
   const nameOf = (partition: number): string => `${topic}.${partition}`
   return {

@@ -33,8 +33,8 @@ test('every operation asks for a key, and for its scope; a refused call changes 
   for (const { method, url, body, wrongScopes } of here) {
     const without = await running.call(method, url, body)
     expect([method, url, without]).toMatchObject([method, url, { status: 401, body: { outcome: 'no' } }])
-    const { status, body: answer } = await running.call(method, url, body, keys.get(wrongScopes))
-    expect([method, url, status, answer['code']]).toEqual([method, url, 403, 'FORBIDDEN'])
+    const { status, body: response } = await running.call(method, url, body, keys.get(wrongScopes))
+    expect([method, url, status, response['code']]).toEqual([method, url, 403, 'FORBIDDEN'])
   }
   expect(running.cluster.metadata.version).toBe(after)
   const partitionCalls = [RpcMethod.FETCH, RpcMethod.SEEK, RpcMethod.SETTLE, RpcMethod.LEASE]

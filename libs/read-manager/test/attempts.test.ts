@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from '@jest/globals'
-import { type ManagerAnswer, TestCluster } from '@sluice/broker/testing'
-import { decodeLeaseCall, encodeLeaseAnswer, RpcMethod } from '@sluice/contracts'
+import { type ManagerResponse, TestCluster } from '@sluice/broker/testing'
+import { decodeLeaseCall, encodeLeaseResponse, RpcMethod } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { Closers } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
@@ -35,7 +35,7 @@ async function take(count = 10, more: object = {}): Promise<readonly Delivered[]
   return body['messages'] as readonly Delivered[]
 }
 
-function settle(how: string, messages: readonly Delivered[], more: object = {}): Promise<ManagerAnswer> {
+function settle(how: string, messages: readonly Delivered[], more: object = {}): Promise<ManagerResponse> {
   const ack_ids = messages.map(({ ack_id }) => ack_id)
   return running.call('POST', `/consumer/${how}`, { consumer_id: consumer, topic: 'A', ack_ids, ...more })
 }
@@ -195,7 +195,7 @@ describe('a partition that stops at its work limit', () => {
       const isFirst =
         method === RpcMethod.LEASE && decodeLeaseCall(payload).groupId === running.cluster.groupOf('A')
       if (!isFirst || left-- <= 0) return next()
-      return encodeLeaseAnswer({ parts: [], skipped: 0, lastWaits: false, batches: [], hasMore: true })
+      return encodeLeaseResponse({ parts: [], skipped: 0, lastWaits: false, batches: [], hasMore: true })
     }
   }
 

@@ -155,15 +155,15 @@ test.each<['GET' | 'POST', string, string, unknown, Refusal]>([
     { status: 405, code: 'METHOD_NOT_ALLOWED' },
   ],
 ])('%s %s refuses %s, and nothing changes', async (method, url, _name, body, refusal) => {
-  const answer = await running.call(method, url, body)
-  expect(answer.body).toMatchObject({
+  const response = await running.call(method, url, body)
+  expect(response.body).toMatchObject({
     status: 'failure',
     code: refusal.code,
     component: 'read-manager',
     retriable: false,
     ...(refusal.field === undefined ? {} : { field: refusal.field }),
   })
-  expect(answer.status).toBe(refusal.status)
+  expect(response.status).toBe(refusal.status)
   expect(changes()).toBe(changesBefore)
   expect(running.cluster.partition('A').cursor(1)).toBe(0)
 })

@@ -91,11 +91,11 @@ describe('one message at a time', () => {
     const consumer = await running.register('A')
     let isHeld = true
     running.cluster.script = async (call, next) => {
-      const answer = await next()
-      if (call.method !== RpcMethod.META_FOLLOW) return answer
+      const response = await next()
+      if (call.method !== RpcMethod.META_FOLLOW) return response
       // News travels slowly.
       while (isHeld) await new Promise((resolve) => setTimeout(resolve, 5))
-      return answer
+      return response
     }
     running.cluster.metadata.propose({ kind: 'add-partition', at: 1, topic: 'A' })
     await publish(running.cluster, { topic: 'A', partition: 2 }, ['new'])
@@ -233,7 +233,7 @@ describe('waiting', () => {
     const consumed = consumers.map((consumer) => running.consume(consumer, 'A', { wait_ms: 20_000 }))
     await eventually(() => expect(running.cluster.callsOf(RpcMethod.FETCH)).toHaveLength(3))
     await publish(running.cluster, { topic: 'A' }, ['m'])
-    for (const answer of await Promise.all(consumed)) expect(answer.body).toMatchObject({ message: 'm' })
+    for (const response of await Promise.all(consumed)) expect(response.body).toMatchObject({ message: 'm' })
     expect(running.cluster.callsOf(RpcMethod.AWAIT).length).toBeLessThanOrEqual(2)
   })
 
@@ -250,8 +250,8 @@ describe('waiting', () => {
     const waiting = fetch(`${url}?consumer_id=${consumer}&topic=A&max_messages=1&wait_ms=30000`)
     await eventually(() => expect(running.cluster.callsOf(RpcMethod.AWAIT)).toHaveLength(1))
     await running.manager.stop()
-    const answer = await waiting
-    expect(await answer.json()).toMatchObject({ status: 'success', messages: [] })
+    const response = await waiting
+    expect(await response.json()).toMatchObject({ status: 'success', messages: [] })
   })
 
   test('ends when the caller goes away: nothing is taken for it any more', async () => {
@@ -329,10 +329,10 @@ describe('a consumer that is paused', () => {
     await pause(consumer)
     let isHeld = true
     running.cluster.script = async (call, next) => {
-      const answer = await next()
-      if (call.method !== RpcMethod.META_FOLLOW) return answer
+      const response = await next()
+      if (call.method !== RpcMethod.META_FOLLOW) return response
       while (isHeld) await delay(5)
-      return answer
+      return response
     }
     running.cluster.metadata.propose({
       kind: 'pause-consumer',
@@ -384,12 +384,12 @@ describe('when something fails', () => {
     const consumer = await running.register('A')
     const groupId = running.cluster.groupOf('A')
     running.cluster.script = async (call, next) => {
-      const answer = await next()
-      if (call.method !== RpcMethod.FETCH) return answer
+      const response = await next()
+      if (call.method !== RpcMethod.FETCH) return response
       running.cluster.script = (_call, now) => now()
       running.cluster.moveLeader(groupId, (call.brokerId % 3) + 1)
       await running.cluster.broker(call.brokerId).stop()
-      return answer
+      return response
     }
     expect((await running.consume(consumer, 'A')).body).toMatchObject({ message: 'a' })
     expect((await running.consume(consumer, 'A')).body).toMatchObject({ message: 'b' })
@@ -400,8 +400,8 @@ describe('when something fails', () => {
     await publish(running.cluster, { topic: 'A' }, ['a', 'b', 'c', 'd'])
     const consumer = await running.register('A')
     running.cluster.script = async (call, next) => {
-      const answer = await next()
-      if (call.method !== RpcMethod.FETCH) return answer
+      const response = await next()
+      if (call.method !== RpcMethod.FETCH) return response
       throw new BrokerError('CONNECTION_LOST', 'gone', { outcome: 'unknown' })
     }
     const lost = await running.consume(consumer, 'A', { max_messages: 3 })
@@ -449,10 +449,10 @@ describe('when something fails', () => {
     afterEach(() => other.stop())
 
     /** The responses to these requests are lost after the broker has executed them. */
-    const loseAnswersOf = (...methods: readonly number[]): void => {
+    const loseResponsesOf = (...methods: readonly number[]): void => {
       running.cluster.script = async (call, next) => {
-        const answer = await next()
-        if (!methods.includes(call.method)) return answer
+        const response = await next()
+        if (!methods.includes(call.method)) return response
         throw new BrokerError('CONNECTION_LOST', 'gone', { outcome: 'unknown' })
       }
     }
@@ -495,7 +495,7 @@ describe('when something fails', () => {
 
     test('what one was given for a call that failed is given by the other, before what follows it', async () => {
       const consumer = await running.register('A')
-      loseAnswersOf(RpcMethod.FETCH)
+      loseResponsesOf(RpcMethod.FETCH)
       const call = { consumer_id: consumer, topic: 'A', max_messages: 2 }
       const lost = await running.call('POST', '/consumer/consume', call)
       expect(lost.status).toBeGreaterThanOrEqual(500)
@@ -506,7 +506,7 @@ describe('when something fails', () => {
 
     test('a call waits for messages that are on their way back, and is not refused for them', async () => {
       const consumer = await other.register('A')
-      loseAnswersOf(RpcMethod.FETCH)
+      loseResponsesOf(RpcMethod.FETCH)
       const call = { consumer_id: consumer, topic: 'A', max_messages: 2 }
       expect((await other.call('POST', '/consumer/consume', call)).status).toBeGreaterThanOrEqual(500)
       // Longer than a call waits before it asks the partitions.
@@ -523,7 +523,7 @@ describe('when something fails', () => {
 
     test('messages that were lost once belong to the call that gives them then: repeated, it gives them again', async () => {
       const consumer = await running.register('A')
-      loseAnswersOf(RpcMethod.FETCH)
+      loseResponsesOf(RpcMethod.FETCH)
       const call = { consumer_id: consumer, topic: 'A', max_messages: 2 }
       await running.call('POST', '/consumer/consume', call)
       heal()
@@ -537,11 +537,11 @@ describe('when something fails', () => {
       const consumer = await running.register('A')
       const leaving = new AbortController()
       running.cluster.script = async (call, next) => {
-        const answer = await next()
-        if (call.method !== RpcMethod.FETCH) return answer
+        const response = await next()
+        if (call.method !== RpcMethod.FETCH) return response
         leaving.abort()
         await eventually(async () => expect(await connectionsOf(running)).toBe(0))
-        return answer
+        return response
       }
       const url = `http://127.0.0.1:${running.manager.port}/consumer/consume?consumer_id=${consumer}&topic=A`
       await fetch(url, { signal: leaving.signal }).catch(() => undefined)
@@ -554,8 +554,8 @@ describe('when something fails', () => {
       const consumer = await running.register('A')
       const leaving = new AbortController()
       running.cluster.script = async (call, next) => {
-        const answer = await next()
-        if (call.method !== RpcMethod.FETCH) return answer
+        const response = await next()
+        if (call.method !== RpcMethod.FETCH) return response
         leaving.abort()
         await eventually(async () => expect(await connectionsOf(running)).toBe(0))
         throw new BrokerError('CONNECTION_LOST', 'gone', { outcome: 'unknown' })

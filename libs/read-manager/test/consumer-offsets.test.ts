@@ -122,8 +122,8 @@ describe('seeking, lag and size', () => {
   test('a size is not told when a partition does not answer', async () => {
     const consumer = await running.register('A')
     running.cluster.moveLeader(running.cluster.groupOf('A', 2), 99)
-    const answer = await running.call('GET', `/size?consumer_id=${consumer}&topic_name=A`)
-    expect(answer).toMatchObject({ status: 503, body: { code: 'NO_QUORUM', retriable: true } })
+    const response = await running.call('GET', `/size?consumer_id=${consumer}&topic_name=A`)
+    expect(response).toMatchObject({ status: 503, body: { code: 'NO_QUORUM', retriable: true } })
   })
 })
 

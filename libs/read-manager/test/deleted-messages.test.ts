@@ -60,9 +60,9 @@ test('messages that were given in a lost answer and deleted before it was asked 
   const consumer = await running.register('A')
   // The broker executes the request, and the response is lost.
   running.cluster.script = async (call, next) => {
-    const answer = await next()
+    const response = await next()
     if (call.method === RpcMethod.FETCH) throw new BrokerError('CONNECTION_LOST', 'the answer is lost')
-    return answer
+    return response
   }
   const lost = await running.consume(consumer, 'A', { max_messages: 4 })
   expect(lost.status).toBeGreaterThanOrEqual(500)

@@ -106,8 +106,8 @@ test('what a client left before it was sent goes to others at once, and what it 
   await publish(running.cluster, { topic: 'A' }, ['a'])
   await next(stream, 1)
   const isTaken = new Promise<void>((resolve) => {
-    running.cluster.script = async ({ method }, answer) => {
-      const given = await answer()
+    running.cluster.script = async ({ method }, respond) => {
+      const given = await respond()
       if (method !== RpcMethod.LEASE) return given
       // The client leaves while the partition gives it a message.
       stream.close()
@@ -118,7 +118,7 @@ test('what a client left before it was sent goes to others at once, and what it 
   })
   await publish(running.cluster, { topic: 'A' }, ['b'])
   await isTaken
-  running.cluster.script = (_call, answer) => answer()
+  running.cluster.script = (_call, respond) => respond()
   const { body } = await running.consume(consumer, 'A', { max_messages: 9, wait_ms: 5000 })
   expect(body['messages']).toMatchObject([{ message: 'b', delivery_count: 1 }])
 })

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
-import type { ManagerAnswer } from '@sluice/broker/testing'
+import type { ManagerResponse } from '@sluice/broker/testing'
 import { RpcMethod } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { eventually } from '@sluice/foundation/testing'
@@ -34,7 +34,7 @@ function settle(
   how: 'ack' | 'nack' | 'extend',
   messages: readonly Delivered[],
   more = {},
-): Promise<ManagerAnswer> {
+): Promise<ManagerResponse> {
   return running.call('POST', `/consumer/${how}`, {
     consumer_id: consumer,
     topic: 'A',
@@ -87,13 +87,13 @@ describe('a consumer that acknowledges each message', () => {
     await publish(running.cluster, { topic: 'A', partition: 2 }, ['x', 'y'])
     expect((await settle('nack', first)).status).toBe(200)
     // Partitions take turns, so the message comes although there is always something in the other one.
-    const answers: (readonly string[])[] = []
-    while (!answers.flat().includes('poison')) {
-      answers.push(texts(await take(9)))
+    const responses: (readonly string[])[] = []
+    while (!responses.flat().includes('poison')) {
+      responses.push(texts(await take(9)))
       await publish(running.cluster, { topic: 'A', partition: 2 }, ['more'])
-      expect(answers.length).toBeLessThan(4)
+      expect(responses.length).toBeLessThan(4)
     }
-    expect(answers.at(-1)).toEqual(['poison'])
+    expect(responses.at(-1)).toEqual(['poison'])
   })
 
   test('finds what kept failing in the dead-letter topic, once, with where it came from', async () => {
@@ -138,7 +138,7 @@ describe('a consumer that acknowledges each message', () => {
       expect(size).toMatchObject({ size: 0 })
     })
 
-    const redrive = (fields = {}): Promise<ManagerAnswer> =>
+    const redrive = (fields = {}): Promise<ManagerResponse> =>
       running.call('POST', '/topics/A.dead/redrive', fields)
     expect((await redrive({ dry_run: true })).body).toMatchObject({ moved: 1, left: 1, dry_run: true })
     expect((await redrive()).body).toMatchObject({ moved: 1, left: 0, dry_run: false })
@@ -152,8 +152,8 @@ describe('a consumer that acknowledges each message', () => {
   test('loses nothing in answers that do not arrive', async () => {
     await publish(running.cluster, { topic: 'A', partition: 1 }, ['a', 'b'])
     running.cluster.script = async (call, next) => {
-      const answer = await next()
-      if (call.method !== RpcMethod.LEASE) return answer
+      const response = await next()
+      if (call.method !== RpcMethod.LEASE) return response
       throw new BrokerError('CONNECTION_LOST', 'gone', { outcome: 'unknown' })
     }
     expect((await running.consume(consumer, 'A', { max_messages: 9 })).status).toBeGreaterThanOrEqual(500)

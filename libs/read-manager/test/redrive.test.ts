@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
-import type { ManagerAnswer } from '@sluice/broker/testing'
+import type { ManagerResponse } from '@sluice/broker/testing'
 import { encodeJson, RpcMethod } from '@sluice/contracts'
 import {
   BrokerError,
@@ -26,8 +26,8 @@ beforeEach(async () => {
 })
 afterEach(() => running.stop())
 
-const post = (path: string, body: object): Promise<ManagerAnswer> => running.call('POST', path, body, ADMIN)
-const redrive = (body = {}): Promise<ManagerAnswer> => post('/topics/dead/redrive', body)
+const post = (path: string, body: object): Promise<ManagerResponse> => running.call('POST', path, body, ADMIN)
+const redrive = (body = {}): Promise<ManagerResponse> => post('/topics/dead/redrive', body)
 const keyOfMove = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 32)
 
 /** The messages that a topic still has. */

@@ -1,14 +1,19 @@
-import type { RunningManager } from '@sluice/broker-client'
-import { type TestCluster, type ManagerAnswer, runManager, type RunningManager } from '@sluice/broker/testing'
+import type { RunningManager as StartedManager } from '@sluice/broker-client'
+import {
+  type TestCluster,
+  type ManagerResponse,
+  runManager,
+  type RunningManager,
+} from '@sluice/broker/testing'
 import { encodeRecordBatch, type RecordData } from '@sluice/domain'
 import { eventually } from '@sluice/foundation/testing'
 import { startReadManager } from '../src/app.js'
 import { readReadManagerConfig } from '../src/config.js'
 
-export interface Running extends RunningManager<RunningManager> {
+export interface Running extends RunningManager<StartedManager> {
   createTopic(topic: string, partitions?: number): Promise<void>
   register(topic: string, more?: Record<string, unknown>): Promise<number>
-  consume(consumerId: number, topic: string, more?: Record<string, unknown>): Promise<ManagerAnswer>
+  consume(consumerId: number, topic: string, more?: Record<string, unknown>): Promise<ManagerResponse>
 }
 
 /** A read manager in front of a test cluster, ready to serve. */

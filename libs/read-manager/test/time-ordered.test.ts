@@ -100,7 +100,7 @@ async function round(
     served: new ServedPartitions(),
     suspects: new SuspectPartitions(systemClock),
     clock: systemClock,
-    limits: { timeoutMs: 1000, partitionTimeoutMs: 100, answerBytesMax: 10_000 },
+    limits: { timeoutMs: 1000, partitionTimeoutMs: 100, responseBytesMax: 10_000 },
   } as unknown as ModeParts
   const leases = { leaseMs: 1000, deliveriesMax: 3, windowMs: 50 }
   const pass = new Pass(parts, {

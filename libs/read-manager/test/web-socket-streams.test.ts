@@ -95,7 +95,7 @@ test('an answer names the messages that are no longer those of the client, and w
     field: 'ack',
     ack: [a['ack_id']],
   })
-  for (const [command, answer] of [
+  for (const [command, response] of [
     ['{"ack":', { code: 'MALFORMED_JSON' }],
     ['[1]', { code: 'INVALID_REQUEST' }],
     [{ acks: [] }, { code: 'INVALID_REQUEST' }],
@@ -115,7 +115,7 @@ test('an answer names the messages that are no longer those of the client, and w
     [{ ack: { partition: 'A.1', offset: 0 } }, { code: 'INVALID_REQUEST', field: 'offset' }],
     [{ ack: { partition: 'A.1' } }, { code: 'INVALID_REQUEST', field: 'ack' }],
   ] as const)
-    expect(await client.ask(command)).toMatchObject({ status: 'failure', ...answer })
+    expect(await client.ask(command)).toMatchObject({ status: 'failure', ...response })
   // None of them changed anything.
   expect(await client.ask({ ack: [again['ack_id']] })).toMatchObject({ status: 'success' })
 })

@@ -1,7 +1,7 @@
 import {
-  decodeRelayedAnswer,
+  decodeRelayedResponse,
   encodeRelayedCall,
-  type RelayedAnswer,
+  type RelayedResponse,
   type RelayedCall,
 } from '@sluice/contracts'
 import type { Random } from '@sluice/foundation'
@@ -44,8 +44,8 @@ export class RelayLink {
   }
 
   /** @throws RpcError if the manager did not respond. Its outcome says whether the request may have taken effect. */
-  async call(call: RelayedCall, timeoutMs: number): Promise<RelayedAnswer> {
-    return decodeRelayedAnswer(
+  async call(call: RelayedCall, timeoutMs: number): Promise<RelayedResponse> {
+    return decodeRelayedResponse(
       await this.#link.request(RelayMethod.CALL, encodeRelayedCall(call), { timeoutMs }),
     )
   }

@@ -2,8 +2,8 @@ import type { Server } from 'node:http'
 import {
   decodeRelayedCall,
   encodeJson,
-  encodeRelayedAnswer,
-  type RelayedAnswer,
+  encodeRelayedResponse,
+  type RelayedResponse,
   type RelayedCall,
 } from '@sluice/contracts'
 import { type RpcConnection, type RpcCredentials, type RpcPeer, RpcServer } from '@sluice/rpc'
@@ -19,7 +19,7 @@ export interface RelayedCaller {
 }
 
 /** Returns a response for every request, including failures. An exception is a bug. */
-export type RelayHandler = (call: RelayedCall, caller: RelayedCaller) => Promise<RelayedAnswer>
+export type RelayHandler = (call: RelayedCall, caller: RelayedCaller) => Promise<RelayedResponse>
 
 export interface RelayServerOptions {
   /** The name of this manager. */
@@ -40,7 +40,7 @@ export interface RelayServerOptions {
 /** How long `close` waits for requests in flight. */
 const CLOSE_MS = 5000
 const NO_RECEIPT = new Uint8Array(0)
-const STOPPING: RelayedAnswer = {
+const STOPPING: RelayedResponse = {
   status: 503,
   isProblem: false,
   headers: [],
@@ -65,8 +65,8 @@ export class RelayServer {
    * The waiting clients, by connection and then by attempt number, because each load balancer numbers its own attempts.
    */
   readonly #callers = new Map<RpcConnection, TurnoverMap<number, OpenCaller>>()
-  readonly #answering = new TurnoverMap<number, Promise<unknown>>()
-  #lastAnswer = 0
+  readonly #responding = new TurnoverMap<number, Promise<unknown>>()
+  #lastResponse = 0
   #isClosing = false
 
   constructor(options: RelayServerOptions) {
@@ -103,7 +103,7 @@ export class RelayServer {
    */
   async close(): Promise<void> {
     this.#isClosing = true
-    await endedWithin(this.#answering.values(), CLOSE_MS)
+    await endedWithin(this.#responding.values(), CLOSE_MS)
     // Lets the last responses reach the socket.
     await arrivalsSeen()
     await this.#rpc.close()
@@ -111,13 +111,13 @@ export class RelayServer {
 
   #request(method: number, payload: Uint8Array, connection: RpcConnection): Uint8Array | Promise<Uint8Array> {
     if (method === RelayMethod.CALL) {
-      if (this.#isClosing) return encodeRelayedAnswer(STOPPING)
-      const answer = this.#answer(decodeRelayedCall(payload), connection)
-      const number = ++this.#lastAnswer
-      this.#answering.set(number, answer)
-      const forget = (): void => void this.#answering.delete(number)
-      answer.then(forget, forget)
-      return answer
+      if (this.#isClosing) return encodeRelayedResponse(STOPPING)
+      const response = this.#respond(decodeRelayedCall(payload), connection)
+      const number = ++this.#lastResponse
+      this.#responding.set(number, response)
+      const forget = (): void => void this.#responding.delete(number)
+      response.then(forget, forget)
+      return response
     }
     if (method !== RelayMethod.UNDELIVERED)
       throw new Error(`this version does not support relay method ${method}`)
@@ -125,15 +125,15 @@ export class RelayServer {
     return NO_RECEIPT
   }
 
-  async #answer(call: RelayedCall, connection: RpcConnection): Promise<Uint8Array> {
+  async #respond(call: RelayedCall, connection: RpcConnection): Promise<Uint8Array> {
     const callers = this.#callersOf(connection)
     const caller = new OpenCaller(connection.isClosed)
     callers.set(call.tryNumber, caller)
     try {
-      const answer = await this.#options.handle(call, caller)
-      if (!caller.gone || answer.receipt.length === 0) return encodeRelayedAnswer(answer)
-      this.#options.undelivered(answer.receipt)
-      return encodeRelayedAnswer({ ...answer, receipt: NO_RECEIPT })
+      const response = await this.#options.handle(call, caller)
+      if (!caller.gone || response.receipt.length === 0) return encodeRelayedResponse(response)
+      this.#options.undelivered(response.receipt)
+      return encodeRelayedResponse({ ...response, receipt: NO_RECEIPT })
     } finally {
       callers.delete(call.tryNumber)
     }

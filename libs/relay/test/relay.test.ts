@@ -1,7 +1,7 @@
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
-import type { RelayedAnswer, RelayedCall } from '@sluice/contracts'
+import type { RelayedResponse, RelayedCall } from '@sluice/contracts'
 import { type Deferred, deferred, SeededRandom } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { type RelayedCaller, RelayLink, RelayServer } from '@sluice/relay'
@@ -9,7 +9,7 @@ import { type RelayedCaller, RelayLink, RelayServer } from '@sluice/relay'
 interface Asked {
   readonly call: RelayedCall
   readonly caller: RelayedCaller
-  readonly answer: Deferred<RelayedAnswer>
+  readonly response: Deferred<RelayedResponse>
 }
 
 let http: Server
@@ -25,9 +25,9 @@ beforeEach(async () => {
   server = new RelayServer({
     nodeId: 'read-manager-1',
     handle: (call, caller) => {
-      const answer = deferred<RelayedAnswer>()
-      asked.push({ call, caller, answer })
-      return answer.promise
+      const response = deferred<RelayedResponse>()
+      asked.push({ call, caller, response })
+      return response.promise
     },
     undelivered: (receipt) => undelivered.push(Buffer.from(receipt).toString()),
     onManagerCount: (count) => (managerCount = count),
@@ -42,7 +42,7 @@ beforeEach(async () => {
 
 afterEach(async () => {
   await link.close()
-  for (const { answer } of asked) answer.resolve(answerOf('late'))
+  for (const { response } of asked) response.resolve(responseOf('late'))
   await server.close()
   http.close()
 })
@@ -60,7 +60,7 @@ const callOf = (tryNumber: number): RelayedCall => ({
   authorization: '',
   body: Buffer.from('{}'),
 })
-const answerOf = (receipt = ''): RelayedAnswer => ({
+const responseOf = (receipt = ''): RelayedResponse => ({
   status: 200,
   isProblem: false,
   headers: [],
@@ -70,10 +70,10 @@ const answerOf = (receipt = ''): RelayedAnswer => ({
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString()
 
 test('calls share a connection, and each gets its own answer, whatever the order', async () => {
-  const answers = [1, 2, 3].map((n) => link.call(callOf(n), 5000))
+  const responses = [1, 2, 3].map((n) => link.call(callOf(n), 5000))
   await eventually(() => expect(asked).toHaveLength(3))
-  for (const { call, answer } of [...asked].reverse()) answer.resolve(answerOf(`of ${call.tryNumber}`))
-  const got = await Promise.all(answers)
+  for (const { call, response } of [...asked].reverse()) response.resolve(responseOf(`of ${call.tryNumber}`))
+  const got = await Promise.all(responses)
   expect(got.map(({ receipt }) => textOf(receipt))).toEqual(['of 1', 'of 2', 'of 3'])
   expect(undelivered).toEqual([])
 })
@@ -85,7 +85,7 @@ test('a client that has left is told of, and what its call was given comes back'
   link.callerLeft(7)
   await eventually(() => expect(asked[0]!.caller.gone).toBe(true))
   expect(asked[1]!.caller.gone).toBe(false)
-  for (const { call, answer } of asked) answer.resolve(answerOf(`of ${call.tryNumber}`))
+  for (const { call, response } of asked) response.resolve(responseOf(`of ${call.tryNumber}`))
   expect(textOf((await left).receipt)).toBe('')
   expect(textOf((await other).receipt)).toBe('of 8')
   expect(undelivered).toEqual(['of 7'])
@@ -98,7 +98,7 @@ test('a load balancer that is gone has lost the answers of all its clients', asy
   await link.close()
   expect(await call).toBe('lost')
   await gone
-  asked[0]!.answer.resolve(answerOf('receipt'))
+  asked[0]!.response.resolve(responseOf('receipt'))
   await eventually(() => expect(undelivered).toEqual(['receipt']))
 })
 
@@ -119,7 +119,7 @@ test('a manager that stops answers what it has begun and refuses the rest, which
   const refused = await link.call(callOf(2), 5000)
   expect(refused.status).toBe(503)
   expect(JSON.parse(textOf(refused.body))).toMatchObject({ code: 'SHUTTING_DOWN', outcome: 'no' })
-  asked[0]!.answer.resolve(answerOf())
+  asked[0]!.response.resolve(responseOf())
   expect((await begun).status).toBe(200)
   await closed
 })

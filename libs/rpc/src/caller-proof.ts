@@ -29,7 +29,7 @@ export class CallerProof {
    * @returns the caller's proof, to be sent before the first frame. It is empty if no proof is needed, and `undefined`
    * if the callee does not know the secret.
    */
-  answer(headers: IncomingHttpHeaders, callee: RpcPeer): Uint8Array | undefined {
+  respond(headers: IncomingHttpHeaders, callee: RpcPeer): Uint8Array | undefined {
     if (!this.#secrets.isSet) return NOTHING
     const { nonce, proof } = helloProofOf(headers)
     if (nonce === '') return this.#secrets.acceptsNone ? NOTHING : undefined

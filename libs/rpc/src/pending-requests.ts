@@ -37,16 +37,16 @@ export class PendingRequests {
   add(
     timeoutMs: number,
     { sent }: { readonly sent: boolean },
-  ): { readonly id: number; readonly answer: Promise<Uint8Array> } {
+  ): { readonly id: number; readonly response: Promise<Uint8Array> } {
     while (this.#byId.has(this.#nextId)) this.#nextId = (this.#nextId + 1) >>> 0
     const id = this.#nextId
     this.#nextId = (this.#nextId + 1) >>> 0
     const deadline = performance.now() + timeoutMs
-    const answer = new Promise<Uint8Array>((resolve, reject) => {
+    const response = new Promise<Uint8Array>((resolve, reject) => {
       this.#byId.set(id, { deadline, resolve, reject, sent })
     })
     if (deadline + SWEEP_MS < this.#sweepAt) this.#setSweeper(deadline)
-    return { id, answer }
+    return { id, response }
   }
 
   /** Marks a request as sent. Returns false if its caller is no longer waiting for it. */

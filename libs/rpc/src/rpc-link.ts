@@ -89,13 +89,13 @@ export class RpcLink {
     if (signal?.aborted) throw toError(signal.reason)
     const refusal = this.#refusal(payload)
     if (refusal !== undefined) throw refusal
-    const { id, answer } = this.#pending.add(timeoutMs, { sent: this.#connection !== undefined })
+    const { id, response } = this.#pending.add(timeoutMs, { sent: this.#connection !== undefined })
     this.#dispatch({ kind: FrameKind.REQUEST, method, id, payload })
-    if (signal === undefined) return answer
+    if (signal === undefined) return response
     const onAbort = (): void => this.#pending.reject(id, toError(signal.reason))
     signal.addEventListener('abort', onAbort, { once: true })
     try {
-      return await answer
+      return await response
     } finally {
       signal.removeEventListener('abort', onAbort)
     }
@@ -234,16 +234,16 @@ export class RpcLink {
       clearTimeout(timer)
       const peer = peerOf(response.headers, `${this.#options.host}:${this.#options.port}`)
       const version = commonVersion(response.headers.upgrade)
-      const answer = proof.answer(response.headers, peer)
+      const reply = proof.respond(response.headers, peer)
       const refusal =
-        this.#refuses(peer, response.headers.upgrade) ?? (answer === undefined ? STRANGER : undefined)
+        this.#refuses(peer, response.headers.upgrade) ?? (reply === undefined ? STRANGER : undefined)
       if (this.#attempt !== request || refusal !== undefined || version === undefined) {
         socket.destroy()
         failed(this.#failure(refusal?.code ?? 'REFUSED', refusal?.message ?? 'closed'))
         return
       }
       this.#attempt = undefined
-      if (answer !== undefined && answer.length > 0) socket.write(answer)
+      if (reply !== undefined && reply.length > 0) socket.write(reply)
       this.#open(socket, head, { peer, version })
     })
     request.end()

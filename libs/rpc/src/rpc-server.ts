@@ -18,7 +18,7 @@ import {
 } from './hello.js'
 import { DEFAULT_LIMITS, type RpcLimits } from './limits.js'
 import { commonVersion, mismatchText, OFFER, protocolName } from './protocol.js'
-import { RequestAnswerer } from './request-answerer.js'
+import { RequestResponder } from './request-responder.js'
 
 /** The connection on which a request arrived. A handler can use it to detect that the caller has disconnected. */
 export interface RpcConnection {
@@ -230,7 +230,7 @@ export class RpcServer {
 
   #serve(socket: Socket, peer: RpcPeer, version: number): void {
     const state = new ConnectionState()
-    const answerer = new RequestAnswerer({
+    const responder = new RequestResponder({
       handle: (request) => this.#options.handlers.request(request.method, request.payload, peer, state),
       encodeError: this.#options.encodeError,
       limits: this.#limits,
@@ -240,7 +240,7 @@ export class RpcServer {
       limits: this.#limits,
       version,
       onFrame: (frame) => {
-        if (frame.kind === FrameKind.REQUEST) answerer.answer(connection, frame)
+        if (frame.kind === FrameKind.REQUEST) responder.respond(connection, frame)
         else if (frame.kind === FrameKind.MESSAGE)
           this.#options.handlers.message(frame.method, frame.payload, peer, state)
       },

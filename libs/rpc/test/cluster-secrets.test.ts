@@ -106,9 +106,9 @@ describe('two processes with a cluster secret', () => {
     const told: RpcError[] = []
     const { port, calls } = await serve(secrets.callee)
     const caller = link(port, secrets.caller, { onUntrusted: (error) => void told.push(error) })
-    const answer = ask(caller)
-    await expect(answer).rejects.toMatchObject({ code: 'UNTRUSTED', outcome: 'no' })
-    await expect(answer).rejects.toThrow(secrets.message)
+    const response = ask(caller)
+    await expect(response).rejects.toMatchObject({ code: 'UNTRUSTED', outcome: 'no' })
+    await expect(response).rejects.toThrow(secrets.message)
     await expect(ask(caller)).rejects.toMatchObject({ code: 'UNTRUSTED' })
     expect(told).toHaveLength(1)
     expect(calls).toEqual([])

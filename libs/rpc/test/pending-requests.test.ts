@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import { PendingRequests } from '../src/pending-requests.js'
 
-const ANSWER = Uint8Array.of(1)
+const RESPONSE = Uint8Array.of(1)
 
 let pending: PendingRequests
 let outcomes: string[]
@@ -16,8 +16,8 @@ afterEach(() => {
 })
 
 function ask(name: string, timeoutMs: number, sent = true): number {
-  const { id, answer } = pending.add(timeoutMs, { sent })
-  answer.then(
+  const { id, response } = pending.add(timeoutMs, { sent })
+  response.then(
     () => outcomes.push(`${name} answered`),
     (error: unknown) => outcomes.push(`${name} ${(error as { code: string }).code}`),
   )
@@ -42,7 +42,7 @@ test('each request ends at its own deadline, in whichever order they were made',
 })
 
 test('a request still ends in time when the one for which the timer was set is answered', async () => {
-  pending.resolve(ask('first', 100), ANSWER)
+  pending.resolve(ask('first', 100), RESPONSE)
   ask('second', 300)
   expect(await after(299)).toEqual(['first answered'])
   expect(await after(26)).toEqual(['second TIMEOUT'])

@@ -104,10 +104,10 @@ describe('calls', () => {
       },
     })
     const client = link(port)
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       Array.from({ length: 2000 }, (_, i) => client.request(i % 100, bytes(`p${i}`), TIME)),
     )
-    expect(answers.map(text)).toEqual(Array.from({ length: 2000 }, (_, i) => `${i % 100}:p${i}`))
+    expect(responses.map(text)).toEqual(Array.from({ length: 2000 }, (_, i) => `${i % 100}:p${i}`))
   })
 
   test('large and empty payloads arrive whole', async () => {
@@ -168,10 +168,10 @@ describe('what can go wrong', () => {
   })
 
   test('no answer in time: TIMEOUT, and the late answer is dropped', async () => {
-    let answerLate: ((payload: Uint8Array) => void) | undefined
+    let respondLate: ((payload: Uint8Array) => void) | undefined
     const { port } = await serve({
       request: (method, payload) =>
-        method === 1 ? new Promise((resolve) => (answerLate = resolve)) : payload,
+        method === 1 ? new Promise((resolve) => (respondLate = resolve)) : payload,
     })
     const client = link(port)
     await client.request(2, bytes('connects'), TIME)
@@ -179,8 +179,8 @@ describe('what can go wrong', () => {
       code: 'TIMEOUT',
       outcome: 'unknown',
     })
-    await eventually(() => expect(answerLate).toBeDefined())
-    answerLate!(bytes('late'))
+    await eventually(() => expect(respondLate).toBeDefined())
+    respondLate!(bytes('late'))
     expect(text(await client.request(2, bytes('next'), TIME))).toBe('next')
   })
 
@@ -269,14 +269,14 @@ describe('what can go wrong', () => {
 })
 
 /** Accepts connections, responds to the upgrade with `answer` (never, if undefined), and then stays silent. */
-async function mute(answer?: string): Promise<{ readonly port: number; readonly sockets: Set<net.Socket> }> {
+async function mute(response?: string): Promise<{ readonly port: number; readonly sockets: Set<net.Socket> }> {
   const sockets = new Set<net.Socket>()
   const server = net.createServer({ allowHalfOpen: true }, (socket) => {
     sockets.add(socket)
     socket.on('error', () => undefined)
     socket.on('close', () => sockets.delete(socket))
     socket.once('data', () => {
-      if (answer !== undefined) socket.write(answer)
+      if (response !== undefined) socket.write(response)
     })
   })
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
@@ -371,9 +371,9 @@ describe('one call does not harm the others', () => {
   })
 
   test('a caller that asks too much at once is refused by the server, certainly not done', async () => {
-    let answer: (payload: Uint8Array) => void = () => undefined
+    let respond: (payload: Uint8Array) => void = () => undefined
     const { port } = await serve(
-      { request: () => new Promise((resolve) => (answer = resolve)) },
+      { request: () => new Promise((resolve) => (respond = resolve)) },
       { limits: { inFlightMax: 1 } },
     )
     const client = link(port)
@@ -383,12 +383,12 @@ describe('one call does not harm the others', () => {
       outcome: 'no',
       remote: { code: 'OVERLOADED' },
     })
-    answer(bytes('done'))
+    respond(bytes('done'))
     expect(text(await first)).toBe('done')
     let freed = ''
     const next = client.request(1, bytes(''), TIME).then((payload) => (freed = text(payload)))
     await eventually(() => {
-      answer(bytes('again'))
+      respond(bytes('again'))
       expect(freed).toBe('again')
     })
     await next
@@ -413,11 +413,11 @@ describe('what hangs keeps nothing open', () => {
     const socket = net.connect({ port: served.port, host: '127.0.0.1', allowHalfOpen: true })
     opened.push(() => socket.destroy())
     socket.on('error', () => undefined)
-    const answered = new Promise<string>((resolve) =>
+    const responded = new Promise<string>((resolve) =>
       socket.once('data', (chunk: Buffer) => resolve(chunk.toString())),
     )
     socket.write('GET /other HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: sluice-rpc/1\r\n\r\n')
-    expect(await answered).toMatch(/^HTTP\/1\.1 404 /)
+    expect(await responded).toMatch(/^HTTP\/1\.1 404 /)
     await served.stop()
   })
 
@@ -453,13 +453,13 @@ function hello(port: number, upgrade: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = net.connect(port, '127.0.0.1')
     socket.on('error', reject)
-    let answer = ''
+    let response = ''
     socket.on('data', (chunk) => {
-      answer += chunk.toString('latin1')
-      const isWhole = answer.startsWith('HTTP/1.1 101') ? answer.includes('\r\n\r\n') : answer.endsWith('}')
+      response += chunk.toString('latin1')
+      const isWhole = response.startsWith('HTTP/1.1 101') ? response.includes('\r\n\r\n') : response.endsWith('}')
       if (!isWhole) return
       socket.destroy()
-      resolve(answer)
+      resolve(response)
     })
     socket.write(
       `GET /rpc HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: ${upgrade}\r\nx-sluice-cluster: c1\r\nx-sluice-node: m\r\nx-sluice-role: manager\r\nx-sluice-version: 7.0.0\r\n\r\n`,
@@ -487,10 +487,10 @@ describe('who may connect', () => {
 
   test('a caller without a version in common is refused before anything is said, both versions named', async () => {
     const { port } = await serve({}, {})
-    const answer = await hello(port, 'sluice-rpc/9, sluice-rpc/8')
-    expect(answer).toMatch(/^HTTP\/1.1 426 /)
-    expect(answer).toContain(`Upgrade: ${OFFER}\r\n`)
-    const body = JSON.parse(answer.slice(answer.indexOf('{'))) as { message: string }
+    const response = await hello(port, 'sluice-rpc/9, sluice-rpc/8')
+    expect(response).toMatch(/^HTTP\/1.1 426 /)
+    expect(response).toContain(`Upgrade: ${OFFER}\r\n`)
+    const body = JSON.parse(response.slice(response.indexOf('{'))) as { message: string }
     expect(body).toMatchObject({ code: 'UNSUPPORTED_VERSION', component: 'broker', outcome: 'no' })
     expect(body.message).toContain(`version ${BUILD_VERSION} supports ${OFFER}`)
     expect(body.message).toContain(

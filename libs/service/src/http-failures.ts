@@ -17,7 +17,7 @@ const JSON_TYPE = 'application/json; charset=utf-8'
 const PROBLEM_JSON = 'application/problem+json'
 
 /** An HTTP error response. */
-export interface FailureAnswer {
+export interface FailureResponse {
   readonly status: number
   readonly contentType: string
   /** The response body as JSON. */
@@ -25,10 +25,10 @@ export interface FailureAnswer {
 }
 
 /** Builds an error response: the standard envelope, or RFC 9457 problem details if the client asks for them. */
-export function failureAnswer(
+export function failureResponse(
   error: BrokerError,
   call: { readonly component: Component; readonly wantsProblem: boolean; readonly url: string },
-): FailureAnswer {
+): FailureResponse {
   const envelope = errorBody(error, call.component)
   return {
     status: PROBLEMS[error.code].status,
@@ -47,7 +47,7 @@ export function fail(
   reply: FastifyReply,
   component: Component,
 ): FastifyReply {
-  const { status, contentType, body } = failureAnswer(error, {
+  const { status, contentType, body } = failureResponse(error, {
     component,
     wantsProblem: wantsProblem(request.headers.accept),
     url: request.url,

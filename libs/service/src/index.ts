@@ -1,4 +1,4 @@
-export { type FailureAnswer, failureAnswer, wantsProblem } from './http-failures.js'
+export { type FailureResponse, failureResponse, wantsProblem } from './http-failures.js'
 export { BrowserGuard } from './browser-guard.js'
 export { ConfigError, EnvReader, type HostPort } from './env-reader.js'
 export { createHttpService, type HttpServiceOptions } from './http-service.js'

@@ -1,9 +1,9 @@
 import { parse as parseQuery } from 'node:querystring'
-import { type RelayedAnswer, type RelayedCall, relayedMethodOf } from '@sluice/contracts'
+import { type RelayedResponse, type RelayedCall, relayedMethodOf } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { asBuffer, systemClock } from '@sluice/foundation'
 import type { RelayedCaller, RelayHandler } from '@sluice/relay'
-import { failureAnswer, type FailureParts, loggedIds, notJson, toFailure } from './http-failures.js'
+import { failureResponse, type FailureParts, loggedIds, notJson, toFailure } from './http-failures.js'
 import { parseJsonBody } from './json-body.js'
 import type { Metrics } from './metrics/metrics.js'
 import { tracedRelay } from './tracing/traced-relay.js'
@@ -36,7 +36,7 @@ export type Authorize = (input: unknown) => void
  * Authenticates a request before its body is parsed, and throws to reject it. It may append alternating header names
  * and values to the array, which the response carries whatever its outcome.
  */
-type Admit = (call: RelayedCall, answerHeaders: string[]) => Authorize | Promise<Authorize>
+type Admit = (call: RelayedCall, responseHeaders: string[]) => Authorize | Promise<Authorize>
 
 /** Serves relayed requests with exactly the responses that the HTTP server would send. */
 export function relayedCalls(
@@ -57,7 +57,7 @@ export function relayedCalls(
       const input = inputOf(call)
       authorize(input)
       const { body, receipt = NO_RECEIPT } = await route(input, call, caller)
-      counts.answered(200, secondsSince(startedMs))
+      counts.responded(200, secondsSince(startedMs))
       return { status: 200, isProblem: false, headers, receipt, body }
     } catch (error) {
       // The client has disconnected, so the error is neither logged nor counted as a failure.
@@ -66,10 +66,10 @@ export function relayedCalls(
         return failed(error, call, headers, parts)
       }
       const failure = toFailure(error, loggedIds(call.logId, call.requestId), parts)
-      const answer = failed(failure, call, headers, parts)
-      counts.answered(answer.status, secondsSince(startedMs))
+      const response = failed(failure, call, headers, parts)
+      counts.responded(response.status, secondsSince(startedMs))
       counts.failedWith(failure.code)
-      return answer
+      return response
     }
   }
   return parts.tracing === undefined ? handle : tracedRelay(handle, parts.tracing)
@@ -93,8 +93,8 @@ function failed(
   call: RelayedCall,
   headers: readonly string[],
   { component }: FailureParts,
-): RelayedAnswer {
-  const { status, body } = failureAnswer(error, {
+): RelayedResponse {
+  const { status, body } = failureResponse(error, {
     component,
     wantsProblem: call.wantsProblem,
     url: call.path,

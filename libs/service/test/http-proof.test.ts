@@ -57,9 +57,9 @@ describe('a server with a cluster secret', () => {
   test.each(['/status', '/verify', '/no/such/path'])('answers nobody else at %s', async (path) => {
     const url = (await serve()) + path
     for (const call of [fetch, knowing(OTHER), knowing('none')]) {
-      const answer = await call(url)
-      expect(answer.status).toBe(401)
-      expect(await answer.json()).toMatchObject({ code: 'CLUSTER_SECRET_REQUIRED', outcome: 'no' })
+      const response = await call(url)
+      expect(response.status).toBe(401)
+      expect(await response.json()).toMatchObject({ code: 'CLUSTER_SECRET_REQUIRED', outcome: 'no' })
     }
   })
 

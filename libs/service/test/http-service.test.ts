@@ -38,9 +38,9 @@ const JSON_TYPE = { 'content-type': 'application/json' }
 
 describe('failures', () => {
   test('a typed error is the envelope, with its status', async () => {
-    const answer = await service().inject('/refuse')
-    expect(answer.statusCode).toBe(404)
-    expect(answer.json()).toEqual({
+    const response = await service().inject('/refuse')
+    expect(response.statusCode).toBe(404)
+    expect(response.json()).toEqual({
       status: 'failure',
       code: 'TOPIC_NOT_FOUND',
       message: 'no topic a',
@@ -52,9 +52,12 @@ describe('failures', () => {
   })
 
   test('is problem details where the client asks for them', async () => {
-    const answer = await service().inject({ url: '/refuse', headers: { accept: 'application/problem+json' } })
-    expect(answer.headers['content-type']).toContain('application/problem+json')
-    expect(answer.json()).toMatchObject({
+    const response = await service().inject({
+      url: '/refuse',
+      headers: { accept: 'application/problem+json' },
+    })
+    expect(response.headers['content-type']).toContain('application/problem+json')
+    expect(response.json()).toMatchObject({
       status: 404,
       code: 'TOPIC_NOT_FOUND',
       detail: 'no topic a',
@@ -63,10 +66,10 @@ describe('failures', () => {
   })
 
   test('an error of our own leaves as a bare 500', async () => {
-    const answer = await service().inject('/bug')
-    expect(answer.statusCode).toBe(500)
-    expect(answer.json()).toMatchObject({ code: 'INTERNAL', outcome: 'unknown' })
-    expect(answer.body).not.toContain('secret')
+    const response = await service().inject('/bug')
+    expect(response.statusCode).toBe(500)
+    expect(response.json()).toMatchObject({ code: 'INTERNAL', outcome: 'unknown' })
+    expect(response.body).not.toContain('secret')
   })
 
   test.each([
@@ -93,19 +96,19 @@ describe('failures', () => {
       code: 'PAYLOAD_TOO_LARGE',
     },
   ])('$name: $code', async ({ payload, headers, status, code }) => {
-    const answer = await service().inject({ method: 'POST', url: '/echo', payload, headers })
-    expect(answer.statusCode).toBe(status)
-    expect(answer.json()).toMatchObject({ status: 'failure', code, component: 'write-manager' })
+    const response = await service().inject({ method: 'POST', url: '/echo', payload, headers })
+    expect(response.statusCode).toBe(status)
+    expect(response.json()).toMatchObject({ status: 'failure', code, component: 'write-manager' })
   })
 
   test.each([
     { name: 'a path with a bad escape', url: '/things/%zz' },
     { name: 'a part of a path that is too long', url: `/things/${'x'.repeat(1001)}` },
   ])('$name is the envelope, too', async ({ url }) => {
-    const answer = await service().inject(url)
-    expect(answer.statusCode).toBe(400)
-    expect(answer.headers['content-type']).toBe('application/json; charset=utf-8')
-    expect(answer.json()).toMatchObject({
+    const response = await service().inject(url)
+    expect(response.statusCode).toBe(400)
+    expect(response.headers['content-type']).toBe('application/json; charset=utf-8')
+    expect(response.json()).toMatchObject({
       status: 'failure',
       code: 'INVALID_REQUEST',
       component: 'write-manager',
@@ -132,9 +135,9 @@ describe('failures', () => {
     await app.listen({ port: 0, host: '127.0.0.1' })
     const socket = net.connect((app.server.address() as AddressInfo).port, '127.0.0.1')
     socket.write(sent)
-    const answer = await text(socket)
-    expect(answer).toMatch(new RegExp(`^HTTP/1.1 ${status} `))
-    expect(JSON.parse(answer.slice(answer.indexOf('\r\n\r\n')))).toMatchObject({
+    const response = await text(socket)
+    expect(response).toMatch(new RegExp(`^HTTP/1.1 ${status} `))
+    expect(JSON.parse(response.slice(response.indexOf('\r\n\r\n')))).toMatchObject({
       status: 'failure',
       code,
       component: 'write-manager',
@@ -143,10 +146,10 @@ describe('failures', () => {
 
   test('an unknown path is ROUTE_NOT_FOUND, a wrong method says which are right', async () => {
     expect((await service().inject('/nowhere')).json()).toMatchObject({ code: 'ROUTE_NOT_FOUND' })
-    const answer = await service().inject({ method: 'DELETE', url: '/echo' })
-    expect(answer.statusCode).toBe(405)
-    expect(answer.headers['allow']).toBe('GET, POST')
-    expect(answer.json()).toMatchObject({ code: 'METHOD_NOT_ALLOWED' })
+    const response = await service().inject({ method: 'DELETE', url: '/echo' })
+    expect(response.statusCode).toBe(405)
+    expect(response.headers['allow']).toBe('GET, POST')
+    expect(response.json()).toMatchObject({ code: 'METHOD_NOT_ALLOWED' })
   })
 })
 
@@ -154,15 +157,15 @@ describe('bodies', () => {
   test('come with GET, too, and with a charset', async () => {
     const headers = { 'content-type': 'application/json; charset=utf-8' }
     for (const method of ['GET', 'POST'] as const) {
-      const answer = await service().inject({ method, url: '/echo', payload: '{"a":"ü"}', headers })
-      expect(answer.json()).toEqual({ got: { a: 'ü' } })
+      const response = await service().inject({ method, url: '/echo', payload: '{"a":"ü"}', headers })
+      expect(response.json()).toEqual({ got: { a: 'ü' } })
     }
   })
 
   test('may be absent or empty', async () => {
     expect((await service().inject({ method: 'POST', url: '/echo' })).json()).toEqual({ got: null })
-    const answer = await service().inject({ method: 'POST', url: '/echo', payload: '', headers: JSON_TYPE })
-    expect(answer.json()).toEqual({ got: null })
+    const response = await service().inject({ method: 'POST', url: '/echo', payload: '', headers: JSON_TYPE })
+    expect(response.json()).toEqual({ got: null })
   })
 })
 
@@ -170,9 +173,9 @@ describe('health', () => {
   test('alive as soon as it listens; ready when it can serve, else why not', async () => {
     const waiting = service('no metadata yet')
     expect((await waiting.inject('/health/live')).statusCode).toBe(200)
-    const answer = await waiting.inject('/health/ready')
-    expect(answer.statusCode).toBe(503)
-    expect(answer.json()).toMatchObject({ code: 'NOT_READY', message: 'no metadata yet' })
+    const response = await waiting.inject('/health/ready')
+    expect(response.statusCode).toBe(503)
+    expect(response.json()).toMatchObject({ code: 'NOT_READY', message: 'no metadata yet' })
     expect((await service().inject('/health/ready')).statusCode).toBe(200)
   })
 })
@@ -201,7 +204,7 @@ test('a connection that is kept alive does not hold up closing', async () => {
   await app.listen({ port: 0, host: '127.0.0.1' })
   const { port } = app.server.address() as AddressInfo
   const agent = new http.Agent({ keepAlive: true })
-  const answered = new Promise<number | undefined>((resolve, reject) => {
+  const responded = new Promise<number | undefined>((resolve, reject) => {
     http
       .get({ port, host: '127.0.0.1', path: '/slow', agent }, (response) => {
         response.resume().on('end', () => resolve(response.statusCode))
@@ -211,7 +214,7 @@ test('a connection that is kept alive does not hold up closing', async () => {
   while (release === undefined) await new Promise((resolve) => setImmediate(resolve))
   const closing = app.close()
   release()
-  expect(await answered).toBe(200)
+  expect(await responded).toBe(200)
   await closing
   agent.destroy()
 })
@@ -223,8 +226,8 @@ test('a call that comes on a kept connection while the server closes is refused 
   await app.listen({ port: 0, host: '127.0.0.1' })
   const { port } = app.server.address() as AddressInfo
   const socket = net.connect(port, '127.0.0.1')
-  let answers = ''
-  socket.on('data', (chunk) => (answers += chunk.toString()))
+  let responses = ''
+  socket.on('data', (chunk) => (responses += chunk.toString()))
   const ended = once(socket, 'close')
   socket.write('GET /slow HTTP/1.1\r\nhost: a\r\n\r\n')
   while (release === undefined) await new Promise((resolve) => setImmediate(resolve))
@@ -234,6 +237,6 @@ test('a call that comes on a kept connection while the server closes is refused 
   await read
   release()
   await Promise.all([closing, ended])
-  expect(answers).toMatch(/^HTTP\/1.1 200 [^]*"done":true[^]*HTTP\/1.1 503 [^]*connection: close/i)
-  expect(answers).toMatch(/"code":"SHUTTING_DOWN"[^]*"retriable":true,"outcome":"no"/)
+  expect(responses).toMatch(/^HTTP\/1.1 200 [^]*"done":true[^]*HTTP\/1.1 503 [^]*connection: close/i)
+  expect(responses).toMatch(/"code":"SHUTTING_DOWN"[^]*"retriable":true,"outcome":"no"/)
 })

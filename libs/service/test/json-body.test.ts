@@ -14,19 +14,19 @@ app.post('/echo', (request) => ({ got: request.body ?? null }))
 
 afterAll(() => app.close())
 
-interface Answer {
+interface Reply {
   readonly status: number
   readonly body: Record<string, unknown>
 }
 
-async function echo(payload: string | Buffer, headers: Record<string, string> = {}): Promise<Answer> {
-  const answer = await app.inject({
+async function echo(payload: string | Buffer, headers: Record<string, string> = {}): Promise<Reply> {
+  const response = await app.inject({
     method: 'POST',
     url: '/echo',
     payload,
     headers: { 'content-type': 'application/json', ...headers },
   })
-  return { status: answer.statusCode, body: answer.json<Record<string, unknown>>() }
+  return { status: response.statusCode, body: response.json<Record<string, unknown>>() }
 }
 
 const charset = (name: string): Record<string, string> => ({

@@ -12,7 +12,7 @@ afterEach(async () => {
 
 const options = { clock: systemClock, timeoutMs: 60_000, signal: new AbortController().signal }
 
-async function stub(offMs: number, change?: (answer: Buffer) => void) {
+async function stub(offMs: number, change?: (response: Buffer) => void) {
   const server = await startNtpStub(offMs, change)
   closers.add('server', () => server.close())
   return server
@@ -25,16 +25,16 @@ test('a server says how far this clock is off', async () => {
 })
 
 test.each([
-  ['another mode', (answer: Buffer) => (answer[0] = 0x23), 'did not respond as an NTP server'],
-  ['no synchronisation', (answer: Buffer) => (answer[0] = 0xe4), 'is not synchronised'],
-  ['a stratum that is too high', (answer: Buffer) => (answer[1] = 16), 'is not synchronised'],
+  ['another mode', (response: Buffer) => (response[0] = 0x23), 'did not respond as an NTP server'],
+  ['no synchronisation', (response: Buffer) => (response[0] = 0xe4), 'is not synchronised'],
+  ['a stratum that is too high', (response: Buffer) => (response[1] = 16), 'is not synchronised'],
   [
     'a request to stop',
-    (answer: Buffer) => answer.fill(0, 1, 2).write('RATE', 12),
+    (response: Buffer) => response.fill(0, 1, 2).write('RATE', 12),
     'rejected the query: RATE',
   ],
 ])('an answer with %s is no time', async (_what, change, message) => {
-  const server = await stub(0, (answer) => void change(answer))
+  const server = await stub(0, (response) => void change(response))
   await expect(askTime(server, options)).rejects.toMatchObject({
     name: 'NtpError',
     message: `127.0.0.1:${server.port} ${message}`,
@@ -42,7 +42,7 @@ test.each([
 })
 
 test('the answer to another request is not taken', async () => {
-  const server = await stub(0, (answer) => void answer.fill(7, 24, 32))
+  const server = await stub(0, (response) => void response.fill(7, 24, 32))
   await expect(askTime(server, { ...options, timeoutMs: 300 })).rejects.toMatchObject({
     name: 'NtpError',
     message: `127.0.0.1:${server.port} did not respond within 300 ms`,

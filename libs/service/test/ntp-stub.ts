@@ -15,19 +15,19 @@ export interface StubServer {
  */
 export async function startNtpStub(
   off: number | (() => number),
-  change: (answer: Buffer) => void = () => undefined,
+  change: (response: Buffer) => void = () => undefined,
 ): Promise<StubServer> {
   const socket = createSocket('udp4')
   socket.on('message', (request, { address, port }) => {
-    const answer = Buffer.alloc(48)
-    answer[0] = 0x24
-    answer[1] = 2
+    const response = Buffer.alloc(48)
+    response[0] = 0x24
+    response[1] = 2
     const offMs = typeof off === 'number' ? off : off()
-    request.copy(answer, 24, 40, 48)
-    writeTime(answer, 32, Date.now() + offMs)
-    writeTime(answer, 40, Date.now() + offMs)
-    change(answer)
-    socket.send(answer, port, address)
+    request.copy(response, 24, 40, 48)
+    writeTime(response, 32, Date.now() + offMs)
+    writeTime(response, 40, Date.now() + offMs)
+    change(response)
+    socket.send(response, port, address)
   })
   await new Promise<void>((resolve) => socket.bind(0, '127.0.0.1', resolve))
   const { port } = socket.address()

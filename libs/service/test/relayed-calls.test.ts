@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import { encodeJson, type RelayedAnswer, type RelayedCall } from '@sluice/contracts'
+import { encodeJson, type RelayedResponse, type RelayedCall } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { createLogger, Metrics, relayedCalls } from '@sluice/service'
 
@@ -18,8 +18,8 @@ const handle = relayedCalls(
     ['/bug', () => Promise.reject(new Error('a secret'))],
   ]),
   parts,
-  ({ authorization }, answerHeaders) => {
-    if (authorization !== '') answerHeaders.push('ratelimit', authorization)
+  ({ authorization }, responseHeaders) => {
+    if (authorization !== '') responseHeaders.push('ratelimit', authorization)
     if (authorization === 'nobody') throw new BrokerError('UNAUTHENTICATED', 'who is that?')
     const authorize = (): void => {
       if (authorization === 'slow') throw new BrokerError('FORBIDDEN', 'not you')
@@ -30,7 +30,7 @@ const handle = relayedCalls(
 
 const ask = async (
   fields: Partial<RelayedCall>,
-): Promise<{ status: number; answer: RelayedAnswer; body: unknown }> => {
+): Promise<{ status: number; response: RelayedResponse; body: unknown }> => {
   const call: RelayedCall = {
     path: '/echo',
     requestId: 'ab'.repeat(16),
@@ -45,8 +45,12 @@ const ask = async (
     body: new Uint8Array(0),
     ...fields,
   }
-  const answer = await handle(call, { gone: false, onGone: () => undefined })
-  return { status: answer.status, answer, body: JSON.parse(Buffer.from(answer.body).toString()) as unknown }
+  const response = await handle(call, { gone: false, onGone: () => undefined })
+  return {
+    status: response.status,
+    response,
+    body: JSON.parse(Buffer.from(response.body).toString()) as unknown,
+  }
 }
 
 test.each([
@@ -87,7 +91,7 @@ test.each([
   expect(failure).toMatchObject({ status, body: { status: 'failure', code, component: 'read-manager' } })
   expect(JSON.stringify(failure.body)).not.toContain('secret')
   const problem = await ask({ ...fields, wantsProblem: true })
-  expect(problem).toMatchObject({ answer: { isProblem: true }, body: { status, code } })
+  expect(problem).toMatchObject({ response: { isProblem: true }, body: { status, code } })
 })
 
 test('a call that is not allowed is not carried out, whether that is known at once or later', async () => {
@@ -100,7 +104,7 @@ test('a call that is not allowed is not carried out, whether that is known at on
 
 test('what the check says comes with the answer, whatever becomes of the call', async () => {
   const headersFor = async (fields: Partial<RelayedCall>): Promise<readonly string[]> =>
-    (await ask(fields)).answer.headers
+    (await ask(fields)).response.headers
   expect(await headersFor({ authorization: 'ann' })).toEqual(['ratelimit', 'ann'])
   expect(await headersFor({ authorization: 'nobody' })).toEqual(['ratelimit', 'nobody'])
   expect(await headersFor({ authorization: 'ann', path: '/refuse' })).toEqual(['ratelimit', 'ann'])

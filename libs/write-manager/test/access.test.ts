@@ -38,8 +38,8 @@ test('every operation asks for a key, and for its scope; a refused call changes 
   for (const { method, url, body, wrongScopes } of here) {
     const without = await running.call(method, url, body)
     expect([method, url, without]).toMatchObject([method, url, { status: 401, body: { outcome: 'no' } }])
-    const { status, body: answer } = await running.call(method, url, body, wrong.get(wrongScopes.join()))
-    expect([method, url, status, answer['code']]).toEqual([method, url, 403, 'FORBIDDEN'])
+    const { status, body: response } = await running.call(method, url, body, wrong.get(wrongScopes.join()))
+    expect([method, url, status, response['code']]).toEqual([method, url, 403, 'FORBIDDEN'])
   }
   expect(running.cluster.callsOf(RpcMethod.META_PROPOSE)).toHaveLength(before)
   for (const { method, url, body, scope } of here) {
@@ -90,18 +90,18 @@ test('a key with a limit hears of it with every answer, and is refused beyond it
       headers: { 'content-type': 'application/json', ...headers },
       payload,
     })
-  const answers = [
+  const responses = [
     await ask('{"topic":"orders"}'),
     await ask('{"topic":"payments"}'),
     await ask('{'),
     await ask('{'),
   ]
-  expect(answers.map(({ statusCode }) => statusCode)).toEqual([200, 403, 400, 429])
-  for (const { headers } of answers) expect(headers['ratelimit-policy']).toBe('"key";q=3;w=3')
-  expect(answers.map(({ headers }) => headers['ratelimit'])).toEqual(
+  expect(responses.map(({ statusCode }) => statusCode)).toEqual([200, 403, 400, 429])
+  for (const { headers } of responses) expect(headers['ratelimit-policy']).toBe('"key";q=3;w=3')
+  expect(responses.map(({ headers }) => headers['ratelimit'])).toEqual(
     [2, 1, 0, 0].map((available) => `"key";a=${available};w=1`),
   )
-  const refused = answers.at(-1)!
+  const refused = responses.at(-1)!
   expect(refused.headers['retry-after']).toBe('1')
   expect(refused.json()).toMatchObject({ code: 'RATE_LIMITED', retriable: true, outcome: 'no' })
   const clock = { method: 'GET', url: '/clock', headers: admin } as const

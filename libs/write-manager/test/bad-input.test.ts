@@ -38,8 +38,8 @@ async function expectRefusal(
   body: unknown,
   refusal: Refusal,
 ): Promise<void> {
-  const answer = await running.call(method, url, body)
-  expect(answer.body).toMatchObject({
+  const response = await running.call(method, url, body)
+  expect(response.body).toMatchObject({
     status: 'failure',
     code: refusal.code,
     component: 'write-manager',
@@ -47,7 +47,7 @@ async function expectRefusal(
     message: expect.any(String),
     ...(refusal.field === undefined ? {} : { field: refusal.field }),
   })
-  expect(answer.status).toBe(refusal.status)
+  expect(response.status).toBe(refusal.status)
   expect(changes()).toBe(changesBefore)
 }
 
@@ -164,8 +164,8 @@ describe('administration refuses, and nothing changes', () => {
   })
 
   test('a topic that exists', async () => {
-    const answer = await running.call('POST', '/topics', { name: 'A' })
-    expect(answer).toMatchObject({
+    const response = await running.call('POST', '/topics', { name: 'A' })
+    expect(response).toMatchObject({
       status: 409,
       body: { code: 'TOPIC_EXISTS', field: 'name', outcome: 'no' },
     })

@@ -24,7 +24,7 @@ interface Sent {
   readonly timeoutMs: number
   readonly acks: Durability
   readonly runIds: readonly string[]
-  readonly answer: Deferred<Awaited<ReturnType<SendBatch>>>
+  readonly response: Deferred<Awaited<ReturnType<SendBatch>>>
 }
 
 const LIMITS: AccumulatorLimits = {
@@ -46,7 +46,7 @@ function open(limits: Partial<AccumulatorLimits> = {}, budgetBytes = 1_000_000) 
     datesAppends: () => true,
     limits: { ...LIMITS, ...limits },
     send: (batch, { timeoutMs, acks }) => {
-      const answer = deferred<Awaited<ReturnType<SendBatch>>>()
+      const response = deferred<Awaited<ReturnType<SendBatch>>>()
       const values = decodeRecords(batch).map(({ value }) => Buffer.from(value!).toString())
       const runIds = readDedupEntries(batch).map(({ id }) => id)
       sent.push({
@@ -55,9 +55,9 @@ function open(limits: Partial<AccumulatorLimits> = {}, budgetBytes = 1_000_000) 
         timeoutMs,
         acks,
         runIds,
-        answer,
+        response,
       })
-      return answer.promise
+      return response.promise
     },
   })
   const add = async (...values: string[]): Promise<number> => {
@@ -93,7 +93,7 @@ describe('messages whose producers do not wait for a majority', () => {
     const calls = ['a', 'b'].map((value) => addFor(accumulator, 'leader', value))
     const batch = await nth(sent, 1)
     expect(batch).toMatchObject({ values: ['a', 'b'], acks: 'leader' })
-    batch.answer.resolve(storedAt(5, 'leader'))
+    batch.response.resolve(storedAt(5, 'leader'))
     expect(await Promise.all(calls)).toEqual([storedAt(5, 'leader'), storedAt(6, 'leader')])
   })
 
@@ -102,7 +102,7 @@ describe('messages whose producers do not wait for a majority', () => {
     const calls = (['leader', 'quorum', 'leader'] as const).map((acks) => addFor(accumulator, acks, acks))
     const batch = await nth(sent, 1)
     expect(batch.acks).toBe('quorum')
-    batch.answer.resolve(storedAt(0))
+    batch.response.resolve(storedAt(0))
     expect(await Promise.all(calls)).toEqual([storedAt(0), storedAt(1), storedAt(2)])
   })
 
@@ -111,10 +111,10 @@ describe('messages whose producers do not wait for a majority', () => {
     const ids = ['1', '2'].map((digit) => digit.repeat(32))
     const calls = ids.map((id) => accumulator.add([record(id)], 1, { id, at: 7 }, 'leader'))
     const batch = await nth(sent, 1)
-    batch.answer.resolve({ repeated: new Map([[0, { kind: 'stored', baseOffset: 3, at: 5 }]]) })
+    batch.response.resolve({ repeated: new Map([[0, { kind: 'stored', baseOffset: 3, at: 5 }]]) })
     const rest = await nth(sent, 2)
     expect(rest.acks).toBe('leader')
-    rest.answer.resolve(storedAt(4, 'leader'))
+    rest.response.resolve(storedAt(4, 'leader'))
     expect(await Promise.all(calls)).toEqual([{ ...storedAt(3), earlierAt: 5 }, storedAt(4, 'leader')])
   })
 })
@@ -127,11 +127,11 @@ describe('messages that come again', () => {
     const calls = [addAs(id(1), 'a'), addAs(id(2), 'b'), addAs(id(3), 'c')]
     const batch = await nth(sent, 1)
     expect(batch.runIds).toEqual([id(1), id(2), id(3)])
-    batch.answer.resolve({ repeated: new Map([[1, { kind: 'stored', baseOffset: 70, at: 5 }]]) })
+    batch.response.resolve({ repeated: new Map([[1, { kind: 'stored', baseOffset: 70, at: 5 }]]) })
     expect(await calls[1]).toEqual({ ...storedAt(70), earlierAt: 5 })
     const rest = await nth(sent, 2)
     expect(rest).toMatchObject({ values: ['a', 'c'], runIds: [id(1), id(3)], baseSequence: 3 })
-    rest.answer.resolve(storedAt(80))
+    rest.response.resolve(storedAt(80))
     expect(await Promise.all(calls)).toEqual([storedAt(80), { ...storedAt(70), earlierAt: 5 }, storedAt(81)])
   })
 
@@ -139,7 +139,7 @@ describe('messages that come again', () => {
     const { sent, addAs } = open()
     const late = addAs(id(1), 'a')
     const batch = await nth(sent, 1)
-    batch.answer.resolve({ repeated: new Map([[0, { kind: 'fenced' }]]) })
+    batch.response.resolve({ repeated: new Map([[0, { kind: 'fenced' }]]) })
     await expect(late).rejects.toMatchObject({ code: 'TIMEOUT', outcome: 'unknown', retriable: true })
     expect(sent).toHaveLength(1)
   })
@@ -149,9 +149,9 @@ describe('messages that come again', () => {
     const calls = [addAs(id(1), 'a'), addAs(id(1), 'a')]
     const batch = await nth(sent, 1)
     expect(batch.values).toEqual(['a'])
-    batch.answer.resolve(storedAt(0))
+    batch.response.resolve(storedAt(0))
     const again = await nth(sent, 2)
-    again.answer.resolve({ repeated: new Map([[0, { kind: 'stored', baseOffset: 0, at: 7 }]]) })
+    again.response.resolve({ repeated: new Map([[0, { kind: 'stored', baseOffset: 0, at: 7 }]]) })
     expect(await Promise.all(calls)).toEqual([storedAt(0), { ...storedAt(0), earlierAt: 7 }])
   })
 })
@@ -162,7 +162,7 @@ describe('BatchAccumulator', () => {
     const offsets = [add('a'), add('b', 'c'), add('d')]
     const batch = await nth(sent, 1)
     expect(batch.values).toEqual(['a', 'b', 'c', 'd'])
-    batch.answer.resolve(storedAt(40))
+    batch.response.resolve(storedAt(40))
     expect(await Promise.all(offsets)).toEqual([40, 41, 43])
   })
 
@@ -173,12 +173,12 @@ describe('BatchAccumulator', () => {
     const later = [add('c'), add('d')]
     await new Promise((resolve) => setImmediate(resolve))
     expect(sent).toHaveLength(1)
-    batch.answer.resolve(storedAt(0))
+    batch.response.resolve(storedAt(0))
     await first
     const next = await nth(sent, 2)
     expect(next.values).toEqual(['c', 'd'])
     expect([batch.baseSequence, next.baseSequence]).toEqual([0, 2])
-    next.answer.resolve(storedAt(2))
+    next.response.resolve(storedAt(2))
     expect(await Promise.all(later)).toEqual([2, 3])
   })
 
@@ -192,7 +192,7 @@ describe('BatchAccumulator', () => {
     ].entries()) {
       const batch = await nth(sent, i + 1)
       expect(batch.values).toEqual(values)
-      batch.answer.resolve(storedAt(i * 10))
+      batch.response.resolve(storedAt(i * 10))
     }
     expect(await Promise.all(calls)).toEqual([0, 3, 10, 11, 20])
   })
@@ -202,10 +202,10 @@ describe('BatchAccumulator', () => {
     const calls = Array.from({ length: 4 }, () => add('x'.repeat(1000)))
     await expect(add('y')).rejects.toMatchObject({ code: 'OVERLOADED', outcome: 'no', retriable: true })
     const batch = await nth(sent, 1)
-    batch.answer.resolve(storedAt(0))
+    batch.response.resolve(storedAt(0))
     await calls[0]
     const again = add('y')
-    for (let i = 2; i <= 5; i++) (await nth(sent, i)).answer.resolve(storedAt(i))
+    for (let i = 2; i <= 5; i++) (await nth(sent, i)).response.resolve(storedAt(i))
     await expect(again).resolves.toBe(5)
   })
 
@@ -213,7 +213,7 @@ describe('BatchAccumulator', () => {
     const { sent, add, budget } = open({}, 100)
     const first = add('x'.repeat(100))
     await expect(add('y')).rejects.toMatchObject({ code: 'OVERLOADED' })
-    ;(await nth(sent, 1)).answer.reject(new BrokerError('NO_QUORUM', 'no'))
+    ;(await nth(sent, 1)).response.reject(new BrokerError('NO_QUORUM', 'no'))
     await expect(first).rejects.toMatchObject({ code: 'NO_QUORUM' })
     await eventually(() => expect(budget.usedBytes).toBe(0))
   })
@@ -231,12 +231,12 @@ describe('BatchAccumulator', () => {
     clock.advance(4000)
     accumulator.expire()
     await expect(waiting).rejects.toMatchObject({ code: 'TIMEOUT', outcome: 'no' })
-    batch.answer.resolve(storedAt(0))
+    batch.response.resolve(storedAt(0))
     const later = add('c')
     const next = await nth(sent, 2)
     expect(next.values).toEqual(['c'])
     expect(next.baseSequence).toBe(1)
-    next.answer.resolve(storedAt(1))
+    next.response.resolve(storedAt(1))
     await expect(later).resolves.toBe(1)
   })
 
@@ -248,11 +248,11 @@ describe('BatchAccumulator', () => {
     clock.advance(6000)
     const younger = add('c')
     clock.advance(1000)
-    batch.answer.resolve(storedAt(0))
+    batch.response.resolve(storedAt(0))
     await first
     const next = await nth(sent, 2)
     expect(next.timeoutMs).toBe(9000)
-    next.answer.resolve(storedAt(1))
+    next.response.resolve(storedAt(1))
     expect(await Promise.all([older, younger])).toEqual([1, 2])
   })
 
@@ -261,18 +261,18 @@ describe('BatchAccumulator', () => {
     const failing = [add('a'), add('b')]
     const batch = await nth(sent, 1)
     const next = add('c')
-    batch.answer.reject(new BrokerError('STORAGE_FAILED', 'disk', { component: 'broker' }))
+    batch.response.reject(new BrokerError('STORAGE_FAILED', 'disk', { component: 'broker' }))
     for (const call of failing) await expect(call).rejects.toMatchObject({ code: 'STORAGE_FAILED' })
     expect(accumulator.stalled).toBe(true)
     const following = await nth(sent, 2)
-    following.answer.resolve(storedAt(0))
+    following.response.resolve(storedAt(0))
     await expect(next).resolves.toBe(0)
     await eventually(() => expect(accumulator.stalled).toBe(false))
     const slow = add('d')
     await nth(sent, 3)
     clock.advance(1001)
     expect(accumulator.stalled).toBe(true)
-    sent[2]!.answer.resolve(storedAt(1))
+    sent[2]!.response.resolve(storedAt(1))
     await slow
   })
 
@@ -284,7 +284,7 @@ describe('BatchAccumulator', () => {
     accumulator.close()
     await expect(waiting).rejects.toMatchObject({ code: 'SHUTTING_DOWN', outcome: 'no' })
     await expect(add('c')).rejects.toMatchObject({ code: 'SHUTTING_DOWN' })
-    batch.answer.resolve(storedAt(0))
+    batch.response.resolve(storedAt(0))
     await expect(flying).resolves.toBe(0)
   })
 })

@@ -13,7 +13,7 @@ afterEach(async () => {
   cluster = undefined
 })
 
-async function produceTo(topic: string): Promise<(more: object, id?: number) => Promise<Answer>> {
+async function produceTo(topic: string): Promise<(more: object, id?: number) => Promise<Reply>> {
   const producer = await running.register(topic)
   return (more, id) =>
     running.call(
@@ -26,7 +26,7 @@ async function produceTo(topic: string): Promise<(more: object, id?: number) => 
     )
 }
 
-type Answer = Awaited<ReturnType<Running['call']>>
+type Reply = Awaited<ReturnType<Running['call']>>
 
 test('every answer says what it waited for: the call decides, then the topic, then it is the quorum', async () => {
   running = await runWriteManager()

@@ -25,15 +25,15 @@ function topicOf(name: string, count: number, more: Partial<TopicInfo> = {}): To
 }
 
 function open() {
-  const asked: { topic: string; expectedCount: number; answer: Deferred<unknown> }[] = []
+  const asked: { topic: string; expectedCount: number; response: Deferred<unknown> }[] = []
   const clock = new ManualClock()
   const world = { held: 1_000_000, spreads: true }
   const growth = new PartitionGrowth({
     limits: { partitionMessagesMax: 100, topicPartitionsMax: 3 },
     add: (topic, expectedCount) => {
-      const answer = deferred<unknown>()
-      asked.push({ topic, expectedCount, answer })
-      return answer.promise
+      const response = deferred<unknown>()
+      asked.push({ topic, expectedCount, response })
+      return response.promise
     },
     countHeld: () => Promise.resolve(world.held),
     spreads: () => world.spreads,
@@ -56,7 +56,7 @@ describe('a topic that says nothing itself', () => {
     note(topicOf('a', 1), 2, 120)
     await settled()
     expect(asked).toMatchObject([{ topic: 'a', expectedCount: 1 }])
-    asked[0]!.answer.resolve(undefined)
+    asked[0]!.response.resolve(undefined)
     await growth.close()
     note(topicOf('a', 1), 2, 130)
     await settled()
@@ -91,7 +91,7 @@ describe('a topic that says nothing itself', () => {
     const { asked, clock, growth, note, settled } = open()
     note(topicOf('a', 1), 2, 100)
     await settled()
-    asked[0]!.answer.reject(new Error('no leader'))
+    asked[0]!.response.reject(new Error('no leader'))
     await growth.close()
     note(topicOf('a', 1), 2, 101)
     await settled()

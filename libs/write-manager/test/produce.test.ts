@@ -30,12 +30,12 @@ describe('POST /producer/produce, one message', () => {
   test('answers with partition, offset and timestamp once the message is stored', async () => {
     const producer = await running.register('A')
     for (const offset of [0, 1]) {
-      const answer = await running.call('POST', '/producer/produce', {
+      const response = await running.call('POST', '/producer/produce', {
         producer_id: producer,
         topic_name: 'A',
         message: `m${offset}`,
       })
-      expect(answer).toEqual({
+      expect(response).toEqual({
         status: 200,
         body: {
           status: 'success',
@@ -66,7 +66,7 @@ describe('POST /producer/produce, one message', () => {
 
   test('the id may be text and the topic may be called topic; key, headers, bytes and time are stored', async () => {
     const producer = await running.register('A')
-    const answer = await running.call('POST', '/producer/produce', {
+    const response = await running.call('POST', '/producer/produce', {
       producer_id: String(producer),
       topic: 'A',
       message_base64: Buffer.from([0, 255]).toString('base64'),
@@ -74,7 +74,7 @@ describe('POST /producer/produce, one message', () => {
       headers: { trace: 'ä' },
       timestamp: 1234,
     })
-    expect(answer.body).toMatchObject({ status: 'success', timestamp: 1234 })
+    expect(response.body).toMatchObject({ status: 'success', timestamp: 1234 })
     const [record] = running.cluster.partition('A').records()
     expect(record).toMatchObject({ timestamp: 1234 })
     expect(record!.headers[0]).toMatchObject({ key: 'trace' })
@@ -85,7 +85,7 @@ describe('POST /producer/produce, one message', () => {
 
   test('calls that come together travel in few batches, each with its own offset', async () => {
     const producer = await running.register('A')
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       Array.from({ length: 60 }, (_, i) =>
         running.call('POST', '/producer/produce', {
           producer_id: producer,
@@ -94,7 +94,7 @@ describe('POST /producer/produce, one message', () => {
         }),
       ),
     )
-    const offsets = answers.map(({ body }) => Number(body['offset']))
+    const offsets = responses.map(({ body }) => Number(body['offset']))
     expect(offsets.toSorted((a, b) => a - b)).toEqual(Array.from({ length: 60 }, (_, i) => i))
     expect(values('A').map(Number)).toEqual(
       Array.from({ length: 60 }, (_, offset) => offsets.indexOf(offset)),
@@ -146,8 +146,8 @@ describe('POST /producer/produce, one message', () => {
     const producer = await running.register('A')
     const message = { producer_id: producer, topic_name: 'A', message: 'm' }
     running.cluster.script = async (call, next) => {
-      const answer = await next()
-      if (call.method !== RpcMethod.PRODUCE) return answer
+      const response = await next()
+      if (call.method !== RpcMethod.PRODUCE) return response
       throw new BrokerError('CONNECTION_LOST', 'gone', { outcome: 'unknown' })
     }
     const lost = await running.call('POST', '/producer/produce', { ...message, message: 'lost' })
@@ -171,13 +171,13 @@ describe('POST /producer/produce, a list', () => {
   test('goes to one partition together and is answered in its order', async () => {
     await running.call('POST', '/topics', { topic_name: 'A', partitions: 3 })
     const producer = await running.register('A')
-    const answer = await running.call('POST', '/producer/produce', {
+    const response = await running.call('POST', '/producer/produce', {
       producer_id: producer,
       topic_name: 'A',
       messages: ['a', { message: 'b' }, { message: 'c' }],
     })
     const at = (offset: number): unknown => ({ partition: 'A.1', offset, timestamp: expect.any(Number) })
-    expect(answer.body).toEqual({
+    expect(response.body).toEqual({
       status: 'success',
       count: 3,
       durability: 'quorum',
@@ -190,7 +190,7 @@ describe('POST /producer/produce, a list', () => {
   test('keys and named partitions spread it; every message is answered in its place', async () => {
     await running.call('POST', '/topics', { topic_name: 'A', partitions: 3 })
     const producer = await running.register('A')
-    const answer = await running.call('POST', '/producer/produce', {
+    const response = await running.call('POST', '/producer/produce', {
       producer_id: producer,
       topic_name: 'A',
       messages: [
@@ -199,7 +199,7 @@ describe('POST /producer/produce, a list', () => {
         { message: 'c', partition: 3 },
       ],
     })
-    expect(answer.body['messages']).toMatchObject([
+    expect(response.body['messages']).toMatchObject([
       { partition: 'A.3', offset: 0 },
       { partition: 'A.1', offset: 0 },
       { partition: 'A.3', offset: 1 },
@@ -212,12 +212,12 @@ describe('POST /producer/produce, a list', () => {
     running = await runWriteManager({ SLUICE_BATCH_RECORDS_MAX: '100' })
     const producer = await running.register('A')
     const messages = Array.from({ length: 950 }, (_, i) => `${i}`)
-    const answer = await running.call('POST', '/producer/produce', {
+    const response = await running.call('POST', '/producer/produce', {
       producer_id: producer,
       topic_name: 'A',
       messages,
     })
-    expect(answer.body).toMatchObject({ count: 950 })
+    expect(response.body).toMatchObject({ count: 950 })
     expect(values('A')).toEqual(messages)
     expect(running.cluster.callsOf(RpcMethod.PRODUCE)).toHaveLength(10)
   })
@@ -233,7 +233,7 @@ describe('POST /producer/produce, a list', () => {
         throw new BrokerError('OVERLOADED', 'its disk is full', { component: 'broker', outcome: 'no' })
       return next()
     }
-    const answer = await running.call('POST', '/producer/produce', {
+    const response = await running.call('POST', '/producer/produce', {
       producer_id: producer,
       topic_name: 'A',
       messages: [
@@ -242,10 +242,10 @@ describe('POST /producer/produce, a list', () => {
         { message: 'c', partition: 1 },
       ],
     })
-    expect(answer).toMatchObject({ status: 503, body: { code: 'OVERLOADED', outcome: 'unknown' } })
-    expect(answer.body['message']).toContain('2 of 3 messages are certainly stored')
-    expect(answer.body['message']).toContain('messages[0,2] stored in A.1 from offset 0')
-    expect(answer.body['message']).toContain('messages[1] not stored in A.2')
+    expect(response).toMatchObject({ status: 503, body: { code: 'OVERLOADED', outcome: 'unknown' } })
+    expect(response.body['message']).toContain('2 of 3 messages are certainly stored')
+    expect(response.body['message']).toContain('messages[0,2] stored in A.1 from offset 0')
+    expect(response.body['message']).toContain('messages[1] not stored in A.2')
     expect(values('A')).toEqual(['a', 'c'])
   })
 })

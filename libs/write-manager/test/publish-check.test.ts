@@ -6,7 +6,7 @@ import { PublishCheck, type PublishCheckParts } from '../src/produce/publish-che
 
 interface World {
   /** Raft groups whose leader responds. */
-  readonly answering: Set<number>
+  readonly responding: Set<number>
   readonly failing: Set<number>
   /** Raft groups whose leader rejects messages, because its disk is full. */
   readonly full: Set<number>
@@ -18,7 +18,7 @@ interface World {
 
 function open(partitionCount: number): World {
   const partitions = Array.from({ length: partitionCount }, (_, i) => ({ groupId: i + 2, number: i + 1 }))
-  const answering = new Set(partitions.map(({ groupId }) => groupId))
+  const responding = new Set(partitions.map(({ groupId }) => groupId))
   const failing = new Set<number>()
   const full = new Set<number>()
   const asked: number[] = []
@@ -32,7 +32,7 @@ function open(partitionCount: number): World {
     client: {
       position: (groupId: number) => {
         asked.push(groupId)
-        return answering.has(groupId)
+        return responding.has(groupId)
           ? Promise.resolve({ takesMessages: !full.has(groupId) })
           : Promise.reject(new Error('no leader'))
       },
@@ -42,7 +42,7 @@ function open(partitionCount: number): World {
     random: new SeededRandom(1),
   } as unknown as PublishCheckParts
   const world: World = {
-    answering,
+    responding,
     failing,
     full,
     asked,
@@ -55,8 +55,8 @@ function open(partitionCount: number): World {
 
 describe('messages can be published', () => {
   test('when one was stored just now, whatever leaders say', async () => {
-    const { check, answering, clock, asked } = open(2)
-    answering.clear()
+    const { check, responding, clock, asked } = open(2)
+    responding.clear()
     expect(await check.run()).toBe(false)
     asked.length = 0
     check.stored()
@@ -67,8 +67,8 @@ describe('messages can be published', () => {
   })
 
   test('while one partition cannot take any, and not when none can', async () => {
-    const { check, answering, failing } = open(3)
-    answering.delete(2)
+    const { check, responding, failing } = open(3)
+    responding.delete(2)
     failing.add(3)
     expect(await check.run()).toBe(true)
     failing.add(4)

@@ -68,10 +68,10 @@ async function grow(createdAt: number): Promise<void> {
     })
 }
 
-function loseAnswersOf(method: number): void {
+function loseResponsesOf(method: number): void {
   first.cluster.script = async (call, next) => {
-    const answer = await next()
-    if (call.method !== method) return answer
+    const response = await next()
+    if (call.method !== method) return response
     throw new BrokerError('CONNECTION_LOST', 'gone', { outcome: 'unknown' })
   }
 }
@@ -94,7 +94,7 @@ describe('a message with an id of its own', () => {
   })
 
   test('is stored once when its answer was lost', async () => {
-    loseAnswersOf(RpcMethod.PRODUCE)
+    loseResponsesOf(RpcMethod.PRODUCE)
     const lost = await produce(first, { message: 'm', message_id: 'a' })
     expect(lost.body).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown', retriable: true })
     heal()
@@ -104,21 +104,21 @@ describe('a message with an id of its own', () => {
   })
 
   test('is stored once when it comes through both at the same time', async () => {
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       Array.from({ length: 40 }, (_, i) =>
         produce(i % 2 === 0 ? first : second, { message: 'm', message_id: `id-${i >> 1}` }),
       ),
     )
-    expect(answers.map(({ status }) => status)).toEqual(new Array(40).fill(200))
-    expect(answers.filter(({ body }) => body['duplicate'] === true)).toHaveLength(20)
+    expect(responses.map(({ status }) => status)).toEqual(new Array(40).fill(200))
+    expect(responses.filter(({ body }) => body['duplicate'] === true)).toHaveLength(20)
     expect(stored()).toHaveLength(20)
   })
 
   test('is told from the same id of another producer', async () => {
     await produce(first, { message: 'mine', message_id: 'a' })
     const other = await first.register('A')
-    const answer = await produce(second, { producer_id: other, message: 'theirs', message_id: 'a' })
-    expect(answer.body).not.toHaveProperty('duplicate')
+    const response = await produce(second, { producer_id: other, message: 'theirs', message_id: 'a' })
+    expect(response.body).not.toHaveProperty('duplicate')
     expect(stored()).toEqual(['mine', 'theirs'])
   })
 
@@ -152,15 +152,15 @@ describe('a message with an id of its own', () => {
     for (const id of ids) await produce(first, { message: id, message_id: id })
     await grow(Date.now() - 60_000)
     first.cluster.moveLeader(first.cluster.groupOf('A', 1), 99)
-    const answers = await Promise.all(ids.map((id) => produce(second, { message: id, message_id: id })))
+    const responses = await Promise.all(ids.map((id) => produce(second, { message: id, message_id: id })))
     // Whether the try ends first or the wait for it is up to the clock: either says that nothing is sure.
-    for (const { body } of answers)
+    for (const { body } of responses)
       expect(body).toMatchObject({
         status: 'failure',
         code: expect.stringMatching(/^(NO_QUORUM|TIMEOUT)$/),
         retriable: true,
       })
-    expect(answers.some(({ body }) => body['outcome'] === 'unknown')).toBe(true)
+    expect(responses.some(({ body }) => body['outcome'] === 'unknown')).toBe(true)
     expect(first.cluster.partition('A', 2).records()).toEqual([])
   })
 
@@ -351,10 +351,10 @@ describe('a call that the load balancer gives to a second write manager', () => 
 
   test('is not stored while a place where it may be cannot be asked', async () => {
     first.cluster.moveLeader(first.cluster.groupOf('A', 2), 99)
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       [21, 22, 23].map((n) => produce(second, { message: 'm' }, { ...requestId(n), ...RETRY })),
     )
-    for (const { body } of answers) expect(body).toMatchObject({ status: 'failure', retriable: true })
+    for (const { body } of responses) expect(body).toMatchObject({ status: 'failure', retriable: true })
     expect(stored(3)).toEqual([])
   })
 })

@@ -98,10 +98,10 @@ describe('topics and producers', () => {
     await running.call('PATCH', '/topics/A', { message_bytes_max: 1 })
     let isHeld = true
     running.cluster.script = async (call, carryOut) => {
-      const answer = await carryOut()
+      const response = await carryOut()
       if (call.method === RpcMethod.META_VERSION) isHeld = false
       while (call.method === RpcMethod.META_FOLLOW && isHeld) await delay(5)
-      return answer
+      return response
     }
     running.cluster.metadata.propose({
       kind: 'alter-topic',
@@ -145,8 +145,8 @@ describe('topics and producers', () => {
     const { metadata } = running.cluster
     let proposals = 0
     running.cluster.script = async (call, carryOut) => {
-      const answer = await carryOut()
-      if (call.method !== RpcMethod.META_PROPOSE || ++proposals > 1) return answer
+      const response = await carryOut()
+      if (call.method !== RpcMethod.META_PROPOSE || ++proposals > 1) return response
       throw new BrokerError('NOT_LEADER', 'leadership was lost', { outcome: 'unknown' })
     }
     const created = await running.call('POST', '/topics', { name: 'A', partitions: 2 })
@@ -187,8 +187,8 @@ describe('topics and producers', () => {
       await running.call('POST', '/topics', { name: 'A' })
       let proposals = 0
       running.cluster.script = async (call, carryOut) => {
-        const answer = await carryOut()
-        if (call.method !== RpcMethod.META_PROPOSE || ++proposals > 1) return answer
+        const response = await carryOut()
+        if (call.method !== RpcMethod.META_PROPOSE || ++proposals > 1) return response
         if (begins) metadata.propose({ kind: 'create-topic', at: 1, topic: 'A', partitions: 3 })
         throw new BrokerError('NOT_LEADER', 'leadership was lost', { outcome: 'unknown' })
       }
@@ -249,8 +249,8 @@ describe('topics and producers', () => {
     await eventually(() => expect(running.cluster.callsOf(RpcMethod.PRODUCE).length).toBeGreaterThan(0))
     const second = running.call('POST', '/producer/produce', message)
     expect((await running.call('DELETE', '/topics/A')).status).toBe(200)
-    for (const answer of [await first, await second])
-      expect(answer.body).toMatchObject({ code: 'TOPIC_NOT_FOUND' })
+    for (const response of [await first, await second])
+      expect(response.body).toMatchObject({ code: 'TOPIC_NOT_FOUND' })
   })
 
   test('a topic is changed: how it grows, and how many partitions take messages', async () => {
@@ -541,7 +541,7 @@ describe('POST /broker', () => {
     node = new ScriptedBroker({
       nodeId: 'waiting',
       clusterId: () => String(info['clusterId']),
-      answer: (method, payload) => {
+      respond: (method, payload) => {
         if (method === RpcMethod.NODE_INFO) return encodeJson(info)
         if (joinFailures-- > 0) throw new BrokerError('STORAGE_FAILED', 'disk', { outcome: 'no' })
         joins.push(decodeJson(payload))
@@ -575,8 +575,8 @@ describe('POST /broker', () => {
   })
 
   test('a process that waits gets an id and its place', async () => {
-    const answer = await running.call('POST', '/broker', { port: node.port })
-    expect(answer.body).toEqual({
+    const response = await running.call('POST', '/broker', { port: node.port })
+    expect(response.body).toEqual({
       status: 'success',
       broker_id: 4,
       message: 'Broker ID 4 created successfully',
@@ -603,8 +603,8 @@ describe('POST /broker', () => {
 
   test('nothing listens there: BROKER_UNREACHABLE, the field named, nothing changed', async () => {
     await node.stop()
-    const answer = await running.call('POST', '/broker', { port: node.port })
-    expect(answer).toMatchObject({
+    const response = await running.call('POST', '/broker', { port: node.port })
+    expect(response).toMatchObject({
       status: 502,
       body: { code: 'BROKER_UNREACHABLE', field: 'port', component: 'broker', outcome: 'no' },
     })
@@ -613,8 +613,8 @@ describe('POST /broker', () => {
 
   test('a broker of another cluster is refused, nothing changed', async () => {
     info = { ...info, clusterId: 'another', brokerId: 1, state: 'serving' }
-    const answer = await running.call('POST', '/broker', { port: node.port })
-    expect(answer).toMatchObject({
+    const response = await running.call('POST', '/broker', { port: node.port })
+    expect(response).toMatchObject({
       status: 409,
       body: { code: 'BROKER_REFUSED', field: 'port', outcome: 'no' },
     })
@@ -623,41 +623,41 @@ describe('POST /broker', () => {
 
   test('a broker of another version is refused, nothing changed', async () => {
     info['protocol'] = 2
-    const answer = await running.call('POST', '/broker', { port: node.port })
-    expect(answer).toMatchObject({
+    const response = await running.call('POST', '/broker', { port: node.port })
+    expect(response).toMatchObject({
       status: 409,
       body: { code: 'BROKER_REFUSED', field: 'port', outcome: 'no' },
     })
-    expect(answer.body['message']).toContain('version 2')
+    expect(response.body['message']).toContain('version 2')
     expect(brokerCount()).toBe(3)
   })
 
   test('a broker that was removed is refused until its directory is empty, nothing changed', async () => {
     info = { ...info, clusterId: running.cluster.clusterId, brokerId: 9, state: 'serving' }
-    const answer = await running.call('POST', '/broker', { port: node.port })
-    expect(answer).toMatchObject({
+    const response = await running.call('POST', '/broker', { port: node.port })
+    expect(response).toMatchObject({
       status: 409,
       body: { code: 'BROKER_REFUSED', field: 'port', outcome: 'no' },
     })
-    expect(answer.body['message']).toContain('empty data directory')
+    expect(response.body['message']).toContain('empty data directory')
     expect([brokerCount(), joins]).toEqual([3, []])
   })
 
   test('an empty disk at the address of a broker is refused, nothing changed', async () => {
     await running.call('POST', '/broker', { port: node.port })
     info['nodeUuid'] = 'uuid-of-an-empty-disk'
-    const answer = await running.call('POST', '/broker', { port: node.port })
-    expect(answer).toMatchObject({
+    const response = await running.call('POST', '/broker', { port: node.port })
+    expect(response).toMatchObject({
       status: 409,
       body: { code: 'BROKER_REFUSED', field: 'port', outcome: 'no' },
     })
-    expect(answer.body['message']).toContain('broker 4')
+    expect(response.body['message']).toContain('broker 4')
     expect([brokerCount(), joins.length]).toEqual([4, 1])
   })
 
   test('a broker of this cluster exists already', async () => {
-    const answer = await running.call('POST', '/broker', { port: running.cluster.broker(2).port })
-    expect(answer).toMatchObject({
+    const response = await running.call('POST', '/broker', { port: running.cluster.broker(2).port })
+    expect(response).toMatchObject({
       status: 409,
       body: { code: 'BROKER_EXISTS', field: 'port', outcome: 'no' },
     })

@@ -11,7 +11,7 @@ export interface DeliveryFaults {
 
 const BATCH_MAX = 1000
 /** After this many consecutive empty responses, outstanding messages count as missing. */
-const EMPTY_ANSWERS_MAX = 20
+const EMPTY_RESPONSES_MAX = 20
 
 /**
  * Checks that each consumer received every message exactly once, up to the last one that it read. If a consumer has
@@ -44,7 +44,7 @@ async function readRest(
   stored: number,
 ): Promise<void> {
   try {
-    for (let empty = 0; empty < EMPTY_ANSWERS_MAX && missingOf(consumer, stored) > 0;) {
+    for (let empty = 0; empty < EMPTY_RESPONSES_MAX && missingOf(consumer, stored) > 0;) {
       const messages = await api.consume(reading.topic, consumer.id, BATCH_MAX)
       for (const { partition, offset } of messages) consumer.received.add(partition, offset)
       empty = messages.length === 0 ? empty + 1 : 0

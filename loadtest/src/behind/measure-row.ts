@@ -4,11 +4,11 @@ import type { RunningCluster } from '../storage/cluster.js'
 import { withBrokerMemory } from './broker-memory.js'
 import { checkConsumers } from './consumer-check.js'
 import type { FilledTopic } from './filled-topic.js'
-import { readLargeAnswers } from './large-answers.js'
+import { readLargeResponses } from './large-responses.js'
 import type { Measurement } from './measurement.js'
 import { Reading } from './reading.js'
 import { describeRow, type ReadRow } from './rows.js'
-import { readSmallAnswers } from './small-answers.js'
+import { readSmallResponses } from './small-responses.js'
 
 /** Upper bounds on a row's throughput in msg/s, used to register enough consumers. */
 const RATE_MAX = { one: 10_000, many: 300_000 }
@@ -40,8 +40,8 @@ export async function measureRow(
   })
   const { brokerMb } = await withBrokerMemory(cluster, () =>
     row.messagesPerCall === 1 && row.messages === 'small'
-      ? readSmallAnswers(url, reading)
-      : readLargeAnswers(url, reading, row.messagesPerCall),
+      ? readSmallResponses(url, reading)
+      : readLargeResponses(url, reading, row.messagesPerCall),
   )
   const faults = await checkConsumers(api, reading, topic.messages)
   const figures = reading.figures()

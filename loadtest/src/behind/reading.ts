@@ -1,5 +1,5 @@
 import { messageOf, quantile } from '@sluice/foundation'
-import { visitPlaces } from './answer-places.js'
+import { visitPlaces } from './response-places.js'
 import { Received } from './received.js'
 
 /** A consumer that starts at the beginning of the topic, with the offsets that it has received. */
@@ -77,18 +77,18 @@ export class Reading {
     return this.#now() - this.#beganAt >= this.seconds * 1000
   }
 
-  answered(group: ReaderGroup, consumer: ReadingConsumer, status: number, answer: string): void {
-    if (status === 404 && answer.includes('"NO_MESSAGES"')) {
+  responded(group: ReaderGroup, consumer: ReadingConsumer, status: number, response: string): void {
+    if (status === 404 && response.includes('"NO_MESSAGES"')) {
       this.#reachedEnd(group, consumer)
       return
     }
     if (status !== 200) {
-      this.failed(`status ${status}: ${answer.slice(0, REASON_LENGTH_MAX)}`)
+      this.failed(`status ${status}: ${response.slice(0, REASON_LENGTH_MAX)}`)
       return
     }
     let count: number
     try {
-      count = visitPlaces(answer, (partition, offset) => consumer.received.add(partition, offset))
+      count = visitPlaces(response, (partition, offset) => consumer.received.add(partition, offset))
     } catch (error) {
       this.failed(messageOf(error))
       return

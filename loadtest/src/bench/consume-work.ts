@@ -1,11 +1,11 @@
 import { Api } from '../api.js'
 import { checkConsumers } from '../behind/consumer-check.js'
 import type { FilledTopic } from '../behind/filled-topic.js'
-import { readLargeAnswers } from '../behind/large-answers.js'
+import { readLargeResponses } from '../behind/large-responses.js'
 import { consumersFor } from '../behind/measure-row.js'
 import { Reading } from '../behind/reading.js'
 import type { ReadRow } from '../behind/rows.js'
-import { readSmallAnswers } from '../behind/small-answers.js'
+import { readSmallResponses } from '../behind/small-responses.js'
 import { NO_SUCCESS } from '../scenario.js'
 import type { MeasuredCluster } from './measured-cluster.js'
 import { type ConsumeShape, titleOfConsume } from './work-names.js'
@@ -38,8 +38,8 @@ export function consumeWork(
       })
       await metered(() =>
         messagesPerCall === 1
-          ? readSmallAnswers(url, reading)
-          : readLargeAnswers(url, reading, messagesPerCall),
+          ? readSmallResponses(url, reading)
+          : readLargeResponses(url, reading, messagesPerCall),
       )
       const { missing, doubled, disordered } = await checkConsumers(api, reading, topic.messages)
       const figures = reading.figures()

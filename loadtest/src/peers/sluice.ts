@@ -59,7 +59,7 @@ function readerOf(client: Client, topic: string, consumerId: number): Reader {
 }
 
 async function post(client: Client, path: string, body: string): Promise<unknown> {
-  const answer = await postJson(client, path, body)
-  if (answer.status !== 200) throw new Error(`${path} failed with status ${answer.status}`)
-  return JSON.parse(answer.body.toString())
+  const response = await postJson(client, path, body)
+  if (response.status !== 200) throw new Error(`${path} failed with status ${response.status}`)
+  return JSON.parse(response.body.toString())
 }

@@ -130,8 +130,8 @@ export class SteadyLoad {
       headers,
       body: JSON.stringify(fields),
     })
-    const answer = await body.text()
+    const response = await body.text()
     if (statusCode !== 200) throw new Error(`${path} failed with status ${statusCode}`)
-    return answer
+    return response
   }
 }

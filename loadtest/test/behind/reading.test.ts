@@ -1,9 +1,9 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import { Api } from '../../src/api.js'
 import { checkConsumers } from '../../src/behind/consumer-check.js'
-import { readLargeAnswers } from '../../src/behind/large-answers.js'
+import { readLargeResponses } from '../../src/behind/large-responses.js'
 import { Reading } from '../../src/behind/reading.js'
-import { readSmallAnswers } from '../../src/behind/small-answers.js'
+import { readSmallResponses } from '../../src/behind/small-responses.js'
 import { FakeCluster } from '../fake-cluster.js'
 
 const ONE = '{"partition":"t.1","offset":0}'
@@ -29,9 +29,9 @@ describe('a reading', () => {
   test('counts what comes within its time, and remembers what comes later', () => {
     const group = reading.groups[0]!
     const consumer = group.consumer!
-    reading.answered(group, consumer, 200, ONE)
+    reading.responded(group, consumer, 200, ONE)
     now += 4000
-    reading.answered(group, consumer, 200, '{"partition":"t.1","offset":1}')
+    reading.responded(group, consumer, 200, '{"partition":"t.1","offset":1}')
     expect(reading.isOver).toBe(true)
     expect(reading.figures()).toMatchObject({ messages: 1, calls: 1, seconds: 4 })
     expect(consumer.received.check().distinct).toBe(2)
@@ -40,8 +40,8 @@ describe('a reading', () => {
   test('goes on with the next consumer at the end of the topic, once for all readers of a group', () => {
     const group = reading.groups[0]!
     const first = group.consumer!
-    reading.answered(group, first, 404, NOTHING_LEFT)
-    reading.answered(group, first, 200, '{"count":0,"messages":[]}')
+    reading.responded(group, first, 404, NOTHING_LEFT)
+    reading.responded(group, first, 200, '{"count":0,"messages":[]}')
     expect(first).toMatchObject({ id: 7, isAtEnd: true })
     expect(group.consumer).toMatchObject({ id: 8, isAtEnd: false })
   })
@@ -49,20 +49,20 @@ describe('a reading', () => {
   test('takes the time until its last message when no consumer is left', () => {
     const group = reading.groups[0]!
     now += 500
-    reading.answered(group, group.consumer!, 200, ONE)
+    reading.responded(group, group.consumer!, 200, ONE)
     now += 500
-    reading.answered(group, group.consumer!, 404, NOTHING_LEFT)
-    reading.answered(group, group.consumer!, 404, NOTHING_LEFT)
+    reading.responded(group, group.consumer!, 404, NOTHING_LEFT)
+    reading.responded(group, group.consumer!, 404, NOTHING_LEFT)
     expect(group.consumer).toBeUndefined()
     expect(reading.figures().seconds).toBe(0.5)
   })
 
   test('counts failed calls by reason: other answers, and those that make no sense', () => {
     const group = reading.groups[0]!
-    reading.answered(group, group.consumer!, 504, 'late')
-    reading.answered(group, group.consumer!, 504, 'late')
-    reading.answered(group, group.consumer!, 404, '{"code":"TOPIC_NOT_FOUND"}')
-    reading.answered(group, group.consumer!, 200, '{"partition":"t.1"}')
+    reading.responded(group, group.consumer!, 504, 'late')
+    reading.responded(group, group.consumer!, 504, 'late')
+    reading.responded(group, group.consumer!, 404, '{"code":"TOPIC_NOT_FOUND"}')
+    reading.responded(group, group.consumer!, 200, '{"partition":"t.1"}')
     expect([...reading.figures().failures]).toEqual([
       ['status 504: late', 2],
       ['status 404: {"code":"TOPIC_NOT_FOUND"}', 1],
@@ -72,8 +72,8 @@ describe('a reading', () => {
 })
 
 describe.each([
-  ['one message a call', (url: string, reading: Reading) => readSmallAnswers(url, reading)],
-  ['many messages a call', (url: string, reading: Reading) => readLargeAnswers(url, reading, 10)],
+  ['one message a call', (url: string, reading: Reading) => readSmallResponses(url, reading)],
+  ['many messages a call', (url: string, reading: Reading) => readLargeResponses(url, reading, 10)],
 ])('readers that get %s', (_name, read) => {
   const stored = 40
   let cluster: FakeCluster

@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals'
 import fc from 'fast-check'
-import { visitPlaces } from '../../src/behind/answer-places.js'
+import { visitPlaces } from '../../src/behind/response-places.js'
 import { Received } from '../../src/behind/received.js'
 
 function received(...offsets: readonly number[]): Received {
@@ -45,9 +45,9 @@ describe('what a consumer received', () => {
 })
 
 describe('the places in an answer', () => {
-  function placesOf(answer: string): [string, number][] {
+  function placesOf(response: string): [string, number][] {
     const places: [string, number][] = []
-    const count = visitPlaces(answer, (partition, offset) => places.push([partition, offset]))
+    const count = visitPlaces(response, (partition, offset) => places.push([partition, offset]))
     expect(count).toBe(places.length)
     return places
   }
@@ -61,16 +61,16 @@ describe('the places in an answer', () => {
     })
     fc.assert(
       fc.property(fc.array(message), (messages) => {
-        const answer = JSON.stringify({ status: 'success', count: messages.length, messages })
-        expect(placesOf(answer)).toEqual(messages.map(({ partition, offset }) => [partition, offset]))
+        const response = JSON.stringify({ status: 'success', count: messages.length, messages })
+        expect(placesOf(response)).toEqual(messages.map(({ partition, offset }) => [partition, offset]))
       }),
       { seed: 12 },
     )
   })
 
   test('are found in the answer with one message', () => {
-    const answer = '{"status":"success","partition":"orders.1","offset":17,"timestamp":1,"message":"x"}'
-    expect(placesOf(answer)).toEqual([['orders.1', 17]])
+    const response = '{"status":"success","partition":"orders.1","offset":17,"timestamp":1,"message":"x"}'
+    expect(placesOf(response)).toEqual([['orders.1', 17]])
   })
 
   test('are an error where a message has none', () => {

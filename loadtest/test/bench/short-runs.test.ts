@@ -2,11 +2,11 @@ import { expect, test } from '@jest/globals'
 import { sampleOf } from '../../src/bench/sample.js'
 import { resultOfLoop } from '../../src/bench/work.js'
 
-async function measure(firstAnswerSeconds: number, failures = {}) {
+async function measure(firstResponseSeconds: number, failures = {}) {
   const lengths: number[] = []
   const run = (seconds: number) => {
     lengths.push(seconds)
-    const calls = seconds > firstAnswerSeconds ? 1 : 0
+    const calls = seconds > firstResponseSeconds ? 1 : 0
     return Promise.resolve(resultOfLoop({ calls, seconds, p50Ms: 1, p99Ms: 1, failures }))
   }
   const { faults } = await sampleOf({ name: 'work', title: 'a work', processes: [], run }, 0.5)

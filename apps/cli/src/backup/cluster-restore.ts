@@ -74,7 +74,7 @@ async function refuseRunning(
   for (const { kind, id, port } of processes) {
     if (kind !== 'broker' || port === null) continue
     const address = `${INTERNAL_HOST}:${port}`
-    if (await client.answers(address, { clusterId, brokerId: id }))
+    if (await client.responses(address, { clusterId, brokerId: id }))
       throw new BackupError(
         `the cluster of this backup is still running: one of its brokers responds on ${address}. Stop it first`,
       )
@@ -196,16 +196,16 @@ async function noteRestore(
   }
 }
 
-interface AnsweringBroker {
+interface RespondingBroker {
   readonly address: string
   readonly view: RecoveryView
 }
 
-function viewsOf(client: BrokerClient, addresses: readonly string[]): Promise<readonly AnsweringBroker[]> {
+function viewsOf(client: BrokerClient, addresses: readonly string[]): Promise<readonly RespondingBroker[]> {
   return Promise.all(addresses.map(async (address) => ({ address, view: await client.view(address) })))
 }
 
-function withoutLeader(views: readonly AnsweringBroker[], { partitions }: RecoveryView): readonly string[] {
+function withoutLeader(views: readonly RespondingBroker[], { partitions }: RecoveryView): readonly string[] {
   return partitions.flatMap(({ name }) => (views.some(({ view }) => leads(view, name)) ? [] : [name]))
 }
 

@@ -16,7 +16,7 @@ export interface VerifyOptions {
 }
 
 /** The response of a broker's `POST /verify` for one offset range. */
-interface RangeAnswer {
+interface RangeResponse {
   readonly from: number
   readonly to: number
   readonly end: number
@@ -118,7 +118,7 @@ async function verifyPartition(
       const range = (await call(fetchBroker, leader, '/verify', {
         partition,
         from,
-      })) as unknown as RangeAnswer
+      })) as unknown as RangeResponse
       note(found, range)
       if (range.to >= range.end) return found
       from = range.to
@@ -129,7 +129,7 @@ async function verifyPartition(
   }
 }
 
-function note(found: Found, range: RangeAnswer): void {
+function note(found: Found, range: RangeResponse): void {
   const { from, to, same, different, repaired, unchecked } = range
   if (to === from) return
   found.first ??= from
@@ -171,7 +171,7 @@ async function call(
           signal: AbortSignal.timeout(VERIFY_TIMEOUT_MS),
         },
   )
-  const answer = (await response.json()) as Record<string, unknown>
-  if (response.ok) return answer
-  throw new Error(typeof answer['message'] === 'string' ? answer['message'] : `HTTP ${response.status}`)
+  const reply = (await response.json()) as Record<string, unknown>
+  if (response.ok) return reply
+  throw new Error(typeof reply['message'] === 'string' ? reply['message'] : `HTTP ${response.status}`)
 }

@@ -1,5 +1,5 @@
 import {
-  type ForceAnswer,
+  type ForceResponse,
   type GroupOrder,
   RECOVERY_FORMAT,
   RECOVERY_GROUPS_MAX,
@@ -73,7 +73,7 @@ async function check(plan: RecoveryPlan, brokers: BrokerClient): Promise<void> {
   const back = await Promise.all(
     plan.lost.map(async ({ broker_id, address }) => ({
       text: `broker ${broker_id} responds at ${address}, so it is not lost`,
-      isBack: await brokers.answers(address, { clusterId: plan.cluster_id, brokerId: broker_id }),
+      isBack: await brokers.responses(address, { clusterId: plan.cluster_id, brokerId: broker_id }),
     })),
   )
   problems.push(...back.flatMap(({ text, isBack }) => (isBack ? [text] : [])))
@@ -158,15 +158,15 @@ class Recovery {
   async #order(address: string, groups: readonly GroupPlan[], waits: Map<number, string>): Promise<void> {
     const { plan, confirm } = this.#options
     for (let i = 0; i < groups.length; i += RECOVERY_GROUPS_MAX) {
-      const answer = (await this.#brokers.call(address, '/recovery/groups', {
+      const response = (await this.#brokers.call(address, '/recovery/groups', {
         format: RECOVERY_FORMAT,
         plan_id: plan.id,
         confirm,
         cluster_id: plan.cluster_id,
         lost: plan.lost.map(({ broker_id }) => broker_id),
         groups: groups.slice(i, i + RECOVERY_GROUPS_MAX).map(orderOf),
-      })) as unknown as ForceAnswer
-      for (const { group_id, outcome, reason } of answer.groups) {
+      })) as unknown as ForceResponse
+      for (const { group_id, outcome, reason } of response.groups) {
         if (outcome === 'wait') waits.set(group_id, reason ?? '')
         if (outcome === 'refused')
           throw new RecoveryError(

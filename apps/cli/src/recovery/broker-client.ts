@@ -41,9 +41,9 @@ export class BrokerClient {
           }),
       signal: AbortSignal.timeout(TIMEOUT_MS),
     })
-    const answer = (await response.json()) as Record<string, unknown>
-    if (response.ok) return answer
-    const { code, message } = answer
+    const reply = (await response.json()) as Record<string, unknown>
+    if (response.ok) return reply
+    const { code, message } = reply
     throw new BrokerRefusal(
       typeof code === 'string' ? code : '',
       typeof message === 'string' ? message : `HTTP ${response.status}`,
@@ -54,7 +54,7 @@ export class BrokerClient {
    * Whether this broker responds at the address. A broker that demands the cluster secret cannot be identified, and
    * counts too.
    */
-  async answers(
+  async responses(
     address: string,
     broker: { readonly clusterId: string; readonly brokerId: number },
   ): Promise<boolean> {

@@ -12,7 +12,7 @@ export interface Manager {
   readonly key: string | undefined
 }
 
-interface Answer {
+interface Reply {
   readonly broker_id?: unknown
   readonly audit_events?: unknown
   readonly subject?: unknown
@@ -42,10 +42,10 @@ export async function addBroker(
         body: JSON.stringify({ host: INTERNAL_HOST, port }),
         signal: AbortSignal.any([end, AbortSignal.timeout(CALL_TIMEOUT_MS)]),
       })
-      const answer = (await response.json()) as Answer
-      if (response.ok && typeof answer.broker_id === 'number') return answer.broker_id
-      problem = `${String(answer.code)}: ${String(answer.message)}`
-      if (answer.retriable !== true) throw new AddRefusedError(problem)
+      const reply = (await response.json()) as Reply
+      if (response.ok && typeof reply.broker_id === 'number') return reply.broker_id
+      problem = `${String(reply.code)}: ${String(reply.message)}`
+      if (reply.retriable !== true) throw new AddRefusedError(problem)
     } catch (error) {
       signal.throwIfAborted()
       if (error instanceof AddRefusedError) throw error
@@ -72,9 +72,9 @@ export async function removedBrokers(manager: Manager): Promise<readonly number[
       headers: authorization(manager),
       signal: AbortSignal.timeout(LOOK_TIMEOUT_MS),
     })
-    const { audit_events: events } = (await response.json()) as Answer
+    const { audit_events: events } = (await response.json()) as Reply
     if (!response.ok || !Array.isArray(events)) return []
-    return events.flatMap(({ subject }: Answer) => {
+    return events.flatMap(({ subject }: Reply) => {
       const match = /^broker\/([0-9]+)$/.exec(String(subject))
       return match === null ? [] : [Number(match[1])]
     })

@@ -1,10 +1,10 @@
 import { useState } from 'preact/hooks'
-import type { AuditEvent } from '../answers.js'
+import type { AuditEvent } from '../responses.js'
 import { query } from '../api.js'
 import { Failure } from '../parts/failure.js'
 import { type Column, Table } from '../parts/table.js'
 import { moment } from '../text.js'
-import { useAnswer } from '../use-answer.js'
+import { useResponse } from '../use-response.js'
 
 const COLUMNS: readonly Column<AuditEvent>[] = [
   { name: 'Time', cell: ({ time }) => moment(time) },
@@ -21,7 +21,7 @@ interface Page {
 
 export function AuditTrail() {
   const [filter, setFilter] = useState<{ readonly subject?: string; readonly after?: number }>({})
-  const { data, failure } = useAnswer<Page>(
+  const { data, failure } = useResponse<Page>(
     `audit-events${query({ order: 'newest', limit: 100, ...filter })}`,
     filter.after === undefined ? 5000 : undefined,
   )

@@ -1,10 +1,10 @@
 import { useState } from 'preact/hooks'
-import type { HealthCheck } from '../answers.js'
+import type { HealthCheck } from '../responses.js'
 import { query } from '../api.js'
 import { Failure } from '../parts/failure.js'
 import { type Column, Table } from '../parts/table.js'
 import { moment } from '../text.js'
-import { useAnswer } from '../use-answer.js'
+import { useResponse } from '../use-response.js'
 
 const COLUMNS: readonly Column<HealthCheck>[] = [
   { name: 'ID', cell: ({ id }) => id },
@@ -31,7 +31,7 @@ export function Clients() {
 
 function ClientList({ type, title }: { readonly type: 'consumer' | 'producer'; readonly title: string }) {
   const [start, setStart] = useState<{ readonly after?: string }>({})
-  const { data, failure } = useAnswer<Page>(`health-checks${query({ type, limit: 20, ...start })}`, 5000)
+  const { data, failure } = useResponse<Page>(`health-checks${query({ type, limit: 20, ...start })}`, 5000)
   return (
     <section aria-label={title}>
       <h2>{title}</h2>

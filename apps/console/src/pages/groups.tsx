@@ -1,10 +1,10 @@
-import type { Group, GroupTopic } from '../answers.js'
+import type { Group, GroupTopic } from '../responses.js'
 import { at, call } from '../api.js'
 import { Action } from '../parts/action.js'
 import { Failure } from '../parts/failure.js'
 import { type Column, Table } from '../parts/table.js'
 import { count } from '../text.js'
-import { useAnswer } from '../use-answer.js'
+import { useResponse } from '../use-response.js'
 
 const COLUMNS: readonly Column<Group>[] = [
   { name: 'Group', cell: ({ group }) => <a href={`#/${at('groups', group)}`}>{group}</a> },
@@ -14,7 +14,7 @@ const COLUMNS: readonly Column<Group>[] = [
 ]
 
 export function Groups() {
-  const { data, failure } = useAnswer<{ readonly groups: readonly Group[] }>('groups', 5000)
+  const { data, failure } = useResponse<{ readonly groups: readonly Group[] }>('groups', 5000)
   return (
     <>
       <h1>Consumer groups</h1>
@@ -42,7 +42,7 @@ const POSITIONS: readonly Column<Position>[] = [
 ]
 
 export function GroupPage({ name }: { readonly name: string }) {
-  const { data, failure, reload } = useAnswer<{ readonly topics: readonly GroupTopic[] }>(
+  const { data, failure, reload } = useResponse<{ readonly topics: readonly GroupTopic[] }>(
     at('groups', name),
     2000,
   )

@@ -1,9 +1,9 @@
 import { useState } from 'preact/hooks'
-import type { Looked, Message } from '../answers.js'
+import type { Looked, Message } from '../responses.js'
 import { at, query } from '../api.js'
 import { Failure } from '../parts/failure.js'
 import { count, moment } from '../text.js'
-import { useAnswer } from '../use-answer.js'
+import { useResponse } from '../use-response.js'
 
 interface Place {
   readonly partition?: string
@@ -25,7 +25,7 @@ export function Messages({
 }) {
   const [place, setPlace] = useState<Place>({})
   const path = `${at('topics', topic)}/messages${query({ ...place, max_messages: SHOWN_MAX })}`
-  const { data, failure, reload } = useAnswer<Looked>(path)
+  const { data, failure, reload } = useResponse<Looked>(path)
   const isForward = place.offset !== undefined || place.time !== undefined
   const messages = isForward ? data?.messages : data?.messages.toReversed()
   const find = (form: HTMLFormElement): void => {

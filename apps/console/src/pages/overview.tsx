@@ -1,25 +1,25 @@
-import type { Broker, Plan } from '../answers.js'
+import type { Broker, Plan } from '../responses.js'
 import { call } from '../api.js'
 import { Action } from '../parts/action.js'
 import { Failure } from '../parts/failure.js'
 import { RateLine } from '../parts/rate-line.js'
 import { type Column, Table } from '../parts/table.js'
 import { bytes, count } from '../text.js'
-import { useAnswer } from '../use-answer.js'
+import { useResponse } from '../use-response.js'
 import { useRate } from '../use-rate.js'
 
 const EVERY_MS = 2000
 
 export function Overview() {
-  const { data, at, failure, reload } = useAnswer<{ readonly brokers: readonly Broker[] }>(
+  const { data, at, failure, reload } = useResponse<{ readonly brokers: readonly Broker[] }>(
     'brokers',
     EVERY_MS,
   )
   const brokers = data?.brokers ?? []
-  const answering = brokers.filter(({ appended }) => appended !== null)
-  const total = answering.reduce((sum, { appended }) => sum + (appended ?? 0), 0)
+  const responding = brokers.filter(({ appended }) => appended !== null)
+  const total = responding.reduce((sum, { appended }) => sum + (appended ?? 0), 0)
   // The total is incomplete unless every broker has responded.
-  const isWhole = data !== undefined && answering.length === brokers.length
+  const isWhole = data !== undefined && responding.length === brokers.length
   const rates = useRate(isWhole ? total : undefined, at)
   const awayCount = brokers.filter(({ status }) => status === 'dead').length
   const led = brokers.reduce((sum, { leads }) => sum + (leads ?? 0), 0)
@@ -121,7 +121,7 @@ function brokerColumns(reload: () => void): readonly Column<Broker>[] {
 
 /** Shows the progress of the latest rebalance, with a button to start or cancel one. */
 function PlanOfMoves() {
-  const { data: plan, failure, reload } = useAnswer<Plan>('rebalance', 5000)
+  const { data: plan, failure, reload } = useResponse<Plan>('rebalance', 5000)
   const done = plan?.moves.filter(({ state }) => state !== 'waiting' && state !== 'moving').length ?? 0
   const change = (method: 'POST' | 'DELETE') => async (): Promise<string> => {
     const { message } = await call<{ readonly message: string }>(

@@ -1,9 +1,9 @@
 import { useState } from 'preact/hooks'
-import type { Broker } from '../answers.js'
+import type { Broker } from '../responses.js'
 import { ApiFailure, at, call } from '../api.js'
 import { Failure } from '../parts/failure.js'
 import { Table } from '../parts/table.js'
-import { useAnswer } from '../use-answer.js'
+import { useResponse } from '../use-response.js'
 
 interface Rows {
   readonly columns: readonly string[]
@@ -18,7 +18,7 @@ LIMIT 20`
 
 /** Queries one broker's database, which holds the partitions that the broker replicates. */
 export function Sql() {
-  const { data, failure: listFailure } = useAnswer<{ readonly brokers: readonly Broker[] }>('brokers')
+  const { data, failure: listFailure } = useResponse<{ readonly brokers: readonly Broker[] }>('brokers')
   const [failure, setFailure] = useState<ApiFailure>()
   const [found, setFound] = useState<Rows>()
   const [isBusy, setBusy] = useState(false)

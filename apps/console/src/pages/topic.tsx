@@ -1,10 +1,10 @@
-import type { Looked, PartitionPlace, Topic } from '../answers.js'
+import type { Looked, PartitionPlace, Topic } from '../responses.js'
 import { at, call } from '../api.js'
 import { Action } from '../parts/action.js'
 import { Failure } from '../parts/failure.js'
 import { type Column, Table } from '../parts/table.js'
 import { bytes, count, duration, moment } from '../text.js'
-import { useAnswer } from '../use-answer.js'
+import { useResponse } from '../use-response.js'
 import { useRate } from '../use-rate.js'
 import { Messages } from './messages.js'
 import { Publish } from './publish.js'
@@ -25,8 +25,8 @@ const COLUMNS: readonly Column<PartitionPlace>[] = [
 ]
 
 export function TopicPage({ name }: { readonly name: string }) {
-  const { data: topic, failure } = useAnswer<Topic>(at('topics', name), 10_000)
-  const places = useAnswer<{ readonly partitions: readonly PartitionPlace[] }>(
+  const { data: topic, failure } = useResponse<Topic>(at('topics', name), 10_000)
+  const places = useResponse<{ readonly partitions: readonly PartitionPlace[] }>(
     `${at('topics', name)}/partitions`,
     2000,
   )
@@ -83,7 +83,7 @@ function settingsOf(topic: Topic): readonly string[] {
 
 /** Offers a redrive if the topic holds dead letters, which it recognises by their headers. */
 function Redrive({ topic }: { readonly topic: string }) {
-  const { data } = useAnswer<Looked>(`${at('topics', topic)}/messages?max_messages=1`)
+  const { data } = useResponse<Looked>(`${at('topics', topic)}/messages?max_messages=1`)
   const headers = data?.messages[0]?.headers ?? {}
   if (!(DEAD_LETTER_HEADER in headers)) return null
   return (

@@ -1,10 +1,10 @@
 import { useState } from 'preact/hooks'
-import type { Topic } from '../answers.js'
+import type { Topic } from '../responses.js'
 import { ApiFailure, at, call } from '../api.js'
 import { Failure } from '../parts/failure.js'
 import { type Column, Table } from '../parts/table.js'
 import { count, moment } from '../text.js'
-import { useAnswer } from '../use-answer.js'
+import { useResponse } from '../use-response.js'
 
 const SHOWN_MAX = 100
 
@@ -16,7 +16,7 @@ const COLUMNS: readonly Column<Topic>[] = [
 ]
 
 export function Topics() {
-  const { data, failure, reload } = useAnswer<{ readonly details: readonly Topic[] }>('topics', 10_000)
+  const { data, failure, reload } = useResponse<{ readonly details: readonly Topic[] }>('topics', 10_000)
   const [search, setSearch] = useState('')
   const all = data?.details ?? []
   const found = all.filter(({ name }) => name.toLowerCase().includes(search.trim().toLowerCase()))

@@ -12,7 +12,7 @@ export interface ClientReport {
   readonly refusedCount: number
   /** For each server, the time of the crash from which it never recovered, or `undefined`. */
   readonly crashedAtMs: readonly (number | undefined)[]
-  readonly answerMs: readonly number[]
+  readonly responseMs: readonly number[]
 }
 
 /** The demo client. It sends entries to random nodes, while it makes nodes crash and recover. */
@@ -22,7 +22,7 @@ export class LogClient {
   readonly #speed: number
   readonly #random: Random
   readonly #logged: LoggedEntry[] = []
-  readonly #answerMs: number[] = []
+  readonly #responseMs: number[] = []
   readonly #crashedAtMs: (number | undefined)[]
   #refusedCount = 0
   /** Stops the crash loops at the end of the run. */
@@ -60,7 +60,7 @@ export class LogClient {
       logged: this.#logged,
       refusedCount: this.#refusedCount,
       crashedAtMs: this.#crashedAtMs,
-      answerMs: this.#answerMs,
+      responseMs: this.#responseMs,
     }
   }
 
@@ -77,10 +77,10 @@ export class LogClient {
       body: Buffer.from(text),
       silentMs: SILENT_MS,
     })
-    const answeredAtMs = systemClock.monotonic()
+    const respondedAtMs = systemClock.monotonic()
     if (isLogged) {
-      this.#logged.push({ text, sentAtMs, answeredAtMs })
-      this.#answerMs.push(answeredAtMs - sentAtMs)
+      this.#logged.push({ text, sentAtMs, respondedAtMs })
+      this.#responseMs.push(respondedAtMs - sentAtMs)
     } else {
       this.#refusedCount++
     }

@@ -64,7 +64,7 @@ async function runOnce(
       ...judge(report.logged, logs),
       sentCount: report.logged.length + report.refusedCount,
       loggedCount: report.logged.length,
-      medianMs: median(report.answerMs),
+      medianMs: median(report.responseMs),
     }
   } finally {
     servers.kill()

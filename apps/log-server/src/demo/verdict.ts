@@ -9,7 +9,7 @@ export interface LoggedEntry {
   readonly text: string
   /** When the request was sent, in milliseconds. */
   readonly sentAtMs: number
-  readonly answeredAtMs: number
+  readonly respondedAtMs: number
 }
 
 export interface Verdict {
@@ -43,7 +43,7 @@ export function judge(
     if (differs >= 0) faults.push(`${name} differs from the longest log at entry ${differs}`)
     for (const entry of logged) {
       if (held.has(entry.text)) continue
-      const wasAway = crashedAtMs !== undefined && entry.answeredAtMs > crashedAtMs
+      const wasAway = crashedAtMs !== undefined && entry.respondedAtMs > crashedAtMs
       const miss = `${name} lacks ${entry.text}`
       if (wasAway) unavoidableMisses.push(miss)
       else faults.push(miss)

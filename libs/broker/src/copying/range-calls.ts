@@ -34,7 +34,7 @@ export class RangeCalls {
   }
 
   /** Handles a range request from another broker. @throws BrokerError */
-  async answer(method: number, payload: Uint8Array): Promise<Uint8Array> {
+  async respond(method: number, payload: Uint8Array): Promise<Uint8Array> {
     const call = parseCall(payload)
     switch (method) {
       case RpcMethod.RANGE_DIGEST:
@@ -63,8 +63,8 @@ export class RangeCalls {
 
   /** Returns the digest of a range in another broker's database. @throws BrokerError, RpcError if the request fails */
   async digestOf(brokerId: number, range: BatchRange): Promise<RangeDigest | undefined> {
-    const answer = await this.#call(brokerId, RpcMethod.RANGE_DIGEST, range)
-    const { found } = decodeJson(answer) as { readonly found: RangeDigest | null }
+    const response = await this.#call(brokerId, RpcMethod.RANGE_DIGEST, range)
+    const { found } = decodeJson(response) as { readonly found: RangeDigest | null }
     return found ?? undefined
   }
 
@@ -137,8 +137,8 @@ function isNatural(value: unknown): value is number {
   return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0
 }
 
-function decodeBatches(answer: Uint8Array): readonly StoredBatch[] {
-  const buffer = Buffer.from(answer.buffer, answer.byteOffset, answer.length)
+function decodeBatches(response: Uint8Array): readonly StoredBatch[] {
+  const buffer = Buffer.from(response.buffer, response.byteOffset, response.length)
   const batches: StoredBatch[] = []
   try {
     for (let at = 0; at < buffer.length;) {

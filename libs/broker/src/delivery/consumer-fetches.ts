@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto'
 import type {
-  FetchAnswer,
+  FetchResponse,
   FetchRequest,
-  IsEmptyAnswer,
+  IsEmptyResponse,
   IsEmptyRequest,
-  PositionAnswer,
+  PositionResponse,
   ReadRequest,
   ReleaseRequest,
   SeekTarget,
@@ -57,7 +57,7 @@ export class PartitionFetches {
     this.#delivered = delivered
   }
 
-  async fetch(request: FetchRequest): Promise<FetchAnswer> {
+  async fetch(request: FetchRequest): Promise<FetchResponse> {
     this.#fences.pass(this.#groupId, request)
     const earlier = this.#earlierGrant(request)
     if (earlier !== undefined) return this.#giveAgain(request, earlier)
@@ -72,7 +72,7 @@ export class PartitionFetches {
   }
 
   /** Checks whether a fetch would return neither messages nor an error about deleted messages. */
-  async isEmpty({ consumerId, skipDeleted }: Omit<IsEmptyRequest, 'isLeased'>): Promise<IsEmptyAnswer> {
+  async isEmpty({ consumerId, skipDeleted }: Omit<IsEmptyRequest, 'isLeased'>): Promise<IsEmptyResponse> {
     const { from, skipped } = this.#replica.projection().unread(consumerId)
     const mayBeEmpty = from >= this.#replica.nextOffset && (skipped === 0 || skipDeleted)
     const empty = mayBeEmpty ? await this.#confirmEmpty(consumerId) : undefined
@@ -84,7 +84,7 @@ export class PartitionFetches {
    * only that this broker knows of no more messages.
    * @throws BrokerError OFFSET_OUT_OF_RANGE if the offset is after the end of the partition
    */
-  async read({ offset, ...bounds }: ReadRequest): Promise<FetchAnswer> {
+  async read({ offset, ...bounds }: ReadRequest): Promise<FetchResponse> {
     // projection() throws unless this replica is a leader that has applied all entries of earlier terms.
     this.#replica.projection()
     for (;;) {
@@ -141,7 +141,7 @@ export class PartitionFetches {
   }
 
   /** Returns the partition's start and end offsets and the consumer's position, after confirming leadership. */
-  async offsets(consumerId: number): Promise<PositionAnswer> {
+  async offsets(consumerId: number): Promise<PositionResponse> {
     this.#replica.projection()
     await this.#replica.barrier()
     return {
@@ -163,7 +163,7 @@ export class PartitionFetches {
    * or if the consumer does not allow skipping, the delivery is requeued instead, so that the next fetch reports the
    * deleted messages.
    */
-  async #giveAgain(request: FetchRequest, earlier: EarlierGrant): Promise<FetchAnswer> {
+  async #giveAgain(request: FetchRequest, earlier: EarlierGrant): Promise<FetchResponse> {
     const { holder } = earlier
     if (request.autoAck && holder !== undefined && holder < request.holder) {
       const held = await this.#replica.moveCursor(holdOf(request))
@@ -181,7 +181,7 @@ export class PartitionFetches {
       if (range === undefined) continue
       const isCompacted = from < to && range.count === 0
       if (isCompacted && (await this.#takeBack(request))) return this.fetch(request)
-      return this.#answer(request.consumerId, range, {
+      return this.#respond(request.consumerId, range, {
         granted: true,
         skipped: skipped + from - granted,
       })
@@ -226,7 +226,7 @@ export class PartitionFetches {
     return this.#earlierGrant(request) === undefined
   }
 
-  async #lookUp(request: FetchRequest): Promise<FetchAnswer> {
+  async #lookUp(request: FetchRequest): Promise<FetchResponse> {
     await this.#replica.barrier()
     this.#fences.pass(this.#groupId, request)
     const earlier = this.#earlierGrant(request)
@@ -235,7 +235,7 @@ export class PartitionFetches {
   }
 
   /** Returns the next messages without moving the cursor, for a consumer that acknowledges manually. */
-  async #browse(request: FetchRequest): Promise<FetchAnswer> {
+  async #browse(request: FetchRequest): Promise<FetchResponse> {
     await this.#replica.barrier()
     for (;;) {
       const unread = this.#replica.consumers.unread(request.consumerId)
@@ -257,12 +257,12 @@ export class PartitionFetches {
         })
         continue
       }
-      return this.#answer(request.consumerId, range, { granted: false, skipped })
+      return this.#respond(request.consumerId, range, { granted: false, skipped })
     }
   }
 
   /** Delivers the next messages and moves the cursor past them. */
-  async #deliver(request: FetchRequest): Promise<FetchAnswer> {
+  async #deliver(request: FetchRequest): Promise<FetchResponse> {
     for (let loads = 0; ;) {
       // The caller may have timed out in the meantime, and been told that nothing was delivered.
       this.#fences.pass(this.#groupId, request)
@@ -308,7 +308,7 @@ export class PartitionFetches {
         })
       const { skipped, forgotten } = given
       if (forgotten !== undefined) this.#forgotten.add(this.#groupId, request.consumerId, forgotten)
-      return this.#answer(request.consumerId, range, { granted: true, skipped })
+      return this.#respond(request.consumerId, range, { granted: true, skipped })
     }
   }
 
@@ -316,7 +316,7 @@ export class PartitionFetches {
    * Confirms that the consumer has no unread messages. This requires confirmed leadership, and that no cursor move is
    * in flight that could still fail and leave messages unread. Returns `undefined` if the caller must check again.
    */
-  async #confirmEmpty(consumerId: number): Promise<FetchAnswer | undefined> {
+  async #confirmEmpty(consumerId: number): Promise<FetchResponse | undefined> {
     const onItsWay = this.#replica.projection().cursorIndex(consumerId)
     await this.#replica.barrier()
     await this.#replica.appliedTo(onItsWay)
@@ -362,17 +362,17 @@ export class PartitionFetches {
     return this.#replica.consumers.unread(consumerId).from
   }
 
-  #nothing(consumerId: number): FetchAnswer {
+  #nothing(consumerId: number): FetchResponse {
     const cursor = this.#committedStart(consumerId)
     // Skipped messages are reported with the next non-empty response.
-    return this.#answer(consumerId, nothingAt(cursor), { granted: false, skipped: 0 })
+    return this.#respond(consumerId, nothingAt(cursor), { granted: false, skipped: 0 })
   }
 
-  #answer(
+  #respond(
     consumerId: number,
     range: MessageRange,
     given: { readonly granted: boolean; readonly skipped: number },
-  ): FetchAnswer {
+  ): FetchResponse {
     const { from, to, batches } = range
     return {
       from,

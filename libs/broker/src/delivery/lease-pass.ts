@@ -1,4 +1,4 @@
-import type { LeaseAnswer, LeaseRequest } from '@sluice/contracts'
+import type { LeaseResponse, LeaseRequest } from '@sluice/contracts'
 import { BrokerError, isLastDelivery } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
 import { type Available, type ConsumerLeases, isDead, LEASE_MS_MAX } from '@sluice/partition'
@@ -57,19 +57,19 @@ export class LeasePass {
   }
 
   /** Leases the next messages, including any among them that are due for the dead-letter topic. */
-  leaseNext(): Promise<LeaseAnswer> {
+  leaseNext(): Promise<LeaseResponse> {
     return this.#run((leases, now) => this.#step(leases, now))
   }
 
   /** Leases only messages whose attempts are used up. */
-  leaseDead(): Promise<LeaseAnswer> {
+  leaseDead(): Promise<LeaseResponse> {
     return this.#run((leases, now) => {
       const dead = leases.nextDead(this.#request.deliveriesMax)
       return dead === undefined ? 'done' : this.#lease(dead, leases, now)
     })
   }
 
-  async #run(step: (leases: ConsumerLeases, now: number) => Step): Promise<LeaseAnswer> {
+  async #run(step: (leases: ConsumerLeases, now: number) => Step): Promise<LeaseResponse> {
     const { consumerId, bytesMax } = this.#request
     const leased = this.#leased
     try {
@@ -84,7 +84,7 @@ export class LeasePass {
     } finally {
       await leased.committed()
     }
-    return leased.answer()
+    return leased.respond()
   }
 
   #step(leases: ConsumerLeases, now: number): Step {

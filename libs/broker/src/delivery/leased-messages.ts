@@ -1,4 +1,4 @@
-import type { LeaseAnswer, LeasedPart } from '@sluice/contracts'
+import type { LeaseResponse, LeasedPart } from '@sluice/contracts'
 import { invariant } from '@sluice/foundation'
 import type { DeliveryHistory, MoveOutcome } from '@sluice/partition'
 import type { MessageRange } from './partition-reader.js'
@@ -82,9 +82,9 @@ export class LeasedMessages {
     }
   }
 
-  answer(): LeaseAnswer {
+  respond(): LeaseResponse {
     const { lastWaits } = this
-    const answer = { parts: this.#parts, skipped: this.#skipped, lastWaits, batches: [...this.#batches] }
-    return this.hasMore ? { ...answer, hasMore: true } : answer
+    const response = { parts: this.#parts, skipped: this.#skipped, lastWaits, batches: [...this.#batches] }
+    return this.hasMore ? { ...response, hasMore: true } : response
   }
 }

@@ -2,9 +2,9 @@ import type {
   AwaitLeaseCall,
   HeldRange,
   HeldRequest,
-  IsEmptyAnswer,
+  IsEmptyResponse,
   IsEmptyRequest,
-  LeaseAnswer,
+  LeaseResponse,
   LeaseCounts,
   LeasedRange,
   LeaseRequest,
@@ -36,7 +36,7 @@ export interface LeaseParts {
 }
 
 const UNPARKED_AT_ONCE = 10_000
-const NOTHING: LeaseAnswer = { parts: [], skipped: 0, lastWaits: false, batches: [] }
+const NOTHING: LeaseResponse = { parts: [], skipped: 0, lastWaits: false, batches: [] }
 
 /**
  * Serves consumers with per-message acknowledgement on a partition's leader. Leases are timed by the append clock,
@@ -55,7 +55,7 @@ export class MessageLeases {
    * Leases the next messages to a request, after releasing any that an earlier attempt of the request received.
    * @throws BrokerError OFFSET_OUT_OF_RANGE; MANAGER_UNAVAILABLE if a later attempt has superseded this one
    */
-  async lease(request: LeaseRequest): Promise<LeaseAnswer> {
+  async lease(request: LeaseRequest): Promise<LeaseResponse> {
     this.#parts.fences.pass(this.#replica.info.groupId, request)
     const takingBack = takeBack(this.#replica, request)
     if (takingBack !== undefined) await takingBack
@@ -65,7 +65,7 @@ export class MessageLeases {
   }
 
   /** Leases the messages whose attempts are used up. Below feature level 5 only `lease` returns them. */
-  async leaseDead(request: LeaseRequest): Promise<LeaseAnswer> {
+  async leaseDead(request: LeaseRequest): Promise<LeaseResponse> {
     if (!this.#replica.hasLeaseTable) return NOTHING
     await takeBack(this.#replica, request)
     return new LeasePass(this.#replica, this.#parts, request).leaseDead()
@@ -82,7 +82,7 @@ export class MessageLeases {
   }
 
   /** Checks whether `lease` would neither return messages nor report deleted ones. */
-  async isEmpty({ consumerId }: Pick<IsEmptyRequest, 'consumerId'>): Promise<IsEmptyAnswer> {
+  async isEmpty({ consumerId }: Pick<IsEmptyRequest, 'consumerId'>): Promise<IsEmptyResponse> {
     const replica = this.#replica
     const leases = replica.projection().leases(consumerId, replica.appendTime)
     const hasNews =

@@ -1,8 +1,8 @@
 import type {
   Arrival,
-  ArrivalsAnswer,
+  ArrivalsResponse,
   ArrivalsRequest,
-  LeaseAnswer,
+  LeaseResponse,
   LeaseChosenRequest,
 } from '@sluice/contracts'
 import { isLastDelivery } from '@sluice/domain'
@@ -47,7 +47,7 @@ export class TimeOrderedLeases {
    * Lists the timestamps of the messages that the consumer can lease.
    * @throws BrokerError OFFSET_OUT_OF_RANGE; MANAGER_UNAVAILABLE if a later attempt has superseded this one
    */
-  async arrivals(request: ArrivalsRequest): Promise<ArrivalsAnswer> {
+  async arrivals(request: ArrivalsRequest): Promise<ArrivalsResponse> {
     const { consumerId } = request
     this.#parts.fences.pass(this.#replica.info.groupId, { ...request, lookupOnly: request.isRetry })
     await takeBack(this.#replica, request)
@@ -80,7 +80,7 @@ export class TimeOrderedLeases {
    * Leases the messages that the read manager has chosen.
    * @throws BrokerError MANAGER_UNAVAILABLE if a later attempt has superseded this one
    */
-  async lease(request: LeaseChosenRequest): Promise<LeaseAnswer> {
+  async lease(request: LeaseChosenRequest): Promise<LeaseResponse> {
     const { consumerId, requestId, holder } = request
     const { groupId } = this.#replica.info
     this.#parts.fences.pass(groupId, { ...request, lookupOnly: false })
@@ -133,7 +133,7 @@ export class TimeOrderedLeases {
     }
     this.#delivered.delivered(groupId, consumerId, request.newest)
     await leased.committed()
-    return leased.answer()
+    return leased.respond()
   }
 
   #leases(consumerId: number): ConsumerLeases {
@@ -164,7 +164,7 @@ export class TimeOrderedLeases {
   async #look(
     request: ArrivalsRequest & { readonly completeTo: number },
     gaps: Gap[],
-  ): Promise<Pick<ArrivalsAnswer, 'arrivals' | 'completeTo'> | undefined> {
+  ): Promise<Pick<ArrivalsResponse, 'arrivals' | 'completeTo'> | undefined> {
     const { windowMs, messagesMax, completeTo } = request
     const arrivals: Arrival[] = []
     let bytes = 0

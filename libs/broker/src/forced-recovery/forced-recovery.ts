@@ -1,5 +1,5 @@
 import {
-  type ForceAnswer,
+  type ForceResponse,
   type ForceOutcome,
   type GroupOrder,
   type GroupView,
@@ -116,7 +116,7 @@ export class ForcedRecovery {
   }
 
   /** Handles `POST /recovery/groups`. @throws BrokerError INVALID_REQUEST, RECOVERY_REFUSED, before any change */
-  force(body: unknown): ForceAnswer {
+  force(body: unknown): ForceResponse {
     const request = parseForceRequest(body)
     const { plan_id: planId, cluster_id: clusterId, lost } = request
     if (request.confirm !== planId)

@@ -66,11 +66,11 @@ export async function withOthers<T>(
     for (;;) {
       end.throwIfAborted()
       try {
-        const answer = await peers.link(id)?.request(RpcMethod.NODE_INFO, encodeJson({}), {
+        const response = await peers.link(id)?.request(RpcMethod.NODE_INFO, encodeJson({}), {
           timeoutMs: WAIT_MS,
           signal: end,
         })
-        if (answer !== undefined) return decodeJson(answer)
+        if (response !== undefined) return decodeJson(response)
       } catch {
         end.throwIfAborted()
       }

@@ -31,14 +31,14 @@ export async function agreeOnBootstrapMembers(parts: BootstrapParts): Promise<re
       )
     }, SAY_MS)
     try {
-      const answers = await Promise.all(
+      const responses = await Promise.all(
         others.map(async ({ id }) => {
           const uuid = uuidOf(await ask(id, signal), { brokerId, nodeUuid })
           missing.delete(id)
           return { id, uuid }
         }),
       )
-      return [{ id: brokerId, uuid: nodeUuid }, ...answers].sort((a, b) => a.id - b.id)
+      return [{ id: brokerId, uuid: nodeUuid }, ...responses].sort((a, b) => a.id - b.id)
     } finally {
       clearInterval(timer)
     }

@@ -17,9 +17,11 @@ export async function gatherSizes(parts: {
     throw new BrokerError('TIMEOUT', "this broker's database did not respond in time")
   })
   const own = Promise.race([parts.own(), tooLate])
-  const answers = await Promise.allSettled([
+  const responses = await Promise.allSettled([
     own,
     ...parts.others.map((id) => peerStatus(parts.peers, id, TIMEOUT_MS)),
   ])
-  return partitionSizes(answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : [])))
+  return partitionSizes(
+    responses.flatMap((response) => (response.status === 'fulfilled' ? [response.value] : [])),
+  )
 }

@@ -64,11 +64,11 @@ async function copyFrom(
   needed: number,
   { flush, logger, signal }: MetadataRecoveryParts,
 ): Promise<MetadataStart> {
-  const answer = await link.request(RpcMethod.META_COPY, encodeJson({}), {
+  const response = await link.request(RpcMethod.META_COPY, encodeJson({}), {
     timeoutMs: CALL_TIMEOUT_MS,
     signal,
   })
-  const { index, term, configuration, state } = decodeJson(answer) as MetadataCopy
+  const { index, term, configuration, state } = decodeJson(response) as MetadataCopy
   if (index < needed)
     throw new Error(
       `the other broker has the metadata only up to index ${index}, but the local log starts after index ${needed}`,

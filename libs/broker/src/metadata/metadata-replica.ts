@@ -26,7 +26,7 @@ import { MetadataSnapshotSource, readMetadataSnapshot } from './metadata-snapsho
 /** Number of recent commands kept for metadata followers. A follower that lags further receives a snapshot. */
 const RECENT_MAX = 10_000
 /** Maximum number of commands in one response to a follower. */
-const ENTRIES_PER_ANSWER = 2000
+const ENTRIES_PER_RESPONSE = 2000
 
 export interface MetadataEntries {
   readonly snapshot?: MetadataSnapshot
@@ -167,12 +167,12 @@ export class MetadataReplica implements StateMachine {
     if (this.#leading.leader === 0) throw this.#notLeader()
     if (from >= this.#appliedIndex && waitMs > 0) await this.#waiters.wait({ offset: from }, waitMs)
     const lag = this.#appliedIndex - from
-    if (gatherMs > 0 && lag > 0 && lag < ENTRIES_PER_ANSWER) await delay(gatherMs)
+    if (gatherMs > 0 && lag > 0 && lag < ENTRIES_PER_RESPONSE) await delay(gatherMs)
     if (from < this.#recentFrom)
       return { snapshot: this.state.toJSON(), entries: [], version: this.#appliedIndex }
     const position = this.#positionAfter(from)
-    const entries = this.#recent.slice(position, position + ENTRIES_PER_ANSWER)
-    const complete = entries.length < ENTRIES_PER_ANSWER
+    const entries = this.#recent.slice(position, position + ENTRIES_PER_RESPONSE)
+    const complete = entries.length < ENTRIES_PER_RESPONSE
     return { entries, version: complete ? this.#appliedIndex : entries.at(-1)![0] }
   }
 

@@ -165,8 +165,8 @@ export class FollowingSource implements MetadataSource {
   }
 }
 
-function decisionOf(answer: Uint8Array): Decision {
-  return decodeJson(answer) as Decision
+function decisionOf(response: Uint8Array): Decision {
+  return decodeJson(response) as Decision
 }
 
 function aliveReport(brokerId: number, clock: Clock): ActivityReport {

@@ -11,6 +11,6 @@ export async function peerStatus(
   const link = peers.link(brokerId)
   if (link === undefined)
     throw new BrokerError('BROKER_UNREACHABLE', `the address of broker ${brokerId} is not known`)
-  const answer = await link.request(RpcMethod.BROKER_STATUS, new Uint8Array(0), { timeoutMs })
-  return parseBrokerStatus(decodeJson(answer))
+  const response = await link.request(RpcMethod.BROKER_STATUS, new Uint8Array(0), { timeoutMs })
+  return parseBrokerStatus(decodeJson(response))
 }

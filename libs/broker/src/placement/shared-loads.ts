@@ -15,20 +15,20 @@ export class SharedLoads<T> {
   load(id: number): Promise<T | undefined> {
     const known = this.#asked.get(id)
     if (known !== undefined) return known.promise
-    const answer = deferred<T | undefined>()
-    this.#asked.set(id, answer)
-    if (this.#asked.size === 1) setImmediate(() => void this.#answer())
-    return answer.promise
+    const response = deferred<T | undefined>()
+    this.#asked.set(id, response)
+    if (this.#asked.size === 1) setImmediate(() => void this.#respond())
+    return response.promise
   }
 
-  async #answer(): Promise<void> {
+  async #respond(): Promise<void> {
     const asked = this.#asked
     this.#asked = new Map()
     try {
       const found = await this.#loadAll([...asked.keys()])
-      for (const [id, answer] of asked) answer.resolve(found.get(id))
+      for (const [id, response] of asked) response.resolve(found.get(id))
     } catch (error) {
-      for (const answer of asked.values()) answer.reject(toError(error))
+      for (const response of asked.values()) response.reject(toError(error))
     }
   }
 }

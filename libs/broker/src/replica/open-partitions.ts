@@ -3,14 +3,14 @@ import { PartitionStore } from '@sluice/persistence'
 import { Histogram, LATENCY_BOUNDS } from '@sluice/service'
 import type { MemberParts } from '../member-parts.js'
 import { DedupKeyPolicy, type DedupKeyPolicyParts } from './dedup-key-policy.js'
-import { EarlyAnswers } from './early-answers.js'
+import { EarlyResponses } from './early-responses.js'
 import { LeaderCounts } from './leader-counts.js'
 import { PartitionFlusher } from './partition-flusher.js'
 import { PageCache } from './page-cache.js'
 import type { PartitionReplica, ReplicaLimits } from './partition-replica.js'
 
 /** Limit on the bytes that are acknowledged with `acks: leader` but not yet committed. */
-const EARLY_ANSWERS_BYTES_MAX = 32 * 1024 * 1024
+const EARLY_RESPONSES_BYTES_MAX = 32 * 1024 * 1024
 /** Heap overhead of one cached batch, including garbage collector headroom. It dominates the cost of small batches. */
 const BATCH_OVERHEAD_BYTES = 1536
 
@@ -52,7 +52,7 @@ export function openPartitions(needs: Needs): Partitions {
         replicas: () => replicas.values(),
       }),
       pages: new PageCache({ bytesMax: config.readCacheBytesMax }),
-      earlyAnswers: new EarlyAnswers({ bytesMax: EARLY_ANSWERS_BYTES_MAX }),
+      earlyResponses: new EarlyResponses({ bytesMax: EARLY_RESPONSES_BYTES_MAX }),
       counts: new LeaderCounts(),
       clock,
       featureLevel,

@@ -50,7 +50,7 @@ import { AppendClock } from './append-clock.js'
 import { CommittedConsumers } from './committed-consumers.js'
 import { DelayedReplication } from './delayed-replication.js'
 import type { DedupKeyPolicy } from './dedup-key-policy.js'
-import type { EarlyAnswers } from './early-answers.js'
+import type { EarlyResponses } from './early-responses.js'
 import { EndWaiters } from './end-waiters.js'
 import type { LeaderCounts, TopicTraffic } from './leader-counts.js'
 import { withBytes } from './logged-batches.js'
@@ -68,7 +68,7 @@ export interface ReplicaLimits {
   /** Cache of older batches that were read from storage, shared by all replicas. */
   readonly pages: PageCache
   /** Budget for batches that are acknowledged with `acks: leader` but not yet committed. */
-  readonly earlyAnswers: EarlyAnswers
+  readonly earlyResponses: EarlyResponses
   /** Metrics counters that replicas update while they are leaders. */
   readonly counts: LeaderCounts
   readonly clock: Clock
@@ -322,13 +322,13 @@ export class PartitionReplica implements StateMachine {
     const command = encodeAppend(batch)
     stampBatch(batchOf(command), toOffset(plan.baseOffset), this.#term)
     stampAppendTime(batchOf(command), this.appendTime)
-    const isEarly = acks === 'leader' && this.#limits.earlyAnswers.hasRoomFor(command.length)
+    const isEarly = acks === 'leader' && this.#limits.earlyResponses.hasRoomFor(command.length)
     const { index, decided } = this.#proposals.propose(command, { mayWait: isEarly })
     projection.appended(index, header, plan.baseOffset, entries)
     if (isEarly) {
       this.#replication.soon(this.group)
       const onPersisted = (done: () => void): void => this.group.onPersisted(index, done)
-      const durability = await this.#limits.earlyAnswers.wait(command.length, decided, onPersisted)
+      const durability = await this.#limits.earlyResponses.wait(command.length, decided, onPersisted)
       return this.#produced(plan.baseOffset, header.recordCount, { duplicate: false, durability })
     }
     const applied = await decided

@@ -3,7 +3,7 @@ import { type Deferred, deferred, TurnoverMap } from '@sluice/foundation'
 
 interface Pending<T> {
   readonly term: number
-  readonly answer: Deferred<T>
+  readonly response: Deferred<T>
 }
 
 /**
@@ -14,17 +14,17 @@ export class PendingProposals<T> {
   readonly #byIndex = new TurnoverMap<number, Pending<T>>()
 
   wait(index: number, term: number): Promise<T> {
-    const answer = deferred<T>()
-    this.#byIndex.set(index, { term, answer })
-    return answer.promise
+    const response = deferred<T>()
+    this.#byIndex.set(index, { term, response })
+    return response.promise
   }
 
   applied(index: number, term: number, result: T): void {
     const pending = this.#byIndex.delete(index)
     if (pending === undefined) return
-    if (pending.term === term) pending.answer.resolve(result)
+    if (pending.term === term) pending.response.resolve(result)
     else
-      pending.answer.reject(
+      pending.response.reject(
         new BrokerError('NOT_LEADER', 'a new leader overwrote the log entry before it was committed', {
           component: 'broker',
           outcome: 'no',
@@ -34,7 +34,7 @@ export class PendingProposals<T> {
 
   leadershipLost(leader: number): void {
     for (const pending of this.#byIndex.values())
-      pending.answer.reject(
+      pending.response.reject(
         new BrokerError('NOT_LEADER', 'leadership was lost before the outcome was known', {
           component: 'broker',
           outcome: 'unknown',

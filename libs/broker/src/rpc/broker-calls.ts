@@ -55,12 +55,12 @@ const HANDLERS: Readonly<Partial<Record<number, Handler>>> = {
 
   [RpcMethod.COPY_OPEN]: ({ copies }, payload) => copies.open(payload),
   [RpcMethod.COPY_READ]: ({ copies }, payload) => copies.read(payload),
-  [RpcMethod.RANGE_DIGEST]: ({ ranges }, payload) => ranges.answer(RpcMethod.RANGE_DIGEST, payload),
-  [RpcMethod.RANGE_READ]: ({ ranges }, payload) => ranges.answer(RpcMethod.RANGE_READ, payload),
-  [RpcMethod.RANGE_REPAIR]: ({ ranges }, payload) => ranges.answer(RpcMethod.RANGE_REPAIR, payload),
+  [RpcMethod.RANGE_DIGEST]: ({ ranges }, payload) => ranges.respond(RpcMethod.RANGE_DIGEST, payload),
+  [RpcMethod.RANGE_READ]: ({ ranges }, payload) => ranges.respond(RpcMethod.RANGE_READ, payload),
+  [RpcMethod.RANGE_REPAIR]: ({ ranges }, payload) => ranges.respond(RpcMethod.RANGE_REPAIR, payload),
 
   [RpcMethod.BROKER_STATUS]: async ({ status }) => encodeJson(await reading(status)),
-  [RpcMethod.SQL]: ({ sql }, payload) => sql.answer(payload),
+  [RpcMethod.SQL]: ({ sql }, payload) => sql.respond(payload),
 } satisfies Record<MemberMethod, Handler>
 
 /** Dispatches the RPC requests that managers and other brokers send to a cluster member. */
@@ -72,7 +72,7 @@ export class BrokerCalls {
   }
 
   /** @throws BrokerError */
-  async answer(method: number, payload: Uint8Array): Promise<Uint8Array> {
+  async respond(method: number, payload: Uint8Array): Promise<Uint8Array> {
     const handler = HANDLERS[method]
     if (handler === undefined)
       throw new BrokerError(

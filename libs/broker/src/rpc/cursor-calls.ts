@@ -6,11 +6,11 @@ import {
   decodeReleaseCall,
   decodeSeekCall,
   decodeTimeOffsetCall,
-  encodeFetchAnswer,
+  encodeFetchResponse,
   encodeJson,
-  encodeOffsetsAnswer,
+  encodeOffsetsResponse,
   encodePosition,
-  encodePositionAnswer,
+  encodePositionResponse,
   WAIT_MS_MAX,
 } from '@sluice/contracts'
 import type { PartitionFetches } from '../delivery/consumer-fetches.js'
@@ -22,7 +22,7 @@ export function fetch(parts: CallParts, payload: Uint8Array): Promise<Uint8Array
     const replica = replicaOf(parts, request.groupId)
     const response = await parts.fetches.of(replica).fetch(request)
     replica.wasRead(response.to - response.from)
-    return encodeFetchAnswer(response)
+    return encodeFetchResponse(response)
   })
 }
 
@@ -32,18 +32,18 @@ export function read(parts: CallParts, payload: Uint8Array): Promise<Uint8Array>
     const replica = replicaOf(parts, request.groupId)
     const response = await parts.fetches.of(replica).read(request)
     replica.wasRead(response.to - response.from)
-    return encodeFetchAnswer(response)
+    return encodeFetchResponse(response)
   })
 }
 
 export async function offsets(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
   const { groupId, consumerId } = decodeOffsetsCall(payload)
-  return encodeOffsetsAnswer(await fetchesOf(parts, groupId).offsets(consumerId))
+  return encodeOffsetsResponse(await fetchesOf(parts, groupId).offsets(consumerId))
 }
 
 export async function position(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
   const { groupId, consumerId } = decodeOffsetsCall(payload)
-  return encodePositionAnswer(await fetchesOf(parts, groupId).offsets(consumerId))
+  return encodePositionResponse(await fetchesOf(parts, groupId).offsets(consumerId))
 }
 
 export async function seek(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {

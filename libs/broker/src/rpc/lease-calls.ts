@@ -9,14 +9,14 @@ import {
   decodeOffsetsCall,
   decodeResolveDeadCall,
   decodeSettleCall,
-  encodeArrivalsAnswer,
+  encodeArrivalsResponse,
   encodeHeldRanges,
-  encodeIsEmptyAnswer,
+  encodeIsEmptyResponse,
   encodeJson,
-  encodeLeaseAnswer,
+  encodeLeaseResponse,
   encodePosition,
   encodeRanges,
-  type LeaseAnswer,
+  type LeaseResponse,
   type LeaseCall,
   WAIT_MS_MAX,
 } from '@sluice/contracts'
@@ -83,7 +83,7 @@ export async function counts(parts: CallParts, payload: Uint8Array): Promise<Uin
 
 export async function arrivals(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
   const request = decodeArrivalsCall(payload)
-  return encodeArrivalsAnswer(await reading(() => timeOrderedOf(parts, request.groupId).arrivals(request)))
+  return encodeArrivalsResponse(await reading(() => timeOrderedOf(parts, request.groupId).arrivals(request)))
 }
 
 export async function leaseChosen(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
@@ -116,17 +116,17 @@ export async function held(parts: CallParts, payload: Uint8Array): Promise<Uint8
 export async function isEmpty(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
   const request = decodeIsEmptyCall(payload)
   const partition = request.isLeased ? leasesOf(parts, request.groupId) : fetchesOf(parts, request.groupId)
-  return encodeIsEmptyAnswer(await partition.isEmpty(request))
+  return encodeIsEmptyResponse(await partition.isEmpty(request))
 }
 
 /** Counts the leased messages for the metrics, and encodes the response. */
 function encodeLeased(
   { replicas }: CallParts,
   { groupId, isLegacy }: Pick<LeaseCall, 'groupId' | 'isLegacy'>,
-  response: LeaseAnswer,
+  response: LeaseResponse,
 ): Uint8Array {
   replicas.get(groupId)?.wasRead(response.parts.reduce((sum, { from, to }) => sum + to - from, 0))
-  return encodeLeaseAnswer(response, isLegacy)
+  return encodeLeaseResponse(response, isLegacy)
 }
 
 function leasesOf(parts: CallParts, groupId: number): MessageLeases {

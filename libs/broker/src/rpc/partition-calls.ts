@@ -3,25 +3,25 @@ import {
   decodeResolveKeysCall,
   decodeTrimCall,
   encodeJson,
-  encodeProduceAnswer,
-  encodeResolveKeysAnswer,
+  encodeProduceResponse,
+  encodeResolveKeysResponse,
 } from '@sluice/contracts'
 import type { Durability } from '@sluice/domain'
 import { type CallParts, replicaOf } from './call-parts.js'
 
 export async function produce(parts: CallParts, payload: Uint8Array, acks: Durability): Promise<Uint8Array> {
   const { groupId, batch } = decodeProduceCall(payload)
-  return encodeProduceAnswer(await replicaOf(parts, groupId).produce(batch, acks))
+  return encodeProduceResponse(await replicaOf(parts, groupId).produce(batch, acks))
 }
 
 export async function resolveKeys(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
   const { groupId, ids } = decodeResolveKeysCall(payload)
-  return encodeResolveKeysAnswer(await replicaOf(parts, groupId).resolveKeys(ids))
+  return encodeResolveKeysResponse(await replicaOf(parts, groupId).resolveKeys(ids))
 }
 
 export async function findDedupKeys(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
   const { groupId, ids } = decodeResolveKeysCall(payload)
-  return encodeResolveKeysAnswer(await replicaOf(parts, groupId).findDedupKeys(ids))
+  return encodeResolveKeysResponse(await replicaOf(parts, groupId).findDedupKeys(ids))
 }
 
 export async function trim(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {

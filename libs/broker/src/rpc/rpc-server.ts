@@ -1,4 +1,4 @@
-import { decodeJson, encodeJson, errorBody, type NodeInfoAnswer, RpcMethod } from '@sluice/contracts'
+import { decodeJson, encodeJson, errorBody, type NodeInfoResponse, RpcMethod } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { messageOf, systemClock } from '@sluice/foundation'
 import { type NodeId, RaftDecodeError, type RaftHost } from '@sluice/raft'
@@ -26,7 +26,7 @@ interface RpcParts {
   readonly membership: {
     /** `undefined` until the broker has joined a cluster. */
     readonly member: Member | undefined
-    readonly info: NodeInfoAnswer
+    readonly info: NodeInfoResponse
     join(json: unknown): Promise<void>
   }
   readonly time: Pick<ClockSync, 'report'>
@@ -91,8 +91,8 @@ class RpcEndpoint {
     const startedMs = systemClock.monotonic()
     try {
       const response = await (this.#tracedCommits === undefined
-        ? member.calls.answer(method, payload)
-        : this.#tracedCommits.during(method, payload, () => member.calls.answer(method, payload)))
+        ? member.calls.respond(method, payload)
+        : this.#tracedCommits.during(method, payload, () => member.calls.respond(method, payload)))
       callTimes.succeeded(method, startedMs)
       return response
     } catch (error) {

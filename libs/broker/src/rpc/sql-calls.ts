@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import path from 'node:path'
-import { decodeJson, encodeJson, parseSqlCall, type SqlAnswer } from '@sluice/contracts'
+import { decodeJson, encodeJson, parseSqlCall, type SqlResponse } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { networkReason, readIfPresent, writeDurably } from '@sluice/foundation'
 import { ReaderRoleError, SqlReader } from '@sluice/postgres'
@@ -50,13 +50,13 @@ export class SqlCalls {
   }
 
   /** @throws BrokerError INVALID_REQUEST, SQL_ROLE_MISSING, OVERLOADED, STORAGE_FAILED */
-  async answer(payload: Uint8Array): Promise<Uint8Array> {
+  async respond(payload: Uint8Array): Promise<Uint8Array> {
     const { query, rowsMax } = parseSqlCall(decodeJson(payload))
     this.#reader ??= this.#open()
     const reader = await this.#reader
     try {
-      const answer: SqlAnswer = await reader.read(query, { rowsMax, charactersMax: CHARACTERS_MAX })
-      return encodeJson(answer)
+      const response: SqlResponse = await reader.read(query, { rowsMax, charactersMax: CHARACTERS_MAX })
+      return encodeJson(response)
     } catch (error) {
       throw failureOf(error)
     }

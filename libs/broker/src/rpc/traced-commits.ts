@@ -34,9 +34,9 @@ export class TracedCommits {
     const isProduce = method === RpcMethod.PRODUCE || method === RpcMethod.PRODUCE_TO_LEADER
     const steps = isProduce && this.#announced.size > 0 ? this.#begin(payload) : []
     try {
-      const answer = await run()
+      const response = await run()
       for (const step of steps) step.end(200)
-      return answer
+      return response
     } catch (error) {
       for (const step of steps) step.end()
       throw error

@@ -32,15 +32,15 @@ export class MemoryMetadata {
     this.#wake()
   }
 
-  answerPropose(payload: Uint8Array): Uint8Array {
+  respondToPropose(payload: Uint8Array): Uint8Array {
     return encodeJson(this.propose(parseMetadataCommand(decodeJson(payload))))
   }
 
-  answerVersion(): Uint8Array {
+  respondToVersion(): Uint8Array {
     return encodeJson({ version: this.#index })
   }
 
-  async answerFollow(payload: Uint8Array): Promise<Uint8Array> {
+  async respondToFollow(payload: Uint8Array): Promise<Uint8Array> {
     const { from, waitMs } = decodeJson(payload) as { from: number; waitMs: number }
     if (this.#index <= from) await this.#updates(waitMs)
     const isOld = from < this.compactedIndex

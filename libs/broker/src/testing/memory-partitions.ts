@@ -7,7 +7,7 @@ import { type NodeId, type RaftGroupId, RaftHost, VolatileStore } from '@sluice/
 import { BrokerCalls } from '../rpc/broker-calls.js'
 import { ConsumerFetches } from '../delivery/consumer-fetches.js'
 import { DedupKeyPolicy } from '../replica/dedup-key-policy.js'
-import { EarlyAnswers } from '../replica/early-answers.js'
+import { EarlyResponses } from '../replica/early-responses.js'
 import { LeaderCounts } from '../replica/leader-counts.js'
 import { PageCache } from '../replica/page-cache.js'
 import { PartitionReader } from '../delivery/partition-reader.js'
@@ -69,8 +69,8 @@ export class MemoryPartitions {
     return partition
   }
 
-  answer(method: number, payload: Uint8Array): Promise<Uint8Array> {
-    return this.#calls.answer(method, payload)
+  respond(method: number, payload: Uint8Array): Promise<Uint8Array> {
+    return this.#calls.respond(method, payload)
   }
 
   close(): void {
@@ -100,7 +100,7 @@ export class MemoryPartition {
           replicas: () => [this.replica],
         }),
         pages: new PageCache({ bytesMax: BYTES_MAX }),
-        earlyAnswers: new EarlyAnswers({ bytesMax: BYTES_MAX }),
+        earlyResponses: new EarlyResponses({ bytesMax: BYTES_MAX }),
         counts: new LeaderCounts(),
         clock,
         featureLevel: () => state.settings.featureLevel,

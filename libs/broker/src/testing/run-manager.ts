@@ -4,12 +4,12 @@ import { eventually } from '@sluice/foundation/testing'
 import { type Logger, pino } from 'pino'
 import { TestCluster } from './test-cluster.js'
 
-export interface ManagerAnswer {
+export interface ManagerResponse {
   readonly status: number
   readonly body: Record<string, unknown>
 }
 
-interface InjectedAnswer {
+interface InjectedResponse {
   readonly statusCode: number
   json(): unknown
 }
@@ -22,7 +22,7 @@ interface Manager {
       readonly url: string
       readonly headers: Record<string, string>
       readonly payload?: string
-    }): Promise<InjectedAnswer>
+    }): Promise<InjectedResponse>
   }
   stop(): Promise<void>
 }
@@ -38,7 +38,7 @@ export interface RunningManager<M extends Manager> {
     url: string,
     body?: unknown,
     headers?: Record<string, string>,
-  ) => Promise<ManagerAnswer>
+  ) => Promise<ManagerResponse>
   stop(): Promise<void>
 }
 
@@ -75,10 +75,10 @@ export async function runManager<M extends Manager>(
       headers: { ...(body === undefined ? {} : { 'content-type': 'application/json' }), ...headers },
       ...(body === undefined ? {} : { payload: typeof body === 'string' ? body : JSON.stringify(body) }),
     })
-    const answer = response.json() as Record<string, unknown>
-    const defect = response.statusCode === 200 ? undocumented(method, url, answer) : undefined
+    const reply = response.json() as Record<string, unknown>
+    const defect = response.statusCode === 200 ? undocumented(method, url, reply) : undefined
     if (defect !== undefined) throw new Error(defect)
-    return { status: response.statusCode, body: answer }
+    return { status: response.statusCode, body: reply }
   }
   await eventually(async () => {
     if ((await call('GET', '/health/ready')).status !== 200) throw new Error('not ready')

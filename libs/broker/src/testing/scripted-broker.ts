@@ -5,11 +5,15 @@ import { BrokerError } from '@sluice/domain'
 import { messageOf } from '@sluice/foundation'
 import { type RpcPeer, RpcServer } from '@sluice/rpc'
 
-type ScriptedAnswer = (method: number, payload: Uint8Array, peer: RpcPeer) => Uint8Array | Promise<Uint8Array>
+type ScriptedResponse = (
+  method: number,
+  payload: Uint8Array,
+  peer: RpcPeer,
+) => Uint8Array | Promise<Uint8Array>
 
 /** A fake broker that accepts real RPC connections from managers and responds as a test directs. */
 export class ScriptedBroker {
-  readonly #answer: ScriptedAnswer
+  readonly #response: ScriptedResponse
   readonly #clusterId: () => string
   readonly #nodeId: string
   #http: Server | undefined
@@ -19,11 +23,11 @@ export class ScriptedBroker {
   constructor(parts: {
     readonly nodeId: string
     readonly clusterId: () => string
-    readonly answer: ScriptedAnswer
+    readonly respond: ScriptedResponse
   }) {
     this.#nodeId = parts.nodeId
     this.#clusterId = parts.clusterId
-    this.#answer = parts.answer
+    this.#response = parts.respond
   }
 
   get port(): number {
@@ -39,7 +43,7 @@ export class ScriptedBroker {
     const rpc = new RpcServer({
       identity: () => ({ clusterId: this.#clusterId(), nodeId: this.#nodeId, role: 'broker' }),
       handlers: {
-        request: (method, payload, peer) => this.#answer(method, payload, peer),
+        request: (method, payload, peer) => this.#response(method, payload, peer),
         message: () => undefined,
       },
       encodeError: (error) => ({

@@ -42,7 +42,7 @@ export class TestCluster {
       const broker = new ScriptedBroker({
         nodeId: `broker-${id}`,
         clusterId: () => cluster.clusterId,
-        answer: (method, payload) => cluster.#answer({ method, brokerId: id, payload }),
+        respond: (method, payload) => cluster.#respond({ method, brokerId: id, payload }),
       })
       await broker.start()
       cluster.#brokers.set(id, broker)
@@ -98,7 +98,7 @@ export class TestCluster {
     await Promise.all(Array.from(this.#brokers.values(), (broker) => broker.stop()))
   }
 
-  #answer(call: BrokerCall): Uint8Array | Promise<Uint8Array> {
+  #respond(call: BrokerCall): Uint8Array | Promise<Uint8Array> {
     this.calls.push(call)
     return this.script(call, () => this.#carryOut(call))
   }
@@ -106,13 +106,13 @@ export class TestCluster {
   #carryOut({ method, payload, brokerId }: BrokerCall): Uint8Array | Promise<Uint8Array> {
     switch (method) {
       case RpcMethod.META_FOLLOW:
-        return this.metadata.answerFollow(payload)
+        return this.metadata.respondToFollow(payload)
       case RpcMethod.META_PROPOSE:
         this.#leads(this.metadataLeader, brokerId)
-        return this.metadata.answerPropose(payload)
+        return this.metadata.respondToPropose(payload)
       case RpcMethod.META_VERSION:
         this.#leads(this.metadataLeader, brokerId)
-        return this.metadata.answerVersion()
+        return this.metadata.respondToVersion()
       case RpcMethod.ACTIVITY:
         this.#leads(this.metadataLeader, brokerId)
         this.activity.push(decodeJson(payload))
@@ -129,13 +129,13 @@ export class TestCluster {
           led: 0,
         })
       case RpcMethod.FIND_DEAD:
-        return this.#partitions.answer(method, payload)
+        return this.#partitions.respond(method, payload)
       default: {
         const groupId = new DataView(payload.buffer, payload.byteOffset).getUint32(0, true)
         const partition = this.#partitions.get(groupId)
-        if (partition === undefined) return this.#partitions.answer(method, payload)
+        if (partition === undefined) return this.#partitions.respond(method, payload)
         this.#leads(this.leaderOf(groupId), brokerId)
-        return partition.leader().then(() => this.#partitions.answer(method, payload))
+        return partition.leader().then(() => this.#partitions.respond(method, payload))
       }
     }
   }

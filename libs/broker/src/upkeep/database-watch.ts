@@ -18,7 +18,7 @@ export interface DatabaseWatchParts {
   /** Checks that the database still has the metadata. */
   readonly checkMetadata: () => Promise<void>
   /** Timeout after which an unresponsive database counts as failing. */
-  readonly answerMs: number
+  readonly responseMs: number
   readonly logger: Logger
 }
 
@@ -52,11 +52,11 @@ export class DatabaseWatch {
 
   /** Runs one check and updates `failure`. */
   async look(): Promise<void> {
-    const { answerMs, logger } = this.#parts
+    const { responseMs, logger } = this.#parts
     const silence = setTimeout(() => {
-      this.#failure = `PostgreSQL has not responded for ${answerMs} ms`
+      this.#failure = `PostgreSQL has not responded for ${responseMs} ms`
       logger.error('the database is not responding')
-    }, answerMs)
+    }, responseMs)
     try {
       await this.#checkSafety()
       if (!(await this.#hasSameChecksum())) await this.#findLost()

@@ -22,7 +22,7 @@ import { Retention } from './retention.js'
 import { TopicCompaction } from './topic-compaction.js'
 
 /** Timeout after which an unresponsive database counts as failing. */
-const DATABASE_ANSWER_MS = 5000
+const DATABASE_RESPONSE_MS = 5000
 
 interface Needs extends Pick<
   MemberParts,
@@ -118,7 +118,7 @@ function openDatabaseWatch({ config, database, partitions, metadata, reopen, log
     },
     lost: reopen,
     checkMetadata: metadata.checkDatabase,
-    answerMs: DATABASE_ANSWER_MS,
+    responseMs: DATABASE_RESPONSE_MS,
     logger: logger.child({ part: 'database-watch' }),
   })
 }

@@ -45,7 +45,7 @@ const ALARMS_MAX = 100
 const BEHIND_TRIES = 20
 const PATIENCE_MS = 250
 
-interface Answer {
+interface Reply {
   readonly broker: number
   readonly digest?: RangeDigest
   readonly reason?: string
@@ -103,13 +103,13 @@ export class ReplicaCheck {
     if (from >= end) return { ...nothing, to: from }
     const to = await this.#ranges.endOf({ groupId, from, to: end })
     const range = { groupId, from, to }
-    const answers = await this.#askAll(replicas, range, awaitReplicas)
+    const responses = await this.#askAll(replicas, range, awaitReplicas)
     const found = {
       ...nothing,
       to,
-      unchecked: answers.flatMap(({ broker, reason }) => (reason === undefined ? [] : [{ broker, reason }])),
+      unchecked: responses.flatMap(({ broker, reason }) => (reason === undefined ? [] : [{ broker, reason }])),
     }
-    const compared = answers.filter(({ digest }) => digest !== undefined)
+    const compared = responses.filter(({ digest }) => digest !== undefined)
     if (compared.length < 2) return found
     this.#rangesChecked++
     const digests = compared.map(({ digest }) => digest!.digest)
@@ -132,32 +132,32 @@ export class ReplicaCheck {
     replicas: readonly number[],
     range: BatchRange,
     awaitReplicas: boolean,
-  ): Promise<readonly Answer[]> {
+  ): Promise<readonly Reply[]> {
     for (let attempt = 1; ; attempt++) {
-      const answers = await Promise.all(replicas.map((broker) => this.#ask(broker, range, awaitReplicas)))
-      const own = answers.find(({ broker }) => broker === this.#brokerId)?.digest
-      const isBehind = ({ digest }: Answer): boolean =>
+      const responses = await Promise.all(replicas.map((broker) => this.#ask(broker, range, awaitReplicas)))
+      const own = responses.find(({ broker }) => broker === this.#brokerId)?.digest
+      const isBehind = ({ digest }: Reply): boolean =>
         own !== undefined && digest !== undefined && !isComparable(own, digest)
-      if (!answers.some(isBehind)) return answers
+      if (!responses.some(isBehind)) return responses
       if (!awaitReplicas || attempt === BEHIND_TRIES)
-        return answers.map((answer) =>
-          isBehind(answer)
-            ? { broker: answer.broker, reason: 'the range was just compacted', isBehind: true }
-            : answer,
+        return responses.map((response) =>
+          isBehind(response)
+            ? { broker: response.broker, reason: 'the range was just compacted', isBehind: true }
+            : response,
         )
       await delay(PATIENCE_MS)
     }
   }
 
-  async #ask(broker: number, range: BatchRange, awaitReplicas: boolean): Promise<Answer> {
+  async #ask(broker: number, range: BatchRange, awaitReplicas: boolean): Promise<Reply> {
     for (let attempt = 1; ; attempt++) {
-      const answer = await this.#askOnce(broker, range)
-      if (answer.isBehind !== true || !awaitReplicas || attempt === BEHIND_TRIES) return answer
+      const response = await this.#askOnce(broker, range)
+      if (response.isBehind !== true || !awaitReplicas || attempt === BEHIND_TRIES) return response
       await delay(PATIENCE_MS)
     }
   }
 
-  async #askOnce(broker: number, range: BatchRange): Promise<Answer> {
+  async #askOnce(broker: number, range: BatchRange): Promise<Reply> {
     try {
       const digest =
         broker === this.#brokerId

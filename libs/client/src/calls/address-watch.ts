@@ -29,7 +29,7 @@ export class AddressWatch {
   }
 
   /** Awaits a response. @throws SluiceError UNREACHABLE when the address fails its liveness check first */
-  guard<T>(answer: Promise<T>): Promise<T> {
+  guard<T>(response: Promise<T>): Promise<T> {
     return new Promise<T>((resolve, reject) => {
       const call = { since: performance.now(), giveUp: reject }
       this.#waiting.add(call)
@@ -38,7 +38,7 @@ export class AddressWatch {
         this.#waiting.delete(call)
         if (this.#waiting.size === 0) this.#stop()
       }
-      void answer.then(resolve, reject).finally(settled)
+      void response.then(resolve, reject).finally(settled)
     })
   }
 

@@ -1,6 +1,6 @@
 import { type Dispatcher, request } from 'undici'
 import { SluiceError } from '../sluice-error.js'
-import type { Answer, Attempt } from './call.js'
+import type { Reply, Attempt } from './call.js'
 import type { ClusterAddress } from './cluster-address.js'
 
 /** Codes of errors that occur before a connection is established, so the request was not sent. */
@@ -21,7 +21,7 @@ export async function attempt(
   dispatcher: Dispatcher,
   { base, authorization }: ClusterAddress,
   { method, path, body, idempotencyKey, timeoutMs, signal }: Attempt,
-): Promise<Answer> {
+): Promise<Reply> {
   signal?.throwIfAborted()
   try {
     const response = await request(base + path, {
@@ -37,7 +37,7 @@ export async function attempt(
       bodyTimeout: timeoutMs,
       signal: signal ?? null,
     })
-    return answerOf(base, response, await response.body.text())
+    return responseOf(base, response, await response.body.text())
   } catch (error) {
     signal?.throwIfAborted()
     if (error instanceof SluiceError) throw error
@@ -45,20 +45,20 @@ export async function attempt(
   }
 }
 
-function answerOf(
+function responseOf(
   base: string,
   { statusCode: status, headers }: Pick<Dispatcher.ResponseData, 'statusCode' | 'headers'>,
   text: string,
-): Answer {
-  const answer = parse(text)
-  if (answer?.['status'] === 'success') return answer
-  if (answer?.['status'] === 'failure' && typeof answer['code'] === 'string') {
-    const { code, message, retriable, outcome } = answer
+): Reply {
+  const response = parse(text)
+  if (response?.['status'] === 'success') return response
+  if (response?.['status'] === 'failure' && typeof response['code'] === 'string') {
+    const { code, message, retriable, outcome } = response
     throw new SluiceError(code, typeof message === 'string' ? message : code, {
       retriable: retriable === true,
       outcome: outcome === 'no' ? 'no' : 'unknown',
       retryAfterMs: retryAfterMsOf(headers),
-      answer,
+      response,
     })
   }
   throw new SluiceError(
@@ -79,10 +79,10 @@ function retryAfterMsOf(headers: Dispatcher.ResponseData['headers']): number {
   return /^[0-9]{1,6}$/.test(text) ? Number(text) * 1000 : 0
 }
 
-function parse(text: string): Answer | undefined {
+function parse(text: string): Reply | undefined {
   try {
     const value: unknown = JSON.parse(text)
-    return typeof value === 'object' && value !== null ? (value as Answer) : undefined
+    return typeof value === 'object' && value !== null ? (value as Reply) : undefined
   } catch {
     return undefined
   }

@@ -1,5 +1,5 @@
 /** The JSON body of a successful response. */
-export type Answer = Readonly<Record<string, unknown>>
+export type Reply = Readonly<Record<string, unknown>>
 
 export interface Attempt {
   readonly method: 'GET' | 'POST' | 'PATCH' | 'DELETE'

@@ -6,7 +6,7 @@ import { AddressWatch } from './address-watch.js'
 import { attempt } from './attempt.js'
 import { backOffMs } from './back-off.js'
 import { readCaFile } from './ca-file.js'
-import type { Answer, Attempt } from './call.js'
+import type { Reply, Attempt } from './call.js'
 import type { ClusterAddress } from './cluster-address.js'
 
 export interface CallOptions {
@@ -25,7 +25,7 @@ export interface CallOptions {
  * The response timeout in milliseconds. It exceeds the load balancer's default of 15 s, so that its error arrives
  * first.
  */
-const ANSWER_MS = 30_000
+const RESPONSE_MS = 30_000
 const CONNECT_MS = 5000
 /**
  * How long a cluster that has never responded is retried, in milliseconds. It is short, because the address may be
@@ -73,7 +73,7 @@ export class ClusterCalls {
    * @throws SluiceError the last failure, with outcome `unknown` if any attempt may have taken effect; or the abort
    * reason of `signal`
    */
-  post(path: string, body: object | string, options: CallOptions): Promise<Answer> {
+  post(path: string, body: object | string, options: CallOptions): Promise<Reply> {
     const text = typeof body === 'string' ? body : JSON.stringify(body)
     const { idempotencyKey = newKey() } = options
     return this.#repeat({ method: 'POST', path, body: text, idempotencyKey }, options)
@@ -88,7 +88,7 @@ export class ClusterCalls {
     path: string,
     body: object | undefined,
     options: CallOptions,
-  ): Promise<Answer> {
+  ): Promise<Reply> {
     const text = body === undefined ? undefined : JSON.stringify(body)
     const call = { method, path: path.replace(/^\//, ''), body: text, idempotencyKey: undefined }
     return this.#repeat(call, options, method === 'GET')
@@ -98,17 +98,17 @@ export class ClusterCalls {
     call: Omit<Attempt, 'timeoutMs' | 'signal'>,
     { deadline, waitMs = 0, signal, onFailure }: CallOptions,
     mayRepeat = true,
-  ): Promise<Answer> {
+  ): Promise<Reply> {
     const firstContactDeadline = performance.now() + FIRST_CONTACT_MS
     let isInDoubt = false
     for (let failures = 1; ; failures++) {
       const index = this.#current
       try {
-        const timeoutMs = ANSWER_MS + waitMs
+        const timeoutMs = RESPONSE_MS + waitMs
         const trying = attempt(this.#dispatcher, this.#addresses[index]!, { ...call, timeoutMs, signal })
-        const answer = await this.#watches[index]!.guard(trying)
+        const response = await this.#watches[index]!.guard(trying)
         this.#wasReached = true
-        return answer
+        return response
       } catch (error) {
         if (!(error instanceof SluiceError)) throw error
         onFailure?.(error)
@@ -130,8 +130,8 @@ export class ClusterCalls {
 /** Sets the outcome of an error to `unknown`, because an earlier attempt may have taken effect. */
 function inDoubt(error: SluiceError): SluiceError {
   if (error.outcome === 'unknown') return error
-  const { code, message, retriable, retryAfterMs, answer } = error
-  const details = { retriable, outcome: 'unknown', retryAfterMs, answer, cause: error } as const
+  const { code, message, retriable, retryAfterMs, response } = error
+  const details = { retriable, outcome: 'unknown', retryAfterMs, response, cause: error } as const
   return new SluiceError(code, message, details)
 }
 

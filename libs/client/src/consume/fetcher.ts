@@ -40,7 +40,7 @@ export class Fetcher {
    */
   constructor(registration: Registration, onSkipped: (skipped: Skipped | undefined) => void) {
     this.#registration = registration
-    this.#onFailure = ({ answer }) => onSkipped(answer['skipped'] as Skipped | undefined)
+    this.#onFailure = ({ response }) => onSkipped(response['skipped'] as Skipped | undefined)
   }
 
   /** Ends the request in flight. It may still return messages, which the caller has to release. */
@@ -109,10 +109,10 @@ export class Fetcher {
 
   async #consume(fields: object, newer: object, options: CallOptions): Promise<Fetched> {
     const body = { fields, newer }
-    const answer = await postWithNewerFields(this.#registration, 'consumer/consume', body, {
+    const response = await postWithNewerFields(this.#registration, 'consumer/consume', body, {
       ...options,
       onFailure: this.#onFailure,
     })
-    return answer as unknown as Fetched
+    return response as unknown as Fetched
   }
 }

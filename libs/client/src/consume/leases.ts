@@ -113,7 +113,7 @@ export class Leases {
       () => new Set(),
       (error: unknown) => {
         if (!isCode(error, 'LEASE_EXPIRED')) throw error
-        return new Set((error as SluiceError).answer['ack_ids'] as readonly unknown[])
+        return new Set((error as SluiceError).response['ack_ids'] as readonly unknown[])
       },
     )
     for (const delivery of deliveries)

@@ -1,4 +1,4 @@
-import type { Answer } from '../calls/call.js'
+import type { Reply } from '../calls/call.js'
 import type { CallOptions } from '../calls/cluster-calls.js'
 import { SluiceError } from '../sluice-error.js'
 import type { Registration } from './registration.js'
@@ -12,14 +12,14 @@ export async function postWithNewerFields(
   path: string,
   { fields, newer }: { readonly fields: object; readonly newer: object },
   options: CallOptions,
-): Promise<Answer> {
+): Promise<Reply> {
   const body = { ...identity, ...fields }
   if (leases?.isLegacy === false)
     try {
       return await calls.post(path, { ...body, ...newer }, options)
     } catch (error) {
       const isUnknown = error instanceof SluiceError && error.code === 'INVALID_REQUEST'
-      if (!isUnknown || !Object.hasOwn(newer, String(error.answer['field']))) throw error
+      if (!isUnknown || !Object.hasOwn(newer, String(error.response['field']))) throw error
     }
   return calls.post(path, body, options)
 }

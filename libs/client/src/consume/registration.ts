@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { hostname } from 'node:os'
-import type { Answer } from '../calls/call.js'
+import type { Reply } from '../calls/call.js'
 import type { CallOptions, ClusterCalls } from '../calls/cluster-calls.js'
 import { createTopic } from '../calls/create-topic.js'
 import { withLateAbort } from '../calls/late-abort.js'
@@ -58,24 +58,24 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
   }
   const call = { deadline: performance.now() + timeoutMs, signal }
   // Without the response, a consumer that has no group could never be deregistered.
-  const post = (): Promise<Answer> =>
+  const post = (): Promise<Reply> =>
     group === undefined
       ? withLateAbort(signal, CLEANUP_MS, (late) =>
           calls.post('consumer/register', body, { ...call, signal: late }),
         )
       : calls.post('consumer/register', body, call)
-  const answer = await post().catch(async (error: unknown) => {
+  const response = await post().catch(async (error: unknown) => {
     // A group may start before the first publish. Without a group, the name is more likely misspelt.
     if (group === undefined || !isCode(error, 'TOPIC_NOT_FOUND')) throw error
     await createTopic(calls, { topic_name: topic }, call)
     return post()
   })
-  const settings = answer['settings'] as ReportedSettings | undefined
+  const settings = response['settings'] as ReportedSettings | undefined
   const isPartitionOrdered = (settings?.order ?? options.order) === 'partition'
   const registration = {
     calls,
     timeoutMs,
-    identity: { consumer_id: Number(answer['consumer_id']), topic_name: topic },
+    identity: { consumer_id: Number(response['consumer_id']), topic_name: topic },
     isGroup: group !== undefined,
     member: group !== undefined && isPartitionOrdered ? newMember() : undefined,
     isPartitionOrdered,

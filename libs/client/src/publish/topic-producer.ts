@@ -174,11 +174,11 @@ export class TopicProducer {
     const acks = acksOf(batch)
     const wait = acks === undefined ? '' : `,"acks":${JSON.stringify(acks)}`
     const head = `{"producer_id":${this.#producerId},"topic_name":${JSON.stringify(topic)}${offset}${wait}`
-    const answer = await calls.post('producer/produce', `${head},"messages":[${messages}]}`, { deadline })
-    const places = answer['messages']
+    const response = await calls.post('producer/produce', `${head},"messages":[${messages}]}`, { deadline })
+    const places = response['messages']
     if (Array.isArray(places) && places.length === batch.length) {
       // An older cluster does not report the durability, and always waits for a quorum.
-      const durability = answer['durability'] === 'leader' ? 'leader' : 'quorum'
+      const durability = response['durability'] === 'leader' ? 'leader' : 'quorum'
       return (places as Omit<Published, 'durability'>[]).map((place) => ({ ...place, durability }))
     }
     throw new SluiceError(
@@ -204,6 +204,6 @@ export async function registerProducer(
   topic: string,
   deadline: number,
 ): Promise<number> {
-  const answer = await calls.post('producer/register', { topic_name: topic }, { deadline })
-  return Number(answer['producer_id'])
+  const response = await calls.post('producer/register', { topic_name: topic }, { deadline })
+  return Number(response['producer_id'])
 }

@@ -38,7 +38,7 @@ export interface Arrival {
   readonly size: number
 }
 
-export interface ArrivalsAnswer {
+export interface ArrivalsResponse {
   /** The available messages in offset order. */
   readonly arrivals: readonly Arrival[]
   /** The watermark: no other available message has, or will have, an append time before this time. */
@@ -88,8 +88,8 @@ export function decodeArrivalsCall(bytes: Uint8Array): ArrivalsCall {
   }
 }
 
-export function encodeArrivalsAnswer(answer: ArrivalsAnswer): Uint8Array {
-  const { arrivals, completeTo, newest, now, hasSkipped = false } = answer
+export function encodeArrivalsResponse(response: ArrivalsResponse): Uint8Array {
+  const { arrivals, completeTo, newest, now, hasSkipped = false } = response
   const writer = new BinaryWriter(3 * 8 + 4 + arrivals.length * ARRIVAL_BYTES + (hasSkipped ? 1 : 0))
     .natural(completeTo)
     .natural(newest)
@@ -101,7 +101,7 @@ export function encodeArrivalsAnswer(answer: ArrivalsAnswer): Uint8Array {
   return writer.bytes
 }
 
-export function decodeArrivalsAnswer(bytes: Uint8Array): ArrivalsAnswer {
+export function decodeArrivalsResponse(bytes: Uint8Array): ArrivalsResponse {
   const reader = new BinaryReader(bytes)
   const [completeTo, newest, now] = [reader.natural(), reader.natural(), reader.natural()]
   const arrivals: Arrival[] = []

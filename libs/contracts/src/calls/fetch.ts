@@ -24,7 +24,7 @@ export interface FetchCall extends FetchRequest {
   readonly groupId: number
 }
 
-export interface FetchAnswer {
+export interface FetchResponse {
   /** The delivered messages have the offsets [from, to). */
   readonly from: number
   readonly to: number
@@ -82,23 +82,23 @@ export function decodeFetchCall(bytes: Uint8Array): FetchCall {
   }
 }
 
-export function encodeFetchAnswer(answer: FetchAnswer): Uint8Array {
+export function encodeFetchResponse(response: FetchResponse): Uint8Array {
   let size = 6 * 8 + 1 + 4
-  for (const batch of answer.batches) size += 4 + batch.length
+  for (const batch of response.batches) size += 4 + batch.length
   const writer = new BinaryWriter(size)
-    .natural(answer.from)
-    .natural(answer.to)
-    .natural(answer.cursor)
-    .natural(answer.end)
-    .natural(answer.logStart)
-    .u8(answer.granted ? 1 : 0)
-    .natural(answer.skipped)
-    .u32(answer.batches.length)
-  for (const batch of answer.batches) writer.u32(batch.length).raw(batch)
+    .natural(response.from)
+    .natural(response.to)
+    .natural(response.cursor)
+    .natural(response.end)
+    .natural(response.logStart)
+    .u8(response.granted ? 1 : 0)
+    .natural(response.skipped)
+    .u32(response.batches.length)
+  for (const batch of response.batches) writer.u32(batch.length).raw(batch)
   return writer.bytes
 }
 
-export function decodeFetchAnswer(bytes: Uint8Array): FetchAnswer {
+export function decodeFetchResponse(bytes: Uint8Array): FetchResponse {
   const reader = new BinaryReader(bytes)
   const from = reader.natural()
   const to = reader.natural()

@@ -16,7 +16,7 @@ export interface MemberCall {
 }
 
 /** The partition assignment of a consumer group, and its recent changes. */
-export interface MembersAnswer {
+export interface MembersResponse {
   readonly members: readonly { readonly member: string; readonly partitions: readonly number[] }[]
   readonly moves: readonly {
     readonly partition: number

@@ -16,7 +16,7 @@ export interface IsEmptyCall extends IsEmptyRequest {
   readonly groupId: number
 }
 
-export interface IsEmptyAnswer {
+export interface IsEmptyResponse {
   /** True is as reliable as an empty response to FETCH or LEASE. False does not guarantee that there is a message. */
   readonly isEmpty: boolean
   /**
@@ -45,13 +45,13 @@ export function decodeIsEmptyCall(bytes: Uint8Array): IsEmptyCall {
   return call
 }
 
-export function encodeIsEmptyAnswer({ isEmpty, end }: IsEmptyAnswer): Uint8Array {
+export function encodeIsEmptyResponse({ isEmpty, end }: IsEmptyResponse): Uint8Array {
   return new BinaryWriter(9).u8(isEmpty ? 1 : 0).natural(end).bytes
 }
 
-export function decodeIsEmptyAnswer(bytes: Uint8Array): IsEmptyAnswer {
+export function decodeIsEmptyResponse(bytes: Uint8Array): IsEmptyResponse {
   const reader = new BinaryReader(bytes)
-  const answer = { isEmpty: reader.u8() === 1, end: reader.natural() }
+  const response = { isEmpty: reader.u8() === 1, end: reader.natural() }
   reader.end()
-  return answer
+  return response
 }

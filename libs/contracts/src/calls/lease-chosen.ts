@@ -7,7 +7,7 @@ export interface ChosenRange {
 }
 
 /**
- * Leases specific messages. The response, a `LeaseAnswer`, omits messages that were leased to another worker in the
+ * Leases specific messages. The response, a `LeaseResponse`, omits messages that were leased to another worker in the
  * meantime, and messages that are due for their final attempt unless `isAlone` is set.
  */
 export interface LeaseChosenRequest {

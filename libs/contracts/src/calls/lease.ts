@@ -56,7 +56,7 @@ export interface LeasedPart extends DeliveryHistory {
   readonly death?: { readonly attempts: number; readonly stack: string }
 }
 
-export interface LeaseAnswer {
+export interface LeaseResponse {
   readonly parts: readonly LeasedPart[]
   /** Number of messages that were deleted before the consumer received them. */
   readonly skipped: number
@@ -130,8 +130,8 @@ export function decodeLeaseCall(bytes: Uint8Array): LeaseCall {
 }
 
 /** @param isLegacy omits `hasMore` and `death`, which are encoded after the batches */
-export function encodeLeaseAnswer(answer: LeaseAnswer, isLegacy = false): Uint8Array {
-  const { parts, skipped, lastWaits, hasMore = false, batches } = answer
+export function encodeLeaseResponse(response: LeaseResponse, isLegacy = false): Uint8Array {
+  const { parts, skipped, lastWaits, hasMore = false, batches } = response
   const deaths = parts.flatMap(({ death }, part) => (death === undefined ? [] : [{ part, ...death }]))
   const hasDetails = !isLegacy && (hasMore || deaths.length > 0)
   const errors = parts.map(({ error }) => Buffer.from(error))
@@ -157,7 +157,7 @@ export function encodeLeaseAnswer(answer: LeaseAnswer, isLegacy = false): Uint8A
   return writer.bytes
 }
 
-export function decodeLeaseAnswer(bytes: Uint8Array): LeaseAnswer {
+export function decodeLeaseResponse(bytes: Uint8Array): LeaseResponse {
   const reader = new BinaryReader(bytes)
   const skipped = reader.natural()
   const lastWaits = reader.u8() !== 0

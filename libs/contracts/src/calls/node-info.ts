@@ -1,5 +1,5 @@
 /** The identity and state of a broker process, as reported to administrators and to other brokers. */
-export interface NodeInfoAnswer {
+export interface NodeInfoResponse {
   /** Empty if the broker belongs to no cluster and is waiting to be added to one. */
   readonly clusterId: string
   /** Identifies the data directory. */

@@ -7,7 +7,7 @@ export interface OffsetsCall {
   readonly consumerId: number
 }
 
-export interface OffsetsAnswer {
+export interface OffsetsResponse {
   readonly logStart: number
   readonly end: number
   readonly cursor: number
@@ -24,13 +24,13 @@ export function decodeOffsetsCall(bytes: Uint8Array): OffsetsCall {
   return call
 }
 
-export function encodeOffsetsAnswer(answer: OffsetsAnswer): Uint8Array {
-  return new BinaryWriter(24).natural(answer.logStart).natural(answer.end).natural(answer.cursor).bytes
+export function encodeOffsetsResponse(response: OffsetsResponse): Uint8Array {
+  return new BinaryWriter(24).natural(response.logStart).natural(response.end).natural(response.cursor).bytes
 }
 
-export function decodeOffsetsAnswer(bytes: Uint8Array): OffsetsAnswer {
+export function decodeOffsetsResponse(bytes: Uint8Array): OffsetsResponse {
   const reader = new BinaryReader(bytes)
-  const answer = { logStart: reader.natural(), end: reader.natural(), cursor: reader.natural() }
+  const response = { logStart: reader.natural(), end: reader.natural(), cursor: reader.natural() }
   reader.end()
-  return answer
+  return response
 }

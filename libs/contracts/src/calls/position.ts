@@ -1,26 +1,26 @@
 import { BinaryReader, BinaryWriter } from './binary.js'
-import type { OffsetsAnswer } from './offsets.js'
+import type { OffsetsResponse } from './offsets.js'
 
 /** The position of a consumer in a partition. */
-export interface PositionAnswer extends OffsetsAnswer {
+export interface PositionResponse extends OffsetsResponse {
   /** Number of messages that are undelivered, or were requeued because their response reached no client. */
   readonly unread: number
   /** False while the partition's leader rejects all publishing, for example because its disk is full. */
   readonly takesMessages: boolean
 }
 
-export function encodePositionAnswer(answer: PositionAnswer): Uint8Array {
+export function encodePositionResponse(response: PositionResponse): Uint8Array {
   return new BinaryWriter(40)
-    .natural(answer.logStart)
-    .natural(answer.end)
-    .natural(answer.cursor)
-    .natural(answer.unread)
-    .natural(answer.takesMessages ? 1 : 0).bytes
+    .natural(response.logStart)
+    .natural(response.end)
+    .natural(response.cursor)
+    .natural(response.unread)
+    .natural(response.takesMessages ? 1 : 0).bytes
 }
 
-export function decodePositionAnswer(bytes: Uint8Array): PositionAnswer {
+export function decodePositionResponse(bytes: Uint8Array): PositionResponse {
   const reader = new BinaryReader(bytes)
-  const answer = {
+  const response = {
     logStart: reader.natural(),
     end: reader.natural(),
     cursor: reader.natural(),
@@ -28,5 +28,5 @@ export function decodePositionAnswer(bytes: Uint8Array): PositionAnswer {
     takesMessages: reader.natural() === 1,
   }
   reader.end()
-  return answer
+  return response
 }

@@ -10,7 +10,7 @@ export interface ProduceCall {
   readonly batch: Uint8Array
 }
 
-export interface ProduceAnswer {
+export interface ProduceResponse {
   readonly baseOffset: number
   readonly endOffset: number
   /** An earlier request already stored the batch. */
@@ -20,7 +20,7 @@ export interface ProduceAnswer {
 }
 
 /** The response when the whole batch was rejected because some of its messages had been sent before. */
-export interface RepeatedAnswer {
+export interface RepeatedResponse {
   /** The outcome of each earlier send, by the index of its idempotency key in the batch. */
   readonly repeated: ReadonlyMap<number, KeyOutcome>
 }
@@ -39,14 +39,14 @@ const REPEATED = 2
 /** Only occurs in responses to PRODUCE_TO_LEADER. */
 const LEADER_ONLY = 3
 
-export function encodeProduceAnswer(answer: ProduceAnswer | RepeatedAnswer): Uint8Array {
-  if ('repeated' in answer) {
-    const writer = new BinaryWriter(21 + answer.repeated.size * (4 + KEY_OUTCOME_BYTES))
-    writer.natural(0).natural(0).u8(REPEATED).u32(answer.repeated.size)
-    for (const [place, outcome] of answer.repeated) writeKeyOutcome(writer.u32(place), outcome)
+export function encodeProduceResponse(response: ProduceResponse | RepeatedResponse): Uint8Array {
+  if ('repeated' in response) {
+    const writer = new BinaryWriter(21 + response.repeated.size * (4 + KEY_OUTCOME_BYTES))
+    writer.natural(0).natural(0).u8(REPEATED).u32(response.repeated.size)
+    for (const [place, outcome] of response.repeated) writeKeyOutcome(writer.u32(place), outcome)
     return writer.bytes
   }
-  const { baseOffset, endOffset, duplicate, durability } = answer
+  const { baseOffset, endOffset, duplicate, durability } = response
   invariant(
     !duplicate || durability === 'quorum',
     'a duplicate is only acknowledged once the original is committed',
@@ -55,7 +55,7 @@ export function encodeProduceAnswer(answer: ProduceAnswer | RepeatedAnswer): Uin
   return new BinaryWriter(17).natural(baseOffset).natural(endOffset).u8(flags).bytes
 }
 
-export function decodeProduceAnswer(bytes: Uint8Array): ProduceAnswer | RepeatedAnswer {
+export function decodeProduceResponse(bytes: Uint8Array): ProduceResponse | RepeatedResponse {
   const reader = new BinaryReader(bytes)
   const baseOffset = reader.natural()
   const endOffset = reader.natural()

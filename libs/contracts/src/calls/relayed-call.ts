@@ -32,7 +32,7 @@ export interface RelayedCall {
 }
 
 /** A manager's response to a relayed request. */
-export interface RelayedAnswer {
+export interface RelayedResponse {
   /** HTTP status. */
   readonly status: number
   /** The body is RFC 9457 problem details instead of plain JSON. */
@@ -111,10 +111,10 @@ export function decodeRelayedCall(bytes: Uint8Array): RelayedCall {
   }
 }
 
-export function encodeRelayedAnswer(answer: RelayedAnswer): Uint8Array {
-  const { status, isProblem, receipt, body } = answer
+export function encodeRelayedResponse(response: RelayedResponse): Uint8Array {
+  const { status, isProblem, receipt, body } = response
   // Most responses have no additional headers. A header never contains a line break.
-  const headers = answer.headers.length === 0 ? undefined : Buffer.from(answer.headers.join('\n'))
+  const headers = response.headers.length === 0 ? undefined : Buffer.from(response.headers.join('\n'))
   const headersBytes = headers === undefined ? 0 : 4 + headers.length
   const writer = new BinaryWriter(4 + 1 + headersBytes + 4 + receipt.length + body.length)
     .u32(status)
@@ -124,7 +124,7 @@ export function encodeRelayedAnswer(answer: RelayedAnswer): Uint8Array {
 }
 
 /** @throws BrokerError INVALID_REQUEST */
-export function decodeRelayedAnswer(bytes: Uint8Array): RelayedAnswer {
+export function decodeRelayedResponse(bytes: Uint8Array): RelayedResponse {
   const reader = new BinaryReader(bytes)
   const status = reader.u32()
   const flags = reader.u8()

@@ -27,13 +27,13 @@ export function decodeResolveKeysCall(bytes: Uint8Array): ResolveKeysCall {
 }
 
 /** Encodes one outcome for each key, in request order. */
-export function encodeResolveKeysAnswer(outcomes: readonly KeyOutcome[]): Uint8Array {
+export function encodeResolveKeysResponse(outcomes: readonly KeyOutcome[]): Uint8Array {
   const writer = new BinaryWriter(4 + outcomes.length * KEY_OUTCOME_BYTES).u32(outcomes.length)
   for (const outcome of outcomes) writeKeyOutcome(writer, outcome)
   return writer.bytes
 }
 
-export function decodeResolveKeysAnswer(bytes: Uint8Array): readonly KeyOutcome[] {
+export function decodeResolveKeysResponse(bytes: Uint8Array): readonly KeyOutcome[] {
   const reader = new BinaryReader(bytes)
   const outcomes: KeyOutcome[] = []
   for (let count = reader.u32(); count > 0; count--) outcomes.push(readKeyOutcome(reader))

@@ -22,7 +22,7 @@ export function parseSqlCall(value: unknown): SqlCall {
 }
 
 /** The first rows of a query's result. */
-export interface SqlAnswer {
+export interface SqlResponse {
   readonly columns: readonly string[]
   readonly rows: readonly (readonly (string | null)[])[]
   /** The result has more rows than were returned. */

@@ -1,2 +1,2 @@
 export { type GuardedCall, guardedCalls } from './guarded-calls.js'
-export { undocumented } from './documented-answer.js'
+export { undocumented } from './documented-response.js'

@@ -20,7 +20,7 @@ import {
 } from './leader.js'
 import { BLANK, BY_TRANSFER } from './message.js'
 import { RaftLog } from './raft-log.js'
-import { answerRecovery, Recovery } from './recovery.js'
+import { respondToRecovery, Recovery } from './recovery.js'
 import { NodeState } from './node-state.js'
 import type { PeerProgress } from './progress.js'
 import {
@@ -38,7 +38,7 @@ import {
   type SnapshotMeta,
   type Term,
 } from './types.js'
-import { answerVoteRequest, refuseVoteRequest } from './voter.js'
+import { respondToVoteRequest, refuseVoteRequest } from './voter.js'
 
 export type ReadIndexResult =
   | { readonly kind: 'accepted' }
@@ -127,8 +127,8 @@ export class RaftCore {
   }
 
   /** Members that have not yet responded to this node's recovery request. Empty once enough have responded. */
-  get unanswered(): readonly NodeId[] {
-    return this.#recovery?.unanswered ?? []
+  get pending(): readonly NodeId[] {
+    return this.#recovery?.pending ?? []
   }
 
   /** False while this node is recovering and must not yet acknowledge entries to a leader. */
@@ -194,7 +194,7 @@ export class RaftCore {
       return
     this.wake(message.from)
     if (message.term < state.term) {
-      this.#answerEarlierTerm(message)
+      this.#respondToEarlierTerm(message)
       return
     }
     if (message.term > state.term && !this.#enterLaterTerm(message)) return
@@ -440,7 +440,7 @@ export class RaftCore {
   }
 
   /** Rejects a request from an earlier term, so that the stale leader or candidate learns the current term. */
-  #answerEarlierTerm(message: RaftMessage): void {
+  #respondToEarlierTerm(message: RaftMessage): void {
     switch (message.kind) {
       case MessageKind.APPEND:
       case MessageKind.HEARTBEAT:
@@ -484,7 +484,7 @@ export class RaftCore {
       case MessageKind.PRE_VOTE:
       case MessageKind.VOTE:
         if (this.#recovery?.mayVoteFor(message.from) === false) refuseVoteRequest(this.#state, message)
-        else answerVoteRequest(this.#state, message)
+        else respondToVoteRequest(this.#state, message)
         break
       case MessageKind.PRE_VOTE_RESPONSE:
       case MessageKind.VOTE_RESPONSE:
@@ -529,7 +529,7 @@ export class RaftCore {
     if (election === undefined || preVote !== (election.kind === 'pre-vote')) return
     // A rejected pre-vote carries the current term, and a granted one carries the proposed term.
     if (preVote && message.term !== this.#state.term + (message.reject ? 0 : 1)) return
-    election.answer(message)
+    election.respond(message)
     this.#settleElection()
   }
 
@@ -556,21 +556,21 @@ export class RaftCore {
    * Handles recovery messages of any term. Returns true if the message was consumed, or dropped because of recovery.
    */
   #recovers(message: RaftMessage, entries: readonly Entry[]): boolean {
-    if (message.kind === MessageKind.RECOVERY) this.#answerRecovery(message)
-    else if (message.kind === MessageKind.RECOVERY_RESPONSE) this.#receiveRecoveryAnswer(message, entries)
+    if (message.kind === MessageKind.RECOVERY) this.#respondToRecovery(message)
+    else if (message.kind === MessageKind.RECOVERY_RESPONSE) this.#receiveRecoveryResponse(message, entries)
     else if (this.isSilent) this.#recovery?.hears(message.from)
     else return false
     return true
   }
 
-  #answerRecovery(question: RaftMessage): void {
+  #respondToRecovery(question: RaftMessage): void {
     if (this.#recovery !== undefined) return
     this.wake(question.from)
     const rejoinIndex = this.#leader?.recovers(question) ?? 0
-    answerRecovery(this.#state, { to: question.from, recovery: question.context, rejoinIndex })
+    respondToRecovery(this.#state, { to: question.from, recovery: question.context, rejoinIndex })
   }
 
-  #receiveRecoveryAnswer(response: RaftMessage, entries: readonly Entry[]): void {
+  #receiveRecoveryResponse(response: RaftMessage, entries: readonly Entry[]): void {
     const configuration = configurationIn(entries)
     if (this.#recovery === undefined || configuration === undefined) return
     const term = this.#recovery.receive(response, configuration)

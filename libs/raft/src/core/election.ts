@@ -13,7 +13,7 @@ export type ElectionKind = 'pre-vote' | 'vote' | 'transfer'
 export class Election {
   readonly kind: ElectionKind
   readonly #state: NodeState
-  readonly #answers = new Map<NodeId, boolean>()
+  readonly #responses = new Map<NodeId, boolean>()
   /** Id of the write that persists this node's own vote, or 0 until that write is issued. */
   #ownVotePersistId = 0
 
@@ -21,15 +21,15 @@ export class Election {
     this.kind = kind
     this.#state = state
     // A sole member sends no messages, so it need not wait: the term is persisted with its first entry.
-    if (kind === 'pre-vote' || state.membership.peers.length === 0) this.#answers.set(state.id, true)
+    if (kind === 'pre-vote' || state.membership.peers.length === 0) this.#responses.set(state.id, true)
     this.#askAll()
   }
 
   get outcome(): Tally {
-    const result = electionTally(this.#state.membership.configuration, this.#answers)
+    const result = electionTally(this.#state.membership.configuration, this.#responses)
     // A candidate must not lead before its own term and vote are durable, even with a majority of other votes. After a
     // crash it could otherwise lead the same term again, with different entries.
-    return result === 'won' && !this.#answers.has(this.#state.id) ? 'pending' : result
+    return result === 'won' && !this.#responses.has(this.#state.id) ? 'pending' : result
   }
 
   /**
@@ -38,13 +38,13 @@ export class Election {
    */
   tick(): void {
     // The first vote requests are not sent until this node's own vote is durable.
-    if (this.#answers.has(this.#state.id)) this.#askAll()
+    if (this.#responses.has(this.#state.id)) this.#askAll()
   }
 
-  answer(message: RaftMessage): void {
+  respond(message: RaftMessage): void {
     const voter = message.from
-    if (!this.#state.membership.isVotingPeer(voter) || this.#answers.get(voter) === true) return
-    this.#answers.set(voter, !message.reject)
+    if (!this.#state.membership.isVotingPeer(voter) || this.#responses.get(voter) === true) return
+    this.#responses.set(voter, !message.reject)
   }
 
   handedOut(persistId: number): void {
@@ -53,7 +53,7 @@ export class Election {
 
   persisted(persistId: number): void {
     if (this.#ownVotePersistId > 0 && persistId >= this.#ownVotePersistId)
-      this.#answers.set(this.#state.id, true)
+      this.#responses.set(this.#state.id, true)
   }
 
   #askAll(): void {
@@ -61,7 +61,7 @@ export class Election {
     const log = state.log
     const preVote = this.kind === 'pre-vote'
     for (const peer of state.membership.peers) {
-      if (!state.membership.isVotingPeer(peer) || this.#answers.has(peer)) continue
+      if (!state.membership.isVotingPeer(peer) || this.#responses.has(peer)) continue
       const request: RaftMessage = {
         ...BLANK,
         kind: preVote ? MessageKind.PRE_VOTE : MessageKind.VOTE,

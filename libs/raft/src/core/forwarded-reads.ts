@@ -61,7 +61,7 @@ export class ForwardedReads {
     if (batch === undefined) return
     this.#batches = this.#batches.filter((other) => other !== batch)
     if (response.reject) this.#refuse(batch.tokens)
-    else this.#answer(batch.tokens, response.index)
+    else this.#respond(batch.tokens, response.index)
   }
 
   tick(): void {
@@ -80,9 +80,9 @@ export class ForwardedReads {
     this.#asked = []
   }
 
-  #answer(tokens: readonly number[], index: number): void {
+  #respond(tokens: readonly number[], index: number): void {
     this.#count -= tokens.length
-    for (const token of tokens) this.#state.outgoing.answerRead(token, index)
+    for (const token of tokens) this.#state.outgoing.respondToRead(token, index)
   }
 
   #refuse(tokens: readonly number[]): void {

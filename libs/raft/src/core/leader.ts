@@ -14,7 +14,7 @@ import type { NodeState } from './node-state.js'
 import type { Progress } from './progress.js'
 import { RaftLog } from './raft-log.js'
 import { type Reader, ReadQueue } from './read-queue.js'
-import { answerRecovery } from './recovery.js'
+import { respondToRecovery } from './recovery.js'
 import { Replication } from './replication.js'
 import {
   type Configuration,
@@ -193,7 +193,7 @@ export class Leader {
   receiveHeartbeatResponse(response: RaftMessage): void {
     const peer = this.#replication.progress(response.from)
     if (peer === undefined || response.context > (this.#reads?.lastRound ?? 0)) return
-    if (peer.heartbeatAnswered()) this.#needsFlush = true
+    if (peer.heartbeatAcknowledged()) this.#needsFlush = true
     if (response.context <= peer.readRound) return
     peer.readRound = response.context
     this.#confirmReads()
@@ -390,7 +390,7 @@ export class Leader {
     const { id, term, outgoing } = this.#state
     if (reader.from === id) {
       if (index === undefined) outgoing.refuseRead(reader.token)
-      else outgoing.answerRead(reader.token, index)
+      else outgoing.respondToRead(reader.token, index)
       return
     }
     outgoing.send({
@@ -416,7 +416,7 @@ export class Leader {
     for (const peer of this.#replication.peers) {
       if (!peer.isHeldBack || !this.#replication.isStoredWithout(peer.id, peer.rejoinIndex)) continue
       peer.isHeldBack = false
-      answerRecovery(this.#state, { to: peer.id, recovery: peer.recovery, rejoinIndex: peer.rejoinIndex })
+      respondToRecovery(this.#state, { to: peer.id, recovery: peer.recovery, rejoinIndex: peer.rejoinIndex })
       this.#needsFlush = true
     }
   }

@@ -1,6 +1,6 @@
 import type { LogIndex, NodeId, RaftMessage } from './types.js'
 
-export interface AnsweredRead {
+export interface CompletedRead {
   readonly token: number
   readonly index: LogIndex
 }
@@ -14,7 +14,7 @@ const NONE: readonly never[] = []
 export class Outgoing {
   #now: RaftMessage[] | undefined
   #afterPersist: RaftMessage[] | undefined
-  #reads: AnsweredRead[] | undefined
+  #reads: CompletedRead[] | undefined
   #readsRefused: number[] | undefined
   #snapshotTo: NodeId[] | undefined
 
@@ -40,7 +40,7 @@ export class Outgoing {
     else this.#afterPersist.push(message)
   }
 
-  answerRead(token: number, index: LogIndex): void {
+  respondToRead(token: number, index: LogIndex): void {
     this.#reads ??= []
     this.#reads.push({ token, index })
   }
@@ -68,7 +68,7 @@ export class Outgoing {
     return taken
   }
 
-  takeReads(): readonly AnsweredRead[] {
+  takeReads(): readonly CompletedRead[] {
     const taken = this.#reads ?? NONE
     this.#reads = undefined
     return taken

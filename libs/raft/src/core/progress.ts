@@ -159,7 +159,7 @@ export class Progress implements PeerProgress {
   }
 
   /** Records a heartbeat response. Returns true if replication had stalled and should be retried. */
-  heartbeatAnswered(): boolean {
+  heartbeatAcknowledged(): boolean {
     this.heard()
     if (!this.#stalled) return false
     this.#stalled = false

@@ -65,21 +65,21 @@ export function tally(votes: {
 }
 
 /** Counts the votes under a configuration. A joint election needs both majorities, and is lost if either is lost. */
-export function electionTally(configuration: Configuration, answers: ReadonlyMap<NodeId, boolean>): Tally {
-  const present = tallyOf(configuration.voters, answers)
+export function electionTally(configuration: Configuration, responses: ReadonlyMap<NodeId, boolean>): Tally {
+  const present = tallyOf(configuration.voters, responses)
   if (configuration.votersOutgoing.length === 0) return present
-  const outgoing = tallyOf(configuration.votersOutgoing, answers)
+  const outgoing = tallyOf(configuration.votersOutgoing, responses)
   if (present === 'lost' || outgoing === 'lost') return 'lost'
   return present === 'won' && outgoing === 'won' ? 'won' : 'pending'
 }
 
-function tallyOf(voters: readonly NodeId[], answers: ReadonlyMap<NodeId, boolean>): Tally {
+function tallyOf(voters: readonly NodeId[], responses: ReadonlyMap<NodeId, boolean>): Tally {
   let granted = 0
   let refused = 0
   for (const voter of voters) {
-    const answer = answers.get(voter)
-    if (answer === true) granted++
-    else if (answer === false) refused++
+    const response = responses.get(voter)
+    if (response === true) granted++
+    else if (response === false) refused++
   }
   return tally({ granted, refused, voterCount: voters.length })
 }

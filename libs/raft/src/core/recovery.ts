@@ -11,7 +11,7 @@ import {
   type Term,
 } from './types.js'
 
-interface Answer {
+interface Reply {
   readonly term: Term
   readonly configuration: Configuration
   /** Log index of the configuration's entry. */
@@ -44,7 +44,7 @@ export class Recovery {
   readonly #state: NodeState
   /** Random id that responses echo, so that a response to an earlier process of this node is ignored. */
   readonly #number: number
-  readonly #answers = new Map<NodeId, Answer>()
+  readonly #responses = new Map<NodeId, Reply>()
   /** Senders that may be members. A node that was added and then lost its log does not know the membership. */
   readonly #unknownPeers = new Set<NodeId>()
   #isAsking = true
@@ -63,9 +63,9 @@ export class Recovery {
   }
 
   /** Members that have not responded yet. Empty once enough have responded. */
-  get unanswered(): readonly NodeId[] {
+  get pending(): readonly NodeId[] {
     if (!this.#isAsking) return []
-    return [...this.#others()].filter((id) => !this.#answers.has(id))
+    return [...this.#others()].filter((id) => !this.#responses.has(id))
   }
 
   /** True until a leader has sent the index at which this node rejoins. */
@@ -78,7 +78,7 @@ export class Recovery {
     const { commit, log, membership } = this.#state
     const target = this.#target
     if (this.#isAsking || target === undefined) return false
-    return commit >= target && log.durableIndex >= target && this.#isAnswered(membership.configuration)
+    return commit >= target && log.durableIndex >= target && this.#hasResponse(membership.configuration)
   }
 
   /**
@@ -88,12 +88,12 @@ export class Recovery {
   mayVoteFor(candidate: NodeId): boolean {
     const { voters, votersOutgoing } = this.#newestConfiguration()
     const isPair = voters.length === 2 && votersOutgoing.length === 0 && voters.includes(this.#state.id)
-    return isPair && !this.#isAsking && this.#answers.has(candidate)
+    return isPair && !this.#isAsking && this.#responses.has(candidate)
   }
 
   tick(): void {
     const { membership } = this.#state
-    const knowsAll = this.#target !== undefined && this.#isAnswered(membership.configuration)
+    const knowsAll = this.#target !== undefined && this.#hasResponse(membership.configuration)
     if ((!this.#isAsking && knowsAll) || --this.#ticksToAsk > 0) return
     this.#ticksToAsk = this.#state.limits.heartbeatTicks
     const { id, term, log, outgoing } = this.#state
@@ -121,33 +121,35 @@ export class Recovery {
    */
   receive(response: RaftMessage, configuration: Configuration): Term | undefined {
     if (response.context !== this.#number) return undefined
-    this.#answers.set(response.from, {
+    this.#responses.set(response.from, {
       term: response.term,
       configuration,
       configurationIndex: response.index,
       rejoinIndex: response.hint === 1 ? response.commit : 0,
     })
     const isFirst = this.#isAsking
-    if (isFirst && !this.#isAnswered(this.#newestConfiguration())) return undefined
+    if (isFirst && !this.#hasResponse(this.#newestConfiguration())) return undefined
     this.#isAsking = false
-    const answers = [...this.#answers.values()]
-    const term = Math.max(this.#state.term, ...answers.map((answer) => answer.term))
-    this.#target ??= answers.find((answer) => answer.term === term && answer.rejoinIndex > 0)?.rejoinIndex
+    const responses = [...this.#responses.values()]
+    const term = Math.max(this.#state.term, ...responses.map((response) => response.term))
+    this.#target ??= responses.find(
+      (response) => response.term === term && response.rejoinIndex > 0,
+    )?.rejoinIndex
     return isFirst || term > this.#state.term ? term : undefined
   }
 
-  #isAnswered(configuration: Configuration): boolean {
+  #hasResponse(configuration: Configuration): boolean {
     if (configuration.voters.length === 0) return false
-    return meetsEveryMajorityOf(this.#state.id, configuration, (id) => this.#answers.has(id))
+    return meetsEveryMajorityOf(this.#state.id, configuration, (id) => this.#responses.has(id))
   }
 
   /** Returns the latest configuration known to this node or any responder. The local one may be outdated or lost. */
   #newestConfiguration(): Configuration {
     const { membership } = this.#state
     let newest = { configuration: membership.configuration, configurationIndex: membership.index }
-    for (const answer of this.#answers.values())
-      if (newest.configuration.voters.length === 0 || answer.configurationIndex > newest.configurationIndex)
-        newest = answer
+    for (const response of this.#responses.values())
+      if (newest.configuration.voters.length === 0 || response.configurationIndex > newest.configurationIndex)
+        newest = response
     return newest.configuration
   }
 
@@ -159,11 +161,11 @@ export class Recovery {
 }
 
 /** Responds to a recovering node with this node's durable term and, if known, the index at which it may rejoin. */
-export function answerRecovery(
+export function respondToRecovery(
   { id, term, membership, outgoing }: NodeState,
-  answer: { readonly to: NodeId; readonly recovery: number; readonly rejoinIndex: LogIndex },
+  response: { readonly to: NodeId; readonly recovery: number; readonly rejoinIndex: LogIndex },
 ): void {
-  const { to, recovery, rejoinIndex } = answer
+  const { to, recovery, rejoinIndex } = response
   const message: RaftMessage = {
     ...BLANK,
     kind: MessageKind.RECOVERY_RESPONSE,

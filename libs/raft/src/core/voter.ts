@@ -9,7 +9,7 @@ import { MessageKind, type RaftMessage } from './types.js'
  * The local configuration is not checked: "servers process incoming RPC requests without consulting their current
  * configurations" (Raft thesis §4.1). A node may not know yet that it has become a voter, and its vote may be needed.
  */
-export function answerVoteRequest(state: NodeState, request: RaftMessage): void {
+export function respondToVoteRequest(state: NodeState, request: RaftMessage): void {
   const free = state.vote === request.from || (state.vote === 0 && state.leader === 0)
   const preVote = request.kind === MessageKind.PRE_VOTE
   const mayVote = free || (preVote && request.term > state.term)

@@ -164,8 +164,8 @@ export class RaftGroup {
   }
 
   /** See `RaftCore.unanswered`. */
-  get unanswered(): readonly NodeId[] {
-    return this.#core.unanswered
+  get pending(): readonly NodeId[] {
+    return this.#core.pending
   }
 
   /** False while the latest configuration entry is uncommitted. */

@@ -315,7 +315,7 @@ export class RaftHost implements GroupHost {
       if (++this.#ticksToBeat < this.#timings.heartbeatTicks || isStalled) return
       this.#ticksToBeat = 0
       for (const peer of this.#watch.peers()) this.#outbox.beat(peer)
-      this.#answerUnknownPeers()
+      this.#respondToUnknownPeers()
     } catch (error) {
       this.fatal(toError(error))
     }
@@ -451,7 +451,7 @@ export class RaftHost implements GroupHost {
    * Sends heartbeats to unknown peers while a group here waits to be added. Its leader may have quiesced, and must
    * learn that this node is up.
    */
-  #answerUnknownPeers(): void {
+  #respondToUnknownPeers(): void {
     if (this.#unknownPeers.size === 0) return
     const waits = [...this.#groups.values()].some(({ configuration }) => configuration.voters.length === 0)
     if (waits) for (const peer of this.#unknownPeers) this.#outbox.beat(peer)

@@ -73,10 +73,10 @@ export class Barriers {
   #ask(waiter: Waiter): void {
     if (waiter.isAsking || !waiter.isOpen) return
     waiter.isAsking = true
-    this.#group.readIndex((outcome) => this.#answered(waiter, outcome))
+    this.#group.readIndex((outcome) => this.#responded(waiter, outcome))
   }
 
-  #answered(waiter: Waiter, outcome: ReadOutcome): void {
+  #responded(waiter: Waiter, outcome: ReadOutcome): void {
     waiter.isAsking = false
     if (outcome.kind === 'ready') {
       this.#waiters.delete(waiter)

@@ -57,7 +57,7 @@ export class BootstrapTask {
   }
 
   /** @throws NodeRequestError */
-  answer(from: NodeId, body: Uint8Array): Uint8Array {
+  respond(from: NodeId, body: Uint8Array): Uint8Array {
     const contact = this.#parts.contacts.find(({ id }) => id === from)
     const view = decodeBootstrapView(body)
     if (contact !== undefined) this.#hear(contact.text, view)
@@ -79,7 +79,7 @@ export class BootstrapTask {
     try {
       const body = encodeBootstrapView(this.#view())
       const payload = encodeNodeRequest({ kind: NodeRequestKind.BOOTSTRAP, group: NO_GROUP, body })
-      const view = await answerOf(transport.request(id, payload, ASK_TIMEOUT_MS))
+      const view = await responseOf(transport.request(id, payload, ASK_TIMEOUT_MS))
       if (view !== 'none') this.#hear(text, view)
     } catch (error) {
       failed(toError(error))
@@ -103,9 +103,9 @@ export class BootstrapTask {
  * Decodes a response. Returns `undefined` for an older node that does not support the request, or 'none' if it must be
  * retried.
  */
-async function answerOf(answer: Promise<Uint8Array>): Promise<BootstrapView | undefined | 'none'> {
+async function responseOf(response: Promise<Uint8Array>): Promise<BootstrapView | undefined | 'none'> {
   try {
-    return decodeBootstrapView(await answer)
+    return decodeBootstrapView(await response)
   } catch (error) {
     return error instanceof RemoteError && error.remoteCode === '' ? undefined : 'none'
   }

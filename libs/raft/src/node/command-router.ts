@@ -6,8 +6,8 @@ import { TransportError } from '../transport/transport-error.js'
 import type { OutgoingCommand, PendingCommands } from './pending-commands.js'
 
 /** The leader's response to forwarded commands. Either all of them were appended, or none ever will be. */
-const ForwardAnswer = { TAKEN: 0, NOT_LEADER: 1, OVERLOADED: 2, TRANSFERRING: 3 } as const
-type ForwardAnswer = (typeof ForwardAnswer)[keyof typeof ForwardAnswer]
+const ForwardResponse = { TAKEN: 0, NOT_LEADER: 1, OVERLOADED: 2, TRANSFERRING: 3 } as const
+type ForwardResponse = (typeof ForwardResponse)[keyof typeof ForwardResponse]
 
 interface RouterRules {
   /** Batches the commands that are submitted in one turn of the event loop. */
@@ -114,7 +114,7 @@ export class CommandRouter {
 
   #appendOwn(term: Term): void {
     const commands = this.#take(term)
-    this.#answered(commands, this.#append(this.#parts.instance, term, commands))
+    this.#responded(commands, this.#append(this.#parts.instance, term, commands))
   }
 
   async #forwardTo(leader: NodeId, term: Term): Promise<void> {
@@ -122,16 +122,16 @@ export class CommandRouter {
     const commands = this.#take(term)
     this.#forwards += 1
     try {
-      const answer = await forward(
+      const response = await forward(
         leader,
         encodeForwarded({ instance, term, commands }),
         rules.forwardTimeoutMs,
       )
-      if (!this.#closed) this.#answered(commands, checkedAnswer(answer))
+      if (!this.#closed) this.#responded(commands, checkedResponse(response))
     } catch (error) {
       // After any other error the outcome is unknown. The commands either appear in the log or time out.
       if (error instanceof TransportError && error.outcome === 'no')
-        this.#answered(commands, ForwardAnswer.NOT_LEADER)
+        this.#responded(commands, ForwardResponse.NOT_LEADER)
     } finally {
       this.#forwards -= 1
     }
@@ -142,30 +142,30 @@ export class CommandRouter {
     }
   }
 
-  #answered(commands: readonly OutgoingCommand[], answer: ForwardAnswer): void {
+  #responded(commands: readonly OutgoingCommand[], response: ForwardResponse): void {
     const { pending, rules } = this.#parts
-    switch (answer) {
-      case ForwardAnswer.TAKEN:
+    switch (response) {
+      case ForwardResponse.TAKEN:
         return
-      case ForwardAnswer.OVERLOADED:
+      case ForwardResponse.OVERLOADED:
         pending.fail(commands, 'QUEUE_FULL')
         return
-      case ForwardAnswer.NOT_LEADER:
-      case ForwardAnswer.TRANSFERRING:
+      case ForwardResponse.NOT_LEADER:
+      case ForwardResponse.TRANSFERRING:
         this.#paused = true
         if (rules.waitLeader) pending.refused(commands)
         else pending.fail(commands, 'NOT_LEADER')
         return
       default:
-        unreachable(answer)
+        unreachable(response)
     }
   }
 
   /** Appends commands as the leader, but only in the term that the sender specified. */
-  #append(instance: number, term: Term, commands: readonly OutgoingCommand[]): ForwardAnswer {
+  #append(instance: number, term: Term, commands: readonly OutgoingCommand[]): ForwardResponse {
     const { group, clock } = this.#parts
-    if (!group.isLeader || group.state.term !== term || this.#closed) return ForwardAnswer.NOT_LEADER
-    if (commands.length === 0) return ForwardAnswer.TAKEN
+    if (!group.isLeader || group.state.term !== term || this.#closed) return ForwardResponse.NOT_LEADER
+    if (commands.length === 0) return ForwardResponse.TAKEN
     const timeMs = Math.min(Math.max(Math.floor(clock.now()), this.#lastTimeMs), U48 - 1)
     const outcome = group.propose(
       commands.map(({ sequence, payload }) => encodeEnvelope({ instance, sequence, timeMs, payload })),
@@ -173,24 +173,24 @@ export class CommandRouter {
     switch (outcome.kind) {
       case 'accepted':
         this.#lastTimeMs = timeMs
-        return ForwardAnswer.TAKEN
+        return ForwardResponse.TAKEN
       case 'not-leader':
-        return ForwardAnswer.NOT_LEADER
+        return ForwardResponse.NOT_LEADER
       case 'overloaded':
-        return ForwardAnswer.OVERLOADED
+        return ForwardResponse.OVERLOADED
       case 'transferring':
-        return ForwardAnswer.TRANSFERRING
+        return ForwardResponse.TRANSFERRING
       default:
         return unreachable(outcome)
     }
   }
 }
 
-const ANSWERS: ReadonlySet<unknown> = new Set(Object.values(ForwardAnswer))
+const RESPONSES: ReadonlySet<unknown> = new Set(Object.values(ForwardResponse))
 
-function checkedAnswer(bytes: Uint8Array): ForwardAnswer {
-  const answer = bytes[0]
-  if (bytes.length !== 1 || !ANSWERS.has(answer))
+function checkedResponse(bytes: Uint8Array): ForwardResponse {
+  const response = bytes[0]
+  if (bytes.length !== 1 || !RESPONSES.has(response))
     throw new EnvelopeError('invalid response to forwarded commands')
-  return answer as ForwardAnswer
+  return response as ForwardResponse
 }

@@ -133,14 +133,14 @@ export class HostedGroup {
   }
 
   /** Handles a request from another node. */
-  answer(from: NodeId, request: NodeRequest): Promise<Uint8Array> {
+  respond(from: NodeId, request: NodeRequest): Promise<Uint8Array> {
     switch (request.kind) {
       case NodeRequestKind.COMMANDS:
         return Promise.resolve(this.node.receiveForwarded(request.body))
       case NodeRequestKind.ADMIN:
-        return this.operators.answerPeer(request.body)
+        return this.operators.respondToPeer(request.body)
       case NodeRequestKind.OBSERVE:
-        return this.#observers.answer(from)
+        return this.#observers.respond(from)
       case NodeRequestKind.BOOTSTRAP:
         return Promise.reject(
           new NodeRequestError('a bootstrap request must be sent to the node, not to a group'),

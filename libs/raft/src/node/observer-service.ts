@@ -47,7 +47,7 @@ export class ObserverService {
   }
 
   /** Handles an observer's request to receive the log. */
-  answer(observer: NodeId): Promise<Uint8Array> {
+  respond(observer: NodeId): Promise<Uint8Array> {
     return new Promise((resolve) => {
       this.#parts.group.membership.addObserver(observer, ({ kind }) =>
         resolve(kind === 'done' ? TAKEN : NOT_TAKEN),

@@ -48,7 +48,7 @@ export class OperatorService {
   }
 
   /** Handles a request from an operator's connection. Never rejects. */
-  async answerOperator(payload: Uint8Array): Promise<Uint8Array> {
+  async respondToOperator(payload: Uint8Array): Promise<Uint8Array> {
     try {
       const request = decodeAdminRequest(payload)
       const self = this.#parts.address?.text
@@ -65,7 +65,7 @@ export class OperatorService {
   }
 
   /** Handles a request that another node forwarded to the leader. Never rejects. */
-  async answerPeer(payload: Uint8Array): Promise<Uint8Array> {
+  async respondToPeer(payload: Uint8Array): Promise<Uint8Array> {
     try {
       return encodeAdminResponse(await this.#performHere(decodeAdminRequest(payload)))
     } catch (error) {
@@ -124,13 +124,13 @@ export class OperatorService {
     const { transport, group, timeoutMs } = this.#parts
     const body = encodeAdminRequest(request)
     const payload = encodeNodeRequest({ kind: NodeRequestKind.ADMIN, group: group.id, body })
-    let answer: Uint8Array
+    let response: Uint8Array
     try {
-      answer = await transport.request(leader as NodeId, payload, timeoutMs)
+      response = await transport.request(leader as NodeId, payload, timeoutMs)
     } catch (cause) {
       throw new CommandFailedError('LEADER_CHANGED', 'unknown', messageOf(cause), { cause })
     }
-    return decodeAdminResponse(answer)
+    return decodeAdminResponse(response)
   }
 
   async #performHere(request: AdminRequest): Promise<AdminResponse> {

@@ -69,7 +69,7 @@ export class Participation {
     if (this.#identity.participation === 'blank') return this.#bootstrap.missing
     const missing = this.#parts.groups().flatMap(({ node }) => {
       const members = node.membership.members()
-      return node.group.unanswered.map((id) => members.get(id)?.text ?? `node ${id}`)
+      return node.group.pending.map((id) => members.get(id)?.text ?? `node ${id}`)
     })
     return [...new Set(missing)].sort()
   }
@@ -93,8 +93,8 @@ export class Participation {
    * Handles another node's bootstrap request.
    * @throws NodeRequestError
    */
-  answer(from: NodeId, body: Uint8Array): Uint8Array {
-    return this.#bootstrap.answer(from, body)
+  respond(from: NodeId, body: Uint8Array): Uint8Array {
+    return this.#bootstrap.respond(from, body)
   }
 
   /** Marks the node as a member once all its groups have recovered. */

@@ -282,12 +282,12 @@ export class RaftNode {
   }
 
   /** Handles a request from another node. */
-  async answer(from: NodeId, payload: Uint8Array): Promise<Uint8Array> {
+  async respond(from: NodeId, payload: Uint8Array): Promise<Uint8Array> {
     const request = decodeNodeRequest(payload)
-    if (request.kind === NodeRequestKind.BOOTSTRAP) return this.#participation.answer(from, request.body)
+    if (request.kind === NodeRequestKind.BOOTSTRAP) return this.#participation.respond(from, request.body)
     const group = this.#groups.get(request.group)
     if (group === undefined) throw new Error(`Raft group ${request.group} is not open on this node`)
-    return group.answer(from, request)
+    return group.respond(from, request)
   }
 
   /**
@@ -299,10 +299,10 @@ export class RaftNode {
   }
 
   /** Handles an operator's request. It always applies to the first group. */
-  async answerOperator(payload: Uint8Array): Promise<Uint8Array> {
+  async respondToOperator(payload: Uint8Array): Promise<Uint8Array> {
     const [group] = this.#groups.values()
     if (group === undefined) throw new Error('no Raft group is open on this node')
-    return group.operators.answerOperator(payload)
+    return group.operators.respondToOperator(payload)
   }
 
   /** Stops the node immediately after a fatal error. The latest log writes may not be durable. */
@@ -400,7 +400,7 @@ function handlersOf(late: { readonly node?: RaftNode }): NodeTransportHandlers {
     notBound: (error) => node().notBound(error),
     replaced: (by) => node().replaced(by),
     peerDown: (peer) => node().host.peerDown(peer),
-    request: (from, payload) => node().answer(from, payload),
-    admin: (payload) => node().answerOperator(payload),
+    request: (from, payload) => node().respond(from, payload),
+    admin: (payload) => node().respondToOperator(payload),
   }
 }

@@ -5,7 +5,7 @@ import { type PeerHello, RECOVERS_SINCE_VERSION } from '../transport/hello.js'
 import { type RefusalReport, TcpTransport } from '../transport/tcp-transport.js'
 import { TransportError } from '../transport/transport-error.js'
 import {
-  type AdmitAnswer,
+  type AdmitResponse,
   DEFAULT_TRANSPORT_LIMITS,
   DEFAULT_TRANSPORT_TIMINGS,
   type TcpTransportOptions,
@@ -91,7 +91,7 @@ class TcpNodeTransport implements NodeTransport {
    * Rejects a peer that lost its disk and cannot recover, because it has lost votes and acknowledged entries (etcd
    * #13509).
    */
-  async #admit(hello: PeerHello): Promise<AdmitAnswer> {
+  async #admit(hello: PeerHello): Promise<AdmitResponse> {
     if (hello.role !== 'node') return undefined
     const recovers = (hello.version ?? 1) >= RECOVERS_SINCE_VERSION
     if (await this.#parts.peers.remember(hello.id, hello.uuid, recovers)) return undefined
@@ -136,7 +136,7 @@ class TcpNodeTransport implements NodeTransport {
 
 function optionsOf(
   { names, identity, config, random }: NodeTransportParts,
-  admit: (hello: PeerHello) => Promise<AdmitAnswer>,
+  admit: (hello: PeerHello) => Promise<AdmitResponse>,
 ): TcpTransportOptions {
   const { address } = names
   const { secret, tls, addressFamily, bindAddress } = config

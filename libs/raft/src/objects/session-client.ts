@@ -20,7 +20,7 @@ export interface RetryOptions {
  */
 export class SessionClient {
   readonly id: number
-  readonly #unanswered = new Set<number>()
+  readonly #pending = new Set<number>()
   readonly #retries: RetryOptions
   #lastSequence = 0
 
@@ -36,14 +36,14 @@ export class SessionClient {
    */
   async call<T>(send: (at: SessionPosition) => Promise<T>): Promise<T> {
     const sequence = ++this.#lastSequence
-    this.#unanswered.add(sequence)
+    this.#pending.add(sequence)
     try {
       return await withRetries(
-        () => send({ session: this.id, sequence, unansweredFrom: Math.min(...this.#unanswered) }),
+        () => send({ session: this.id, sequence, unansweredFrom: Math.min(...this.#pending) }),
         this.#retries,
       )
     } finally {
-      this.#unanswered.delete(sequence)
+      this.#pending.delete(sequence)
     }
   }
 }

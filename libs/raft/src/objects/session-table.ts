@@ -82,7 +82,7 @@ export class SessionTable {
     if (known !== undefined) return decodeValue(known) as CallResult
     if (call.sequence < session.knownFrom) return { kind: 'session-expired' }
     const result = run()
-    this.#keep(session, call.sequence, encodeAnswer(result))
+    this.#keep(session, call.sequence, encodeResponse(result))
     return result
   }
 
@@ -103,11 +103,11 @@ export class SessionTable {
     for (const item of state as readonly unknown[]) {
       if (!Array.isArray(item) || item.length !== 4)
         throw new ReplicatedDecodeError('the snapshot contains an invalid session')
-      const [id, lastActiveMs, knownFrom, answers] = item as [unknown, unknown, unknown, unknown]
-      if (!isNatural(id) || !isNatural(lastActiveMs) || !isNatural(knownFrom) || !Array.isArray(answers))
+      const [id, lastActiveMs, knownFrom, responses] = item as [unknown, unknown, unknown, unknown]
+      if (!isNatural(id) || !isNatural(lastActiveMs) || !isNatural(knownFrom) || !Array.isArray(responses))
         throw new ReplicatedDecodeError('the snapshot contains an invalid session')
       const session: Session = { id, lastActiveMs, knownFrom, answers: new Map(), answerBytes: 0 }
-      for (const [sequence, bytes] of answers as [unknown, unknown][]) {
+      for (const [sequence, bytes] of responses as [unknown, unknown][]) {
         if (!isNatural(sequence) || !(bytes instanceof Uint8Array))
           throw new ReplicatedDecodeError('the snapshot contains an invalid session result')
         session.answers.set(sequence, bytes)
@@ -118,9 +118,9 @@ export class SessionTable {
     return table
   }
 
-  #keep(session: Session, sequence: number, answer: Uint8Array): void {
-    session.answers.set(sequence, answer)
-    session.answerBytes += answer.length
+  #keep(session: Session, sequence: number, response: Uint8Array): void {
+    session.answers.set(sequence, response)
+    session.answerBytes += response.length
     const { answersMax, answerBytesMax } = this.#limits
     while (
       session.answers.size > answersMax ||
@@ -134,10 +134,10 @@ export class SessionTable {
   #forgetBelow(session: Session, sequence: number): void {
     if (sequence <= session.knownFrom) return
     session.knownFrom = sequence
-    for (const [known, answer] of session.answers) {
+    for (const [known, response] of session.answers) {
       if (known >= sequence) continue
       session.answers.delete(known)
-      session.answerBytes -= answer.length
+      session.answerBytes -= response.length
     }
   }
 
@@ -156,7 +156,7 @@ export class SessionTable {
   }
 }
 
-function encodeAnswer(result: CallResult): Uint8Array {
+function encodeResponse(result: CallResult): Uint8Array {
   try {
     return encodeValue(result)
   } catch {

@@ -162,7 +162,7 @@ export class SnapshotExchange implements SnapshotCarrier {
       case SnapshotFrameKind.ACK:
       case SnapshotFrameKind.REFUSE:
       case SnapshotFrameKind.DONE:
-        this.#answered(from, frame)
+        this.#responded(from, frame)
         break
       default:
         unreachable(frame)
@@ -207,7 +207,7 @@ export class SnapshotExchange implements SnapshotCarrier {
     await Promise.all(this.#reading)
   }
 
-  #answered(from: NodeId, frame: ReceiverFrame): void {
+  #responded(from: NodeId, frame: ReceiverFrame): void {
     const outgoing = this.#outgoing.get(frame.group, from)
     if (outgoing === undefined) {
       // Cancel the unknown transfer, so that the receiver frees its slot.

@@ -108,7 +108,7 @@ export class SnapshotReceiver {
     reception.phase = 'receiving'
     reception.receivedTo = offset
     reception.writtenTo = offset
-    this.#answer(reception)
+    this.#respond(reception)
     this.#finishIfWhole(reception)
   }
 
@@ -133,7 +133,7 @@ export class SnapshotReceiver {
       if (oldest.done !== true) this.#finished.delete(oldest.value)
     }
     this.#finished.set(offer.group, { from, transfer: offer.transfer })
-    this.#answer(reception)
+    this.#respond(reception)
     return { from, offer }
   }
 
@@ -180,7 +180,7 @@ export class SnapshotReceiver {
     const reception = this.#receptions.get(offer.group)
     if (reception !== undefined && isOf(reception, from, offer)) {
       reception.silentTicks = 0
-      if (reception.phase !== 'opening') this.#answer(reception)
+      if (reception.phase !== 'opening') this.#respond(reception)
       return
     }
     const refusal = this.#refusalOf(from, offer, reception)
@@ -199,7 +199,7 @@ export class SnapshotReceiver {
       reception.from = from
       reception.offer = offer
       reception.silentTicks = 0
-      if (reception.phase !== 'opening') this.#answer(reception)
+      if (reception.phase !== 'opening') this.#respond(reception)
       return
     }
     this.#end(reception, false)
@@ -239,7 +239,7 @@ export class SnapshotReceiver {
     reception.silentTicks = 0
     if (reception.phase === 'opening') return
     if (reception.phase !== 'receiving') {
-      this.#answer(reception)
+      this.#respond(reception)
       return
     }
     const { receivedTo, offer } = reception
@@ -290,7 +290,7 @@ export class SnapshotReceiver {
   }
 
   /** Sends the transfer's progress to the sender. */
-  #answer(reception: Reception): void {
+  #respond(reception: Reception): void {
     const { offer, writtenTo, phase, from } = reception
     switch (phase) {
       case 'opening':

@@ -88,6 +88,6 @@ const NO_CHECKS: Required<InvariantCheck> = {
   applied: nothing,
   snapshot: nothing,
   invoked: nothing,
-  answered: nothing,
+  responded: nothing,
   converged: nothing,
 }

@@ -99,14 +99,14 @@ export class Recovery {
   /** Retries rejected calls until all succeed, because a leader may be transferring leadership at first. */
   async #untilDone(attempts: readonly (() => Call)[], promise: string): Promise<void> {
     const calls = attempts.map((attempt) => attempt())
-    const unanswered = (): string | undefined => {
+    const pending = (): string | undefined => {
       calls.forEach((call, i) => {
         if (call.outcome === 'refused') calls[i] = attempts[i]!()
       })
       const call = calls.find(({ outcome }) => outcome !== 'done')
       return call === undefined ? undefined : `${call.kind} ${call.serial} is ${call.outcome}`
     }
-    await this.#until(unanswered, promise, STANDSTILL_MS_MAX)
+    await this.#until(pending, promise, STANDSTILL_MS_MAX)
   }
 
   async #stayCalm(): Promise<void> {

@@ -40,8 +40,8 @@ export class SimClients {
     const expected = kind === 'swap' ? (this.#lastSerials.get(register) ?? 0) : 0
     if (kind !== 'read') this.#lastSerials.set(register, serial)
     const invokedAt = this.#counts.events
-    const unanswered = { outcome: 'pending', answeredAt: 0, previous: 0, index: 0, applied: 0 } as const
-    return { serial, kind, key, expected, invokedAt, ...unanswered }
+    const pending = { outcome: 'pending', answeredAt: 0, previous: 0, index: 0, applied: 0 } as const
+    return { serial, kind, key, expected, invokedAt, ...pending }
   }
 
   #make(
@@ -58,7 +58,7 @@ export class SimClients {
         call.outcome = 'refused'
         call.answeredAt = this.#counts.events
         this.#counts.refused++
-        incarnation.checks.answered(call)
+        incarnation.checks.responded(call)
       }
     }
     if (target === undefined) refuse()

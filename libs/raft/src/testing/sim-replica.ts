@@ -21,7 +21,7 @@ import { DurableLog, SimLog } from './sim-log.js'
 import type { SimMachine } from './sim-machine.js'
 import type { Dependencies } from './dependencies.js'
 
-type Answer = Exclude<CallOutcome, 'pending'>
+type Reply = Exclude<CallOutcome, 'pending'>
 
 interface Proposal {
   readonly call: Call
@@ -149,7 +149,7 @@ export class SimReplica implements ObservedReplica {
         ? this.group.propose(commands)
         : this.group.reserve(reserved.length, () => reserved)
     if (outcome.kind !== 'accepted') {
-      for (const call of calls) this.#answer(call, 'refused')
+      for (const call of calls) this.#respond(call, 'refused')
       return
     }
     const { firstIndex, term } = outcome
@@ -157,7 +157,7 @@ export class SimReplica implements ObservedReplica {
     if (this.#around.sabotage !== 'acknowledges-before-commit') return
     calls.forEach((call, i) => {
       call.index = firstIndex + i
-      this.#answer(call, 'done')
+      this.#respond(call, 'done')
     })
     this.#proposals = []
   }
@@ -207,7 +207,7 @@ export class SimReplica implements ObservedReplica {
   /** Fails all pending calls. */
   abandon(): void {
     this.#settle(() => 'unknown')
-    for (const call of this.#reads) this.#answer(call, 'refused')
+    for (const call of this.#reads) this.#respond(call, 'refused')
     this.#reads.clear()
   }
 
@@ -241,14 +241,14 @@ export class SimReplica implements ObservedReplica {
   }
 
   /** Completes the proposals for which `outcomeOf` returns an outcome. */
-  #settle(outcomeOf: (proposal: Proposal) => Answer | undefined): void {
+  #settle(outcomeOf: (proposal: Proposal) => Reply | undefined): void {
     if (this.#proposals.length === 0) return
     const proposals = this.#proposals
     this.#proposals = []
     for (const proposal of proposals) {
       const outcome = outcomeOf(proposal)
       if (outcome === undefined) this.#proposals.push(proposal)
-      else this.#answer(proposal.call, outcome)
+      else this.#respond(proposal.call, outcome)
     }
   }
 
@@ -260,25 +260,25 @@ export class SimReplica implements ObservedReplica {
         call.previous = serial
         call.index = index
         call.applied = this.machine.state.applied
-        this.#answer(call, 'done')
+        this.#respond(call, 'done')
         break
       }
       case 'not-leader':
       case 'overloaded':
-        this.#answer(call, 'refused')
+        this.#respond(call, 'refused')
         break
       default:
         unreachable(outcome)
     }
   }
 
-  #answer(call: Call, outcome: Answer): void {
+  #respond(call: Call, outcome: Reply): void {
     const { counts } = this.#around
     if (outcome !== 'done') counts[outcome]++
     else if (call.kind === 'read') counts.reads++
     else counts.acknowledged++
     call.outcome = outcome
     call.answeredAt = counts.events
-    this.incarnation.checks.answered(call)
+    this.incarnation.checks.responded(call)
   }
 }

@@ -43,7 +43,7 @@ export class Connection {
   readonly #pending: PendingRequests
   #events: ConnectionEvents | undefined
   #isReady = false
-  #answering = 0
+  #responding = 0
 
   constructor(parts: ConnectionParts) {
     this.peer = parts.peer
@@ -112,14 +112,14 @@ export class Connection {
     if (signal?.aborted === true) throw toError(signal.reason)
     const refusal = this.#refusalOf(payload)
     if (refusal !== undefined) throw refusal
-    const { id, answer } = this.#pending.add(timeoutMs)
+    const { id, response } = this.#pending.add(timeoutMs)
     if (!this.#sendNumbered(FrameKind.REQUEST, id, payload))
       this.#pending.reject(id, new TransportError('OVERLOADED', 'the send queue of the connection is full'))
-    if (signal === undefined) return answer
+    if (signal === undefined) return response
     const onAbort = (): void => this.#pending.reject(id, toError(signal.reason))
     signal.addEventListener('abort', onAbort, { once: true })
     try {
-      return await answer
+      return await response
     } finally {
       signal.removeEventListener('abort', onAbort)
     }
@@ -177,36 +177,36 @@ export class Connection {
     if (payload.length < ID_BYTES) throw malformed(`a frame of kind ${kind} is too short`)
     const id = new DataView(payload.buffer, payload.byteOffset).getUint32(0, true)
     const body = payload.subarray(ID_BYTES)
-    if (kind === FrameKind.REQUEST) void this.#answer(id, body)
+    if (kind === FrameKind.REQUEST) void this.#respond(id, body)
     else if (kind === FrameKind.RESPONSE) this.#pending.resolve(id, body)
     else if (kind === FrameKind.ERROR) this.#pending.reject(id, decodeRemoteFailure(body))
     else throw malformed(`unexpected frame of kind ${kind} after the handshake`)
   }
 
-  async #answer(id: number, payload: Uint8Array): Promise<void> {
+  async #respond(id: number, payload: Uint8Array): Promise<void> {
     const { requestsInFlightMax, frameBytesMax } = this.#parts.limits
-    if (this.#answering >= requestsInFlightMax) {
+    if (this.#responding >= requestsInFlightMax) {
       const why = `too many requests are in flight on this connection (${requestsInFlightMax})`
       this.#sendFailure(id, new TransportError('OVERLOADED', why))
       return
     }
-    this.#answering++
+    this.#responding++
     try {
-      const answer = await this.#events!.onRequest(payload)
-      const isTooLarge = answer.length > frameBytesMax - FRAME_HEADER_BYTES - ID_BYTES
+      const response = await this.#events!.onRequest(payload)
+      const isTooLarge = response.length > frameBytesMax - FRAME_HEADER_BYTES - ID_BYTES
       if (isTooLarge)
         throw new TransportError(
           'TOO_LARGE',
-          `a response of ${answer.length} bytes exceeds the frame size limit`,
+          `a response of ${response.length} bytes exceeds the frame size limit`,
           { outcome: 'unknown' },
         )
       // The response is dropped if the queue is full. The requester then times out.
-      this.#sendNumbered(FrameKind.RESPONSE, id, answer)
+      this.#sendNumbered(FrameKind.RESPONSE, id, response)
     } catch (error) {
       if (error instanceof InvariantError) throw error
       this.#sendFailure(id, error)
     } finally {
-      this.#answering--
+      this.#responding--
     }
   }
 

@@ -46,7 +46,7 @@ export async function introduceDialer(parts: HandshakeParts, target: NodeId | 0)
   const theirs = await channel.read(FrameKind.HELLO)
   const peer = decodeHello(theirs)
   refuseFor(clusterMistake(identity, peer) ?? secretMistake(peer, keyOf !== undefined))
-  refuseFor(answerMistake(peer, target))
+  refuseFor(respondToMistake(peer, target))
   const key = await keyOf?.(peer.clusterId)
   const transcript = transcriptOf(own, theirs)
   channel.write(FrameKind.PROOF, proofOf(key, 'dialer', transcript))
@@ -113,7 +113,7 @@ function secretMistake(peer: Hello, hasSecret: boolean): Refusal | undefined {
 }
 
 /** Returns the reason to reject the acceptor's hello, if there is one. */
-function answerMistake(peer: Hello, target: NodeId | 0): Refusal | undefined {
+function respondToMistake(peer: Hello, target: NodeId | 0): Refusal | undefined {
   if (target !== 0 && peer.id !== target)
     return {
       code: 'WRONG_NODE',

@@ -15,7 +15,7 @@ export interface ResolvedAddress {
 /** Resolves a host name to all its addresses. Rejects if it has none. */
 export type LookupFunction = (host: string) => Promise<readonly ResolvedAddress[]>
 
-interface Answer {
+interface Reply {
   /** Empty if the name has never been resolved. */
   readonly addresses: readonly ResolvedAddress[]
   readonly error: TransportError | undefined
@@ -36,8 +36,8 @@ export class NameCache {
   readonly #cacheTimeMs: number
   readonly #failCacheTimeMs: number
   readonly #clock: Clock
-  readonly #answers = new Map<string, Answer>()
-  readonly #underWay = new Map<string, Promise<Answer>>()
+  readonly #responses = new Map<string, Reply>()
+  readonly #underWay = new Map<string, Promise<Reply>>()
 
   constructor(parts: {
     readonly lookup: LookupFunction
@@ -60,33 +60,33 @@ export class NameCache {
   async resolve(host: string): Promise<readonly ResolvedAddress[]> {
     const family = isIP(host)
     if (family !== 0) return [{ address: host, family }]
-    let answer = this.#answers.get(host)
-    if (answer === undefined || answer.expiresAt <= this.#clock.monotonic()) answer = await this.#ask(host)
-    if (answer.addresses.length === 0) throw answer.error!
-    return answer.addresses
+    let response = this.#responses.get(host)
+    if (response === undefined || response.expiresAt <= this.#clock.monotonic()) response = await this.#ask(host)
+    if (response.addresses.length === 0) throw response.error!
+    return response.addresses
   }
 
   /** Shortens the cache time of a name after a failed connection, because the host may have moved. */
   doubt(host: string): void {
-    const answer = this.#answers.get(host)
-    if (answer === undefined) return
+    const response = this.#responses.get(host)
+    if (response === undefined) return
     const soon = this.#clock.monotonic() + Math.min(this.#failCacheTimeMs, this.#cacheTimeMs)
-    if (answer.expiresAt > soon) this.#answers.set(host, { ...answer, expiresAt: soon })
+    if (response.expiresAt > soon) this.#responses.set(host, { ...response, expiresAt: soon })
   }
 
-  #ask(host: string): Promise<Answer> {
+  #ask(host: string): Promise<Reply> {
     const asked = this.#underWay.get(host)
     if (asked !== undefined) return asked
-    const asking = this.#answerOf(host).then((answer) => {
+    const asking = this.#responseOf(host).then((response) => {
       this.#underWay.delete(host)
-      this.#keep(host, answer)
-      return answer
+      this.#keep(host, response)
+      return response
     })
     this.#underWay.set(host, asking)
     return asking
   }
 
-  async #answerOf(host: string): Promise<Answer> {
+  async #responseOf(host: string): Promise<Reply> {
     try {
       const found = await this.#lookup(host)
       if (found.length === 0) throw new Error('the name has no address')
@@ -99,18 +99,18 @@ export class NameCache {
         { cause },
       )
       return {
-        addresses: this.#answers.get(host)?.addresses ?? [],
+        addresses: this.#responses.get(host)?.addresses ?? [],
         error,
         expiresAt: this.#clock.monotonic() + this.#failCacheTimeMs,
       }
     }
   }
 
-  #keep(host: string, answer: Answer): void {
-    this.#answers.delete(host)
-    const [oldest] = this.#answers.keys()
-    if (this.#answers.size >= NAMES_MAX && oldest !== undefined) this.#answers.delete(oldest)
-    this.#answers.set(host, answer)
+  #keep(host: string, response: Reply): void {
+    this.#responses.delete(host)
+    const [oldest] = this.#responses.keys()
+    if (this.#responses.size >= NAMES_MAX && oldest !== undefined) this.#responses.delete(oldest)
+    this.#responses.set(host, response)
   }
 }
 

@@ -26,15 +26,15 @@ export class PendingRequests {
   }
 
   /** Registers a request, and returns its id and the promise of its response. */
-  add(timeoutMs: number): { readonly id: number; readonly answer: Promise<Uint8Array> } {
+  add(timeoutMs: number): { readonly id: number; readonly response: Promise<Uint8Array> } {
     while (this.#byId.has(this.#nextId)) this.#nextId = (this.#nextId + 1) >>> 0
     const id = this.#nextId
     this.#nextId = (id + 1) >>> 0
-    const answer = new Promise<Uint8Array>((resolve, reject) => {
+    const response = new Promise<Uint8Array>((resolve, reject) => {
       this.#byId.set(id, { deadline: this.#now() + timeoutMs, resolve, reject })
     })
     this.#sweeper ??= setInterval(() => this.#sweep(), SWEEP_MS)
-    return { id, answer }
+    return { id, response }
   }
 
   /** Completes a request. A response to a request that is no longer pending is dropped. */

@@ -19,7 +19,7 @@ import type { Refusal, RefusalCode } from './refusal.js'
 import { certificateMistake } from './tls.js'
 import { RefusedError, TransportError } from './transport-error.js'
 import {
-  type AdmitAnswer,
+  type AdmitResponse,
   checkAddress,
   checkOptions,
   DEFAULT_TRANSPORT_LIMITS,
@@ -337,8 +337,8 @@ export class TcpTransport implements RaftTransport {
   }
 }
 
-function refusalOf(answer: AdmitAnswer): Refusal | undefined {
-  return typeof answer === 'string' ? { code: 'NOT_ADMITTED', message: answer } : answer
+function refusalOf(response: AdmitResponse): Refusal | undefined {
+  return typeof response === 'string' ? { code: 'NOT_ADMITTED', message: response } : response
 }
 
 function isSame(one: PeerSettings, other: PeerSettings): boolean {

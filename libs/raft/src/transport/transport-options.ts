@@ -94,7 +94,7 @@ export interface PeerAddress {
 }
 
 /** `undefined` admits the peer. Anything else rejects it, and a string is sent with the code NOT_ADMITTED. */
-export type AdmitAnswer = string | Refusal | undefined
+export type AdmitResponse = string | Refusal | undefined
 
 export interface TcpTransportOptions {
   /** The identity of this process. `role` must be 'node' or 'observer'. */
@@ -108,7 +108,7 @@ export interface TcpTransportOptions {
    * Decides whether to admit a peer, observer or administrator. It is called after authentication, and before any of
    * the peer's messages is read. Use it to compare the peer's UUID with the known one.
    */
-  readonly admit?: (hello: PeerHello) => AdmitAnswer | Promise<AdmitAnswer>
+  readonly admit?: (hello: PeerHello) => AdmitResponse | Promise<AdmitResponse>
   readonly random: Random
   readonly clock?: Clock
   readonly addressFamily?: AddressFamily

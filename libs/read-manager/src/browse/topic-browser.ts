@@ -40,7 +40,7 @@ export interface PartitionPlace {
 /** A search for a key stops after this long, and reports the range that it scanned. */
 const SEARCH_MS = 5000
 /** The approximate maximum size of a response, for all partitions together. */
-const ANSWER_BYTES = 8 * 1024 * 1024
+const RESPONSE_BYTES = 8 * 1024 * 1024
 /** The number of messages that one step of a search reads. */
 const SEARCHED_AT_ONCE = 1000
 const SEARCHED_BYTES_AT_ONCE = 1024 * 1024
@@ -73,7 +73,7 @@ export class TopicBrowser {
     const search = {
       ...request,
       deadline: this.#parts.clock.monotonic() + SEARCH_MS,
-      bytesMax: Math.ceil(ANSWER_BYTES / partitions.length),
+      bytesMax: Math.ceil(RESPONSE_BYTES / partitions.length),
     }
     const found = await Promise.all(partitions.map((partition) => this.#search(partition, search)))
     const isForward = place.kind === 'offset' || place.kind === 'time'
@@ -162,13 +162,13 @@ export class TopicBrowser {
     isForward: boolean,
   ): Promise<{ readonly from: number; readonly to: number; readonly records: readonly StoredRecord[] }> {
     for (let from = first; ; from = Math.ceil((from + last) / 2)) {
-      const answer = await this.#parts.partitions.read(
+      const response = await this.#parts.partitions.read(
         groupId,
         { offset: from, messagesMax: last - from, bytesMax: SEARCHED_BYTES_AT_ONCE },
         this.#parts,
       )
-      if (isForward || answer.to >= last || from === last - 1)
-        return { from, to: Math.max(answer.to, from + 1), records: recordsOf(answer) }
+      if (isForward || response.to >= last || from === last - 1)
+        return { from, to: Math.max(response.to, from + 1), records: recordsOf(response) }
     }
   }
 

@@ -1,4 +1,4 @@
-import type { FetchAnswer } from '@sluice/contracts'
+import type { FetchResponse } from '@sluice/contracts'
 import {
   BrokerError,
   decodeRecords,
@@ -18,8 +18,8 @@ interface MessageRange {
  * Decodes the records of a fetch response, in order: all of [from, to) that compaction has not removed.
  * @throws BrokerError CORRUPT_BATCH when a batch does not match its checksum or a record is missing
  */
-export function recordsOf(answer: FetchAnswer): readonly StoredRecord[] {
-  return recordsIn(answer.batches, [answer])[0]!
+export function recordsOf(response: FetchResponse): readonly StoredRecord[] {
+  return recordsIn(response.batches, [response])[0]!
 }
 
 /**

@@ -21,7 +21,7 @@ export class LookAhead {
   readonly #askEmpty: AskEmpty
   readonly #timeoutMs: number
   /** The results by Raft group. Created on first use, because most passes need no look-ahead. */
-  #answers: Map<number, Promise<boolean>> | undefined
+  #responses: Map<number, Promise<boolean>> | undefined
   #count = GROWTH
 
   constructor(askEmpty: AskEmpty, partitionTimeoutMs: number) {
@@ -33,17 +33,17 @@ export class LookAhead {
    * Resolves to true if the partition is empty, and never rejects. Returns undefined if the partition was not checked.
    */
   isEmpty({ groupId }: PartitionInfo): Promise<boolean> | undefined {
-    return this.#answers?.get(groupId)
+    return this.#responses?.get(groupId)
   }
 
   /** Checks the partitions after index `place`. That partition was empty, so the following ones probably are too. */
   lookBehind(partitions: readonly PartitionInfo[], place: number): void {
     const next = place + 1
     if (partitions.length - next < PARTITIONS_MIN || this.isEmpty(partitions[next]!) !== undefined) return
-    this.#answers ??= new Map()
+    this.#responses ??= new Map()
     for (const partition of partitions.slice(next, next + this.#count)) {
-      const answer = this.#askEmpty(partition, this.#timeoutMs).catch(() => false)
-      this.#answers.set(partition.groupId, answer)
+      const response = this.#askEmpty(partition, this.#timeoutMs).catch(() => false)
+      this.#responses.set(partition.groupId, response)
     }
     this.#count = Math.min(this.#count * GROWTH, PARTITIONS_MAX)
   }

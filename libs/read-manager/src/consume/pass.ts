@@ -22,7 +22,7 @@ export interface PassParts {
     /** How long one partition may keep the others waiting, in milliseconds. */
     readonly partitionTimeoutMs: number
     /** Approximate size of one response. */
-    readonly answerBytesMax: number
+    readonly responseBytesMax: number
   }
 }
 
@@ -69,7 +69,7 @@ export class Pass {
     this.#parts = parts
     this.request = request
     this.#deadline = parts.clock.monotonic() + parts.limits.timeoutMs
-    this.#bytesLeft = parts.limits.answerBytesMax
+    this.#bytesLeft = parts.limits.responseBytesMax
   }
 
   /**

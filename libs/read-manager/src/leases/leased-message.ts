@@ -1,4 +1,4 @@
-import type { LeaseAnswer, LeasedPart } from '@sluice/contracts'
+import type { LeaseResponse, LeasedPart } from '@sluice/contracts'
 import type { StoredRecord } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
 import { recordsIn } from '../consume/fetched-records.js'
@@ -13,7 +13,7 @@ export interface LeasedMessage {
 /** @throws BrokerError CORRUPT_BATCH */
 export function messagesOf(
   partition: PartitionInfo,
-  { parts, batches }: LeaseAnswer,
+  { parts, batches }: LeaseResponse,
 ): readonly LeasedMessage[] {
   const messages: LeasedMessage[] = []
   for (const [i, records] of recordsIn(batches, parts).entries())

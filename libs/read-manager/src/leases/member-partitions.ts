@@ -1,5 +1,5 @@
 import type { PartitionClient } from '@sluice/broker-client'
-import type { MembersAnswer } from '@sluice/contracts'
+import type { MembersResponse } from '@sluice/contracts'
 import { type Clock, delay } from '@sluice/foundation'
 import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
 import { type ConsumerDirectory, hasNoMembers } from '../consumer-directory.js'
@@ -81,7 +81,7 @@ export class MemberPartitions {
   }
 
   /** Returns the group's members, their assignments, and the reasons for recent rebalances. */
-  view(consumer: ConsumerInfo): Promise<MembersAnswer> {
+  view(consumer: ConsumerInfo): Promise<MembersResponse> {
     const [first] = this.#directory.partitions(consumer.topic)
     const timeoutMs = this.#timeoutMs
     return this.#partitions.members(first!.groupId, consumer.id, { timeoutMs })

@@ -67,10 +67,10 @@ async function append(
 ): Promise<KeyOutcome | undefined> {
   const { partitions, clock, timeoutMs } = parts
   const records = withDedupEntries([record], [{ id: key, at: clock.now(), first: 0, count: 1 }])
-  const answer = await partitions.produce(target, encodeRecordBatch({ records: withAppendTime(records) }), {
+  const response = await partitions.produce(target, encodeRecordBatch({ records: withAppendTime(records) }), {
     timeoutMs,
   })
-  return 'repeated' in answer ? answer.repeated.get(0) : undefined
+  return 'repeated' in response ? response.repeated.get(0) : undefined
 }
 
 async function holdsMoved(parts: MoverParts, target: GroupId, earlier: KeyOutcome): Promise<boolean> {

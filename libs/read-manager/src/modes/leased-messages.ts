@@ -1,4 +1,4 @@
-import { ackIdSuffix, type LeaseAnswer } from '@sluice/contracts'
+import { ackIdSuffix, type LeaseResponse } from '@sluice/contracts'
 import { isLastDelivery } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { Pass } from '../consume/pass.js'
@@ -31,7 +31,7 @@ export class LeasedMessages {
    */
   receive(
     partition: PartitionInfo,
-    response: LeaseAnswer,
+    response: LeaseResponse,
   ): { readonly live: readonly LeasedMessage[]; readonly moved: Promise<void> } {
     const pass = this.#pass
     const { consumer, requestId } = pass.request

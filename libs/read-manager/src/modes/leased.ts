@@ -1,4 +1,4 @@
-import type { LeaseAnswer } from '@sluice/contracts'
+import type { LeaseResponse } from '@sluice/contracts'
 import { endedWithin } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { PartitionSource } from '../consume/pass.js'
@@ -14,7 +14,11 @@ export const leased: Mode = async (parts, pass) => {
   /** The dead-letter moves in flight in partitions that have to be queried again, by Raft group. */
   const moves = new Map<number, Promise<void>>()
 
-  const lease = ({ groupId }: PartitionInfo, timeoutMs: number, lookupOnly: boolean): Promise<LeaseAnswer> =>
+  const lease = (
+    { groupId }: PartitionInfo,
+    timeoutMs: number,
+    lookupOnly: boolean,
+  ): Promise<LeaseResponse> =>
     partitions.lease(
       groupId,
       {

@@ -1,4 +1,4 @@
-import type { Arrival, ArrivalsAnswer, ChosenRange } from '@sluice/contracts'
+import type { Arrival, ArrivalsResponse, ChosenRange } from '@sluice/contracts'
 import { isLastDelivery } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { Pass } from '../consume/pass.js'
@@ -95,7 +95,7 @@ class Merge {
     return count === 0 && this.#pass.skipped.size === 0 ? 'taken' : 'done'
   }
 
-  async #arrivals({ groupId }: PartitionInfo): Promise<ArrivalsAnswer> {
+  async #arrivals({ groupId }: PartitionInfo): Promise<ArrivalsResponse> {
     const { partitions, suspects, limits, clock } = this.#parts
     const pass = this.#pass
     const { messagesMax, isRetry } = pass.request
@@ -185,7 +185,7 @@ class Merge {
  * Converts a response to this process's clock. Otherwise a leader with a slow clock would hold back all other
  * partitions.
  */
-function shifted(response: ArrivalsAnswer, skewMs: number): ArrivalsAnswer {
+function shifted(response: ArrivalsResponse, skewMs: number): ArrivalsResponse {
   const arrivals = response.arrivals.map((one) => ({ ...one, appendedAt: one.appendedAt - skewMs }))
   return { ...response, arrivals, completeTo: response.completeTo - skewMs }
 }

@@ -96,14 +96,14 @@ export class SharedReads {
   }
 
   async #load({ groupId, name }: PartitionInfo, offset: number): Promise<KeptPiece> {
-    const answer = await this.#partitions.read(
+    const response = await this.#partitions.read(
       groupId,
       { offset, messagesMax: MESSAGES_MAX, bytesMax: BYTES_MAX },
       { timeoutMs: this.#timeoutMs },
     )
-    const { to, end, skipped } = answer
+    const { to, end, skipped } = response
     const json = new MessageJson()
-    for (const record of recordsOf(answer)) json.add(name, record)
+    for (const record of recordsOf(response)) json.add(name, record)
     return {
       events: openEvents(json.each),
       count: json.count,

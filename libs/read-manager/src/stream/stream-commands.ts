@@ -35,7 +35,7 @@ export class StreamCommands {
    * @param text a command, such as `{"ack":["…"]}`
    * @returns the response, which names the same messages. After a partial failure it names only those that failed.
    */
-  async answer({ consumerId, topic }: ConsumerIdentity, requestId: string, text: string): Promise<string> {
+  async respond({ consumerId, topic }: ConsumerIdentity, requestId: string, text: string): Promise<string> {
     let command: Fields = {}
     try {
       command = parseCommand(text)

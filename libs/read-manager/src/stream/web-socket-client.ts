@@ -21,7 +21,7 @@ export class WebSocketClient implements StreamClient {
   readonly #socket: WebSocket
   readonly #commands = new Set<Promise<void>>()
   readonly #closed: Promise<boolean>
-  #answersPings = true
+  #responsesPings = true
   #endCode = GOING_AWAY
 
   constructor(socket: WebSocket, handle: CommandHandler) {
@@ -35,9 +35,9 @@ export class WebSocketClient implements StreamClient {
     })
     // Errors of frames and connections are ignored, because a `close` event follows.
     socket.on('error', () => undefined)
-    socket.on('pong', () => (this.#answersPings = true))
+    socket.on('pong', () => (this.#responsesPings = true))
     socket.on('message', (data: Buffer, isBinary: boolean) => {
-      const command = this.#answer(handle, isBinary ? '' : data.toString()).finally(() => {
+      const command = this.#respond(handle, isBinary ? '' : data.toString()).finally(() => {
         this.#commands.delete(command)
         if (this.#commands.size < COMMANDS_MAX && socket.isPaused) socket.resume()
       })
@@ -77,7 +77,7 @@ export class WebSocketClient implements StreamClient {
     clearTimeout(timer)
   }
 
-  async #answer(handle: CommandHandler, text: string): Promise<void> {
+  async #respond(handle: CommandHandler, text: string): Promise<void> {
     await this.#send(await handle(text))
   }
 
@@ -88,11 +88,11 @@ export class WebSocketClient implements StreamClient {
 
   #ping(): void {
     // Pongs are not read while the socket is paused.
-    if (!this.#answersPings && !this.#socket.isPaused) {
+    if (!this.#responsesPings && !this.#socket.isPaused) {
       this.#socket.terminate()
       return
     }
-    this.#answersPings = false
+    this.#responsesPings = false
     if (!this.gone) this.#socket.ping()
   }
 }

@@ -5,7 +5,7 @@ import { parse as parseQuery } from 'node:querystring'
 import { type AccessControl, type GuardedStreams } from '@sluice/access'
 import { API, authorizationOf, CHALLENGE, readCallFacts } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { type BrowserGuard, failureAnswer, responseOn, wantsProblem } from '@sluice/service'
+import { type BrowserGuard, failureResponse, responseOn, wantsProblem } from '@sluice/service'
 import type { Logger } from 'pino'
 import { WebSocketServer } from 'ws'
 import type { MessageStreams, Stream } from './message-streams.js'
@@ -94,7 +94,7 @@ export class WebSocketStreams {
       guarded.add(socket, caller)
       this.#server.handleUpgrade(request, socket, head, (connection) => {
         const client = new WebSocketClient(connection, (text) =>
-          this.#parts.commands.answer(call, requestId, text),
+          this.#parts.commands.respond(call, requestId, text),
         )
         const running = this.#run(stream, client).finally(() => this.#open.delete(running))
         this.#open.add(running)
@@ -123,7 +123,7 @@ function refuse(
   error: BrokerError,
   headers: readonly string[] = [],
 ): void {
-  const { status, contentType, body } = failureAnswer(error, {
+  const { status, contentType, body } = failureResponse(error, {
     component: 'read-manager',
     wantsProblem: wantsProblem(request.headers.accept),
     url: request.url ?? PATH,

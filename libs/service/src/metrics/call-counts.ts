@@ -20,7 +20,7 @@ export class OperationCalls {
   readonly #failures = new Map<ErrorCode, number>()
 
   /** Records a response with this HTTP status. */
-  answered(status: number, seconds: number): void {
+  responded(status: number, seconds: number): void {
     if (status < 400) this.success.observe(seconds)
     else if (status < 500) this.refused.observe(seconds)
     else this.failed.observe(seconds)

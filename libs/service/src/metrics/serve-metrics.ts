@@ -26,7 +26,7 @@ export function serveMetrics(app: FastifyInstance, metrics: Metrics): void {
 export function countRequests(app: FastifyInstance, { calls }: Metrics): void {
   app.addHook('onResponse', ({ method, routeOptions }, reply, done) => {
     if (!OWN_PATHS.has(routeOptions.url))
-      calls.of(method, routeOptions.url).answered(reply.statusCode, reply.elapsedTime / 1000)
+      calls.of(method, routeOptions.url).responded(reply.statusCode, reply.elapsedTime / 1000)
     done()
   })
 }

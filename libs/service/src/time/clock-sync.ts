@@ -15,7 +15,7 @@ export interface SkewChange {
 
 type TellSkew = (change: SkewChange) => Promise<void>
 
-const ANSWER_MS = 2000
+const RESPONSE_MS = 2000
 /** How many times each server is queried per synchronisation, and the pause between queries that NTP servers expect. */
 const ROUNDS = 3
 const ROUND_PAUSE_MS = 2000
@@ -102,15 +102,15 @@ export class ClockSync {
     let failure: string | undefined
     for (let round = 0; round < ROUNDS && servers.length > 0; round++) {
       if (round > 0) await delay(ROUND_PAUSE_MS, signal)
-      const options = { clock: this.#source, timeoutMs: ANSWER_MS, signal }
-      const answers = await Promise.allSettled(servers.map((server) => askTime(server, options)))
+      const options = { clock: this.#source, timeoutMs: RESPONSE_MS, signal }
+      const responses = await Promise.allSettled(servers.map((server) => askTime(server, options)))
       signal.throwIfAborted()
       const refusing = new Set<number>()
-      for (const [i, answer] of answers.entries()) {
-        if (answer.status === 'fulfilled') samples.push(answer.value)
+      for (const [i, response] of responses.entries()) {
+        if (response.status === 'fulfilled') samples.push(response.value)
         else {
-          failure = messageOf(answer.reason)
-          if (answer.reason instanceof NtpError && answer.reason.isRefusal) refusing.add(i)
+          failure = messageOf(response.reason)
+          if (response.reason instanceof NtpError && response.reason.isRefusal) refusing.add(i)
         }
       }
       servers = servers.filter((_server, i) => !refusing.has(i))

@@ -142,12 +142,12 @@ function readSample(
   )
     throw new NtpError(server, 'is not synchronised')
   const received = millisecondsAt(packet, RECEIVE_AT)
-  const answered = millisecondsAt(packet, TRANSMIT_AT)
-  const roundTripMs = Math.max(tookMs - (answered - received), 0)
+  const responded = millisecondsAt(packet, TRANSMIT_AT)
+  const roundTripMs = Math.max(tookMs - (responded - received), 0)
   const rootDistanceMs = shortSeconds(packet, ROOT_DELAY_AT) / 2 + shortSeconds(packet, ROOT_DISPERSION_AT)
   return {
     server,
-    offsetMs: (received - sentAt + (answered - (sentAt + tookMs))) / 2,
+    offsetMs: (received - sentAt + (responded - (sentAt + tookMs))) / 2,
     roundTripMs,
     errorMsMax: roundTripMs / 2 + rootDistanceMs,
   }

@@ -13,9 +13,9 @@ export function tracedRelay(handle: RelayHandler, tracing: Tracing): RelayHandle
     const parent = call.traceparent
     const step = parent === undefined ? undefined : tracing.begin(NAMES[call.path] ?? call.path, { parent })
     if (step === undefined) return handle(call, caller)
-    const answer = await tracing.within(step, () => handle(call, caller))
-    if (call.path === '/consumer/consume') step.link(tracesOfMessages(answer.body))
-    step.end(answer.status)
-    return answer
+    const response = await tracing.within(step, () => handle(call, caller))
+    if (call.path === '/consumer/consume') step.link(tracesOfMessages(response.body))
+    step.end(response.status)
+    return response
   }
 }

@@ -11,13 +11,13 @@ export async function brokerStatuses(
   await Promise.all(
     metadata.state.brokers().map(async ({ id }) => {
       try {
-        const answer = await metadata.callBroker(
+        const response = await metadata.callBroker(
           id,
           RpcMethod.BROKER_STATUS,
           new Uint8Array(0),
           STATUS_TIMEOUT_MS,
         )
-        statuses.set(id, parseBrokerStatus(decodeJson(answer)))
+        statuses.set(id, parseBrokerStatus(decodeJson(response)))
       } catch {
         // The broker is down or too slow. Callers show only its metadata.
       }

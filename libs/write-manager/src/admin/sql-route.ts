@@ -1,5 +1,5 @@
 import type { ClusterClient } from '@sluice/broker-client'
-import { API, decodeJson, encodeJson, RpcMethod, type SqlAnswer, type SqlCall } from '@sluice/contracts'
+import { API, decodeJson, encodeJson, RpcMethod, type SqlResponse, type SqlCall } from '@sluice/contracts'
 import { serve } from '@sluice/service'
 import type { FastifyInstance } from 'fastify'
 
@@ -14,7 +14,7 @@ export function addSqlRoute(
   serve(app, API.querySql, async ({ brokerId, query, rowsMax }) => {
     const call: SqlCall = { query, rowsMax }
     const response = await metadata.callBroker(brokerId, RpcMethod.SQL, encodeJson(call), TIMEOUT_MS)
-    const { columns, rows, isCut } = decodeJson(response) as SqlAnswer
+    const { columns, rows, isCut } = decodeJson(response) as SqlResponse
     return {
       columns,
       rows,

@@ -61,7 +61,7 @@ interface Part {
   readonly acks: Durability
   /** The monotonic time at which the request times out, in milliseconds. */
   readonly deadline: number
-  answered: boolean
+  responded: boolean
   readonly resolve: (stored: Stored) => void
   readonly reject: (error: Error) => void
 }
@@ -170,7 +170,7 @@ export class BatchAccumulator {
     this.#queuedBytes += sizeBytes
     return new Promise((resolve, reject) => {
       const deadline = this.#clock.monotonic() + this.#limits.timeoutMs
-      this.#queue.push({ records, sizeBytes, identity, acks, deadline, answered: false, resolve, reject })
+      this.#queue.push({ records, sizeBytes, identity, acks, deadline, responded: false, resolve, reject })
       this.#schedule()
     })
   }
@@ -194,8 +194,8 @@ export class BatchAccumulator {
     }
     for (const part of this.#flight?.parts ?? []) {
       if (part.deadline > now) break
-      if (part.answered) continue
-      part.answered = true
+      if (part.responded) continue
+      part.responded = true
       part.reject(
         new BrokerError(
           'TIMEOUT',
@@ -268,10 +268,10 @@ export class BatchAccumulator {
     while (open.length > 0) {
       const timeoutMs = Math.max(deadline - this.#clock.monotonic(), 1)
       const acks = open.every((part) => part.acks === 'leader') ? 'leader' : 'quorum'
-      const answer = await this.#send(this.#encode(open), { timeoutMs, acks })
-      if (!('repeated' in answer)) {
-        const { durability } = answer
-        let offset = answer.baseOffset
+      const response = await this.#send(this.#encode(open), { timeoutMs, acks })
+      if (!('repeated' in response)) {
+        const { durability } = response
+        let offset = response.baseOffset
         for (const part of open) {
           settle(part, () => part.resolve({ baseOffset: offset, durability }))
           offset += part.records.length
@@ -280,11 +280,11 @@ export class BatchAccumulator {
       }
       const identified = open.filter(({ identity }) => identity !== undefined)
       const repeated = new Set<Part>()
-      for (const [place, earlier] of answer.repeated) {
+      for (const [place, earlier] of response.repeated) {
         const part = identified[place]
         invariant(part !== undefined, 'a repeated key is one of those that were sent')
         repeated.add(part)
-        settle(part, () => this.#answerRepeated(part, earlier))
+        settle(part, () => this.#respondToRepeated(part, earlier))
       }
       invariant(repeated.size > 0, 'a response that stores nothing names the keys that are already stored')
       open = open.filter((part) => !repeated.has(part))
@@ -315,7 +315,7 @@ export class BatchAccumulator {
     })
   }
 
-  #answerRepeated(part: Part, earlier: KeyOutcome): void {
+  #respondToRepeated(part: Part, earlier: KeyOutcome): void {
     // The leader reports only committed duplicates, so their durability is `quorum`.
     if (earlier.kind === 'stored')
       part.resolve({ baseOffset: earlier.baseOffset, durability: 'quorum', earlierAt: earlier.at })
@@ -361,8 +361,8 @@ export class BatchAccumulator {
 }
 
 /** Settles a part, unless it has already timed out. */
-function settle(part: Part, answer: () => void): void {
-  if (part.answered) return
-  part.answered = true
-  answer()
+function settle(part: Part, respond: () => void): void {
+  if (part.responded) return
+  part.responded = true
+  respond()
 }

@@ -84,20 +84,20 @@ export class BatchAccumulators implements PartitionLoad {
       limits: this.#limits,
       datesAppends: this.#datesAppends,
       send: async (batch, options) => {
-        const answer = await this.#client
+        const response = await this.#client
           .produce(partition.groupId, batch, options)
           .catch((error: unknown) => {
             this.#onFailed()
             throw error
           })
-        if ('endOffset' in answer)
+        if ('endOffset' in response)
           this.#onStored(partition, {
             groupId: partition.groupId,
-            end: answer.endOffset,
+            end: response.endOffset,
             records: readBatchHeader(batch).recordCount,
             bytes: batch.length,
           })
-        return answer
+        return response
       },
     })
     this.#accumulators.set(partition.groupId, accumulator)

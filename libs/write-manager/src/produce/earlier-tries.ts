@@ -42,9 +42,9 @@ export class EarlierTries {
    */
   async find({ earlier, identity }: PlacedPart): Promise<StoredPart | undefined> {
     try {
-      const answers = await Promise.all(earlier.map(({ groupId }) => this.#outcomes!.get(groupId)!))
-      for (const [i, answer] of answers.entries()) {
-        const outcome = answer.get(identity.id)!
+      const responses = await Promise.all(earlier.map(({ groupId }) => this.#outcomes!.get(groupId)!))
+      for (const [i, response] of responses.entries()) {
+        const outcome = response.get(identity.id)!
         if (outcome.kind === 'stored')
           return {
             partition: earlier[i]!,

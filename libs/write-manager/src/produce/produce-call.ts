@@ -45,7 +45,7 @@ export function relayedProduce(
       ],
     ]),
     parts.service,
-    (call, answerHeaders) => admitRelayedCall(parts.access, call, answerHeaders),
+    (call, responseHeaders) => admitRelayedCall(parts.access, call, responseHeaders),
   )
   const { nodeId, credentials, service, access } = parts
   return new RelayServer({

@@ -95,10 +95,10 @@ if (index === 0) {
 }
 
 process.on('disconnect', () => process.exit(0))
-process.on('message', (load) => void answer(load as LayerLoad))
+process.on('message', (load) => void respond(load as LayerLoad))
 process.send!({ isReady: true })
 
-async function answer(load: LayerLoad): Promise<void> {
+async function respond(load: LayerLoad): Promise<void> {
   process.send!(await closedLoop(load, commit))
 }
 

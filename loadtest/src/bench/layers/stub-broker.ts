@@ -1,5 +1,5 @@
 import { TestCluster } from '@sluice/broker/testing'
-import { decodeProduceCall, encodeProduceAnswer, RpcMethod } from '@sluice/contracts'
+import { decodeProduceCall, encodeProduceResponse, RpcMethod } from '@sluice/contracts'
 import { readBatchHeader } from '@sluice/domain'
 
 /** A stub broker that acknowledges and discards every batch, to measure the write manager in isolation. */
@@ -14,7 +14,7 @@ cluster.script = ({ method, payload }, next) => {
   const baseOffset = ends.get(groupId) ?? 0
   const endOffset = baseOffset + readBatchHeader(batch).recordCount
   ends.set(groupId, endOffset)
-  return encodeProduceAnswer({ baseOffset, endOffset, duplicate: false, durability: 'quorum' })
+  return encodeProduceResponse({ baseOffset, endOffset, duplicate: false, durability: 'quorum' })
 }
 process.on('disconnect', () => process.exit(0))
 process.send!({ port: cluster.addresses()[0]!.port, clusterId: cluster.clusterId })

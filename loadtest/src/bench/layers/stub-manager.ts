@@ -6,7 +6,7 @@ import { RelayServer } from '@sluice/relay'
 /** A stub manager that responds to every request immediately, to measure the load balancer in isolation. */
 
 const READY = JSON.stringify({ status: 'success', component: 'write-manager', message: 'ready' })
-const answer = {
+const reply = {
   status: 200,
   isProblem: false,
   headers: [],
@@ -19,7 +19,7 @@ const server = createServer((_request, response) => {
 })
 new RelayServer({
   nodeId: 'stub-manager',
-  handle: () => Promise.resolve(answer),
+  handle: () => Promise.resolve(reply),
   undelivered: () => undefined,
 }).attach(server)
 process.on('disconnect', () => process.exit(0))

@@ -55,6 +55,6 @@ async function eventsOf(
 ): Promise<readonly AuditEvent[]> {
   const fields = new URLSearchParams()
   for (const [name, value] of Object.entries(query)) fields.set(name, String(value))
-  const answer = await sluice.request('GET', `/audit-events?${fields.toString()}`)
-  return answer['audit_events'] as readonly AuditEvent[]
+  const response = await sluice.request('GET', `/audit-events?${fields.toString()}`)
+  return response['audit_events'] as readonly AuditEvent[]
 }

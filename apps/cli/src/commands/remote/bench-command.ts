@@ -27,7 +27,7 @@ export function addBenchCommand(program: Command, context: RemoteContext & { rea
     const topic = `bench-${randomBytes(6).toString('hex')}`
     await sluice.createTopic(topic, { partitions: flags.partitions })
     try {
-      const answer = await measure({ sluice, topic, flags, clock: context.clock })
+      const response = await measure({ sluice, topic, flags, clock: context.clock })
       const rate = (name: string, perSecond: number): string[] => [
         name,
         perSecond.toLocaleString('en'),
@@ -36,14 +36,14 @@ export function addBenchCommand(program: Command, context: RemoteContext & { rea
       printRows(context, flags, {
         rows: [
           ['', 'messages/s', 'MB/s'],
-          rate('publish', answer.published_per_second),
-          rate('read', answer.read_per_second),
+          rate('publish', response.published_per_second),
+          rate('read', response.read_per_second),
         ],
-        answer,
+        response,
       })
       if (flags.json !== true)
         context.say(
-          `Publish latency, one message at a time: p50 ${answer.publish_ms_p50} ms, p99 ${answer.publish_ms_p99} ms.`,
+          `Publish latency, one message at a time: p50 ${response.publish_ms_p50} ms, p99 ${response.publish_ms_p99} ms.`,
         )
     } finally {
       await sluice.request('DELETE', `/topics/${topic}`)

@@ -27,8 +27,8 @@ export function addBrokerCommands(broker: Command, context: OperatorContext): vo
 
   const list = broker.command('list').description('list the brokers of the cluster')
   remoteCommand(list, context, async (sluice, flags) => {
-    const answer = await sluice.request('GET', '/brokers')
-    printRows(context, flags, { rows: brokerRows(answer['brokers'] as readonly BrokerView[]), answer })
+    const response = await sluice.request('GET', '/brokers')
+    printRows(context, flags, { rows: brokerRows(response['brokers'] as readonly BrokerView[]), response })
   })
 
   const add = broker
@@ -38,9 +38,9 @@ export function addBrokerCommands(broker: Command, context: OperatorContext): vo
     )
     .argument('<host:port>', 'address at which the other brokers reach the new broker', parseAddress)
   remoteCommand<object, [Address]>(add, context, async (sluice, flags, address) => {
-    const answer = await sluice.request('POST', '/broker', address)
-    const text = `Broker ${String(answer['broker_id'])} has joined the cluster. Replicas are moving to it; "sluice watch" shows the progress.`
-    say(flags.json === true ? jsonText(answer) : text)
+    const response = await sluice.request('POST', '/broker', address)
+    const text = `Broker ${String(response['broker_id'])} has joined the cluster. Replicas are moving to it; "sluice watch" shows the progress.`
+    say(flags.json === true ? jsonText(response) : text)
   })
 
   const remove = broker
@@ -67,12 +67,14 @@ export function addBrokerCommands(broker: Command, context: OperatorContext): vo
     .argument('<id>', 'id of the broker', parseId)
     .option('--off', 'end maintenance, so that the broker leads partitions again')
   remoteCommand<{ readonly off?: true }, [number]>(maintenance, context, async (sluice, flags, id) => {
-    const answer = await sluice.request('POST', `/broker/${id}/maintenance`, { enabled: flags.off !== true })
+    const response = await sluice.request('POST', `/broker/${id}/maintenance`, {
+      enabled: flags.off !== true,
+    })
     const text =
       flags.off === true
         ? `Broker ${id} has left maintenance and will lead partitions again.`
         : `Broker ${id} is transferring its leaderships. You can stop it when "sluice broker list" shows that it leads no partitions.`
-    say(flags.json === true ? jsonText(answer) : text)
+    say(flags.json === true ? jsonText(response) : text)
   })
 }
 

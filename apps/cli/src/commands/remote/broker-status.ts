@@ -28,7 +28,7 @@ interface ClockOffset {
   readonly max: number
 }
 
-export interface BrokerAnswer {
+export interface BrokerResponse {
   readonly status: BrokerStatus
   readonly clock: ClockOffset | undefined
 }
@@ -45,7 +45,7 @@ export interface AskParts {
 export async function askBroker(
   address: string,
   { clock, fetchBroker }: AskParts,
-): Promise<BrokerAnswer | string> {
+): Promise<BrokerResponse | string> {
   const sent = clock.now()
   try {
     const response = await fetchBroker(address, '/status', { signal: AbortSignal.timeout(TIMEOUT_MS) })

@@ -41,10 +41,12 @@ export async function lookAtCluster(sluice: Sluice, parts: AskParts): Promise<Cl
     groupViews(sluice),
     runningPlan(sluice),
   ])
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     brokers.flatMap((broker) => (broker.version === null ? [] : [askBroker(addressOf(broker), parts)])),
   )
-  const replicas = answers.flatMap((answer) => (typeof answer === 'string' ? [] : answer.status.partitions))
+  const replicas = responses.flatMap((response) =>
+    typeof response === 'string' ? [] : response.status.partitions,
+  )
   return { at, brokers, partitions: partitionViews(replicas), groups, plan }
 }
 
@@ -82,12 +84,12 @@ async function groupViews(sluice: Sluice): Promise<readonly GroupView[]> {
   try {
     const { groups } = await sluice.request('GET', '/groups')
     const names = new Set((groups as readonly { readonly group: string }[]).map(({ group }) => group))
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       [...names]
         .slice(0, GROUPS_MAX)
         .map((name) => sluice.request('GET', `/groups/${encodeURIComponent(name)}`)),
     )
-    return answers.flatMap(({ group, topics }) =>
+    return responses.flatMap(({ group, topics }) =>
       (topics as readonly { readonly topic: string; readonly lag: number }[]).map(({ topic, lag }) => ({
         group: String(group),
         topic,

@@ -26,22 +26,22 @@ export function addConsumerCommands(
   remoteCommand(list, context, async (sluice, flags) => {
     const checks = await allChecks(sluice, { type: 'consumer' })
     const rows = checks.map(({ id, status, last_seen_at: seen }) => [String(id), status, seen])
-    const answer = { consumers: checks }
-    printRows(context, flags, { rows: [['consumer', 'status', 'last active'], ...rows], answer })
+    const response = { consumers: checks }
+    printRows(context, flags, { rows: [['consumer', 'status', 'last active'], ...rows], response })
   })
 
   const describe = withConsumer(consumer.command('describe')).description(
     'show the offset and lag of a consumer in each partition',
   )
   remoteCommand<object, [number, string]>(describe, context, async (sluice, flags, id, topic) => {
-    const answer = await sluice.request(
+    const response = await sluice.request(
       'GET',
       `/consumer/lag?consumer_id=${id}&topic_name=${encodeURIComponent(topic)}`,
     )
-    const rows = (answer['partitions'] as readonly PartitionPosition[]).map(
+    const rows = (response['partitions'] as readonly PartitionPosition[]).map(
       ({ partition, cursor, end, lag }) => [partition, ...[cursor, end, lag].map(String)],
     )
-    printRows(context, flags, { rows: [['partition', 'next', 'end', 'lag'], ...rows], answer })
+    printRows(context, flags, { rows: [['partition', 'next', 'end', 'lag'], ...rows], response })
   })
 
   const move = withPlace(withConsumer(consumer.command('seek')), context.clock).description(
@@ -53,11 +53,11 @@ export function addConsumerCommands(
 
   const remove = withConsumer(consumer.command('delete')).description('delete a consumer and its offsets')
   remoteCommand<object, [number, string]>(remove, context, async (sluice, flags, id, topic) => {
-    const answer = await sluice.request('POST', '/consumer/deregister', {
+    const response = await sluice.request('POST', '/consumer/deregister', {
       consumer_id: id,
       topic_name: topic,
     })
-    printRows(context, flags, { rows: [[`Consumer ${id} is deleted.`]], answer })
+    printRows(context, flags, { rows: [[`Consumer ${id} is deleted.`]], response })
   })
 }
 

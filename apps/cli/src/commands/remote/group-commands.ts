@@ -41,14 +41,11 @@ export function addGroupCommands(program: Command, context: MessageContext): voi
 
   const list = group.command('list').description('list all consumer groups')
   remoteCommand(list, context, async (sluice, flags) => {
-    const answer = await sluice.request('GET', '/groups')
-    const rows = (answer['groups'] as readonly GroupConsumer[]).map(({ group: name, topic, ack, paused }) => [
-      name,
-      topic,
-      ack,
-      paused ? 'paused' : 'active',
-    ])
-    printRows(context, flags, { rows: [['group', 'topic', 'ack', 'state'], ...rows], answer })
+    const response = await sluice.request('GET', '/groups')
+    const rows = (response['groups'] as readonly GroupConsumer[]).map(
+      ({ group: name, topic, ack, paused }) => [name, topic, ack, paused ? 'paused' : 'active'],
+    )
+    printRows(context, flags, { rows: [['group', 'topic', 'ack', 'state'], ...rows], response })
   })
 
   const describe = group
@@ -56,8 +53,8 @@ export function addGroupCommands(program: Command, context: MessageContext): voi
     .description('show the offset and lag of a group in each partition, its last request, and its settings')
     .argument('<group>')
   remoteCommand<object, [string]>(describe, context, async (sluice, flags, name) => {
-    const answer = await sluice.request('GET', pathOf(name))
-    const topics = answer['topics'] as readonly GroupTopic[]
+    const response = await sluice.request('GET', pathOf(name))
+    const topics = response['topics'] as readonly GroupTopic[]
     const seen = await Promise.all(topics.map(({ consumer_id: id }) => lastSeen(sluice, id)))
     const isShared = topics.some(({ members }) => members !== undefined)
     const rows = topics.flatMap(({ partitions, paused, members = [] }, i) =>
@@ -81,21 +78,24 @@ export function addGroupCommands(program: Command, context: MessageContext): voi
       ...(isShared ? ['member'] : []),
     ]
     const withSeen = topics.map((topic, i) => ({ ...topic, last_seen_at: seen[i] }))
-    printRows(context, flags, { rows: [heading, ...rows], answer: { ...answer, topics: withSeen } })
+    printRows(context, flags, { rows: [heading, ...rows], response: { ...response, topics: withSeen } })
     if (flags.json === true || topics.some(({ settings }) => settings === undefined)) return
     context.say('')
-    printRows(context, flags, { rows: settingsRows(topics), answer })
+    printRows(context, flags, { rows: settingsRows(topics), response })
   })
 
   const alter = withGroupSettings(
     withTopic(group.command('alter').description('change the settings of a group, keeping its offsets')),
   )
   remoteCommand<GroupSettingsFlags & TopicFlags, [string]>(alter, context, async (sluice, flags, name) => {
-    const answer = await sluice.request('PATCH', pathOf(name), {
+    const response = await sluice.request('PATCH', pathOf(name), {
       topic_name: flags.topic,
       ...settingsFields(flags),
     })
-    printRows(context, flags, { rows: settingsRows(answer['topics'] as readonly GroupConsumer[]), answer })
+    printRows(context, flags, {
+      rows: settingsRows(response['topics'] as readonly GroupConsumer[]),
+      response,
+    })
   })
 
   const move = withPlace(
@@ -180,7 +180,10 @@ function identityOf({ consumer_id, topic }: GroupConsumer): object {
 /** Returns the time of a consumer's last request, according to the cluster's health table. */
 async function lastSeen(sluice: Sluice, consumerId: number): Promise<string> {
   const after = consumerId > 1 ? `&after=consumer/${consumerId - 1}` : ''
-  const answer = await sluice.request('GET', `/health-checks?type=consumer&limit=1${after}`)
-  const [check] = answer['health_checks'] as readonly { readonly id: number; readonly last_seen_at: string }[]
+  const response = await sluice.request('GET', `/health-checks?type=consumer&limit=1${after}`)
+  const [check] = response['health_checks'] as readonly {
+    readonly id: number
+    readonly last_seen_at: string
+  }[]
   return check?.id === consumerId ? check.last_seen_at : 'unknown'
 }

@@ -44,9 +44,9 @@ async function checksAfter(
     ...(status && { status }),
     ...(after !== null && { after }),
   })
-  const answer = await sluice.request('GET', `/health-checks?${fields.toString()}`)
+  const response = await sluice.request('GET', `/health-checks?${fields.toString()}`)
   return {
-    rows: answer['health_checks'] as readonly HealthCheck[],
-    next: answer['next_after'] as string | null,
+    rows: response['health_checks'] as readonly HealthCheck[],
+    next: response['next_after'] as string | null,
   }
 }

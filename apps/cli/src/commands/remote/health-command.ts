@@ -21,7 +21,7 @@ export function addHealthCommand(program: Command, context: RemoteContext): void
     ])
     printRows(context, flags, {
       rows: [['subject', 'status', 'since', 'last active', 'reason'], ...rows],
-      answer: { health_checks: checks },
+      response: { health_checks: checks },
     })
   })
 }

@@ -38,15 +38,15 @@ export function addKeyCommands(
     const { name, expires, rate, burst } = flags
     const expiresAt = expires === undefined ? undefined : clock.now() + expires
     const body = { scopes, name, expires_at: expiresAt, calls_per_second: rate, burst }
-    const answer = await sluice.request('POST', '/access-keys', body)
-    say(flags.json === true ? JSON.stringify(answer, null, 2) : String(answer['key']))
-    notes.plain(`Created access key ${String(answer['key_id'])}. Store it now: it cannot be shown again.`)
+    const response = await sluice.request('POST', '/access-keys', body)
+    say(flags.json === true ? JSON.stringify(response, null, 2) : String(response['key']))
+    notes.plain(`Created access key ${String(response['key_id'])}. Store it now: it cannot be shown again.`)
   })
 
   const list = key.command('list').description('list all access keys, without their secrets')
   remoteCommand(list, context, async (sluice, flags) => {
-    const answer = await sluice.request('GET', '/access-keys')
-    const rows = (answer['access_keys'] as readonly AccessKey[]).map((one) => [
+    const response = await sluice.request('GET', '/access-keys')
+    const rows = (response['access_keys'] as readonly AccessKey[]).map((one) => [
       one.key_id,
       one.name ?? '',
       one.scopes.join(' '),
@@ -56,13 +56,13 @@ export function addKeyCommands(
     ])
     printRows(context, flags, {
       rows: [['key', 'name', 'scopes', 'created', 'expires', 'rate limit'], ...rows],
-      answer,
+      response,
     })
   })
 
   const revoke = key.command('revoke').description('revoke an access key').argument('<id>')
   remoteCommand<object, [string]>(revoke, context, async (sluice, flags, id) => {
-    const answer = await sluice.request('DELETE', `/access-keys/${encodeURIComponent(id)}`)
-    say(flags.json === true ? JSON.stringify(answer, null, 2) : `Access key ${id} is revoked.`)
+    const response = await sluice.request('DELETE', `/access-keys/${encodeURIComponent(id)}`)
+    say(flags.json === true ? JSON.stringify(response, null, 2) : `Access key ${id} is revoked.`)
   })
 }

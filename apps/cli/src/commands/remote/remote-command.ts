@@ -111,8 +111,8 @@ function accessKey(flags: RemoteFlags, env: NodeJS.ProcessEnv): string | undefin
 export function printRows(
   { say }: RemoteContext,
   { json }: RemoteFlags,
-  { rows, answer }: { readonly rows: readonly (readonly string[])[]; readonly answer: unknown },
+  { rows, response }: { readonly rows: readonly (readonly string[])[]; readonly response: unknown },
 ): void {
-  const lines = json === true ? [jsonText(answer)] : table(rows.map((row) => row.map(printable)))
+  const lines = json === true ? [jsonText(response)] : table(rows.map((row) => row.map(printable)))
   for (const line of lines) say(line)
 }

@@ -33,8 +33,8 @@ export async function seek(
   if (to.kind === 'offset' && partition === undefined)
     throw new Error('an offset refers to one partition: add --partition')
   const target = to.kind === 'offset' ? { offset: to.offset } : { to: to.kind === 'time' ? to.ms : to.kind }
-  const answer = await sluice.request('POST', '/consumer/seek', { ...identity, partition, ...target })
-  const moved = answer['partitions'] as readonly { readonly partition: string; readonly cursor: number }[]
+  const response = await sluice.request('POST', '/consumer/seek', { ...identity, partition, ...target })
+  const moved = response['partitions'] as readonly { readonly partition: string; readonly cursor: number }[]
   const rows = moved.map((one) => [one.partition, String(one.cursor)])
-  printRows(context, flags, { rows: [['partition', 'next'], ...rows], answer })
+  printRows(context, flags, { rows: [['partition', 'next'], ...rows], response })
 }

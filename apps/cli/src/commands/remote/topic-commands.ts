@@ -33,14 +33,14 @@ export function addTopicCommands(program: Command, context: RemoteContext): void
   )
   remoteCommand<TopicFlags, [string]>(create, context, async (sluice, flags, name) => {
     const body = { topic_name: name, replication_factor: flags.replicas, ...settingsOf(flags) }
-    const answer = await sluice.request('POST', '/topics', body)
-    say(flags.json === true ? JSON.stringify(answer, null, 2) : `Created topic ${name}.`)
+    const response = await sluice.request('POST', '/topics', body)
+    say(flags.json === true ? JSON.stringify(response, null, 2) : `Created topic ${name}.`)
   })
 
   const list = topic.command('list').description('list all topics')
   remoteCommand(list, context, async (sluice, flags) => {
-    const answer = await sluice.request('GET', '/topics')
-    const topics = answer['details'] as readonly Topic[]
+    const response = await sluice.request('GET', '/topics')
+    const topics = response['details'] as readonly Topic[]
     const rows = topics.map(
       ({ name, partitions, replication_factor: replicas, created_at: made, ...rest }) => [
         name,
@@ -52,7 +52,7 @@ export function addTopicCommands(program: Command, context: RemoteContext): void
     )
     printRows(context, flags, {
       rows: [['topic', 'partitions', 'replicas', 'retention', 'created'], ...rows],
-      answer,
+      response,
     })
   })
 
@@ -61,19 +61,19 @@ export function addTopicCommands(program: Command, context: RemoteContext): void
     .description('show the partitions and settings of a topic')
     .argument('<name>')
   remoteCommand<object, [string]>(describe, context, async (sluice, flags, name) => {
-    const answer = await sluice.request('GET', pathOf(name))
-    const rows = Object.entries(answer).flatMap(([field, value]) =>
+    const response = await sluice.request('GET', pathOf(name))
+    const rows = Object.entries(response).flatMap(([field, value]) =>
       field === 'status' || field === 'message' || field === 'topic' ? [] : [[field, textOf(value)]],
     )
-    printRows(context, flags, { rows, answer })
+    printRows(context, flags, { rows, response })
   })
 
   const alter = withSettings(
     topic.command('alter').description('change the settings of a topic').argument('<name>'),
   )
   remoteCommand<TopicFlags, [string]>(alter, context, async (sluice, flags, name) => {
-    const answer = await sluice.request('PATCH', pathOf(name), settingsOf(flags))
-    say(flags.json === true ? JSON.stringify(answer, null, 2) : `Updated topic ${name}.`)
+    const response = await sluice.request('PATCH', pathOf(name), settingsOf(flags))
+    say(flags.json === true ? JSON.stringify(response, null, 2) : `Updated topic ${name}.`)
   })
 
   addRedriveCommand(topic, context)
@@ -89,8 +89,8 @@ export function addTopicCommands(program: Command, context: RemoteContext): void
   remoteCommand<{ readonly confirm: string }, [string]>(remove, context, async (sluice, flags, name) => {
     if (flags.confirm !== name)
       throw new Error(`--confirm ${flags.confirm} does not match the topic name ${name}: nothing was deleted`)
-    const answer = await sluice.request('DELETE', pathOf(name))
-    say(flags.json === true ? JSON.stringify(answer, null, 2) : `Deleted topic ${name}.`)
+    const response = await sluice.request('DELETE', pathOf(name))
+    say(flags.json === true ? JSON.stringify(response, null, 2) : `Deleted topic ${name}.`)
   })
 }
 

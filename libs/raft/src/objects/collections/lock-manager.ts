@@ -36,14 +36,14 @@ export class LockManager {
    */
   async tryAcquire(name: string, options: CallOptions = {}): Promise<LockAnswer> {
     const askedMs = this.#clock.monotonic()
-    const answer = await this.#table.with(options).acquire(name, this.owner)
-    if (!answer.acquired) return answer
+    const response = await this.#table.with(options).acquire(name, this.owner)
+    if (!response.acquired) return response
     if (this.#clock.monotonic() - askedMs > this.#table.local.autoUnlockMs / 2) {
       await this.#table.with(options).release(name, this.owner)
-      return { ...answer, acquired: false }
+      return { ...response, acquired: false }
     }
     this.#held.set(name, askedMs)
-    return answer
+    return response
   }
 
   /** Returns true if the lock was acquired or renewed within its timeout. This is a local check. */

@@ -59,7 +59,7 @@ export function allInvariants(group: ObservedGroup): Required<InvariantCheck> {
     applied: toAll(checks, 'applied'),
     snapshot: toAll(checks, 'snapshot'),
     invoked: toAll(checks, 'invoked'),
-    answered: toAll(checks, 'answered'),
+    responded: toAll(checks, 'responded'),
     converged: toAll(checks, 'converged'),
   }
 }

@@ -9,7 +9,7 @@ import { holds, type InvariantCheck } from './invariant-check.js'
 export function appliedOnce(): InvariantCheck {
   const last = new Map<NodeId, LogIndex>()
   const indexOfSerial = new Map<number, LogIndex>()
-  const answered = new Set<number>()
+  const responded = new Set<number>()
   return {
     opened(replica) {
       last.set(replica.node, replica.applied)
@@ -32,9 +32,9 @@ export function appliedOnce(): InvariantCheck {
           () => `${serial} at ${index} and ${entry.index}`,
         )
     },
-    answered({ serial }) {
-      holds(!answered.has(serial), 'a call completes only once', () => `${serial}`)
-      answered.add(serial)
+    responded({ serial }) {
+      holds(!responded.has(serial), 'a call completes only once', () => `${serial}`)
+      responded.add(serial)
     },
   }
 }

@@ -67,7 +67,7 @@ export function everythingBounded(group: Pick<ObservedGroup, 'limits'>): Invaria
     invoked(call) {
       pending.add(call)
     },
-    answered(call) {
+    responded(call) {
       pending.delete(call)
     },
     converged() {

@@ -89,7 +89,7 @@ export interface InvariantCheck {
     about: { readonly stateHash: number; readonly isRestored: boolean },
   ): void
   invoked?(call: Call): void
-  answered?(call: Call): void
+  responded?(call: Call): void
   /** Called when all faults are healed and all members agree. */
   converged?(members: readonly ObservedReplica[]): void
 }

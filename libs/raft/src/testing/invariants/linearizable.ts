@@ -21,7 +21,7 @@ export function linearizable(): InvariantCheck {
   const calls: Call[] = []
   const invoked = new Set<number>()
   const floors = new Map<number, LogIndex>()
-  let answeredIndex: LogIndex = 0
+  let acknowledgedIndex: LogIndex = 0
   let replayedTo: LogIndex = 0
 
   function registerOf(key: number): Register {
@@ -63,12 +63,12 @@ export function linearizable(): InvariantCheck {
     invoked(call) {
       calls.push(call)
       invoked.add(call.serial)
-      floors.set(call.serial, answeredIndex)
+      floors.set(call.serial, acknowledgedIndex)
     },
     applied(_replica, entry) {
       replay(entry)
     },
-    answered(call) {
+    responded(call) {
       if (call.outcome !== 'done') return
       const { serial, kind, index, previous, applied } = call
       const floor = floors.get(serial) ?? 0
@@ -83,7 +83,7 @@ export function linearizable(): InvariantCheck {
           () => `${serial} at ${index}: ${previous} instead of ${previousAt[index] ?? -1}`,
         )
       }
-      answeredIndex = Math.max(answeredIndex, index)
+      acknowledgedIndex = Math.max(acknowledgedIndex, index)
     },
     converged() {
       const byKey = new Map<number, Call[]>()

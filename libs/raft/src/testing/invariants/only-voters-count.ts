@@ -16,7 +16,7 @@ import { holds, type InvariantCheck, type ObservedReplica } from './invariant-ch
  * enters a new term only after a successful pre-vote, or in a leadership transfer.
  */
 export function onlyVotersCount(): InvariantCheck {
-  const granted = { votes: new Answers(), preVotes: new Answers() }
+  const granted = { votes: new Responses(), preVotes: new Responses() }
   const leading = new Map<NodeId, Term>()
 
   function checkLeader({ node, term, configuration }: ObservedReplica): void {
@@ -74,7 +74,7 @@ export function onlyVotersCount(): InvariantCheck {
 }
 
 /** The granted votes, by candidate and term. */
-class Answers {
+class Responses {
   readonly #byCandidate = new Map<string, Set<NodeId>>()
 
   add({ from, to, term }: RaftMessage): void {
@@ -83,12 +83,12 @@ class Answers {
 
   of(candidate: NodeId, term: Term): Set<NodeId> {
     const key = `${candidate} in ${term}`
-    let answers = this.#byCandidate.get(key)
-    if (answers === undefined) {
-      answers = new Set()
-      this.#byCandidate.set(key, answers)
+    let responses = this.#byCandidate.get(key)
+    if (responses === undefined) {
+      responses = new Set()
+      this.#byCandidate.set(key, responses)
     }
-    return answers
+    return responses
   }
 }
 

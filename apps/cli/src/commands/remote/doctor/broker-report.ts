@@ -1,4 +1,4 @@
-import type { BrokerAnswer } from '../broker-status.js'
+import type { BrokerResponse } from '../broker-status.js'
 import type { BrokerView } from '../broker-view.js'
 
 /** The information that `sluice doctor` has collected about one broker. */
@@ -9,5 +9,5 @@ export interface BrokerReport {
   /** The broker's entry in `GET /brokers`. Undefined if the cluster is unreachable or does not list the broker. */
   readonly view: BrokerView | undefined
   /** The broker's own status response, or the reason why the request failed. */
-  readonly answer: BrokerAnswer | string
+  readonly response: BrokerResponse | string
 }

@@ -9,10 +9,10 @@ const SKEW_MS_MAX = 2000
 export function checkClock(brokers: readonly BrokerReport[]): CheckResult {
   const findings: Finding[] = []
   let compared = 0
-  for (const { name, view, address, answer } of brokers) {
-    if (typeof answer === 'string' || answer.clock === undefined) continue
+  for (const { name, view, address, response } of brokers) {
+    if (typeof response === 'string' || response.clock === undefined) continue
     compared++
-    const { min, max } = answer.clock
+    const { min, max } = response.clock
     // Report only skew that is certain, given the round-trip time and the one-second resolution.
     const aheadMs = min > SKEW_MS_MAX ? min : max < -SKEW_MS_MAX ? max : 0
     if (aheadMs === 0) continue

@@ -16,12 +16,12 @@ export function checkClusters(
   directories: readonly BrokerDirectory[],
   brokers: readonly BrokerReport[],
 ): CheckResult {
-  const answers = brokers.flatMap(({ name, address, answer }) =>
-    typeof answer === 'string' || answer.status.clusterId === ''
+  const responses = brokers.flatMap(({ name, address, response }) =>
+    typeof response === 'string' || response.status.clusterId === ''
       ? []
-      : [{ name, address, clusterId: answer.status.clusterId }],
+      : [{ name, address, clusterId: response.status.clusterId }],
   )
-  const own = clusterId ?? mostCommon([...answers, ...directories].map((one) => one.clusterId))
+  const own = clusterId ?? mostCommon([...responses, ...directories].map((one) => one.clusterId))
   const findings: Finding[] = [
     ...directories
       .filter((one) => one.clusterId !== own)
@@ -32,7 +32,7 @@ export function checkClusters(
         remedy:
           'Restore the correct broker directory. If it is lost, remove the broker with "sluice broker remove" and add a new one.',
       })),
-    ...answers
+    ...responses
       .filter((one) => one.clusterId !== own)
       .map(({ name, address, clusterId: other }) => ({
         code: 'clusters-mixed' as const,

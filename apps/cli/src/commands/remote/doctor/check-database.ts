@@ -19,14 +19,14 @@ export async function checkDatabases(
 ): Promise<CheckResult> {
   const servers = [...new Map(urls.map((url) => [serverOf(url), url])).values()]
   const found = await Promise.all(servers.map(checkServer))
-  const reported = brokers.flatMap(({ name, address, answer }): readonly Finding[] =>
-    typeof answer === 'string' || answer.status.database_failure === null
+  const reported = brokers.flatMap(({ name, address, response }): readonly Finding[] =>
+    typeof response === 'string' || response.status.database_failure === null
       ? []
       : [
           {
             code: 'database-failing',
             subject: address,
-            problem: `The database of ${name} is failing: ${answer.status.database_failure}.`,
+            problem: `The database of ${name} is failing: ${response.status.database_failure}.`,
             remedy:
               'Check that its PostgreSQL server is running, and that no lock or constraint blocks its writes. Meanwhile the broker keeps new messages in its write-ahead log, as long as there is space.',
           },

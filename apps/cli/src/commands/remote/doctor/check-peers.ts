@@ -54,10 +54,10 @@ export function checkPeers({ processes, brokers, silence, notReady }: PeerFacts)
         ]),
   ]
   const unchecked = brokers.flatMap((broker) =>
-    isAway(broker) || typeof broker.answer !== 'string'
+    isAway(broker) || typeof broker.response !== 'string'
       ? []
       : [
-          `${broker.name} is serving the cluster, but is unreachable from this machine (${broker.address}: ${broker.answer}), so its clock and cluster id were not checked.`,
+          `${broker.name} is serving the cluster, but is unreachable from this machine (${broker.address}: ${broker.response}), so its clock and cluster id were not checked.`,
         ],
   )
   const summary =
@@ -69,8 +69,8 @@ export function checkPeers({ processes, brokers, silence, notReady }: PeerFacts)
  * Whether a broker is down. A broker that responds to this command is considered only busy, unless the cluster has
  * marked it dead.
  */
-function isAway({ view, answer }: BrokerReport): boolean {
-  const isSilentHere = typeof answer === 'string'
+function isAway({ view, response }: BrokerReport): boolean {
+  const isSilentHere = typeof response === 'string'
   if (view === undefined) return isSilentHere
   return view.status === 'dead' || (view.version === null && isSilentHere)
 }

@@ -4,8 +4,8 @@ import type { CheckResult } from './finding.js'
 /** @param own version of this CLI */
 export function checkVersions(own: string, brokers: readonly BrokerReport[]): CheckResult {
   const names = new Map<string, string[]>([[own, ['this command']]])
-  for (const { name, answer, view } of brokers) {
-    const version = typeof answer === 'string' ? view?.version : answer.status.version
+  for (const { name, response, view } of brokers) {
+    const version = typeof response === 'string' ? view?.version : response.status.version
     if (version === undefined || version === null) continue
     names.set(version, [...(names.get(version) ?? []), name])
   }

@@ -81,7 +81,7 @@ export async function askCluster(
   const brokers: readonly Pick<BrokerReport, 'name' | 'address' | 'view'>[] = [...known.map(named), ...others]
   return {
     brokers: await Promise.all(
-      brokers.map(async (one) => ({ ...one, answer: await askBroker(one.address, parts) })),
+      brokers.map(async (one) => ({ ...one, response: await askBroker(one.address, parts) })),
     ),
     silence: typeof views === 'string' ? views : undefined,
     notReady: typeof views === 'string' ? undefined : notReady,

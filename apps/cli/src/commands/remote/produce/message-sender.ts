@@ -100,8 +100,8 @@ export class MessageSender {
     let isInDoubt = false
     for (;;) {
       try {
-        const answer = await sluice.request('POST', '/producer/produce', body)
-        return answer['messages'] as readonly Place[]
+        const response = await sluice.request('POST', '/producer/produce', body)
+        return response['messages'] as readonly Place[]
       } catch (error) {
         if (!(error instanceof SluiceError)) throw error
         isInDoubt ||= error.outcome === 'unknown'
@@ -133,11 +133,11 @@ function failureOf(
   messages: readonly NumberedMessage[],
   isInDoubt: boolean,
 ): SluiceError {
-  const { code, retriable, answer } = error
+  const { code, retriable, response } = error
   const outcome = isInDoubt ? 'unknown' : error.outcome
-  const [, index] = /^messages\[([0-9]+)\]/.exec(String(answer['field'])) ?? []
+  const [, index] = /^messages\[([0-9]+)\]/.exec(String(response['field'])) ?? []
   const line = index === undefined ? undefined : messages[Number(index)]?.line
   const reason = error.message.replace(/^messages\[[0-9]+\]\.?(message )?/, '$1')
   const message = line === undefined ? error.message : `line ${line}: ${reason}`
-  return new SluiceError(code, message, { retriable, outcome, answer, cause: error })
+  return new SluiceError(code, message, { retriable, outcome, response, cause: error })
 }

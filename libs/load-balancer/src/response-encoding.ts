@@ -1,15 +1,15 @@
 import type { IncomingMessage } from 'node:http'
 import { gzip } from 'node:zlib'
-import type { Answer } from './answer.js'
+import type { Reply } from './response.js'
 
 /** Applies a content encoding to a response for its client. Calls `done` once, possibly synchronously. */
-export type AnswerEncoding = (
-  answer: Answer,
+export type ResponseEncoding = (
+  response: Reply,
   request: Pick<IncomingMessage, 'headers'>,
-  done: (encoded: Answer) => void,
+  done: (encoded: Reply) => void,
 ) => void
 
-export const identity: AnswerEncoding = (answer, _request, done) => done(answer)
+export const identity: ResponseEncoding = (response, _request, done) => done(response)
 
 /** Smaller responses are not compressed, because they already fit in one network packet. */
 const GZIP_BYTES_MIN = 1024
@@ -17,17 +17,17 @@ const GZIP_BYTES_MIN = 1024
 const GZIP_LEVEL = 1
 
 /** Compresses a response, off the event loop, if the client accepts gzip. */
-export const gzipWhereTaken: AnswerEncoding = (answer, { headers }, done) => {
-  if (answer.body.length < GZIP_BYTES_MIN) {
-    done(answer)
+export const gzipWhereTaken: ResponseEncoding = (response, { headers }, done) => {
+  if (response.body.length < GZIP_BYTES_MIN) {
+    done(response)
     return
   }
-  const plain = { ...answer, headers: [...answer.headers, 'vary', 'accept-encoding'] }
+  const plain = { ...response, headers: [...response.headers, 'vary', 'accept-encoding'] }
   if (!takesGzip(headers['accept-encoding'])) {
     done(plain)
     return
   }
-  gzip(answer.body, { level: GZIP_LEVEL }, (error, body) =>
+  gzip(response.body, { level: GZIP_LEVEL }, (error, body) =>
     done(
       error === null ? { ...plain, headers: [...plain.headers, 'content-encoding', 'gzip'], body } : plain,
     ),

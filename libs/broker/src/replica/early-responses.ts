@@ -7,7 +7,7 @@ const BATCH_COST_BYTES = 1024
  * Limits the bytes that a broker has acknowledged with `acks: leader` but not yet committed, across all its replicas.
  * Above the limit, producers wait for a quorum, which applies backpressure.
  */
-export class EarlyAnswers {
+export class EarlyResponses {
   readonly #bytesMax: number
   #usedBytes = 0
 

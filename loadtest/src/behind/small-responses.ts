@@ -4,7 +4,7 @@ import type { ReaderGroup, Reading } from './reading.js'
 const CALL_TIMEOUT_SECONDS = 30
 
 /** Consumes one message per request, with one connection per worker and little client CPU time. */
-export async function readSmallAnswers(url: string, reading: Reading): Promise<void> {
+export async function readSmallResponses(url: string, reading: Reading): Promise<void> {
   const readers = reading.groups.flatMap((group) => Array.from({ length: group.readers }, () => group))
   const clients: AutocannonClient[] = []
   reading.begin()
@@ -22,9 +22,9 @@ export async function readSmallAnswers(url: string, reading: Reading): Promise<v
       ask(client, group, reading)
     },
   })
-  let answers = 0
+  let responses = 0
   instance.on('response', (_client: unknown, _status: number, _bytes: number, latencyMs: number) => {
-    answers++
+    responses++
     reading.took(latencyMs)
   })
   instance.on('reqError', (error: Error) => reading.failed(error.message))
@@ -32,8 +32,8 @@ export async function readSmallAnswers(url: string, reading: Reading): Promise<v
   const timer = setTimeout(() => clients.forEach(stopAfterCall), reading.seconds * 1000)
   const result = await instance
   clearTimeout(timer)
-  const unanswered = result.requests.sent - answers - result.errors
-  if (unanswered > 0) reading.failed('the connection was closed without a response', unanswered)
+  const pending = result.requests.sent - responses - result.errors
+  if (pending > 0) reading.failed('the connection was closed without a response', pending)
 }
 
 /** Points a connection at its group's current consumer. */
@@ -44,8 +44,8 @@ function ask(client: AutocannonClient, group: ReaderGroup, reading: Reading): vo
     return
   }
   const body = JSON.stringify({ consumer_id: consumer.id, topic_name: reading.topic })
-  const onResponse = (status: number, answer: string): void => {
-    reading.answered(group, consumer, status, answer)
+  const onResponse = (status: number, response: string): void => {
+    reading.responded(group, consumer, status, response)
     if (group.consumer !== consumer) ask(client, group, reading)
   }
   client.setRequests([{ body, onResponse }])

@@ -6,7 +6,7 @@ import type { Consumed } from './consume-service.js'
  * Builds the body of a consume response: a list if the request has `max_messages`, and otherwise a single message.
  * @throws BrokerError NO_MESSAGES if a single message was requested and there is none
  */
-export function consumeAnswer(
+export function consumeResponse(
   request: ConsumeRequest,
   { consumer, messages, skipped, heldMs, leased }: Consumed,
 ): Buffer {

@@ -3,7 +3,7 @@ import { BrokerError } from '@sluice/domain'
 import { type MetadataCommand, parseMetadataCommand } from '@sluice/metadata'
 
 /** A broker's response to a request for metadata updates. */
-export interface FollowAnswer {
+export interface FollowResponse {
   /** A snapshot that replaces entries which the broker has already truncated. */
   readonly snapshot: unknown
   readonly entries: readonly (readonly [index: number, command: MetadataCommand])[]
@@ -12,7 +12,7 @@ export interface FollowAnswer {
 }
 
 /** @throws BrokerError BAD_UPSTREAM_ANSWER, INVALID_REQUEST */
-export function parseFollowAnswer(json: unknown): FollowAnswer {
+export function parseFollowResponse(json: unknown): FollowResponse {
   const { snapshot, entries, version } = fields(json)
   if (!Array.isArray(entries)) throw broken('entries')
   return {
@@ -26,7 +26,7 @@ export function parseFollowAnswer(json: unknown): FollowAnswer {
 }
 
 /** @throws BrokerError the rejection that the response contains; BAD_UPSTREAM_ANSWER */
-export function parseProposeAnswer(json: unknown): {
+export function parseProposeResponse(json: unknown): {
   readonly version: number
   readonly result: Record<string, unknown>
 } {
@@ -36,7 +36,7 @@ export function parseProposeAnswer(json: unknown): {
   return { version: position(version, 'version'), result: parsed }
 }
 
-export function parseVersionAnswer(json: unknown): number {
+export function parseVersionResponse(json: unknown): number {
   return position(fields(json)['version'], 'version')
 }
 

@@ -14,11 +14,11 @@ const END_MS = 5_000
  *
  * @param statementTimeoutMs the server's statement timeout
  */
-export function answeredPool(pool: pg.Pool, statementTimeoutMs: number): PostgresPool {
+export function timedPool(pool: pg.Pool, statementTimeoutMs: number): PostgresPool {
   return {
     // Kysely's client type also supports cursors, which are not used.
     connect: async () =>
-      new AnsweredConnection(await pool.connect(), statementTimeoutMs) as unknown as PostgresPoolClient,
+      new TimedConnection(await pool.connect(), statementTimeoutMs) as unknown as PostgresPoolClient,
     end: async () => {
       const ended = new AbortController()
       const end = pool.end().finally(() => ended.abort())
@@ -27,7 +27,7 @@ export function answeredPool(pool: pg.Pool, statementTimeoutMs: number): Postgre
   }
 }
 
-class AnsweredConnection {
+class TimedConnection {
   readonly #client: pg.PoolClient
   readonly #statementTimeoutMs: number
   #failure: Error | undefined
@@ -53,9 +53,9 @@ class AnsweredConnection {
     })
     try {
       const [first] = parameters
-      const answer =
+      const response =
         first instanceof CopyInput ? first.send(this.#client, sql) : this.#client.query(sql, [...parameters])
-      return (await Promise.race([answer, silence])) as PostgresQueryResult<R>
+      return (await Promise.race([response, silence])) as PostgresQueryResult<R>
     } finally {
       clearTimeout(timer)
     }

@@ -7,7 +7,7 @@ import { RpcError } from './rpc-error.js'
 const encoder = new TextEncoder()
 
 /** Handles the requests of one connection concurrently, up to the in-flight limit. */
-export class RequestAnswerer {
+export class RequestResponder {
   readonly #handle: (request: Frame) => Uint8Array | Promise<Uint8Array>
   readonly #encodeError: (error: unknown) => Readonly<Record<string, unknown>>
   readonly #limits: RpcLimits
@@ -24,25 +24,25 @@ export class RequestAnswerer {
   }
 
   /** Handles a request. Never throws: a handler's exception is sent back as an error frame. */
-  answer(connection: Connection, request: Frame): void {
+  respond(connection: Connection, request: Frame): void {
     if (this.#inFlight >= this.#limits.inFlightMax) {
       const message = `too many requests are in flight on this connection (${this.#inFlight})`
       this.#refuse(connection, request, { code: 'OVERLOADED', message, retriable: true, outcome: 'no' })
       return
     }
     try {
-      const answer = this.#handle(request)
-      if (answer instanceof Uint8Array) this.#respond(connection, request, answer)
-      else void this.#await(connection, request, answer)
+      const response = this.#handle(request)
+      if (response instanceof Uint8Array) this.#respond(connection, request, response)
+      else void this.#await(connection, request, response)
     } catch (error) {
       this.#fail(connection, request, error)
     }
   }
 
-  async #await(connection: Connection, request: Frame, answer: Promise<Uint8Array>): Promise<void> {
+  async #await(connection: Connection, request: Frame, response: Promise<Uint8Array>): Promise<void> {
     this.#inFlight++
     try {
-      this.#respond(connection, request, await answer)
+      this.#respond(connection, request, await response)
     } catch (error) {
       this.#fail(connection, request, error)
     } finally {

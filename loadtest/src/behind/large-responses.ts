@@ -6,7 +6,7 @@ import type { ReaderGroup, Reading } from './reading.js'
 const CALL_TIMEOUT_MS = 30_000
 
 /** Consumes batches or large messages, with one connection per worker. */
-export async function readLargeAnswers(
+export async function readLargeResponses(
   url: string,
   reading: Reading,
   messagesPerCall: number,
@@ -41,10 +41,10 @@ async function readOn(
     })
     const calledAt = performance.now()
     try {
-      const answer = await postJson(pool, '/consumer/consume', body)
+      const response = await postJson(pool, '/consumer/consume', body)
       reading.took(performance.now() - calledAt)
       // These responses are ASCII, and latin1 is the cheapest way to decode them.
-      reading.answered(group, consumer, answer.status, answer.body.toString('latin1'))
+      reading.responded(group, consumer, response.status, response.body.toString('latin1'))
     } catch (error) {
       reading.took(performance.now() - calledAt)
       reading.failed(networkReason(error))

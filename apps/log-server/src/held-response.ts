@@ -9,7 +9,7 @@ const NEXT_BYTE_MS = 2000
  * The pending response to a PUT. It is completed only if the entry is stored, and aborted otherwise, because clients
  * treat any complete response as success, whatever its status. Keep-alive bytes are sent until the outcome is known.
  */
-export class HeldAnswer {
+export class HeldResponse {
   readonly #response: ServerResponse
   #timer: NodeJS.Timeout | undefined
   #isSettled = false

@@ -36,8 +36,8 @@ test.each([
     { clock: systemClock, random: new SeededRandom(3), logger: pino({ level: 'silent' }) },
   )
   closers.add('manager', () => manager.stop())
-  const answer = manager.app.inject({ method: 'GET', url })
+  const response = manager.app.inject({ method: 'GET', url })
   expect((await manager.app.inject({ method: 'GET', url: '/health/ready' })).statusCode).toBe(503)
   metadata.resolve()
-  expect((await answer).json()).toMatchObject(expected)
+  expect((await response).json()).toMatchObject(expected)
 })

@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders } from 'node:http'
 
 /** A manager's complete response, ready to be forwarded to the client. */
-export interface Answer {
+export interface Reply {
   readonly status: number
   /** Alternating header names and values, without hop-by-hop headers. */
   readonly headers: readonly string[]

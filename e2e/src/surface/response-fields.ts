@@ -81,24 +81,24 @@ const TRIES_MAX = 200
 const PAUSE_MS = 50
 
 /** Returns the fields of a cluster's actual responses, in the same notation as the fields of the OpenAPI document. */
-export async function answeredFields(cluster: string): Promise<string[]> {
+export async function responseFields(cluster: string): Promise<string[]> {
   const found: string[] = []
   for (const call of CALLS) {
     const [method, path] = call
-    const answer = await answerTo(cluster, call)
-    found.push(`${method} ${path}`, ...fieldsOf(answer, `${method} ${path} ${RESPONSE_MARKER} `))
+    const response = await responseTo(cluster, call)
+    found.push(`${method} ${path}`, ...fieldsOf(response, `${method} ${path} ${RESPONSE_MARKER} `))
   }
   return found
 }
 
-async function answerTo(cluster: string, [method, path, body, url = path]: Call): Promise<unknown> {
+async function responseTo(cluster: string, [method, path, body, url = path]: Call): Promise<unknown> {
   const options =
     body === undefined ? {} : { body: JSON.stringify(body), headers: { 'content-type': 'application/json' } }
   for (let tries = 1; ; tries++) {
     const response = await fetch(new URL(url, cluster), { method, ...options })
-    const answer: unknown = await response.json()
-    if (response.ok) return answer
-    if (tries === TRIES_MAX) throw new Error(`${method} ${url} failed: ${JSON.stringify(answer)}`)
+    const reply: unknown = await response.json()
+    if (response.ok) return reply
+    if (tries === TRIES_MAX) throw new Error(`${method} ${url} failed: ${JSON.stringify(reply)}`)
     await setTimeout(PAUSE_MS)
   }
 }

@@ -7,23 +7,23 @@ const ZERO = 0x30
  * the text, because parsing the JSON of 1000 messages would take CPU time from the cluster under test. The message
  * values must not contain the field names.
  */
-export function visitPlaces(answer: string, visit: (partition: string, offset: number) => void): number {
+export function visitPlaces(response: string, visit: (partition: string, offset: number) => void): number {
   let count = 0
-  let at = answer.indexOf(PARTITION)
+  let at = response.indexOf(PARTITION)
   while (at >= 0) {
     const nameAt = at + PARTITION.length
-    const nameEnd = answer.indexOf('"', nameAt)
-    const offsetAt = answer.indexOf(OFFSET, nameEnd) + OFFSET.length
+    const nameEnd = response.indexOf('"', nameAt)
+    const offsetAt = response.indexOf(OFFSET, nameEnd) + OFFSET.length
     if (nameEnd < 0 || offsetAt < OFFSET.length)
       throw new Error('the response has a message without an offset')
     let offset = 0
     let digitAt = offsetAt
-    for (; isDigit(answer.charCodeAt(digitAt)); digitAt++)
-      offset = offset * 10 + (answer.charCodeAt(digitAt) - ZERO)
+    for (; isDigit(response.charCodeAt(digitAt)); digitAt++)
+      offset = offset * 10 + (response.charCodeAt(digitAt) - ZERO)
     if (digitAt === offsetAt) throw new Error('the response has a message whose offset is not a number')
-    visit(answer.slice(nameAt, nameEnd), offset)
+    visit(response.slice(nameAt, nameEnd), offset)
     count++
-    at = answer.indexOf(PARTITION, digitAt)
+    at = response.indexOf(PARTITION, digitAt)
   }
   return count
 }

@@ -4,12 +4,12 @@ import { Ajv2020, type ValidateFunction } from 'ajv/dist/2020.js'
 import addFormats from 'ajv-formats'
 import { type ApiDocument, type Operation, operationsOf } from './api-document.js'
 import type { MadeRequest } from './request-maker.js'
-import type { GivenAnswer } from './sent-request.js'
+import type { SentResponse } from './sent-request.js'
 
 const DOCUMENT = 'openapi.json'
 
 /** Validates responses against the OpenAPI document. */
-export class AnswerCheck {
+export class ResponseCheck {
   readonly #ajv = new Ajv2020({ strict: false, allErrors: true })
   /** The error codes that the document lists for specific operations. */
   readonly #listedCodes: ReadonlySet<string>
@@ -23,8 +23,8 @@ export class AnswerCheck {
   }
 
   /** Describes how a response violates the document, or returns undefined if it is valid. */
-  faultOf({ method, operation }: MadeRequest, answer: GivenAnswer): string | undefined {
-    const { status, mediaType, text } = answer
+  faultOf({ method, operation }: MadeRequest, response: SentResponse): string | undefined {
+    const { status, mediaType, text } = response
     if (status === 500) return 'an internal server error'
     if (method === 'HEAD') return text === '' ? undefined : 'a HEAD request got a body'
     const isOther = method !== operation.method

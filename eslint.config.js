@@ -78,7 +78,7 @@ export default tseslint.config(
             'assert.*',
             'expectBroken',
             'expectDelivered',
-            'expectRefusal',
+            'expectRejection',
             'behavesLike',
             'checkStays',
             'checkSurvivors',

@@ -25,11 +25,11 @@ if (existsSync(compiler)) {
       await buildPages()
       linkClient()
     }
-  } else refuse(`Sluice runs on Node ${engines.node}. ${process.execPath} is Node ${process.versions.node}.`)
+  } else reject(`Sluice runs on Node ${engines.node}. ${process.execPath} is Node ${process.versions.node}.`)
 } else if (!existsSync(join(root, 'node_modules'))) {
-  refuse('Nothing is installed yet. Install the dependencies first: npm ci')
+  reject('Nothing is installed yet. Install the dependencies first: npm ci')
 } else if (!mayKeep || !existsSync(join(root, 'apps/cli/dist/main.js'))) {
-  refuse(
+  reject(
     'The compiler is not installed: npm left out the development dependencies. Install them: npm ci --include=dev',
   )
 }
@@ -51,7 +51,7 @@ function linkClient() {
   writeFileSync(entry, "export * from '@sluice/client'\n")
 }
 
-function refuse(sentence) {
+function reject(sentence) {
   console.error(sentence)
   process.exitCode = 1
 }

@@ -50,7 +50,7 @@ async function main(): Promise<void> {
     if (faults.length > 0) failed++
     const verdict = faults.length === 0 ? 'no losses or duplicates' : faults.slice(0, 5).join('; ')
     console.log(
-      `run ${run}/${runs}: longest gap ${Math.round(result.longestGapMs)} ms, ${result.refused} requests rejected, ${verdict}`,
+      `run ${run}/${runs}: longest gap ${Math.round(result.longestGapMs)} ms, ${result.rejected} requests rejected, ${verdict}`,
     )
   }
   console.log(

@@ -23,7 +23,7 @@ interface Delivered {
 export interface RunResult {
   readonly published: readonly Published[]
   /** The number of failed produce attempts. Each was retried until it succeeded. */
-  readonly refused: number
+  readonly rejected: number
   /** Each consumer's messages, in delivery order. */
   readonly delivered: readonly (readonly Delivered[])[]
   /** The longest time between two acknowledgements for any one producer. */
@@ -41,7 +41,7 @@ export async function runRealInput(
   for (const topic of TOPICS) await api.must('POST', '/topics', { topic_name: topic })
   let acknowledged = 0
   let publishing = true
-  let refused = 0
+  let rejected = 0
   let longestGapMs = 0
 
   const publish = async (producer: number): Promise<Published[]> => {
@@ -61,7 +61,7 @@ export async function runRealInput(
           published.push({ producer, number, topic, message, partition, offset })
           break
         }
-        refused++
+        rejected++
         if (response.body['retriable'] !== true && response.status !== 0)
           throw new Error(`produce failed with ${response.status} ${JSON.stringify(response.body)}`)
       }
@@ -98,7 +98,7 @@ export async function runRealInput(
   const consumers = [consume(TOPICS), consume(['T-1', 'T-3']), consume(['T-1', 'T-3'])]
   const published = await Promise.all([publish(1), publish(2), publish(3)])
   publishing = false
-  return { published: published.flat(), refused, delivered: await Promise.all(consumers), longestGapMs }
+  return { published: published.flat(), rejected, delivered: await Promise.all(consumers), longestGapMs }
 }
 
 /** Returns a run's violations. Empty if every acknowledged message was delivered exactly once and in order. */

@@ -183,8 +183,8 @@ test('a producer and a consumer need the scopes of their topic, and a stream end
   })
   const at = `127.0.0.1:${cluster.port}/consumer/stream?consumer_id=${String(body['consumer_id'])}&topic_name=${topic_name}`
   expect((await EventStream.open(`http://${at}`)).status).toBe(401)
-  const refused = new WebSocket(`ws://${at}`)
-  expect(String(((await once(refused, 'error')) as [Error])[0])).toContain('401')
+  const rejected = new WebSocket(`ws://${at}`)
+  expect(String(((await once(rejected, 'error')) as [Error])[0])).toContain('401')
   const events = await EventStream.open(`http://${at}`, bearer(reader.key))
   const socket = new WebSocket(`ws://${at}`, { headers: bearer(reader.key) })
   const closed = once(socket, 'close')
@@ -249,8 +249,8 @@ test('the commands use the key file of the data directory, or the key that they 
   expect(await sluice(['produce', 'shop', 'sold', ...url], directory, { SLUICE_KEY: key })).toMatchObject({
     code: 0,
   })
-  const refused = await sluice(['key', 'list', ...url], directory, { SLUICE_KEY: key })
-  expect(refused).toMatchObject({ code: 1, output: expect.stringContaining('takes view') })
+  const rejected = await sluice(['key', 'list', ...url], directory, { SLUICE_KEY: key })
+  expect(rejected).toMatchObject({ code: 1, output: expect.stringContaining('takes view') })
   const list = await sluice(['key', 'list', ...local], directory)
   expect(list.output).toMatch(/till .* 50\/s/)
   const [, id] = key.split('_')

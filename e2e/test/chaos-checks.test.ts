@@ -56,7 +56,14 @@ test('a run in which everything was kept has no violation', () => {
 
 test('a correct call that is refused for good is a violation', () => {
   const wrongResponses = [{ call: 'produce of a#0', status: 500, body: '{}', atMs: 1 }]
-  const history = { sent: THREE, consumers: [], leased: [], registrations: [], wrongResponses, kept: new Map() }
+  const history = {
+    sent: THREE,
+    consumers: [],
+    leased: [],
+    registrations: [],
+    wrongResponses,
+    kept: new Map(),
+  }
   expect(checks(checkEverything(history, contents(STORED), 3))).toEqual(['wrong-answer'])
 })
 
@@ -115,7 +122,7 @@ describe('copies', () => {
   })
 
   test('a message that was refused with "nothing changed", and is there', () => {
-    const messages = [sent(0, { acknowledged: undefined, refusedAttempts: 1 })]
+    const messages = [sent(0, { acknowledged: undefined, rejectedAttempts: 1 })]
     expect(checks(checkCopies(messages, contents(stored('a#0'))))).toContain('wrong-refusal')
   })
 })

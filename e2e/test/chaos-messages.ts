@@ -20,7 +20,7 @@ export function sent(number: number, change: Partial<SentMessage> = {}): SentMes
     value: `${lane}#${number}`,
     sentMs: number * 10,
     unknownAttempts: 0,
-    refusedAttempts: 0,
+    rejectedAttempts: 0,
     acknowledged: { partition: 't.1', offset: number, atMs: number * 10 + 5 },
     ...change,
   }

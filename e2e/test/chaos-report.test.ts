@@ -14,7 +14,7 @@ const RESULT: RunResult = {
   spans: [SPAN, { ...SPAN, name: 'kill-one 1', fromMs: 6000, healedMs: 7000, wholeMs: 8000 }],
   acknowledged: [900, 1200, 2700, 4100, 6100, 8200].map((atMs) => ({ lane: 'a', atMs, count: 2 })),
   history: {
-    sent: [sent(0, { unknownAttempts: 2 }), sent(1, { acknowledged: undefined, refusedAttempts: 3 })],
+    sent: [sent(0, { unknownAttempts: 2 }), sent(1, { acknowledged: undefined, rejectedAttempts: 3 })],
     consumers: [],
     leased: [],
     registrations: [],

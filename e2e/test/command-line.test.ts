@@ -99,8 +99,8 @@ test('a file gives the same messages however it is saved, and one that is no tex
   expect(await respond('sluice consume saved --no-follow')).toBe(text)
 
   writeFileSync(path.join(directory, 'latin1.txt'), 'fine\nZo\xeb\n', 'latin1')
-  const refused = await type('sluice produce unsaved --file latin1.txt')
-  expect(refused).toEqual({ code: 1, out: '', errors: 'line 2, byte 3: invalid UTF-8\n' })
+  const rejected = await type('sluice produce unsaved --file latin1.txt')
+  expect(rejected).toEqual({ code: 1, out: '', errors: 'line 2, byte 3: invalid UTF-8\n' })
   expect((await type('sluice consume unsaved')).errors).toContain('topic unsaved does not exist')
 })
 
@@ -172,8 +172,8 @@ test('a group goes on where it was, and can be looked at, moved, paused and dele
   )
   expect(await respond('sluice group describe billing')).toMatch(/\njobs\.1 +3 +4 +1 +active +20/)
 
-  const refused = await type('sluice group seek billing --to 1')
-  expect(refused).toMatchObject({ code: 1, errors: 'an offset refers to one partition: add --partition\n' })
+  const rejected = await type('sluice group seek billing --to 1')
+  expect(rejected).toMatchObject({ code: 1, errors: 'an offset refers to one partition: add --partition\n' })
   await respond('sluice group seek billing --to 1 --partition 1')
   expect(await respond('sluice consume jobs --group billing --count 1')).toBe('b\n')
   expect((await type('sluice consume jobs --group billing --from earliest')).errors).toContain(

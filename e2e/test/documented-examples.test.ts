@@ -180,7 +180,7 @@ async function rejectingCluster(): Promise<{
   readonly close: () => void
 }> {
   let requestCount = 0
-  const refusal = {
+  const rejection = {
     status: 'failure',
     code: 'ROUTE_NOT_FOUND',
     message: 'not here',
@@ -190,7 +190,7 @@ async function rejectingCluster(): Promise<{
   const server = http.createServer((request, response) => {
     requestCount++
     request.resume()
-    response.writeHead(404, { 'content-type': 'application/json' }).end(JSON.stringify(refusal))
+    response.writeHead(404, { 'content-type': 'application/json' }).end(JSON.stringify(rejection))
   })
   await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve))
   const close = (): void => {

@@ -43,8 +43,8 @@ test('a cluster of one broker is started with three, and later with two: it has 
   )
 
   expect(await running.down()).toBe(0)
-  const refused = await sluice(['start', '--brokers', '2', '--data-dir', dataDirectory], dataDirectory)
-  expect(refused).toMatchObject({
+  const rejected = await sluice(['start', '--brokers', '2', '--data-dir', dataDirectory], dataDirectory)
+  expect(rejected).toMatchObject({
     code: 1,
     output: expect.stringContaining('sluice broker remove 3') as unknown,
   })

@@ -70,11 +70,11 @@ async function diagnoseNothing(port: number): Promise<Ended> {
 test('a broker is added, gets its share, and is removed again, and the trail tells why partitions moved', async () => {
   await printed('topic', 'create', 'orders', '--partitions', '6')
   expect(await printed('rebalance', '--dry-run')).toContain('nothing to move')
-  const refused = {
+  const rejected = {
     code: 1,
     output: expect.stringContaining('orders has 3 replicas, but only 2 brokers') as unknown,
   }
-  expect(await run('broker', 'remove', '2')).toMatchObject(refused)
+  expect(await run('broker', 'remove', '2')).toMatchObject(rejected)
   extra = await ExtraBroker.start(cluster)
   expect(await printed('broker', 'add', `127.0.0.1:${extra.port}`)).toContain(
     'Broker 4 has joined the cluster',

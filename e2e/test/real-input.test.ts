@@ -18,7 +18,7 @@ test('three producers and three consumers at once: 2979, 2648 and 2648 messages,
   const result = await runRealInput(cluster.api)
   expect(faultsOf(result)).toEqual([])
   expect(result.delivered.map((list) => list.length)).toEqual([2979, 2648, 2648])
-  expect(result.refused).toBe(0)
+  expect(result.rejected).toBe(0)
   const { body } = await cluster.api.get('/topics/T-1')
   expect((body['partitions'] as unknown[]).length).toBeGreaterThan(2)
   expect(await acknowledgedInEachDatabase(cluster, TOPICS, 2979)).toEqual([2979, 2979, 2979])

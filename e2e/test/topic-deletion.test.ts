@@ -57,12 +57,12 @@ test('a topic under load is deleted: calls hear of it, nothing is left, and its 
   const consumer = await api.registerConsumer('a')
   const produce = (id: number, message: string) =>
     api.post('/producer/produce', { producer_id: id, topic_name: 'a', message })
-  const refusals = new Set<unknown>()
+  const rejections = new Set<unknown>()
   const load = Array.from({ length: 8 }, async () => {
     for (;;) {
       const { status, body } = await produce(producer, 'old')
       if (status === 200) continue
-      refusals.add(body['code'])
+      rejections.add(body['code'])
       return
     }
   })
@@ -75,7 +75,7 @@ test('a topic under load is deleted: calls hear of it, nothing is left, and its 
   const deleted = await api.raw('DELETE', '/topics/a', undefined)
   expect(deleted.body).toEqual({ status: 'success', topic: 'a', message: 'Topic a deleted successfully' })
   await Promise.all(load)
-  expect([...refusals]).toEqual(['TOPIC_NOT_FOUND'])
+  expect([...rejections]).toEqual(['TOPIC_NOT_FOUND'])
   await gone(running)
 
   // Again, with a crash of everything before the brokers can have finished.

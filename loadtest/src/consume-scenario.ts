@@ -59,14 +59,14 @@ async function reasonForEarlyEnd(
   topic: string,
   consumers: readonly number[],
 ): Promise<string | undefined> {
-  const refused = load.statuses[noMessagesStatus] ?? 0
-  if (refused === 0) return undefined
+  const rejected = load.statuses[noMessagesStatus] ?? 0
+  if (rejected === 0) return undefined
   const after = `after ${load.durationSeconds.toFixed(1)} s`
   for (const consumer of consumers) {
     const code = await api.consumeOne(topic, consumer)
     if (code === 'NO_MESSAGES') return `exhausted: a consumer had read the whole topic ${after}`
   }
-  return `${refused} responses with status ${noMessagesStatus} ${after}, although the topic had unread messages`
+  return `${rejected} responses with status ${noMessagesStatus} ${after}, although the topic had unread messages`
 }
 
 async function fill(api: Api, topic: string, producerId: number, count: number): Promise<void> {

@@ -39,9 +39,9 @@ describe('a message', () => {
     open: [],
     terms: { leaseMs: 30_000, deliveriesMax: 5, deadLetterTopic: 'orders.dead' },
   }
-  const responseTo = (more: Partial<ConsumerRecord>, offset = 4): string => {
+  const answerTo = (more: Partial<ConsumerRecord>, offset = 4): string => {
     const record: PartitionRecord = { logStart: 2, end: 12, consumers: [{ ...consumer, ...more }] }
-    return explainMessage({ partition: 'orders.1', offset }, record, T0).response.join(' ')
+    return explainMessage({ partition: 'orders.1', offset }, record, T0).answer.join(' ')
   }
   const open = (lease: object): Partial<ConsumerRecord> => ({
     open: [
@@ -54,24 +54,24 @@ describe('a message', () => {
   })
 
   test('that its readers did not acknowledge in time came again for that', () => {
-    expect(responseTo(open({}))).toBe(
+    expect(answerTo(open({}))).toBe(
       'Consumer 3 (group billing) received the message 2 times of at most 5, at 2026-02-28T09:28:30.000Z, 2026-02-28T09:29:29.000Z. ' +
         'The lease expired: a worker neither acknowledged nor nacked the message within 30 s (lease_ms). The message is ready for redelivery to the next consume request.',
     )
   })
 
   test('that was given back came again for what the reader said', () => {
-    expect(responseTo(open({ error: 'no stock', until: T0 + MINUTE_MS }))).toMatch(
+    expect(answerTo(open({ error: 'no stock', until: T0 + MINUTE_MS }))).toMatch(
       /nacked the message: no stock The message is not redelivered before 2026-02-28T09:31:00.000Z/,
     )
   })
 
   test('is in the dead-letter topic after its last delivery', () => {
-    expect(responseTo(open({ deliveries: 5 }))).toContain('moves to the dead-letter topic orders.dead')
+    expect(answerTo(open({ deliveries: 5 }))).toContain('moves to the dead-letter topic orders.dead')
   })
 
   test('that waits for its key was not delivered', () => {
-    expect(responseTo(open({ deliveries: 0, deliveredAt: [], until: 0 }))).toContain(
+    expect(answerTo(open({ deliveries: 0, deliveredAt: [], until: 0 }))).toContain(
       'earlier messages with the same key',
     )
   })
@@ -90,7 +90,7 @@ describe('a message', () => {
     ['has no message at offset 12 yet', {}, 12],
     ['has been deleted', {}, 1],
   ])('%s', (sentence, more, offset) => {
-    expect(responseTo(more, offset)).toContain(sentence)
+    expect(answerTo(more, offset)).toContain(sentence)
   })
 
   test('of which nothing can be read from here says where to ask', () => {
@@ -132,15 +132,15 @@ test('a partition moved for the plan that ran then', () => {
     event(9, 'plan-started', 'plan/3', 'broker-dead (broker 1): 5 moves, 3 at once', 'broker 1'),
   ]
   expect(explainPartition('orders.1', [moved], plans)).toMatchObject({
-    response: [
+    answer: [
       'Its replicas finished moving at 2026-02-28T09:35:00.000Z: replicas are 1, 2, 4.',
       'The move is part of plan 2: broker 4 was added (request abc).',
     ],
     events: [{ id: 3 }, { id: 5 }],
   })
-  const latest = explainPartition('orders.1', [{ ...moved, id: 10 }], plans).response[1]
+  const latest = explainPartition('orders.1', [{ ...moved, id: 10 }], plans).answer[1]
   expect(latest).toBe('The move is part of plan 3: broker 1 stayed dead.')
-  expect(explainPartition('orders.1', [], plans).response).toEqual([
+  expect(explainPartition('orders.1', [], plans).answer).toEqual([
     expect.stringContaining('no record of a move') as unknown,
   ])
 })
@@ -148,31 +148,31 @@ test('a partition moved for the plan that ran then', () => {
 test('a broker is dead, silent, back, or gone', () => {
   const view = { broker_id: 7, status: 'alive', version: '0.3.0', state: 'active' } as BrokerView
   const facts = { id: 7, view, check: { ...check, type: 'broker' as const }, events: [], lastErrors: [] }
-  const responseTo = (more: Partial<Parameters<typeof explainBroker>[0]>): string =>
-    explainBroker({ ...facts, deadAfterMs: 300_000, ...more }).response.join(' ')
+  const answerTo = (more: Partial<Parameters<typeof explainBroker>[0]>): string =>
+    explainBroker({ ...facts, deadAfterMs: 300_000, ...more }).answer.join(' ')
   const death = event(1, 'broker-dead', 'broker/7', 'silent for 300012 ms')
-  expect(responseTo({ view: { ...view, status: 'dead' } })).toContain(
+  expect(answerTo({ view: { ...view, status: 'dead' } })).toContain(
     'Broker 7 was marked dead at 2026-02-28T09:31:00.000Z: silent for 60012 ms.',
   )
-  expect(responseTo({ view: { ...view, version: null } })).toContain(
+  expect(answerTo({ view: { ...view, version: null } })).toContain(
     'is marked dead after 5 min without contact',
   )
-  expect(responseTo({ events: [death, event(4, 'broker-alive', 'broker/7', 'active again')] })).toBe(
+  expect(answerTo({ events: [death, event(4, 'broker-alive', 'broker/7', 'active again')] })).toBe(
     'Broker 7 is alive. It was marked dead from 2026-02-28T09:31:00.000Z to 2026-02-28T09:34:00.000Z: silent for 300012 ms.',
   )
   const removal = event(6, 'broker-removed', 'broker/7', 'asked for', 'request abc')
-  expect(responseTo({ view: undefined, events: [removal] })).toContain(
+  expect(answerTo({ view: undefined, events: [removal] })).toContain(
     'left the cluster at 2026-02-28T09:36:00.000Z: asked for (request abc)',
   )
-  expect(responseTo({ lastErrors: ['the disk is full'] })).toContain(
+  expect(answerTo({ lastErrors: ['the disk is full'] })).toContain(
     'The last errors in its log:   the disk is full',
   )
-  expect(() => responseTo({ view: undefined })).toThrow('the cluster has no broker 7')
+  expect(() => answerTo({ view: undefined })).toThrow('the cluster has no broker 7')
 })
 
 test('a consumer is dead for its silence, and one that nobody knows is refused', () => {
   const facts = { kind: 'consumer', id: 7, events: [], deadAfterMs: MINUTE_MS } as const
-  expect(explainClient({ ...facts, check }).response.join(' ')).toMatch(
+  expect(explainClient({ ...facts, check }).answer.join(' ')).toMatch(
     /^Consumer 7 was marked dead at .*: silent for 60012 ms\. .* dead after 60 s without a request/,
   )
   expect(() => explainClient({ ...facts, check: undefined })).toThrow('no consumer 7 is registered')

@@ -34,7 +34,7 @@ export class ClientDoor {
     const problem = browserProblem(request.headers, this.#host)
     if (problem !== undefined) {
       if (this.#node.isCrashed) request.socket.destroy()
-      else this.#refuse(response, 403, problem)
+      else this.#reject(response, 403, problem)
       return
     }
     const call = `${request.method ?? ''} ${(request.url ?? '').split('?')[0] ?? ''}`
@@ -77,7 +77,7 @@ export class ClientDoor {
         return
       default:
         request.resume()
-        this.#refuse(
+        this.#reject(
           response,
           isKnownPath(request.url) ? 405 : 404,
           `${call} is not supported by this server`,
@@ -99,7 +99,7 @@ export class ClientDoor {
       if (isTooLarge) return
       isTooLarge = true
       response.setHeader('connection', 'close')
-      this.#refuse(response, 413, `the request body exceeds the limit of ${BODY_BYTES_MAX} bytes`)
+      this.#reject(response, 413, `the request body exceeds the limit of ${BODY_BYTES_MAX} bytes`)
     })
     // An aborted request never emits `end`, so a partial entry is never stored.
     request.on('end', () => {
@@ -115,11 +115,11 @@ export class ClientDoor {
       await this.#control.writeLog()
       response.end(() => this.#control.exited())
     } catch (error) {
-      this.#refuse(response, 500, `could not write the log file: ${String(error)}`)
+      this.#reject(response, 500, `could not write the log file: ${String(error)}`)
     }
   }
 
-  #refuse(response: ServerResponse, status: number, message: string): void {
+  #reject(response: ServerResponse, status: number, message: string): void {
     this.#json(response, status, { status: 'failure', message, component: 'log-server', retriable: false })
   }
 

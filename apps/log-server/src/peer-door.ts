@@ -43,10 +43,10 @@ export class PeerDoor {
       return
     }
     const from = Number(request.headers['x-log-node'])
-    const refusal = this.#refusal(request, from)
-    if (refusal !== undefined) {
+    const rejection = this.#rejection(request, from)
+    if (rejection !== undefined) {
       socket.end(
-        `HTTP/1.1 403 Forbidden\r\nx-log-refused: ${refusal}\r\ncontent-length: 0\r\nconnection: close\r\n\r\n`,
+        `HTTP/1.1 403 Forbidden\r\nx-log-refused: ${rejection}\r\ncontent-length: 0\r\nconnection: close\r\n\r\n`,
       )
       return
     }
@@ -69,7 +69,7 @@ export class PeerDoor {
     socket.on('data', take)
   }
 
-  #refusal(request: IncomingMessage, from: number): string | undefined {
+  #rejection(request: IncomingMessage, from: number): string | undefined {
     const { headers, url } = request
     const boot = String(headers['x-log-boot'])
     if (url !== PEER_PATH || headers.upgrade !== PEER_PROTOCOL) return `only ${PEER_PROTOCOL} is supported`

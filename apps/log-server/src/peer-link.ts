@@ -32,7 +32,7 @@ export class PeerLink {
   readonly #identity: PeerIdentity
   readonly #random: Random
   readonly #onDown: () => void
-  readonly #onRefused: (reason: string) => void
+  readonly #onRejected: (reason: string) => void
   #request: ClientRequest | undefined
   #socket: Socket | undefined
   #retry: NodeJS.Timeout | undefined
@@ -50,7 +50,7 @@ export class PeerLink {
     this.#identity = parts.identity
     this.#random = parts.random
     this.#onDown = parts.onDown
-    this.#onRefused = parts.onRefused
+    this.#onRejected = parts.onRefused
   }
 
   /** Connects, and reconnects whenever the connection is lost. */
@@ -91,7 +91,7 @@ export class PeerLink {
       const reason = String(response.headers['x-log-refused'] ?? `status ${response.statusCode ?? 0}`)
       response.resume()
       upgrade.destroy()
-      if (response.statusCode === 403) this.#onRefused(reason)
+      if (response.statusCode === 403) this.#onRejected(reason)
       this.#tryAgain(upgrade)
     })
     upgrade.on('timeout', () => upgrade.destroy())

@@ -132,9 +132,9 @@ describe('what makes no sense', () => {
   test('is answered with an error, and nothing changes', async () => {
     const [one] = (await start(1)) as [number]
     expect((await ask(one, 'PUT', '/', new Uint8Array(64 * 1024)))?.status).toBe(200)
-    const refused = await ask(one, 'PUT', '/', new Uint8Array(64 * 1024 + 1))
-    expect(refused?.status).toBe(413)
-    expect(JSON.parse(refused!.text)).toMatchObject({ component: 'log-server', retriable: false })
+    const rejected = await ask(one, 'PUT', '/', new Uint8Array(64 * 1024 + 1))
+    expect(rejected?.status).toBe(413)
+    expect(JSON.parse(rejected!.text)).toMatchObject({ component: 'log-server', retriable: false })
     expect((await ask(one, 'DELETE', '/'))?.status).toBe(405)
     expect((await ask(one, 'GET', '/crash'))?.status).toBe(405)
     expect((await ask(one, 'PUT', '/elsewhere'))?.status).toBe(404)
@@ -151,7 +151,9 @@ describe('what makes no sense', () => {
       socket.on('error', reject)
       socket.write('GET /peers HTTP/1.1\r\nhost: x\r\nconnection: upgrade\r\nupgrade: sluice-log/1\r\n\r\n')
     })
-    expect(response).toMatch(/^HTTP\/1\.1 403 .*\r\nx-log-refused: the output id or the list of nodes differs/s)
+    expect(response).toMatch(
+      /^HTTP\/1\.1 403 .*\r\nx-log-refused: the output id or the list of nodes differs/s,
+    )
   })
 
   test.each<[string, readonly string[], RegExp]>([

@@ -21,8 +21,8 @@ export async function attempt(
     response = await api.raw('POST', path, JSON.stringify(body), headers)
   } catch (error) {
     // If the connection was refused, the request was never sent and cannot have had an effect.
-    const refused = (error as NodeJS.ErrnoException).code === 'ECONNREFUSED'
-    return refused
+    const rejected = (error as NodeJS.ErrnoException).code === 'ECONNREFUSED'
+    return rejected
       ? { kind: 'refused', retriable: true, response: { status: 0, body: {} } }
       : { kind: 'unknown', retriable: true, response: undefined }
   }

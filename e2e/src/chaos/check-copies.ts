@@ -41,7 +41,7 @@ export function checkCopies(
       if (count <= allowed) continue
       const text =
         `${message.lane}#${message.number}: ${count} copies, ${once} acknowledged, ` +
-        `${message.unknownAttempts} attempts with unknown outcome, ${message.refusedAttempts} rejected`
+        `${message.unknownAttempts} attempts with unknown outcome, ${message.rejectedAttempts} rejected`
       if (allowed === 0) denied.push(text)
       else twice.push(text)
     }

@@ -17,7 +17,7 @@ export interface SentMessage {
   /** The number of attempts that got no response, or an error with an unknown outcome. */
   unknownAttempts: number
   /** The number of attempts that were rejected with the guarantee that nothing was stored. */
-  refusedAttempts: number
+  rejectedAttempts: number
   acknowledged: (Place & { readonly atMs: number }) | undefined
 }
 

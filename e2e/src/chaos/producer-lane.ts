@@ -71,7 +71,7 @@ export class ProducerLane {
       }
       for (const message of messages)
         if (outcome.kind === 'unknown') message.unknownAttempts++
-        else message.refusedAttempts++
+        else message.rejectedAttempts++
       if (!outcome.retriable && outcome.response !== undefined) {
         // The error is not retriable, so record it and move on.
         onWrongResponse({
@@ -99,7 +99,7 @@ export class ProducerLane {
         value: `${name}#${number}|${PADDING}`,
         sentMs,
         unknownAttempts: 0,
-        refusedAttempts: 0,
+        rejectedAttempts: 0,
         acknowledged: undefined,
       }
     })

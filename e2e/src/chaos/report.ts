@@ -84,7 +84,7 @@ function countsOf({ history, acknowledged, startedMs, endedMs }: RunResult): str
       'messages never acknowledged',
       String(sent.filter((message) => message.acknowledged === undefined).length),
     ],
-    ['attempts rejected without effect', String(sum((message) => message.refusedAttempts))],
+    ['attempts rejected without effect', String(sum((message) => message.rejectedAttempts))],
     ['attempts with unknown outcome', String(sum((message) => message.unknownAttempts))],
     [
       'deliveries',

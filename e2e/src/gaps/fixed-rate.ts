@@ -66,7 +66,7 @@ export class FixedRate {
       value: `${lane}|${PADDING}`,
       sentMs: performance.now(),
       unknownAttempts: 0,
-      refusedAttempts: 0,
+      rejectedAttempts: 0,
       acknowledged: undefined,
     }
     this.sent.push(message)
@@ -84,9 +84,10 @@ export class FixedRate {
       }
       failedAttempts++
       if (outcome.kind === 'unknown') message.unknownAttempts++
-      else message.refusedAttempts++
+      else message.rejectedAttempts++
       const { response } = outcome
-      failure ||= response === undefined ? 'no response' : `${response.status} ${JSON.stringify(response.body)}`
+      failure ||=
+        response === undefined ? 'no response' : `${response.status} ${JSON.stringify(response.body)}`
       if (!outcome.retriable) break
       await delay(RETRY_MS, giveUp).catch(() => undefined)
     }

@@ -168,7 +168,7 @@ function tell(
           seconds(median(gaps)),
           seconds(Math.max(0, ...gaps)),
           String(streams.acknowledged.length),
-          String(streams.sent.reduce((sum, { refusedAttempts }) => sum + refusedAttempts, 0)),
+          String(streams.sent.reduce((sum, { rejectedAttempts }) => sum + rejectedAttempts, 0)),
           String(streams.sent.reduce((sum, { unknownAttempts }) => sum + unknownAttempts, 0)),
         ],
       ],

@@ -9,7 +9,7 @@ interface Line {
   /** The status text under the message, such as its time. */
   readonly about: string
   readonly actions: readonly Action[]
-  readonly refused?: boolean
+  readonly rejected?: boolean
 }
 
 interface Action {
@@ -17,7 +17,7 @@ interface Action {
   readonly run: () => void
 }
 
-interface RefusedMessage {
+interface RejectedMessage {
   readonly key: string
   readonly recipient: string
   readonly text: string
@@ -31,8 +31,8 @@ const EARLIER = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeSt
 export class Conversation {
   readonly #client: ChatClient
   readonly #list: HTMLElement
-  #refused: readonly RefusedMessage[] = []
-  #refusedCount = 0
+  #rejected: readonly RejectedMessage[] = []
+  #rejectedCount = 0
   #partner = ''
 
   constructor(client: ChatClient, list: HTMLElement) {
@@ -54,7 +54,10 @@ export class Conversation {
   send(text: string, recipient = this.#partner): void {
     this.#client.send(recipient, text).catch((error: unknown) => {
       const reason = error instanceof Error ? error.message : String(error)
-      this.#refused = [...this.#refused, { key: `refused-${this.#refusedCount++}`, recipient, text, reason }]
+      this.#rejected = [
+        ...this.#rejected,
+        { key: `refused-${this.#rejectedCount++}`, recipient, text, reason },
+      ]
       this.show()
     })
     this.show()
@@ -87,11 +90,11 @@ export class Conversation {
     const outgoing = client.outgoing
       .filter(({ recipient }) => recipient === partner)
       .map(({ id, message }) => ({ key: id, text: message, isMine: true, about: 'sending …', actions: [] }))
-    const refused = this.#refused
+    const rejected = this.#rejected
       .filter(({ recipient }) => recipient === partner)
       .map(({ key, text, reason }) => {
         const drop = (): void => {
-          this.#refused = this.#refused.filter((one) => one.key !== key)
+          this.#rejected = this.#rejected.filter((one) => one.key !== key)
           this.show()
         }
         const again = (): void => {
@@ -102,9 +105,9 @@ export class Conversation {
           { name: 'Retry', run: again },
           { name: 'Discard', run: drop },
         ]
-        return { key, text, isMine: true, about: `Not sent: ${reason}`, actions, refused: true }
+        return { key, text, isMine: true, about: `Not sent: ${reason}`, actions, rejected: true }
       })
-    return [...stored, ...outgoing, ...refused]
+    return [...stored, ...outgoing, ...rejected]
   }
 }
 
@@ -121,9 +124,9 @@ function createLine({ text }: Line): HTMLElement {
   return line
 }
 
-function updateLine(line: HTMLElement, { isMine, about, actions, refused = false }: Line): void {
+function updateLine(line: HTMLElement, { isMine, about, actions, rejected = false }: Line): void {
   line.classList.toggle('mine', isMine)
-  line.classList.toggle('refused', refused)
+  line.classList.toggle('refused', rejected)
   const place = line.querySelector('.about')!
   if (place.firstChild?.textContent === about && place.childElementCount === actions.length + 1) return
   const note = document.createElement('span')

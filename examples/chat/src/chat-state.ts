@@ -39,7 +39,7 @@ interface Member extends Account {
 }
 
 /** The rejection of an event. It follows from the earlier events, so all servers agree on it. */
-class Refusal {
+class Rejection {
   readonly code: FailureCode
   readonly message: string
 
@@ -119,10 +119,10 @@ export class ChatState {
   }
 
   /** Applies an event, or returns a rejection and leaves the state unchanged. */
-  #decide(event: ChatEvent, place: Place, tell: Tell): Refusal | undefined {
+  #decide(event: ChatEvent, place: Place, tell: Tell): Rejection | undefined {
     if (event.type === 'R') return this.#register(event, place.number)
     const member = this.#members.get(event.account)
-    if (member === undefined) return new Refusal('LOGIN_FIRST', 'This account was deleted.')
+    if (member === undefined) return new Rejection('LOGIN_FIRST', 'This account was deleted.')
     switch (event.type) {
       case 'M':
         return this.#send(member, event, place, tell)
@@ -137,11 +137,11 @@ export class ChatState {
     }
   }
 
-  #register({ username, passwordHash }: ChatEvent & { type: 'R' }, position: number): Refusal | undefined {
+  #register({ username, passwordHash }: ChatEvent & { type: 'R' }, position: number): Rejection | undefined {
     const name = username.toLowerCase()
-    if (this.#byName.has(name)) return new Refusal('NAME_TAKEN', `The name ${username} is taken.`)
+    if (this.#byName.has(name)) return new Rejection('NAME_TAKEN', `The name ${username} is taken.`)
     if (this.#members.size >= USERS_MAX)
-      return new Refusal('CHAT_FULL', 'The chat has reached its user limit.')
+      return new Rejection('CHAT_FULL', 'The chat has reached its user limit.')
     const member = { number: position, username, passwordHash, messages: new Map<number, ChatMessage>() }
     this.#members.set(position, member)
     this.#byName.set(name, member)
@@ -153,13 +153,13 @@ export class ChatState {
     { id, recipient: name, message }: ChatEvent & { type: 'M' },
     place: Place,
     tell: Tell,
-  ): Refusal | undefined {
+  ): Rejection | undefined {
     const recipient = this.#byName.get(name.toLowerCase())
-    if (recipient === undefined) return new Refusal('USER_NOT_FOUND', `There is no user ${name}.`)
+    if (recipient === undefined) return new Rejection('USER_NOT_FOUND', `There is no user ${name}.`)
     const both = new Set([sender, recipient])
     for (const member of both)
       if (member.messages.size >= MAILBOX_MAX && oldestRead(member) === undefined)
-        return new Refusal('MAILBOX_FULL', `${member.username} has ${MAILBOX_MAX} unread messages.`)
+        return new Rejection('MAILBOX_FULL', `${member.username} has ${MAILBOX_MAX} unread messages.`)
     const sent = {
       ...place,
       id,
@@ -180,9 +180,9 @@ export class ChatState {
     return undefined
   }
 
-  #delete(member: Member, number: number, tell: Tell): Refusal | undefined {
+  #delete(member: Member, number: number, tell: Tell): Rejection | undefined {
     const message = member.messages.get(number)
-    if (message === undefined) return new Refusal('MESSAGE_NOT_FOUND', `You have no message ${number}.`)
+    if (message === undefined) return new Rejection('MESSAGE_NOT_FOUND', `You have no message ${number}.`)
     for (const one of this.#partiesOf(message))
       if (one.messages.delete(number)) tell(one, { type: 'D', payload: { number } })
     return undefined

@@ -56,7 +56,7 @@ class Typist {
   }
 
   /** What this terminal said was not sent, with the reason. */
-  get refused(): ReadonlyMap<string, string> {
+  get rejected(): ReadonlyMap<string, string> {
     const lines = this.#terminal.lines.flatMap((line) => {
       const [, text, reason] = /^Failed: (\S+) \((.*)\)$/.exec(line) ?? []
       return text === undefined ? [] : [[text, reason!] as const]
@@ -177,13 +177,13 @@ test('while hosts fail and return, accepted messages are shown once and in order
 
   const last = (await cluster.leaderOf('chat.1')).id
   const survivor = HOSTS.find((host) => host !== last)!
-  const refusedBefore = typists.map(({ refused }) => refused.size)
+  const rejectedBefore = typists.map(({ rejected }) => rejected.size)
   await whileDown(
     HOSTS.filter((host) => host !== survivor),
     'SIGKILL',
     async () => {
       const areTold = (): boolean =>
-        typists.every(({ refused }, index) => refused.size >= refusedBefore[index]! + 20)
+        typists.every(({ rejected }, index) => rejected.size >= rejectedBefore[index]! + 20)
       await until(areTold, LIMIT_MS, () => 'writes are not refused')
       for (const typist of typists) await typist.usersFound()
     },
@@ -196,7 +196,7 @@ test('while hosts fail and return, accepted messages are shown once and in order
   ] as const) {
     author.stopTyping()
     const name = author === ann ? 'ann' : 'bob'
-    const accepted = (): readonly string[] => author.typed.filter((text) => !author.refused.has(text))
+    const accepted = (): readonly string[] => author.typed.filter((text) => !author.rejected.has(text))
     await until(
       () => [author, reader].every((one) => one.shown(name).length >= accepted().length),
       LIMIT_MS,

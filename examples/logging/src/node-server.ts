@@ -74,11 +74,11 @@ export async function buildServer(parts: NodeParts): Promise<FastifyInstance> {
     const events = eventsOf(log, filter, { signal: gone.signal, lastTime })
     return reply.type('text/event-stream').header('cache-control', 'no-store').send(Readable.from(events))
   })
-  const refuse = (): never => {
+  const reject = (): never => {
     throw new CallError(405, 'APPEND_ONLY', 'The log is append-only: records cannot be changed or deleted.')
   }
-  app.put('/logs/:id', refuse)
-  app.delete('/logs/:id', refuse)
+  app.put('/logs/:id', reject)
+  app.delete('/logs/:id', reject)
 
   app.get('/consensus/status', () => ownStatus(id, log, clock))
   app.get('/status', async () => ({

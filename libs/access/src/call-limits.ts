@@ -7,7 +7,7 @@ export interface Admission {
   /** Rate limit headers for the response (draft-ietf-httpapi-ratelimit-headers-12), as alternating names and values. */
   readonly headers: readonly string[]
   /** The RATE_LIMITED error, if the request is over the limit. */
-  readonly refusal?: BrokerError
+  readonly rejection?: BrokerError
 }
 
 /** The token bucket of a key. It refills at the key's rate, up to its burst size. */
@@ -60,12 +60,12 @@ export class CallLimits {
       `"key";a=${available};w=${seconds}`,
     ]
     if (isAllowed) return { headers }
-    const refusal = new BrokerError(
+    const rejection = new BrokerError(
       'RATE_LIMITED',
       `key ${id} exceeded its rate limit of ${limit.perSecond} requests per second; retry after ${seconds} s`,
       { outcome: 'no' },
     )
-    return { headers: [...headers, 'retry-after', String(seconds)], refusal }
+    return { headers: [...headers, 'retry-after', String(seconds)], rejection }
   }
 
   #bucketOf(keyId: string, { burst }: CallLimit): Bucket {

@@ -46,7 +46,7 @@ export function guardHttp(app: FastifyInstance, access: AccessControl): void {
     const admission = UNCOUNTED.has(request.routeOptions.url) ? undefined : access.admit(caller)
     const headers = admission?.headers ?? []
     for (let i = 0; i < headers.length; i += 2) void reply.header(headers[i]!, headers[i + 1]!)
-    if (admission?.refusal !== undefined) throw admission.refusal
+    if (admission?.rejection !== undefined) throw admission.rejection
     // Only a topic scope can depend on the body. Any other scope is checked before the body is read.
     if (!needs.some(isForTopic)) access.check(caller, needs, [])
   })
@@ -80,7 +80,7 @@ export function admitRelayedCall(
     if (caller === undefined) return allowAll
     const admission = access.admit(caller)
     if (admission !== undefined) responseHeaders.push(...admission.headers)
-    if (admission?.refusal !== undefined) throw admission.refusal
+    if (admission?.rejection !== undefined) throw admission.rejection
     return (input) => access.check(caller, needs, [input])
   }
   const caller = access.identify(call.authorization === '' ? undefined : call.authorization)

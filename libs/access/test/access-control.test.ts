@@ -89,11 +89,11 @@ test.each([
 test('another secret with the id of a key is refused, and its text is not repeated', async () => {
   const { access, add } = accessWith({ adminKey: true })
   const wrong = add().replace(/.{4}$/, 'zzzz')
-  const refused = (await Promise.resolve(access.identify(bearer(wrong))).catch(
+  const rejected = (await Promise.resolve(access.identify(bearer(wrong))).catch(
     (error: unknown) => error,
   )) as Error
-  expect(refused).toEqual(unauthenticated)
-  expect(refused.message).not.toContain('zzzz')
+  expect(rejected).toEqual(unauthenticated)
+  expect(rejected.message).not.toContain('zzzz')
 })
 
 test('a key that was used before ends when it expires, and when it is revoked', async () => {

@@ -9,7 +9,7 @@ const keyOf = (id: string): AccessKey => ({ id, hash: '', scopes: [], createdAt:
 /** How many of `count` calls that come at once are let through. */
 function allowed(limits: CallLimits, count: number, id = 'a'): number {
   const admissions = Array.from({ length: count }, () => limits.admit(keyOf(id), LIMIT))
-  return admissions.filter(({ refusal }) => refusal === undefined).length
+  return admissions.filter(({ rejection }) => rejection === undefined).length
 }
 
 test('a key may make a burst, and then so many calls a second; other keys have their own', () => {

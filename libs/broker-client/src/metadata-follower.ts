@@ -226,7 +226,7 @@ export class MetadataFollower {
         // The poll was aborted deliberately, to switch to a source that is more up to date.
         if (this.#polling.signal.aborted) continue
         failures++
-        if (error instanceof BrokerError && error.code === 'UNSUPPORTED_VERSION') this.#refuse(error)
+        if (error instanceof BrokerError && error.code === 'UNSUPPORTED_VERSION') this.#reject(error)
         this.#logger.debug(
           { broker: addressText(source), err: error },
           'could not fetch metadata from a broker',
@@ -236,7 +236,7 @@ export class MetadataFollower {
     }
   }
 
-  #refuse(error: BrokerError): void {
+  #reject(error: BrokerError): void {
     if (this.#unsupported === undefined)
       this.#logger.error({ err: error }, 'this version is older than the cluster: upgrade this process')
     this.#unsupported = error

@@ -17,7 +17,7 @@ interface ClockChange {
 export async function noteClock(
   { isSkewed, offsetMs, limitMs }: ClockChange,
   metadata: {
-    readonly state: Pick<MetadataState, 'levelRefusal'>
+    readonly state: Pick<MetadataState, 'levelRejection'>
     readonly propose: (command: MetadataCommand) => Promise<unknown>
     readonly now: number
     readonly process: string
@@ -31,7 +31,7 @@ export async function noteClock(
     isWrong: isSkewed,
     reason: `${behind}, the limit is ${limitMs} ms`,
   }
-  if (metadata.state.levelRefusal(command) !== undefined)
+  if (metadata.state.levelRejection(command) !== undefined)
     throw new BrokerError(
       'UNSUPPORTED_VERSION',
       "the cluster's feature level is too low to record clock skew",

@@ -309,9 +309,9 @@ describe('the partition client', () => {
     createTopic('orders')
     await client.metadata.refresh()
     const groupId = toGroupId(cluster.groupOf('orders'))
-    let refusals = 0
+    let rejections = 0
     cluster.script = (call, next) => {
-      if (call.method !== RpcMethod.PRODUCE || refusals++ >= 3) return next()
+      if (call.method !== RpcMethod.PRODUCE || rejections++ >= 3) return next()
       throw new BrokerError('PARTITION_NOT_FOUND', 'no such group here', { outcome: 'no' })
     }
     const response = await client.partitions.produce(groupId, batch(0, 'a'), { timeoutMs: 5000 })

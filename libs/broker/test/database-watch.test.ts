@@ -40,8 +40,8 @@ test('a database that does not answer is failing while it is waited for, and not
 })
 
 test('a database that refuses is failing, for its own reason', async () => {
-  const refused = (): Promise<never> => Promise.reject(new Error('connect ECONNREFUSED'))
-  const database = start({ appliedIndexes: refused })
+  const rejected = (): Promise<never> => Promise.reject(new Error('connect ECONNREFUSED'))
+  const database = start({ appliedIndexes: rejected })
   await eventually(() => expect(database.failure).toBe('connect ECONNREFUSED'))
 })
 

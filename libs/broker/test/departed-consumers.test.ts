@@ -61,11 +61,11 @@ test('a consumer that was deregistered is given nothing, rather than everything 
   await lease(2, 2)
   one.deregistered.add(1).add(2)
   await forget()
-  const refusal = { code: 'CONSUMER_NOT_FOUND', outcome: 'no' }
+  const rejection = { code: 'CONSUMER_NOT_FOUND', outcome: 'no' }
   // The last call again, and others.
-  for (const n of [1, 3]) await expect(fetch(1, n)).rejects.toMatchObject(refusal)
-  await expect(fetch(1, 4, false)).rejects.toMatchObject(refusal)
-  for (const n of [2, 5]) await expect(lease(2, n)).rejects.toMatchObject(refusal)
+  for (const n of [1, 3]) await expect(fetch(1, n)).rejects.toMatchObject(rejection)
+  await expect(fetch(1, 4, false)).rejects.toMatchObject(rejection)
+  for (const n of [2, 5]) await expect(lease(2, n)).rejects.toMatchObject(rejection)
   expect([...one.replica.consumers.ids()]).toEqual([])
 })
 

@@ -21,7 +21,7 @@ test('readers wait for their offset, and no longer than they said by the clock',
 test('readers are told when the partition does not grow any more', async () => {
   const waiters = new EndWaiters(new ManualClock())
   const wait = waiters.wait({ offset: 1 }, 1000)
-  waiters.refuse(new Error('the broker stops'))
+  waiters.reject(new Error('the broker stops'))
   await expect(wait).rejects.toThrow('the broker stops')
 })
 
@@ -29,6 +29,6 @@ test('short waits end although a long one began before them', async () => {
   const waiters = new EndWaiters()
   const long = waiters.wait({ offset: 1 }, 3_600_000)
   await Promise.all([waiters.wait({ offset: 1 }, 80), waiters.wait({ offset: 1 }, 1)])
-  waiters.refuse(new Error('it still waited'))
+  waiters.reject(new Error('it still waited'))
   await expect(long).rejects.toThrow('it still waited')
 })

@@ -112,12 +112,12 @@ test('who follows and has a replica of the metadata knows what either of them kn
 
 const DROPPED: MetadataCommand = { kind: 'replica-dropped', at: AT, groupId: 7, brokerId: 1 }
 /** What the leader of the metadata decides about a partition that does not exist. */
-const REFUSAL = new MetadataState().apply(1, DROPPED).result
+const REJECTION = new MetadataState().apply(1, DROPPED).result
 
 test.each(['leader', 'voter', 'added broker'])(
   'a refusal is a result on a broker that is a %s',
   async (kind) => {
-    const decision = { version: 1, result: REFUSAL }
+    const decision = { version: 1, result: REJECTION }
     const response = encodeJson(decision)
     const clock = new ManualClock()
     const copy = new Copy()

@@ -673,8 +673,8 @@ test('a broker whose disk is full refuses messages and says so; what it has can 
   await one.replica.produce(batchOf(['a']))
   expect(await one.fetches.offsets(0)).toMatchObject({ end: 1, takesMessages: true })
   shortage = 'the disk is full'
-  const refusal = { code: 'OVERLOADED', retriable: true, outcome: 'no', message: shortage }
-  await expect(one.replica.produce(batchOf(['b']))).rejects.toMatchObject(refusal)
+  const rejection = { code: 'OVERLOADED', retriable: true, outcome: 'no', message: shortage }
+  await expect(one.replica.produce(batchOf(['b']))).rejects.toMatchObject(rejection)
   expect(await one.fetches.offsets(0)).toMatchObject({ end: 1, takesMessages: false })
   expect((await one.fetches.fetch(request())).to).toBe(1)
   shortage = undefined

@@ -59,10 +59,10 @@ test.each([
 test('one message that is refused does not keep the others from being stored', async () => {
   stub = await StubCluster.start((call) => {
     if (call.path !== PRODUCE) return { producer_id: 1 }
-    const isRefused = (call.body['messages'] as { message: string }[]).some(
+    const isRejected = (call.body['messages'] as { message: string }[]).some(
       ({ message }) => message === 'bad',
     )
-    return isRefused ? failure('MESSAGE_TOO_LARGE') : placesOf(call)
+    return isRejected ? failure('MESSAGE_TOO_LARGE') : placesOf(call)
   })
   const sluice = new Sluice(stub.url)
   const values = ['a', 'b', 'c', 'bad', 'd', 'e']
@@ -85,8 +85,8 @@ test('a call that comes too early waits as long as the answer says, and is given
     path === PRODUCE ? failure('RATE_LIMITED', { retriable: true }) : { producer_id: 1 },
   )
   const sluice = new Sluice(stub.url, { timeoutMs: 30_000 })
-  const refused = expect.objectContaining({ code: 'RATE_LIMITED', retryAfterMs: 60_000, outcome: 'no' })
-  await expect(sluice.publish('t', 1)).rejects.toEqual(refused)
+  const rejected = expect.objectContaining({ code: 'RATE_LIMITED', retryAfterMs: 60_000, outcome: 'no' })
+  await expect(sluice.publish('t', 1)).rejects.toEqual(rejected)
   expect(stub.of(PRODUCE)).toHaveLength(1)
 })
 
@@ -110,9 +110,9 @@ test('more than may wait is refused, and publishAll waits for room instead', asy
   const sluice = new Sluice(stub.url, { queueBytesMax: 10_000 })
   const value = 'x'.repeat(1000)
   const settled = await Promise.allSettled(Array.from({ length: 20 }, () => sluice.publish('t', value)))
-  const refused = settled.filter((one) => one.status === 'rejected')
-  expect(refused.length).toBeGreaterThan(8)
-  expect(refused[0]!.reason).toMatchObject({ code: 'QUEUE_FULL', outcome: 'no' })
+  const rejected = settled.filter((one) => one.status === 'rejected')
+  expect(rejected.length).toBeGreaterThan(8)
+  expect(rejected[0]!.reason).toMatchObject({ code: 'QUEUE_FULL', outcome: 'no' })
   expect(
     await sluice.publishAll(
       't',

@@ -39,7 +39,7 @@ export {
   MESSAGES_PER_CALL_MAX,
   parseProduceRequest,
   type ProduceRequest,
-  sizeRefusal,
+  sizeRejection,
 } from './parsers/produce-request.js'
 export { authorizationOf, CHALLENGE } from './access/authorization.js'
 export { isNavigation, sourceOf } from './access/request-source.js'

@@ -27,7 +27,7 @@ const parseTopicRequest = bodyParser(API.addPartition)
 const LIMITS = { messageBytesMax: 100 }
 const produce = (fields: object): unknown =>
   parseProduceRequest({ producer_id: 1, topic_name: 'a', message: 'm', ...fields }, LIMITS)
-const refused = (code: string, field?: string): unknown =>
+const rejected = (code: string, field?: string): unknown =>
   expect.objectContaining({ code, ...(field === undefined ? {} : { field }) })
 
 describe('produce', () => {
@@ -80,9 +80,9 @@ describe('produce', () => {
 
   test('measures messages in bytes of UTF-8, with key and headers', () => {
     expect(() => produce({ message: 'x'.repeat(100) })).not.toThrow()
-    expect(() => produce({ message: 'x'.repeat(101) })).toThrow(refused('MESSAGE_TOO_LARGE', 'message'))
-    expect(() => produce({ message: 'ä'.repeat(51) })).toThrow(refused('MESSAGE_TOO_LARGE', 'message'))
-    expect(() => produce({ message: 'x'.repeat(99), key: 'kk' })).toThrow(refused('MESSAGE_TOO_LARGE'))
+    expect(() => produce({ message: 'x'.repeat(101) })).toThrow(rejected('MESSAGE_TOO_LARGE', 'message'))
+    expect(() => produce({ message: 'ä'.repeat(51) })).toThrow(rejected('MESSAGE_TOO_LARGE', 'message'))
+    expect(() => produce({ message: 'x'.repeat(99), key: 'kk' })).toThrow(rejected('MESSAGE_TOO_LARGE'))
   })
 
   test.each([
@@ -114,11 +114,11 @@ describe('produce', () => {
     [{ message: undefined, messages: [{ message: 5 }] }, 'messages[0].message'],
     [{ message: undefined, messages: [{ message: 'x', colour: 1 }] }, 'messages[0].colour'],
   ])('%j is refused naming %s', (fields, field) => {
-    expect(() => produce(fields)).toThrow(refused('INVALID_REQUEST', field))
+    expect(() => produce(fields)).toThrow(rejected('INVALID_REQUEST', field))
   })
 
   test.each([null, 5, 'text', [], undefined])('a body of %j is refused', (body) => {
-    expect(() => parseProduceRequest(body, LIMITS)).toThrow(refused('INVALID_REQUEST'))
+    expect(() => parseProduceRequest(body, LIMITS)).toThrow(rejected('INVALID_REQUEST'))
   })
 })
 
@@ -155,7 +155,7 @@ describe('a time', () => {
     1.5,
     true,
   ])('%j is none', (timestamp) => {
-    expect(() => produce({ timestamp })).toThrow(refused('INVALID_REQUEST', 'timestamp'))
+    expect(() => produce({ timestamp })).toThrow(rejected('INVALID_REQUEST', 'timestamp'))
   })
 })
 
@@ -215,9 +215,9 @@ describe('null is absent', () => {
 
   test('where a field is needed, too', () => {
     expect(() => parseAck({ ...of, partition: 1, offset: null })).toThrow(
-      refused('INVALID_REQUEST', 'offset'),
+      rejected('INVALID_REQUEST', 'offset'),
     )
-    expect(() => produce({ producer_id: null })).toThrow(refused('INVALID_REQUEST', 'producer_id'))
+    expect(() => produce({ producer_id: null })).toThrow(rejected('INVALID_REQUEST', 'producer_id'))
   })
 
   test('and does not hide the same field in another part of the request', () => {
@@ -254,7 +254,7 @@ describe('consumers', () => {
     [{ colour: 1 }, 'colour'],
   ])('%j is refused naming %s', (fields, field) => {
     expect(() => parseConsumeRequest({ consumer_id: 1, topic_name: 'a', ...fields })).toThrow(
-      refused('INVALID_REQUEST', field),
+      rejected('INVALID_REQUEST', field),
     )
   })
 
@@ -290,21 +290,21 @@ describe('consumers', () => {
       'none',
     )
     expect(() => parseRegisterConsumer({ topic: 'a', auto_offset_reset: 'latest' })).toThrow(
-      refused('INVALID_REQUEST', 'auto_offset_reset'),
+      rejected('INVALID_REQUEST', 'auto_offset_reset'),
     )
     expect(() => parseRegisterConsumer({ topic: 'a', start: 'middle' })).toThrow(
-      refused('INVALID_REQUEST', 'start'),
+      rejected('INVALID_REQUEST', 'start'),
     )
     expect(() => parseRegisterConsumer({ topic: 'a', ack: 'never' })).toThrow(
-      refused('INVALID_REQUEST', 'ack'),
+      rejected('INVALID_REQUEST', 'ack'),
     )
   })
 
   test('acknowledge and seek name a partition and an offset, or a place', () => {
     const of = { consumer_id: 1, topic_name: 'a' }
     expect(parseAck({ ...of, partition: 'a.2', offset: 7 })).toMatchObject({ partition: 2, offset: 7 })
-    expect(() => parseAck({ ...of, partition: 1 })).toThrow(refused('INVALID_REQUEST', 'offset'))
-    expect(() => parseAck({ ...of, offset: 1 })).toThrow(refused('INVALID_REQUEST', 'partition'))
+    expect(() => parseAck({ ...of, partition: 1 })).toThrow(rejected('INVALID_REQUEST', 'offset'))
+    expect(() => parseAck({ ...of, offset: 1 })).toThrow(rejected('INVALID_REQUEST', 'partition'))
     expect(parseSeek({ ...of, to: 'latest' })).toMatchObject({
       partition: undefined,
       target: { kind: 'latest' },
@@ -312,11 +312,11 @@ describe('consumers', () => {
     expect(parseSeek({ ...of, partition: 1, offset: 3 })).toMatchObject({
       target: { kind: 'offset', offset: 3 },
     })
-    expect(() => parseSeek({ ...of, offset: 3 })).toThrow(refused('INVALID_REQUEST', 'partition'))
+    expect(() => parseSeek({ ...of, offset: 3 })).toThrow(rejected('INVALID_REQUEST', 'partition'))
     expect(() => parseSeek({ ...of, partition: 1, offset: 3, to: 'latest' })).toThrow(
-      refused('INVALID_REQUEST', 'to'),
+      rejected('INVALID_REQUEST', 'to'),
     )
-    expect(() => parseSeek(of)).toThrow(refused('INVALID_REQUEST', 'offset'))
+    expect(() => parseSeek(of)).toThrow(rejected('INVALID_REQUEST', 'offset'))
   })
 })
 
@@ -349,21 +349,21 @@ describe('administration', () => {
     ])
     expect(() => byKey('newest')).toThrow('retention_by_key')
     for (const field of ['retention_ms', 'retention_bytes', 'retention_messages', 'message_bytes_max'])
-      expect(() => parseCreateTopic({ name: 'a', [field]: 0 })).toThrow(refused('INVALID_REQUEST', field))
+      expect(() => parseCreateTopic({ name: 'a', [field]: 0 })).toThrow(rejected('INVALID_REQUEST', field))
     expect(() => parseCreateTopic({ name: 'a', partitions: 0 })).toThrow(
-      refused('INVALID_REQUEST', 'partitions'),
+      rejected('INVALID_REQUEST', 'partitions'),
     )
     expect(() => parseCreateTopic({ name: 'a', replication_factor: 10 })).toThrow(
-      refused('INVALID_REQUEST', 'replication_factor'),
+      rejected('INVALID_REQUEST', 'replication_factor'),
     )
     expect(parseTopicRequest({ topic: 'a' })).toEqual({ topic: 'a', topicField: 'topic' })
   })
 
   test('a broker has a port, and a host that may be left out', () => {
     expect(parseAddBroker({ port: 7004 })).toEqual({ host: '127.0.0.1', port: 7004 })
-    expect(() => parseAddBroker({})).toThrow(refused('INVALID_REQUEST', 'port'))
-    expect(() => parseAddBroker({ port: 70_000 })).toThrow(refused('INVALID_REQUEST', 'port'))
-    expect(() => parseAddBroker({ port: 1, host: 'a b' })).toThrow(refused('INVALID_REQUEST', 'host'))
+    expect(() => parseAddBroker({})).toThrow(rejected('INVALID_REQUEST', 'port'))
+    expect(() => parseAddBroker({ port: 70_000 })).toThrow(rejected('INVALID_REQUEST', 'port'))
+    expect(() => parseAddBroker({ port: 1, host: 'a b' })).toThrow(rejected('INVALID_REQUEST', 'host'))
   })
 })
 

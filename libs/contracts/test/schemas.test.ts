@@ -51,7 +51,7 @@ const CASES = [
         timestamp: null,
       },
     ],
-    refused: [
+    rejected: [
       { producer_id: 1, topic: 'a', message: 5 },
       { producer_id: 1, topic: 'a', messages: [] },
       { producer_id: 1, topic: 'a', message: 'm', colour: 1 },
@@ -63,7 +63,7 @@ const CASES = [
     schema: schemaOf('createTopic'),
     parse: parseCreateTopic,
     taken: [{ name: 'a' }, { topic: 'a', partitions: 3, replication_factor: '2' }],
-    refused: [{ name: 'a b' }, { name: 'a', partitions: 65 }, { name: 'a', x: 1 }],
+    rejected: [{ name: 'a b' }, { name: 'a', partitions: 65 }, { name: 'a', x: 1 }],
   },
   {
     name: 'register consumer',
@@ -75,7 +75,7 @@ const CASES = [
       { topic: 'a', start: 1000 },
       { topic: 'a', start: null, ack: null },
     ],
-    refused: [{ topic: 'a', ack: 'never' }, { topic: 5 }],
+    rejected: [{ topic: 'a', ack: 'never' }, { topic: 5 }],
   },
   {
     name: 'consume',
@@ -86,7 +86,7 @@ const CASES = [
       { consumer_id: '1', topic_name: 'a', max_messages: 10, wait_ms: 0 },
       { consumer_id: 1, topic: 'a', max_messages: null, wait_ms: null },
     ],
-    refused: [
+    rejected: [
       { topic: 'a' },
       { consumer_id: 1, topic: 'a', max_messages: 0 },
       { consumer_id: 1, topic: 'a', wait_ms: 30_001 },
@@ -97,7 +97,7 @@ const CASES = [
     schema: schemaOf('acknowledge'),
     parse: parseAck,
     taken: [{ consumer_id: 1, topic: 'a', partition: 'a.1', offset: 0 }],
-    refused: [
+    rejected: [
       { consumer_id: 1, topic: 'a', partition: 1 },
       { consumer_id: 1, topic: 'a', partition: 1, offset: -1 },
     ],
@@ -110,39 +110,39 @@ const CASES = [
       { consumer_id: 1, topic: 'a', to: 'earliest' },
       { consumer_id: 1, topic: 'a', partition: 1, offset: 5 },
     ],
-    refused: [{ consumer_id: {}, topic: 'a', to: 'earliest' }],
+    rejected: [{ consumer_id: {}, topic: 'a', to: 'earliest' }],
   },
   {
     name: 'add broker',
     schema: schemaOf('addBroker'),
     parse: parseAddBroker,
     taken: [{ port: 7004 }, { port: '7004', host: 'h' }],
-    refused: [{}, { port: 70_000 }, { port: 1, host: 5 }],
+    rejected: [{}, { port: 70_000 }, { port: 1, host: 5 }],
   },
   {
     name: 'rebalance',
     schema: schemaOf('rebalance'),
     parse: parseRebalance,
     taken: [{}, { dry_run: true }, { dry_run: 'false', moves_at_once: '2', move_timeout_ms: 5000 }],
-    refused: [{ dry_run: 'yes' }, { moves_at_once: 0 }, { move_timeout_ms: 1 }, { colour: 1 }],
+    rejected: [{ dry_run: 'yes' }, { moves_at_once: 0 }, { move_timeout_ms: 1 }, { colour: 1 }],
   },
   {
     name: 'remove broker',
     schema: schemaOf('removeBrokerByBody'),
     parse: parseRemoveBroker,
     taken: [{ broker_id: 1 }, { broker_id: '2', force: true }],
-    refused: [{}, { broker_id: 'x' }, { broker_id: 1, force: 1 }, { broker_id: 1, now: true }],
+    rejected: [{}, { broker_id: 'x' }, { broker_id: 1, force: 1 }, { broker_id: 1, now: true }],
   },
   {
     name: 'maintenance',
     schema: schemaOf('setMaintenance'),
     parse: parseMaintenance,
     taken: [{}, { enabled: false }, { enabled: 'true' }],
-    refused: [{ enabled: 1 }, { on: true }],
+    rejected: [{ enabled: 1 }, { on: true }],
   },
 ]
 
-describe.each(CASES)('the schema of $name', ({ schema, parse, taken, refused }) => {
+describe.each(CASES)('the schema of $name', ({ schema, parse, taken, rejected }) => {
   test('takes what the parser takes', () => {
     for (const body of taken) {
       expect(() => parse(body)).not.toThrow()
@@ -151,7 +151,7 @@ describe.each(CASES)('the schema of $name', ({ schema, parse, taken, refused }) 
   })
 
   test('refuses what the parser refuses', () => {
-    for (const body of refused) {
+    for (const body of rejected) {
       expect(() => parse(body)).toThrow()
       expect([body, Value.Check(schema, body)]).toEqual([body, false])
     }

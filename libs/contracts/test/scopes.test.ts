@@ -69,7 +69,7 @@ test('a password that the browser adds counts only for pages of the cluster itse
 test('a scope that means nothing is refused by name', () => {
   const scopesOf = (scopes: unknown): unknown => parseCreateAccessKey({ scopes }).scopes
   expect(scopesOf(['publish:orders.*', 'view', 'view'])).toEqual(['publish:orders.*', 'view'])
-  const refusal = expect.objectContaining({ code: 'INVALID_REQUEST', field: 'scopes' })
+  const rejection = expect.objectContaining({ code: 'INVALID_REQUEST', field: 'scopes' })
   for (const wrong of [undefined, [], 'view', ['publish'], ['publish:'], ['admin:a*b'], ['write:a'], [5]])
-    expect(() => scopesOf(wrong)).toThrow(refusal)
+    expect(() => scopesOf(wrong)).toThrow(rejection)
 })

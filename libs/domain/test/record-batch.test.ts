@@ -201,7 +201,7 @@ describe('damage', () => {
 
   test('records that do not decode are refused before they are stored, though the checksum is right', () => {
     const good = hex(THREE_RECORDS)
-    let refused = 0
+    let rejected = 0
     for (let i = 61; i < good.length; i++) {
       for (const flip of [1, 0x40, 0x80, 0xff]) {
         const bad = good.slice()
@@ -209,11 +209,11 @@ describe('damage', () => {
         new DataView(bad.buffer).setUint32(17, crc32c(bad.subarray(21)))
         const decodes = outcomeOf(() => decodeRecords(bad))
         expect(outcomeOf(() => verifyRecordBatch(bad))).toBe(decodes)
-        if (decodes === 'CORRUPT_BATCH') refused++
+        if (decodes === 'CORRUPT_BATCH') rejected++
         else expect(outcomeOf(() => recordPositions(bad))).toBe('taken')
       }
     }
-    expect(refused).toBeGreaterThan(0)
+    expect(rejected).toBeGreaterThan(0)
   })
 
   test('what passes is what decodes, for any bytes under a right header and checksum', () => {

@@ -84,13 +84,13 @@ test('eventually gives up with the last failure', async () => {
 })
 
 test('the reason of a failed call is told, not that it failed', () => {
-  const refused = new Error('connect ECONNREFUSED 127.0.0.1:1')
-  const both = new AggregateError([new Error('connect ECONNREFUSED ::1:1'), refused])
-  expect(networkReason(new TypeError('fetch failed', { cause: refused }))).toBe(refused.message)
+  const rejected = new Error('connect ECONNREFUSED 127.0.0.1:1')
+  const both = new AggregateError([new Error('connect ECONNREFUSED ::1:1'), rejected])
+  expect(networkReason(new TypeError('fetch failed', { cause: rejected }))).toBe(rejected.message)
   expect(networkReason(new TypeError('fetch failed', { cause: both }))).toBe(
     'connect ECONNREFUSED ::1:1; connect ECONNREFUSED 127.0.0.1:1',
   )
-  expect(networkReason(new Error('another', { cause: refused }))).toBe('another')
+  expect(networkReason(new Error('another', { cause: rejected }))).toBe('another')
 })
 
 test('endedWithin waits for failures too, and no longer than it is told', async () => {

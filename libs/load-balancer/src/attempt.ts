@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Dispatcher } from 'undici'
-import { type Reply, defectOf, isRefusal, passedOnHeaders } from './response.js'
+import { type Reply, defectOf, isRejection, passedOnHeaders } from './response.js'
 import { classify, type UpstreamFailure } from './upstream-failure.js'
 
 /** Receives the result of an attempt exactly once, unless the attempt is abandoned first. */
@@ -105,7 +105,7 @@ export class Attempt implements Try, Dispatcher.DispatchHandler {
       this.#fail({ kind, address: this.#address, reason })
       return
     }
-    if (isRefusal(this.#status, body)) {
+    if (isRejection(this.#status, body)) {
       this.#fail({
         kind: 'refused',
         address: this.#address,

@@ -10,7 +10,7 @@ export class BodyBudget {
   }
 
   /** Returns an OVERLOADED error if `sizeBytes` more bytes would exceed the limit, and `undefined` otherwise. */
-  refusal(sizeBytes: number): BrokerError | undefined {
+  rejection(sizeBytes: number): BrokerError | undefined {
     if (this.#usedBytes + sizeBytes <= this.#bytesMax) return undefined
     return new BrokerError(
       'OVERLOADED',

@@ -56,9 +56,9 @@ export class BodyReader {
 
   #upload(request: IncomingMessage, response: ServerResponse, done: BodyDone): void {
     const encoding = encodingOf(request)
-    const refusal = this.#refusal(announcedBytesOf(request), encoding)
-    if (refusal !== undefined) {
-      done(refusal, null)
+    const rejection = this.#rejection(announcedBytesOf(request), encoding)
+    if (rejection !== undefined) {
+      done(rejection, null)
       return
     }
     const unpacker = UNPACKERS.get(encoding)?.()
@@ -75,14 +75,14 @@ export class BodyReader {
   }
 
   /** Returns an error if the headers alone are reason to reject the request, before its body is read. */
-  #refusal(announcedBytes: number, encoding: string): BrokerError | undefined {
+  #rejection(announcedBytes: number, encoding: string): BrokerError | undefined {
     if (encoding !== 'identity' && !UNPACKERS.has(encoding))
       return new BrokerError(
         'UNSUPPORTED_MEDIA_TYPE',
         `content-encoding ${encoding} is not supported; use one of ${[...UNPACKERS.keys()].join(', ')}`,
       )
     if (announcedBytes > this.#bodyBytesMax) return tooLarge(this.#bodyBytesMax)
-    return announcedBytes > SMALL_BODY_BYTES ? this.#budget.refusal(announcedBytes) : undefined
+    return announcedBytes > SMALL_BODY_BYTES ? this.#budget.rejection(announcedBytes) : undefined
   }
 }
 

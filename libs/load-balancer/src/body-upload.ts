@@ -45,7 +45,7 @@ export class BodyUpload {
     // Only decompression errors need a response. An error on the request stream means that the client has disconnected.
     if (source !== request)
       source.on('error', ({ message }: Error) =>
-        this.#refuse(
+        this.#reject(
           new BrokerError(
             'INVALID_REQUEST',
             `the request body cannot be decompressed with its content-encoding: ${message}`,
@@ -56,16 +56,16 @@ export class BodyUpload {
     request.on('timeout', () => {
       if (this.#isOver) request.destroy()
       else
-        this.#refuse(new BrokerError('REQUEST_TIMEOUT', 'timed out waiting for the rest of the request body'))
+        this.#reject(new BrokerError('REQUEST_TIMEOUT', 'timed out waiting for the rest of the request body'))
     })
   }
 
   #add(chunk: Buffer): void {
     if (this.#isOver) return
     this.#sizeBytes += chunk.length
-    const refusal = this.#count()
-    if (refusal === undefined) this.#chunks.push(chunk)
-    else this.#refuse(refusal)
+    const rejection = this.#count()
+    if (rejection === undefined) this.#chunks.push(chunk)
+    else this.#reject(rejection)
   }
 
   #end(): void {
@@ -80,7 +80,7 @@ export class BodyUpload {
    * Rejects the request, and reads and discards the rest of its body. Otherwise the client could block on sending and
    * never read the error response.
    */
-  #refuse(error: BrokerError): void {
+  #reject(error: BrokerError): void {
     if (this.#isOver) return
     this.#isOver = true
     this.#chunks = []
@@ -97,8 +97,8 @@ export class BodyUpload {
     if (this.#sizeBytes > bodyBytesMax) return tooLarge(bodyBytesMax)
     if (this.#sizeBytes <= SMALL_BODY_BYTES) return undefined
     const moreBytes = this.#sizeBytes - this.#countedBytes
-    const refusal = budget.refusal(moreBytes)
-    if (refusal !== undefined) return refusal
+    const rejection = budget.rejection(moreBytes)
+    if (rejection !== undefined) return rejection
     if (this.#countedBytes === 0) response.once('close', () => budget.giveBack(this.#countedBytes))
     budget.take(moreBytes)
     this.#countedBytes += moreBytes

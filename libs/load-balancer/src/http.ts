@@ -55,7 +55,7 @@ export function buildHttp(parts: HttpParts): FastifyInstance {
   app.setChildLoggerFactory((own) => own)
   app.server.setTimeout(parts.idleTimeoutMs)
   parts.browsers.attach(app)
-  refuseWhileStopping(app, parts.stopping)
+  rejectWhileStopping(app, parts.stopping)
   guardMetrics(app, parts.access)
   app.get('/metrics/targets', ({ headers }) => scrapeTargets(headers, parts))
   servePages(app)
@@ -110,9 +110,9 @@ function responding(parts: HttpParts): (rule: RouteRule, exchange: Omit<Exchange
   const { forwarder, streams, writeManagers, readManagers, logger, metrics } = parts
   const bodies = new BodyReader(parts)
   return (rule, call) =>
-    bodies.read(call.request, call.response, (refusal, body) => {
+    bodies.read(call.request, call.response, (rejection, body) => {
       try {
-        if (refusal !== undefined) throw refusal
+        if (rejection !== undefined) throw rejection
         const group = rule.managers === 'write' ? writeManagers : readManagers
         const exchange = { request: call.request, response: call.response, id: call.id, body }
         if (rule.isStream) streams.forward(group, exchange)
@@ -205,7 +205,7 @@ function guardMetrics(app: FastifyInstance, access: ClientAccess): void {
 }
 
 /** Rejects requests other than health checks during shutdown, before their bodies are read. */
-function refuseWhileStopping(app: FastifyInstance, stopping: () => boolean): void {
+function rejectWhileStopping(app: FastifyInstance, stopping: () => boolean): void {
   app.addHook('onRequest', (request, reply, done) => {
     if (stopping()) {
       void reply.header('connection', 'close')

@@ -1,7 +1,7 @@
 import { CHALLENGE, type RelayedResponse, type RelayedCall } from '@sluice/contracts'
 import { asBuffer, messageOf } from '@sluice/foundation'
 import type { RelayLink } from '@sluice/relay'
-import { isRefusal } from './response.js'
+import { isRejection } from './response.js'
 import type { AttemptListener, Try } from './attempt.js'
 import type { Undelivered } from './undelivered.js'
 
@@ -62,7 +62,7 @@ export class RelayedAttempt implements Try {
       return
     }
     const bytes = asBuffer(body)
-    if (isRefusal(status, bytes)) {
+    if (isRejection(status, bytes)) {
       const reason = `is stopping (HTTP error ${status})`
       this.#listener.failed({ kind: 'refused', address: this.#address, reason })
       return

@@ -59,7 +59,7 @@ export function defectOf(contentType: string | string[] | undefined, body: Buffe
  * Returns true if the manager rejected the request without processing it, because it is shutting down. The 503 response
  * comes either from the manager's own code or, in a different format, from its HTTP framework.
  */
-export function isRefusal(status: number, body: Buffer): boolean {
+export function isRejection(status: number, body: Buffer): boolean {
   if (status !== 503 || body.length > 4096) return false
   if (!body.includes('"status":"failure"')) return body.includes('"Service Unavailable"')
   return body.includes('"SHUTTING_DOWN"') && body.includes('"outcome":"no"')

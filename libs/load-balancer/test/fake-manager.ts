@@ -93,10 +93,10 @@ export class FakeManager {
       }
       const { method = '', url = '', headers } = request
       if (this.accessKey !== undefined && headers.authorization !== this.accessKey) {
-        const refusal = { status: 'failure', code: 'UNAUTHENTICATED', message: 'who?', outcome: 'no' }
+        const rejection = { status: 'failure', code: 'UNAUTHENTICATED', message: 'who?', outcome: 'no' }
         response
           .writeHead(401, { 'content-type': 'application/json' })
-          .end(JSON.stringify({ ...refusal, component: 'write-manager' }))
+          .end(JSON.stringify({ ...rejection, component: 'write-manager' }))
         return
       }
       if (url === '/rpc') {

@@ -278,8 +278,8 @@ describe('a stop', () => {
       if (world.write[0]!.calls.length === 0) throw new Error('not there yet')
     })
     const stopped = world.stopBalancer()
-    const refused = await world.post('/consumer/consume')
-    expect(await failureOf(refused)).toMatchObject({
+    const rejected = await world.post('/consumer/consume')
+    expect(await failureOf(rejected)).toMatchObject({
       code: 'SHUTTING_DOWN',
       component: 'load-balancer',
       outcome: 'no',

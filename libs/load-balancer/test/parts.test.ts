@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals'
 import { errors } from 'undici'
 import { parseManagerAddress } from '../src/address.js'
-import { defectOf, isRefusal, passedOnHeaders } from '../src/response.js'
+import { defectOf, isRejection, passedOnHeaders } from '../src/response.js'
 import { readLoadBalancerConfig } from '../src/config.js'
 import { givenRequestId, RequestIds } from '../src/request-id.js'
 import { classify } from '../src/upstream-failure.js'
@@ -85,10 +85,10 @@ describe('an answer', () => {
 
   test('is a refusal only when nothing can have been done', () => {
     const body = (fields: object): Buffer => Buffer.from(JSON.stringify({ status: 'failure', ...fields }))
-    expect(isRefusal(503, body({ code: 'SHUTTING_DOWN', outcome: 'no' }))).toBe(true)
-    expect(isRefusal(503, body({ code: 'SHUTTING_DOWN', outcome: 'unknown' }))).toBe(false)
-    expect(isRefusal(503, body({ code: 'NO_QUORUM', outcome: 'no' }))).toBe(false)
-    expect(isRefusal(500, body({ code: 'SHUTTING_DOWN', outcome: 'no' }))).toBe(false)
+    expect(isRejection(503, body({ code: 'SHUTTING_DOWN', outcome: 'no' }))).toBe(true)
+    expect(isRejection(503, body({ code: 'SHUTTING_DOWN', outcome: 'unknown' }))).toBe(false)
+    expect(isRejection(503, body({ code: 'NO_QUORUM', outcome: 'no' }))).toBe(false)
+    expect(isRejection(500, body({ code: 'SHUTTING_DOWN', outcome: 'no' }))).toBe(false)
   })
 })
 

@@ -105,8 +105,8 @@ test('a manager that is gone is passed over, and a refusal is passed on', async 
   managers[0]!.server.close()
   for (let i = 0; i < 3; i++) expect((await open()).status).toBe(200)
   expect(managers[1]!.streams).toHaveLength(3)
-  const refused = await open({}, 9)
-  expect({ status: refused.status, type: refused.headers['content-type'] }).toEqual({
+  const rejected = await open({}, 9)
+  expect({ status: rejected.status, type: rejected.headers['content-type'] }).toEqual({
     status: 404,
     type: 'application/json',
   })
@@ -148,11 +148,11 @@ test('a WebSocket is joined with a manager, and each end hears what the other on
 })
 
 test('a refusal of a WebSocket is passed on, and a stop ends those that are open', async () => {
-  const refused = openWebSocket(9)
-  refused.on('error', () => undefined)
-  const [, response] = (await once(refused, 'unexpected-response')) as [unknown, IncomingMessage]
+  const rejected = openWebSocket(9)
+  rejected.on('error', () => undefined)
+  const [, response] = (await once(rejected, 'unexpected-response')) as [unknown, IncomingMessage]
   expect(response).toMatchObject({ statusCode: 404, headers: { 'content-type': 'application/json' } })
-  refused.terminate()
+  rejected.terminate()
   const client = openWebSocket()
   await once(client, 'open')
   const closed = once(client, 'close')

@@ -41,7 +41,7 @@ test('what came with a later level is refused until the level is raised, which t
   const state = old()
   expect(state.settings.featureLevel).toBe(1)
   next(state, { kind: 'create-topic', at: AT, topic: 'a', partitions: 1 })
-  const refused = { error: { code: 'UNSUPPORTED_VERSION', outcome: 'no' } }
+  const rejected = { error: { code: 'UNSUPPORTED_VERSION', outcome: 'no' } }
   const before = state.toJSON()
   for (const command of [
     { kind: 'delete-topic', at: AT, topic: 'a' },
@@ -51,14 +51,14 @@ test('what came with a later level is refused until the level is raised, which t
     { kind: 'change-settings', at: AT, deadAfterMs: { broker: 5000 } },
     raise(2),
   ] as MetadataCommand[])
-    expect(next(state, command)).toMatchObject(refused)
+    expect(next(state, command)).toMatchObject(rejected)
   expect({ ...state.toJSON(), version: 0 }).toEqual({ ...before, version: 0 })
   next(state, says(1, { min: 1, max: 2 }))
   expect(next(state, raise(2))).toMatchObject({ error: { message: expect.stringContaining('broker 2') } })
   next(state, says(2, { min: 1, max: 3 }))
   expect(next(state, raise(2))).toEqual({ featureLevel: 2 })
   expect(next(state, raise(1))).toEqual({ featureLevel: 2 })
-  expect(next(state, raise(3))).toMatchObject(refused)
+  expect(next(state, raise(3))).toMatchObject(rejected)
   expect([...state.auditEvents()].at(-1)).toMatchObject({
     kind: 'feature-level-raised',
     reason: 'from 1 to 2',

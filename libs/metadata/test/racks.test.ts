@@ -156,7 +156,7 @@ describe('partitions with replicas in one rack', () => {
   test('cannot be given a reason that version 0.3.0 would fail to parse', () => {
     const limits = { movesAtOnce: 1, moveTimeoutMs: 1000 }
     const plan = { kind: 'start-plan', at: AT, reason: 'replicas-colocated', moves: [], ...limits } as const
-    expect(colocated(4).state.levelRefusal(plan)).toMatchObject({ error: { code: 'UNSUPPORTED_VERSION' } })
+    expect(colocated(4).state.levelRejection(plan)).toMatchObject({ error: { code: 'UNSUPPORTED_VERSION' } })
   })
 
   test('stay after an operator cancels the plan, until another partition violates the rule', () => {

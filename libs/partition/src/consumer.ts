@@ -17,7 +17,7 @@ import type { CursorRow } from './rows.js'
 /** The result of a cursor operation: the request received offsets [from, to), after `skipped` deleted messages. */
 export interface MoveOutcome extends Omit<CursorOutcome, 'row'> {
   /** Unfinished messages that were left unchanged because they are no longer leased to the request. */
-  readonly refused?: readonly LeasedMessages[]
+  readonly rejected?: readonly LeasedMessages[]
 }
 
 /** One consumer's state in one partition: its cursor, and its leases if it uses per-message acknowledgement. */
@@ -126,10 +126,10 @@ export class Consumer {
       case 'unlease':
       case 'reject':
       case 'park': {
-        const refused = table.settle(operation, operation.messages, logStart)
+        const rejected = table.settle(operation, operation.messages, logStart)
         for (const one of operation.messages)
-          if (one.to > cursor) refused.push({ ...one, from: Math.max(one.from, cursor) })
-        return { ...this.#outcome(true), refused }
+          if (one.to > cursor) rejected.push({ ...one, from: Math.max(one.from, cursor) })
+        return { ...this.#outcome(true), rejected }
       }
       default:
         return unreachable(operation)

@@ -86,7 +86,7 @@ class Partition {
   /** @returns the messages that could not be settled */
   settle(messages: readonly Settled[], settlement: Settlement): readonly LeasedMessages[] {
     const ranges = messages.map(([request, from, to = from + 1]) => ({ requestId: id(request), from, to }))
-    return this.move({ ...settlement, messages: ranges }).refused ?? []
+    return this.move({ ...settlement, messages: ranges }).rejected ?? []
   }
 
   /** @returns the row of the delta */
@@ -386,13 +386,13 @@ test.each([4, 5].flatMap((level) => [1, 2, 3, 4, 5, 6].map((seed) => [level, see
       const to = Math.min(from + 1 + random.below(4), messages.length)
       const { request } = messages[from]!
       if (request === 0) return
-      const refused = partition.settle([[request, from, to]], settlement)
+      const rejected = partition.settle([[request, from, to]], settlement)
       for (const [i, message] of messages.slice(from, to).entries()) {
         const isOwn =
           message.request === request && (settlement.kind !== 'extend' || message.state === 'leased')
         if (message.request > 0)
           assert.equal(
-            refused.some((one) => one.from <= from + i && from + i < one.to),
+            rejected.some((one) => one.from <= from + i && from + i < one.to),
             isOpen(message) && !isOwn,
           )
         if (!isOwn || !isOpen(message)) continue

@@ -55,7 +55,7 @@ export async function migrate(db: Database, only?: readonly string[]): Promise<v
 async function migrationsFor(db: Database): Promise<Record<string, Migration>> {
   const known = await sqlFiles()
   const unknown = (await namesIn(db, DONE)).filter((name) => !(name in known))
-  if (unknown.length > 0) await refuseIncompatible(db, unknown)
+  if (unknown.length > 0) await rejectIncompatible(db, unknown)
   const passed = unknown.map((name) => [name, { up: () => Promise.resolve() }] as const)
   return { ...known, ...Object.fromEntries(passed) }
 }
@@ -100,7 +100,7 @@ async function sqlFiles(): Promise<Record<string, Migration>> {
   return migrations
 }
 
-async function refuseIncompatible(db: Database, unknown: readonly string[]): Promise<void> {
+async function rejectIncompatible(db: Database, unknown: readonly string[]): Promise<void> {
   const incompatible = new Set(await namesIn(db, INCOMPATIBLE))
   const name = unknown.find((one) => incompatible.has(one))
   if (name === undefined) return

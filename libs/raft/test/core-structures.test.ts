@@ -40,11 +40,11 @@ describe('quorums', () => {
     fc.assert(
       fc.property(responses, (votes) => {
         const granted = votes.filter((vote) => vote === true).length
-        const refused = votes.filter((vote) => vote === false).length
-        const open = votes.length - granted - refused
+        const rejected = votes.filter((vote) => vote === false).length
+        const open = votes.length - granted - rejected
         const wins = (count: number): boolean => count * 2 > votes.length
         const expected = wins(granted) ? 'won' : wins(granted + open) ? 'pending' : 'lost'
-        expect(tally({ granted, refused, voterCount: votes.length })).toBe(expected)
+        expect(tally({ granted, refused: rejected, voterCount: votes.length })).toBe(expected)
       }),
     )
   })

@@ -120,7 +120,7 @@ describe('nothing is changed when', () => {
     return new CoreDriver({ log: MemoryLog.of(entriesOfTerms([1, 1, 2])) })
   }
 
-  function refused(driver: CoreDriver, change: Partial<ForcedConfiguration>): unknown {
+  function rejected(driver: CoreDriver, change: Partial<ForcedConfiguration>): unknown {
     const before = { ...driver.hardState }
     const outcome = driver.core.forceConfiguration({
       configuration: simpleConfiguration([nodeId(1)]),
@@ -136,28 +136,28 @@ describe('nothing is changed when', () => {
   }
 
   test('the log ends elsewhere than it did when the decision was made', () => {
-    expect(refused(survivor(), { lastIndex: 2 })).toMatchObject({
+    expect(rejected(survivor(), { lastIndex: 2 })).toMatchObject({
       kind: 'outdated',
       lastIndex: 3,
       lastTerm: 2,
     })
-    expect(refused(survivor(), { lastTerm: 1 })).toMatchObject({ kind: 'outdated' })
+    expect(rejected(survivor(), { lastTerm: 1 })).toMatchObject({ kind: 'outdated' })
   })
 
   test('the term was entered already', () => {
-    expect(refused(survivor(), { term: 2 })).toMatchObject({ kind: 'outdated', term: 2 })
+    expect(rejected(survivor(), { term: 2 })).toMatchObject({ kind: 'outdated', term: 2 })
   })
 
   test('this node is no voter of it, or it is joint', () => {
     const others = simpleConfiguration([nodeId(2)])
-    expect(refused(survivor(), { configuration: others })).toMatchObject({ kind: 'invalid' })
+    expect(rejected(survivor(), { configuration: others })).toMatchObject({ kind: 'invalid' })
     const joint = { ...simpleConfiguration([nodeId(1)]), votersOutgoing: [nodeId(2)] }
-    expect(refused(survivor(), { configuration: joint })).toMatchObject({ kind: 'invalid' })
+    expect(rejected(survivor(), { configuration: joint })).toMatchObject({ kind: 'invalid' })
   })
 
   test('this node may have forgotten what it had', () => {
     const driver = new CoreDriver({ log: MemoryLog.of(entriesOfTerms([1, 1, 2])), isRecovering: true })
-    expect(refused(driver, {})).toEqual({ kind: 'recovering' })
+    expect(rejected(driver, {})).toEqual({ kind: 'recovering' })
   })
 
   test('somebody leads', async () => {

@@ -70,9 +70,9 @@ describe('whether the calls to a register can be put in an order', () => {
   })
 
   test('what was refused was not done', () => {
-    const refused = call({ serial: 1, outcome: 'refused', ...at(1, 2) })
-    expect(checkRegister([refused, call({ kind: 'read', previous: 0, ...at(3, 4) })])).toBe('linearizable')
-    expect(checkRegister([refused, call({ kind: 'read', previous: 1, ...at(3, 4) })])).toBe('violated')
+    const rejected = call({ serial: 1, outcome: 'refused', ...at(1, 2) })
+    expect(checkRegister([rejected, call({ kind: 'read', previous: 0, ...at(3, 4) })])).toBe('linearizable')
+    expect(checkRegister([rejected, call({ kind: 'read', previous: 1, ...at(3, 4) })])).toBe('violated')
   })
 
   test('a search that takes too long is undecided', () => {

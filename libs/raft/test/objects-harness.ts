@@ -46,8 +46,8 @@ export function applyAt(machine: ReplicatedMachine, log: readonly LoggedCommand[
 
 /** A machine that only follows. */
 export function follower(machine: ReplicatedMachine): ReplicatedMachine {
-  const refuse = (): Promise<never> => Promise.reject(new Error('a follower takes no calls'))
-  machine.attach({ submit: refuse, barrier: refuse })
+  const reject = (): Promise<never> => Promise.reject(new Error('a follower takes no calls'))
+  machine.attach({ submit: reject, barrier: reject })
   return machine
 }
 

@@ -207,8 +207,8 @@ describe('a leader whose followers lag behind', () => {
 
   test('§7 "the leader must occasionally send snapshots to followers that lag behind … when the leader has already discarded the next log entry that it needs to send"', () => {
     const driver = leaderThatCompacted()
-    const refusal = { term: 1, reject: true, index: 0, hint: 0 }
-    driver.receive(messageFrom(2, MessageKind.APPEND_RESPONSE, refusal))
+    const rejection = { term: 1, reject: true, index: 0, hint: 0 }
+    driver.receive(messageFrom(2, MessageKind.APPEND_RESPONSE, rejection))
     expect(snapshotsAsked(driver)).toEqual([2])
     expect(driver.core.progress(nodeId(2))?.state).toBe('snapshot')
     driver.tick(3)

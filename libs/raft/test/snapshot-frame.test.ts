@@ -8,7 +8,7 @@ import {
   encodeSnapshotFrame,
   type SnapshotFrame,
   SnapshotFrameKind,
-  SnapshotRefusal,
+  SnapshotRejection,
 } from '../src/snapshot/frame.js'
 import { dataOf, GROUP, metaOf, UUID } from './snapshot-fixture.js'
 
@@ -38,7 +38,7 @@ const FRAMES: readonly SnapshotFrame[] = [
   { kind: SnapshotFrameKind.ACCEPT, ...HEAD, offset: 5 },
   { kind: SnapshotFrameKind.ACK, ...HEAD, offset: 6, isGap: false },
   { kind: SnapshotFrameKind.ACK, ...HEAD, offset: 7, isGap: true },
-  ...Object.values(SnapshotRefusal).map((reason) => ({ kind: SnapshotFrameKind.REFUSE, ...HEAD, reason })),
+  ...Object.values(SnapshotRejection).map((reason) => ({ kind: SnapshotFrameKind.REJECT, ...HEAD, reason })),
   { kind: SnapshotFrameKind.DONE, ...HEAD },
 ]
 
@@ -61,7 +61,7 @@ function changed(frame: SnapshotFrame, change: (bytes: Buffer) => Uint8Array | u
   return result
 }
 
-function isRefused(bytes: Uint8Array): boolean {
+function isRejected(bytes: Uint8Array): boolean {
   try {
     decodeSnapshotFrame(bytes)
     return false
@@ -88,10 +88,10 @@ describe('a snapshot frame', () => {
       for (let bit = 0; bit < bytes.length * 8; bit++) {
         const damaged = Uint8Array.from(bytes)
         damaged[bit >> 3]! ^= 1 << (bit & 7)
-        if (!isRefused(damaged)) taken.push(`bit ${bit}`)
+        if (!isRejected(damaged)) taken.push(`bit ${bit}`)
       }
       for (let size = 0; size < bytes.length; size++)
-        if (!isRefused(bytes.subarray(0, size))) taken.push(`${size} bytes`)
+        if (!isRejected(bytes.subarray(0, size))) taken.push(`${size} bytes`)
       expect(taken).toEqual([])
       expect(() => decodeSnapshotFrame(Buffer.concat([bytes, Buffer.from([0])]))).toThrow(RaftDecodeError)
     }
@@ -140,7 +140,7 @@ describe('a snapshot frame', () => {
         if (size >= 28 && random.below(2) === 0) bytes.writeDoubleLE(random.below(1000), 20)
         return bytes
       })
-      if (isRefused(frame)) continue
+      if (isRejected(frame)) continue
       accepted++
       expect(encodeSnapshotFrame(decodeSnapshotFrame(frame))).toEqual(Uint8Array.from(frame))
     }

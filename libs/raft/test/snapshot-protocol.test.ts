@@ -8,7 +8,7 @@ import {
   type OfferFrame,
   type ReceiverFrame,
   SnapshotFrameKind,
-  SnapshotRefusal,
+  SnapshotRejection,
 } from '../src/snapshot/frame.js'
 import { Gate } from '../src/snapshot/gate.js'
 import { type ReceiverLimits, SnapshotReceiver } from '../src/snapshot/snapshot-receiver.js'
@@ -20,7 +20,7 @@ const TRANSFER = { epoch: 5, sequence: 1 }
 const HEAD = { group: GROUP, transfer: TRANSFER }
 const CONTENT = { id: dataOf(16), sizeBytes: 1000, crc: undefined }
 const DATA = dataOf(1000)
-const { ACCEPT, ACK, CANCEL, CHUNK, DONE, OFFER, REFUSE } = SnapshotFrameKind
+const { ACCEPT, ACK, CANCEL, CHUNK, DONE, OFFER, REJECT } = SnapshotFrameKind
 
 function accept(offset: number): ReceiverFrame {
   return { kind: ACCEPT, ...HEAD, offset }
@@ -30,8 +30,8 @@ function ack(offset: number, isGap = false): ReceiverFrame {
   return { kind: ACK, ...HEAD, offset, isGap }
 }
 
-function refuse(reason: SnapshotRefusal): ReceiverFrame {
-  return { kind: REFUSE, ...HEAD, reason }
+function reject(reason: SnapshotRejection): ReceiverFrame {
+  return { kind: REJECT, ...HEAD, reason }
 }
 
 /** A sender whose source returns data immediately. */
@@ -155,7 +155,7 @@ describe('a sender', () => {
   test('offers again to a receiver that does not know the transfer, once for all its refusals', () => {
     const sending = new Sending()
     sending.after(accept(0))
-    const unknown = refuse(SnapshotRefusal.UNKNOWN_TRANSFER)
+    const unknown = reject(SnapshotRejection.UNKNOWN_TRANSFER)
     expect(sending.after(unknown, unknown, unknown)).toEqual(['offer'])
     expect(sending.after(ack(100))).toEqual([])
     expect(sending.after(accept(200))).toEqual([200, 300, 400])
@@ -163,27 +163,27 @@ describe('a sender', () => {
 
   test('asks a busy receiver again, but not for ever', () => {
     const sending = new Sending({ busyTicksMax: 30 })
-    sending.after(refuse(SnapshotRefusal.BUSY))
+    sending.after(reject(SnapshotRejection.BUSY))
     for (let asked = 0; asked < 4; asked++) {
       expect(sending.ticks(6)).toEqual([])
       expect(sending.ticks(1)).toEqual(['offer'])
-      sending.after(refuse(SnapshotRefusal.BUSY))
+      sending.after(reject(SnapshotRejection.BUSY))
     }
     expect(sending.ticks(2)).toEqual(['cancel'])
     expect(sending.outcome).toMatchObject({ kind: 'failed', error: { reason: 'peer-busy' } })
   })
 
   test.each([
-    [SnapshotRefusal.FOREIGN_GROUP, 'foreign-group'],
-    [SnapshotRefusal.UNKNOWN_GROUP, 'unknown-group'],
-    [SnapshotRefusal.STALE_TERM, 'stale-term'],
-    [SnapshotRefusal.SUPERSEDED, 'superseded'],
-    [SnapshotRefusal.TOO_LARGE, 'too-large'],
-    [SnapshotRefusal.STORAGE, 'receiver-storage'],
-    [SnapshotRefusal.DAMAGED, 'damaged'],
-  ] as const)('ends by refusal %i with reason %s', (refusal, reason) => {
+    [SnapshotRejection.FOREIGN_GROUP, 'foreign-group'],
+    [SnapshotRejection.UNKNOWN_GROUP, 'unknown-group'],
+    [SnapshotRejection.STALE_TERM, 'stale-term'],
+    [SnapshotRejection.SUPERSEDED, 'superseded'],
+    [SnapshotRejection.TOO_LARGE, 'too-large'],
+    [SnapshotRejection.STORAGE, 'receiver-storage'],
+    [SnapshotRejection.DAMAGED, 'damaged'],
+  ] as const)('ends by refusal %i with reason %s', (rejection, reason) => {
     const sending = new Sending()
-    sending.after(accept(0), refuse(refusal))
+    sending.after(accept(0), reject(rejection))
     expect(sending.outcome).toMatchObject({ kind: 'failed', error: { reason } })
     expect(sending.sender.isEnded).toBe(true)
   })
@@ -264,8 +264,8 @@ function wanted(receiver: SnapshotReceiver): string[] {
           .find(([, kind]) => kind === frame.kind)![0]
           .toLowerCase()
         const what =
-          frame.kind === REFUSE
-            ? Object.entries(SnapshotRefusal).find(([, reason]) => reason === frame.reason)![0]
+          frame.kind === REJECT
+            ? Object.entries(SnapshotRejection).find(([, reason]) => reason === frame.reason)![0]
             : 'offset' in frame
               ? frame.offset
               : ''
@@ -400,7 +400,7 @@ describe('a receiver', () => {
     expect(wanted(receiver)).toEqual(['refuse SUPERSEDED to 1', 'abort', 'open'])
     // The first two file operations complete after their transfers were superseded.
     receiver.opened(1, 0)
-    receiver.failed(2, SnapshotRefusal.STORAGE)
+    receiver.failed(2, SnapshotRejection.STORAGE)
     expect(wanted(receiver)).toEqual([])
   })
 
@@ -460,14 +460,14 @@ describe('a receiver', () => {
     receiver.cancel(GROUP)
     expect(wanted(receiver)).toEqual(['suspend'])
     expect(receiver.finished(1)).toBeUndefined()
-    expect(receiver.failed(1, SnapshotRefusal.STORAGE)).toBeUndefined()
+    expect(receiver.failed(1, SnapshotRejection.STORAGE)).toBeUndefined()
     expect(wanted(receiver)).toEqual([])
   })
 
   test('tells the sender what failed, and begins again with the next offer', () => {
     const receiver = receiving()
     receiver.receive(FROM, offer())
-    expect(receiver.failed(1, SnapshotRefusal.STORAGE)).toMatchObject({ from: FROM })
+    expect(receiver.failed(1, SnapshotRejection.STORAGE)).toMatchObject({ from: FROM })
     receiver.receive(FROM, offer())
     expect(wanted(receiver)).toEqual(['open', 'refuse STORAGE to 1', 'open'])
   })

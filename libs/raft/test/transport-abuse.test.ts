@@ -4,7 +4,7 @@ import { SeededRandom } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { encodeFrames, type Frame, FrameKind, FrameParser } from '../src/transport/frame.js'
 import { encodeHello } from '../src/transport/hello.js'
-import { decodeRefusal } from '../src/transport/refusal.js'
+import { decodeRejection } from '../src/transport/rejection.js'
 import {
   bytesOf,
   failureOf,
@@ -83,7 +83,7 @@ describe('the handshake', () => {
     }
     expect(node.messages).toEqual([])
     expect(node.ups).toEqual([])
-    expect(node.refusals).toHaveLength(7)
+    expect(node.rejections).toHaveLength(7)
   })
 
   test('frames that come in one piece with the end of the handshake are processed', async () => {
@@ -109,9 +109,9 @@ describe('the handshake', () => {
     client.socket.write(wire({ kind: FrameKind.HELLO, payload }))
     await eventually(() => expect(client.closed).toBe(true))
     const [response] = framesOf(client)
-    expect(response!.kind).toBe(FrameKind.REFUSAL)
-    expect(decodeRefusal(response!.payload).code).toBe('VERSION')
-    expect(node.refusalCodes('self')).toEqual(['VERSION'])
+    expect(response!.kind).toBe(FrameKind.REJECTION)
+    expect(decodeRejection(response!.payload).code).toBe('VERSION')
+    expect(node.rejectionCodes('self')).toEqual(['VERSION'])
   })
 
   test('who sends a byte now and then is cut off in time, and others are served meanwhile', async () => {
@@ -126,7 +126,11 @@ describe('the handshake', () => {
     network.defer(() => clearInterval(drip))
     await introducedClient(node)
     await eventually(() => expect(slow.map(({ closed }) => closed)).toEqual([true, true, true]))
-    expect(node.refusalCodes('self')).toEqual(['HANDSHAKE_TIMEOUT', 'HANDSHAKE_TIMEOUT', 'HANDSHAKE_TIMEOUT'])
+    expect(node.rejectionCodes('self')).toEqual([
+      'HANDSHAKE_TIMEOUT',
+      'HANDSHAKE_TIMEOUT',
+      'HANDSHAKE_TIMEOUT',
+    ])
     expect(node.isConnectedTo(9)).toBe(true)
   })
 
@@ -135,7 +139,7 @@ describe('the handshake', () => {
     await high.start()
     const mute = await network.server(() => undefined)
     high.transport.addPeer({ id: nodeId(1), address: mute })
-    await eventually(() => expect(high.refusalCodes('self')).toContain('HANDSHAKE_TIMEOUT'))
+    await eventually(() => expect(high.rejectionCodes('self')).toContain('HANDSHAKE_TIMEOUT'))
   })
 
   test('of too many that introduce themselves at a time the oldest gives way', async () => {
@@ -143,7 +147,7 @@ describe('the handshake', () => {
     const idle: RawClient[] = []
     for (let i = 0; i < 5; i++) {
       idle.push(await network.socket(node.port))
-      await eventually(() => expect(node.refusals).toHaveLength(Math.max(0, i - 2)))
+      await eventually(() => expect(node.rejections).toHaveLength(Math.max(0, i - 2)))
     }
     await eventually(() =>
       expect(idle.map(({ closed }) => closed)).toEqual([true, true, false, false, false]),
@@ -170,7 +174,7 @@ describe('the handshake', () => {
         expect(client.received).toHaveLength(0)
       }),
     )
-    expect(new Set(node.refusalCodes('self'))).toEqual(new Set(['MALFORMED']))
+    expect(new Set(node.rejectionCodes('self'))).toEqual(new Set(['MALFORMED']))
     expect([node.ups.length, node.downs.length, peer.closed]).toEqual([1, 0, false])
   })
 

@@ -2,7 +2,7 @@ import net from 'node:net'
 import { SeededRandom } from '@sluice/foundation'
 import type { NodeId } from '../src/core/types.js'
 import type { PeerHello, PeerRole } from '../src/transport/hello.js'
-import { type RefusalReport, TcpTransport, type TransportEvents } from '../src/transport/tcp-transport.js'
+import { type RejectionReport, TcpTransport, type TransportEvents } from '../src/transport/tcp-transport.js'
 import type { TransportError } from '../src/transport/transport-error.js'
 import type { PeerAddress, TcpTransportOptions } from '../src/transport/transport-options.js'
 
@@ -33,7 +33,7 @@ export class TestNode {
   readonly ups: PeerHello[] = []
   readonly downs: { readonly peer: NodeId; readonly error: TransportError }[] = []
   readonly messages: { readonly peer: NodeId; readonly frame: Uint8Array }[] = []
-  readonly refusals: RefusalReport[] = []
+  readonly rejections: RejectionReport[] = []
   /** What a message does besides being kept. */
   onMessage: (peer: NodeId, frame: Uint8Array) => void = () => undefined
   onRequest: TransportEvents['onRequest'] = (_from, payload) => payload
@@ -59,7 +59,7 @@ export class TestNode {
         this.onMessage(peer, frame)
       },
       onRequest: (from, payload) => this.onRequest(from, payload),
-      onRefused: (report) => this.refusals.push(report),
+      onRefused: (report) => this.rejections.push(report),
     }
     return this.transport.start(events, signal)
   }
@@ -76,8 +76,8 @@ export class TestNode {
     return this.transport.status().some(({ id, connected }) => id === nodeId(peer) && connected)
   }
 
-  refusalCodes(by: 'self' | 'peer'): string[] {
-    return this.refusals.filter((report) => report.by === by).map(({ code }) => code)
+  rejectionCodes(by: 'self' | 'peer'): string[] {
+    return this.rejections.filter((report) => report.by === by).map(({ code }) => code)
   }
 }
 

@@ -6,7 +6,7 @@ import { ClusterKey, transcriptOf } from '../src/transport/cluster-key.js'
 import { encodeFrames, type Frame, FrameKind, FrameParser, frameSizeBytes } from '../src/transport/frame.js'
 import { decodeHello, encodeHello, type Hello, HANDSHAKE_FRAME_BYTES_MAX } from '../src/transport/hello.js'
 import { PriorityQueues } from '../src/transport/priority-queues.js'
-import { decodeRefusal, encodeRefusal } from '../src/transport/refusal.js'
+import { decodeRejection, encodeRejection } from '../src/transport/rejection.js'
 import { decodeRemoteFailure, encodeRemoteFailure } from '../src/transport/remote-failure.js'
 import { RECORD_PLAIN_BYTES_MAX, RecordOpener, RecordSealer } from '../src/transport/sealed-stream.js'
 import { TransportError } from '../src/transport/transport-error.js'
@@ -198,12 +198,12 @@ describe('hello', () => {
   })
 
   test('a refusal is cut to its bound, and an unknown or hostile one still is a refusal', () => {
-    const refusal = { code: 'NODE_REPLACED', message: 'another disk' } as const
-    expect(decodeRefusal(encodeRefusal(refusal))).toEqual(refusal)
-    expect(encodeRefusal({ code: 'CLOSING', message: 'ü'.repeat(5000) }).length).toBeLessThanOrEqual(513)
-    expect(decodeRefusal(new Uint8Array(0))).toEqual({ code: 'NOT_ADMITTED', message: '' })
-    expect(decodeRefusal(Uint8Array.of(250, 0x1b, 0x5b, 0xff)).code).toBe('NOT_ADMITTED')
-    expect(decodeRefusal(Uint8Array.of(250, 0x1b, 0x5b)).message).toBe('?[')
+    const rejection = { code: 'NODE_REPLACED', message: 'another disk' } as const
+    expect(decodeRejection(encodeRejection(rejection))).toEqual(rejection)
+    expect(encodeRejection({ code: 'CLOSING', message: 'ü'.repeat(5000) }).length).toBeLessThanOrEqual(513)
+    expect(decodeRejection(new Uint8Array(0))).toEqual({ code: 'NOT_ADMITTED', message: '' })
+    expect(decodeRejection(Uint8Array.of(250, 0x1b, 0x5b, 0xff)).code).toBe('NOT_ADMITTED')
+    expect(decodeRejection(Uint8Array.of(250, 0x1b, 0x5b)).message).toBe('?[')
   })
 
   test('a remote failure of any shape is told and read', () => {

@@ -87,9 +87,11 @@ describe('nodes', () => {
     await eventually(() => expect(high!.downs).toHaveLength(1))
     expect(high!.downs[0]!.error).toMatchObject({ code: 'REFUSED', by: 'peer' })
     await eventually(() =>
-      expect(high!.refusalCodes('peer').filter((code) => code === 'UNKNOWN_NODE').length).toBeGreaterThan(1),
+      expect(high!.rejectionCodes('peer').filter((code) => code === 'UNKNOWN_NODE').length).toBeGreaterThan(
+        1,
+      ),
     )
-    expect(low!.refusalCodes('self')).toContain('UNKNOWN_NODE')
+    expect(low!.rejectionCodes('self')).toContain('UNKNOWN_NODE')
     expect(low!.transport.send(high!.id, bytesOf('gone'))).toBe(false)
     introduce(low!, high!)
     await eventually(() => expect(low!.isConnectedTo(2)).toBe(true))
@@ -133,8 +135,8 @@ describe('nodes', () => {
     await eventually(() => expect(low.ups).toHaveLength(1))
     introduce(second, low)
     await eventually(() => expect(low.ups.map(({ bootEpoch }) => bootEpoch)).toEqual([7, 8]))
-    await eventually(() => expect(first.refusalCodes('peer')).toContain('DUPLICATE'))
-    expect(low.refusalCodes('self')).toContain('DUPLICATE')
+    await eventually(() => expect(first.rejectionCodes('peer')).toContain('DUPLICATE'))
+    expect(low.rejectionCodes('self')).toContain('DUPLICATE')
     expect(low.isConnectedTo(2)).toBe(true)
     expect(low.downs).toHaveLength(1)
   })
@@ -309,7 +311,7 @@ describe('observers and administrators', () => {
     const observer = network.node(2, { identity: helloOf(2, 'observer') })
     introduce(observer, low!)
     await observer.start()
-    await eventually(() => expect(observer.refusalCodes('peer')).toContain('DUPLICATE'))
+    await eventually(() => expect(observer.rejectionCodes('peer')).toContain('DUPLICATE'))
     expect(observer.ups).toEqual([])
   })
 

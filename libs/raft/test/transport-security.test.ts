@@ -32,15 +32,15 @@ async function pair(
   return nodes
 }
 
-async function expectRefusal(
+async function expectRejection(
   nodes: readonly [TestNode, TestNode],
   code: string,
   by: { readonly low: 'self' | 'peer' } = { low: 'self' },
 ): Promise<void> {
   const [low, high] = nodes
   await eventually(() => {
-    expect(low.refusalCodes(by.low)).toContain(code)
-    expect(high.refusalCodes(by.low === 'self' ? 'peer' : 'self')).toContain(code)
+    expect(low.rejectionCodes(by.low)).toContain(code)
+    expect(high.rejectionCodes(by.low === 'self' ? 'peer' : 'self')).toContain(code)
   })
   expect([low.ups, high.ups]).toEqual([[], []])
 }
@@ -49,13 +49,13 @@ describe('who may connect', () => {
   test('a member of another cluster is refused, and both sides can tell', async () => {
     const identity = { ...helloOf(2), clusterId: new Uint8Array(16).fill(8) }
     const nodes = await pair({}, { identity })
-    await expectRefusal(nodes, 'CLUSTER')
+    await expectRejection(nodes, 'CLUSTER')
     expect(nodes[1].transport.status()[0]!.lastError!.error).toMatchObject({
       code: 'REFUSED',
       by: 'peer',
       refusal: { code: 'CLUSTER' },
     })
-    expect(nodes[0].refusals[0]).toMatchObject({ peer: undefined, remoteAddress: /^127\.0\.0\.1:\d+$/ })
+    expect(nodes[0].rejections[0]).toMatchObject({ peer: undefined, remoteAddress: /^127\.0\.0\.1:\d+$/ })
   })
 
   test('a node that is no peer is refused until it is one', async () => {
@@ -63,7 +63,7 @@ describe('who may connect', () => {
     await low.start()
     await high.start()
     introduce(high, low)
-    await expectRefusal([low, high], 'UNKNOWN_NODE')
+    await expectRejection([low, high], 'UNKNOWN_NODE')
     introduce(low, high)
     await eventually(() => expect(low.isConnectedTo(2)).toBe(true))
   })
@@ -75,7 +75,7 @@ describe('who may connect', () => {
     introduce(high, low)
     const address = { host: LOCALHOST, port: high.port }
     low.transport.addPeer({ id: high.id, address, uuid: uuidOf(99) })
-    await expectRefusal([low, high], 'NODE_REPLACED')
+    await expectRejection([low, high], 'NODE_REPLACED')
     low.transport.addPeer({ id: high.id, address, uuid: uuidOf(2) })
     await eventually(() => expect(low.isConnectedTo(2)).toBe(true))
   })
@@ -90,7 +90,7 @@ describe('who may connect', () => {
       address: { host: LOCALHOST, port: low.port },
       uuid: uuidOf(99),
     })
-    await expectRefusal([low, high], 'NODE_REPLACED', { low: 'peer' })
+    await expectRejection([low, high], 'NODE_REPLACED', { low: 'peer' })
   })
 
   test.each(['', 'a long secret'])('admit has the last word on either side (secret %j)', async (secret) => {
@@ -101,8 +101,8 @@ describe('who may connect', () => {
       asked.push(hello.id)
       return hello.id === 1 ? { code: 'NODE_REPLACED', message: 'not the one I know' } : 'I do not like it'
     }
-    await expectRefusal(await pair({ ...options, admit }, options), 'NOT_ADMITTED')
-    await expectRefusal(await pair(options, { ...options, admit }), 'NODE_REPLACED', { low: 'peer' })
+    await expectRejection(await pair({ ...options, admit }, options), 'NOT_ADMITTED')
+    await expectRejection(await pair(options, { ...options, admit }), 'NODE_REPLACED', { low: 'peer' })
     expect(new Set(asked)).toEqual(new Set([1, 2]))
   })
 
@@ -110,8 +110,8 @@ describe('who may connect', () => {
     const [low, high] = await network.nodes([1, 5])
     await eventually(() => expect(low!.isConnectedTo(5)).toBe(true))
     high!.transport.addPeer({ id: nodeId(3), address: { host: LOCALHOST, port: low!.port } })
-    await eventually(() => expect(high!.refusalCodes('peer')).toContain('WRONG_NODE'))
-    expect(low!.refusalCodes('self')).toContain('WRONG_NODE')
+    await eventually(() => expect(high!.rejectionCodes('peer')).toContain('WRONG_NODE'))
+    expect(low!.rejectionCodes('self')).toContain('WRONG_NODE')
     expect(high!.isConnectedTo(3)).toBe(false)
   })
 
@@ -121,7 +121,7 @@ describe('who may connect', () => {
     const observer = network.node(1, { identity: helloOf(1, 'observer') })
     observer.transport.addPeer({ id: nodeId(7), address: { host: LOCALHOST, port: one.port } })
     await observer.start()
-    await eventually(() => expect(observer.refusalCodes('peer')).toContain('SELF'))
+    await eventually(() => expect(observer.rejectionCodes('peer')).toContain('SELF'))
     expect(() => {
       other.transport.addPeer({ id: nodeId(1), address: { host: LOCALHOST, port: one.port } })
     }).toThrow('a node cannot be its own peer')
@@ -182,9 +182,9 @@ describe('a shared secret', () => {
   })
 
   test('who has another one, or none, is refused, and both sides can tell', async () => {
-    await expectRefusal(await pair({ secret }, { secret: 'another' }), 'SECRET_WRONG')
-    await expectRefusal(await pair({ secret }, {}), 'SECRET_MISSING')
-    await expectRefusal(await pair({}, { secret }), 'SECRET_MISSING')
+    await expectRejection(await pair({ secret }, { secret: 'another' }), 'SECRET_WRONG')
+    await expectRejection(await pair({ secret }, {}), 'SECRET_MISSING')
+    await expectRejection(await pair({}, { secret }), 'SECRET_MISSING')
   })
 
   test('an administrator needs it as well', async () => {
@@ -217,7 +217,7 @@ describe('a shared secret', () => {
       flips = direction
       const [from, to] = direction === 'up' ? [high, low] : [low, high]
       from.transport.send(to.id, bytesOf('tampered with'))
-      await eventually(() => expect(to.refusals.some(({ code }) => code === 'MALFORMED')).toBe(true))
+      await eventually(() => expect(to.rejections.some(({ code }) => code === 'MALFORMED')).toBe(true))
       await eventually(() => expect([low.downs.length, high.downs.length]).toEqual([i + 1, i + 1]))
       expect(to.texts).toEqual([])
     }
@@ -243,7 +243,7 @@ describe('a shared secret', () => {
     const replay = await network.socket(low.port)
     replay.socket.write(recorded)
     await eventually(() => expect(replay.closed).toBe(true))
-    expect(low.refusalCodes('self')).toContain('SECRET_WRONG')
+    expect(low.rejectionCodes('self')).toContain('SECRET_WRONG')
     expect(low.texts).toEqual(['pay'])
     expect(low.ups).toHaveLength(1)
   })
@@ -257,7 +257,7 @@ describe('a shared secret', () => {
     const high = network.node(2, { secret })
     await high.start()
     high.transport.addPeer({ id: low.id, address: mirror })
-    await eventually(() => expect(high.refusalCodes('self')).toContain('WRONG_NODE'))
+    await eventually(() => expect(high.rejectionCodes('self')).toContain('WRONG_NODE'))
     expect(high.ups).toEqual([])
   })
 })
@@ -292,31 +292,31 @@ describe('TLS', () => {
 
   test('a secret that is wrong is refused under TLS as well', async () => {
     const nodes = await pair({ tls: good, secret: 'one' }, { tls: good, secret: 'other' })
-    await expectRefusal(nodes, 'SECRET_WRONG')
+    await expectRejection(nodes, 'SECRET_WRONG')
   })
 
   test('a certificate of another authority is refused on both sides', async () => {
     const [low, high] = await pair({ tls: good }, { tls: stranger })
-    await eventually(() => expect(low.refusalCodes('self')).toContain('TLS'))
+    await eventually(() => expect(low.rejectionCodes('self')).toContain('TLS'))
     const [accepting, dialling] = await pair({ tls: stranger }, { tls: good })
-    await eventually(() => expect(dialling.refusalCodes('self')).toContain('TLS'))
+    await eventually(() => expect(dialling.rejectionCodes('self')).toContain('TLS'))
     expect([low, high, accepting, dialling].flatMap(({ ups }) => ups)).toEqual([])
   })
 
   test('a node without TLS gets nowhere with one that has it', async () => {
     const [low, high] = await pair({ tls: good }, {})
-    await eventually(() => expect(low.refusalCodes('self')).toContain('TLS'))
+    await eventually(() => expect(low.rejectionCodes('self')).toContain('TLS'))
     await eventually(() => expect(high.transport.status()[0]!.lastError).toBeDefined())
     expect([...low.ups, ...high.ups]).toEqual([])
   })
 
   test('a certificate for another address is refused where addresses are checked, and only there', async () => {
-    await expectRefusal(
+    await expectRejection(
       await pair({ tls: { ...good, checkAddress: true } }, { tls: elsewhere }),
       'CERTIFICATE',
     )
     const [low, high] = await pair({ tls: elsewhere }, { tls: { ...good, checkAddress: true } })
-    await eventually(() => expect(high.refusalCodes('self')).toContain('CERTIFICATE'))
+    await eventually(() => expect(high.rejectionCodes('self')).toContain('CERTIFICATE'))
     expect(low.ups).toEqual([])
     const [one, other] = await pair({ tls: elsewhere }, { tls: elsewhere })
     await eventually(() => expect(one.isConnectedTo(2)).toBe(true))

@@ -191,13 +191,13 @@ describe('a snapshot', () => {
     ['of a term below the compacted one', snapshot(9, 1), 'lower than the term'],
     ['of no index', snapshot(0, 9), 'older than the log'],
     ['of an index that is no number', snapshot(Number.NaN, 9), 'older than the log'],
-  ])('%s is refused, and ends the log', async (_, refused, reason) => {
+  ])('%s is refused, and ends the log', async (_, rejected, reason) => {
     const errors: Error[] = []
     const wal = await bench.open(await bench.directory(), { onFatal: (error) => errors.push(error) })
     openGroup(wal, 1)
     await append(wal, { group: GROUP, snapshot: snapshot(5, 2) })
     expect(() => {
-      wal.append([{ group: GROUP, snapshot: refused }], () => undefined)
+      wal.append([{ group: GROUP, snapshot: rejected }], () => undefined)
     }).toThrow(reason)
     expect(errors).toHaveLength(1)
   })

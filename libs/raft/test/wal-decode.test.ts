@@ -92,7 +92,7 @@ describe('records', () => {
     const huge = Buffer.alloc(4, 0xff)
     const zeros = (sizeBytes: number): Buffer => Buffer.alloc(sizeBytes)
     const kinds = Buffer.alloc(64, 0xff)
-    const refused: Record<string, Buffer> = {
+    const rejected: Record<string, Buffer> = {
       entries: record(RecordType.ENTRIES, Buffer.concat([zeros(16), huge, kinds])),
       'entry data': record(
         RecordType.ENTRIES,
@@ -107,7 +107,7 @@ describe('records', () => {
       payload: record(RecordType.BASE, zeros(20), 0xffff_ffff),
       name: record(RecordType.GROUP_DEF, Buffer.concat([zeros(16), Buffer.from([0xff, 0xff]), zeros(40)])),
     }
-    for (const [what, body] of Object.entries(refused)) {
+    for (const [what, body] of Object.entries(rejected)) {
       const before = process.memoryUsage().arrayBuffers
       expect([what, decode(body, 1)]).toEqual([what, expect.any(RecordError)])
       expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(1 << 20)

@@ -22,20 +22,20 @@ function changes(): number {
   return running.cluster.calls.filter(({ method }) => CHANGING.has(method)).length
 }
 
-interface Refusal {
+interface Rejection {
   readonly status: number
   readonly code: string
   readonly field?: string
 }
 
-const invalid = (field: string): Refusal => ({ status: 400, code: 'INVALID_REQUEST', field })
+const invalid = (field: string): Rejection => ({ status: 400, code: 'INVALID_REQUEST', field })
 const good = { consumer_id: 1, topic_name: 'A' }
 const unknownTopic = { status: 404, code: 'TOPIC_NOT_FOUND', field: 'topic_name' }
 const unknownConsumer = { status: 404, code: 'CONSUMER_NOT_FOUND', field: 'consumer_id' }
 const otherTopic = { status: 403, code: 'CONSUMER_TOPIC_MISMATCH', field: 'consumer_id' }
 const unknownPartition = { status: 404, code: 'PARTITION_NOT_FOUND', field: 'partition' }
 
-test.each<['GET' | 'POST', string, string, unknown, Refusal]>([
+test.each<['GET' | 'POST', string, string, unknown, Rejection]>([
   ['POST', '/consumer/register', 'a topic that does not exist', { topic_name: 'nope' }, unknownTopic],
   [
     'POST',
@@ -154,16 +154,16 @@ test.each<['GET' | 'POST', string, string, unknown, Refusal]>([
     undefined,
     { status: 405, code: 'METHOD_NOT_ALLOWED' },
   ],
-])('%s %s refuses %s, and nothing changes', async (method, url, _name, body, refusal) => {
+])('%s %s refuses %s, and nothing changes', async (method, url, _name, body, rejection) => {
   const response = await running.call(method, url, body)
   expect(response.body).toMatchObject({
     status: 'failure',
-    code: refusal.code,
+    code: rejection.code,
     component: 'read-manager',
     retriable: false,
-    ...(refusal.field === undefined ? {} : { field: refusal.field }),
+    ...(rejection.field === undefined ? {} : { field: rejection.field }),
   })
-  expect(response.status).toBe(refusal.status)
+  expect(response.status).toBe(rejection.status)
   expect(changes()).toBe(changesBefore)
   expect(running.cluster.partition('A').cursor(1)).toBe(0)
 })

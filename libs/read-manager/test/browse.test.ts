@@ -107,7 +107,7 @@ test('partitions say who leads them and what they hold, also when nobody answers
 })
 
 test('bad questions are refused, with the field at fault', async () => {
-  const refusals: readonly (readonly [string, string, string | undefined])[] = [
+  const rejections: readonly (readonly [string, string, string | undefined])[] = [
     ['/topics/none/messages', 'TOPIC_NOT_FOUND', 'topic'],
     ['/topics/none/partitions', 'TOPIC_NOT_FOUND', 'topic'],
     ['/topics/A/messages?partition=9', 'PARTITION_NOT_FOUND', 'partition'],
@@ -119,6 +119,6 @@ test('bad questions are refused, with the field at fault', async () => {
     ['/topics/A/messages?key=a&key_base64=aw==', 'INVALID_REQUEST', 'key_base64'],
     ['/topics/A/messages?colour=1', 'INVALID_REQUEST', 'colour'],
   ]
-  for (const [path, code, field] of refusals)
+  for (const [path, code, field] of rejections)
     expect((await running.call('GET', path)).body).toMatchObject({ code, field })
 })

@@ -578,8 +578,8 @@ describe('when something fails', () => {
       expect(await take(running, consumer, 2, first)).toEqual(['a', 'b'])
       running.cluster.moveLeader(running.cluster.groupOf('A', 1), 99)
       const call = { consumer_id: consumer, topic_name: 'A', max_messages: 2 }
-      const refused = await other.call('POST', '/consumer/consume', call, first)
-      expect(refused).toMatchObject({ status: 503, body: { code: 'NO_QUORUM', retriable: true } })
+      const rejected = await other.call('POST', '/consumer/consume', call, first)
+      expect(rejected).toMatchObject({ status: 503, body: { code: 'NO_QUORUM', retriable: true } })
       running.cluster.moveLeader(running.cluster.groupOf('A', 1), 1)
       const rest: unknown[] = []
       await eventually(async () => {

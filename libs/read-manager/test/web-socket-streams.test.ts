@@ -52,7 +52,7 @@ afterEach(async () => {
   await running.stop()
 })
 
-async function refusalOf(client: Client): Promise<readonly [number | undefined, Text]> {
+async function rejectionOf(client: Client): Promise<readonly [number | undefined, Text]> {
   const [, response] = (await once(client.socket, 'unexpected-response')) as [unknown, IncomingMessage]
   const chunks: Buffer[] = []
   for await (const chunk of response) chunks.push(chunk as Buffer)
@@ -183,9 +183,12 @@ test('a consumer with a position acknowledges up to a message', async () => {
 
 test('what cannot be a stream is refused with the answer of other streams', async () => {
   const auto = await running.register('A')
-  expect(await refusalOf(new Client(`consumer_id=${auto}`))).toMatchObject([400, { field: 'consumer_id' }])
-  expect(await refusalOf(new Client('consumer_id=999'))).toMatchObject([404, { code: 'CONSUMER_NOT_FOUND' }])
-  expect(await refusalOf(new Client(`consumer_id=${auto}&x=1`))).toMatchObject([400, { field: 'x' }])
+  expect(await rejectionOf(new Client(`consumer_id=${auto}`))).toMatchObject([400, { field: 'consumer_id' }])
+  expect(await rejectionOf(new Client('consumer_id=999'))).toMatchObject([
+    404,
+    { code: 'CONSUMER_NOT_FOUND' },
+  ])
+  expect(await rejectionOf(new Client(`consumer_id=${auto}&x=1`))).toMatchObject([400, { field: 'x' }])
 })
 
 test('a frame that is too large ends the connection, and so does the end of the consumer or the read manager', async () => {

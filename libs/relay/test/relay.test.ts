@@ -116,9 +116,9 @@ test('a manager that stops answers what it has begun and refuses the rest, which
   const begun = link.call(callOf(1), 5000)
   await eventually(() => expect(asked).toHaveLength(1))
   const closed = server.close()
-  const refused = await link.call(callOf(2), 5000)
-  expect(refused.status).toBe(503)
-  expect(JSON.parse(textOf(refused.body))).toMatchObject({ code: 'SHUTTING_DOWN', outcome: 'no' })
+  const rejected = await link.call(callOf(2), 5000)
+  expect(rejected.status).toBe(503)
+  expect(JSON.parse(textOf(rejected.body))).toMatchObject({ code: 'SHUTTING_DOWN', outcome: 'no' })
   asked[0]!.response.resolve(responseOf())
   expect((await begun).status).toBe(200)
   await closed

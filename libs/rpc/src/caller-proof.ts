@@ -4,7 +4,7 @@ import {
   type HelloFacts,
   helloProofOf,
   helloStatement,
-  refusalStatement,
+  rejectionStatement,
   type RpcIdentity,
   type RpcPeer,
 } from './hello.js'
@@ -46,6 +46,6 @@ export class CallerProof {
   believes(headers: IncomingHttpHeaders, body: string): boolean {
     if (this.#secrets.acceptsNone) return true
     const { proof } = helloProofOf(headers)
-    return this.#secrets.find(refusalStatement(this.nonce, body), proof) !== undefined
+    return this.#secrets.find(rejectionStatement(this.nonce, body), proof) !== undefined
   }
 }

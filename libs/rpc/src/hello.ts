@@ -111,18 +111,18 @@ export function helloStatement(speaker: 'caller' | 'callee', facts: HelloFacts):
  * Returns the statement that a callee proves when it rejects a connection. A caller acts only on rejections from its
  * own cluster.
  */
-export function refusalStatement(callerNonce: string, body: string): string {
+export function rejectionStatement(callerNonce: string, body: string): string {
   return JSON.stringify(['sluice-refusal', callerNonce, body])
 }
 
 /** Returns the headers that authenticate a rejection. */
-export function refusalProof(
+export function rejectionProof(
   secrets: ClusterSecrets,
   callerNonce: string,
   body: string,
 ): Record<string, string> {
   return secrets.isSet && callerNonce !== ''
-    ? { [PROOF]: secrets.prove(refusalStatement(callerNonce, body)) }
+    ? { [PROOF]: secrets.prove(rejectionStatement(callerNonce, body)) }
     : {}
 }
 

@@ -27,7 +27,7 @@ export class RequestResponder {
   respond(connection: Connection, request: Frame): void {
     if (this.#inFlight >= this.#limits.inFlightMax) {
       const message = `too many requests are in flight on this connection (${this.#inFlight})`
-      this.#refuse(connection, request, { code: 'OVERLOADED', message, retriable: true, outcome: 'no' })
+      this.#reject(connection, request, { code: 'OVERLOADED', message, retriable: true, outcome: 'no' })
       return
     }
     try {
@@ -73,19 +73,19 @@ export class RequestResponder {
     try {
       payload = encoder.encode(JSON.stringify(this.#encodeError(error)))
     } catch {
-      this.#refuse(connection, request, { code: 'INTERNAL', message: messageOf(error) })
+      this.#reject(connection, request, { code: 'INTERNAL', message: messageOf(error) })
       return
     }
     if (payload.length <= payloadBytesMax(this.#limits.frameBytesMax))
       this.#send(connection, request, FrameKind.ERROR, payload)
     else
-      this.#refuse(connection, request, {
+      this.#reject(connection, request, {
         code: 'INTERNAL',
         message: 'the error response exceeds the frame size limit',
       })
   }
 
-  #refuse(connection: Connection, request: Frame, json: Readonly<Record<string, unknown>>): void {
+  #reject(connection: Connection, request: Frame, json: Readonly<Record<string, unknown>>): void {
     this.#send(connection, request, FrameKind.ERROR, encoder.encode(JSON.stringify(json)))
   }
 

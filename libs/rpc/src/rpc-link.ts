@@ -33,19 +33,19 @@ export interface RpcLinkOptions {
   /** Called when the two sides fail to authenticate each other. Not repeated while the condition persists. */
   readonly onUntrusted?: (error: RpcError) => void
   /** Called with the reason when the peer rejects this node. The link keeps retrying. */
-  readonly onRefused?: (refusal: { readonly code: string; readonly message: string }) => void
+  readonly onRefused?: (rejection: { readonly code: string; readonly message: string }) => void
   readonly limits?: Partial<RpcLimits>
 }
 
 type LinkFailure = 'CONNECT_FAILED' | 'REFUSED' | 'UNTRUSTED' | 'UNSUPPORTED_VERSION' | 'CONNECTION_LOST'
 
-interface Refusal {
+interface Rejection {
   readonly code: 'REFUSED' | 'UNTRUSTED' | 'UNSUPPORTED_VERSION'
   readonly message: string
 }
 
 const RECONNECT_BACKOFF = { firstMs: 50, maxMs: 1000 }
-const REFUSAL_BYTES_MAX = 4096
+const REJECTION_BYTES_MAX = 4096
 
 /** A connection to one address. It reconnects automatically until it is closed. */
 export class RpcLink {
@@ -87,8 +87,8 @@ export class RpcLink {
     const { signal, timeoutMs } = options
     if (this.#closed) throw closedError('no')
     if (signal?.aborted) throw toError(signal.reason)
-    const refusal = this.#refusal(payload)
-    if (refusal !== undefined) throw refusal
+    const rejection = this.#rejection(payload)
+    if (rejection !== undefined) throw rejection
     const { id, response } = this.#pending.add(timeoutMs, { sent: this.#connection !== undefined })
     this.#dispatch({ kind: FrameKind.REQUEST, method, id, payload })
     if (signal === undefined) return response
@@ -126,7 +126,7 @@ export class RpcLink {
   }
 
   /** Returns the error for a request that must be rejected before it is sent, if there is one. */
-  #refusal(payload: Uint8Array): RpcError | undefined {
+  #rejection(payload: Uint8Array): RpcError | undefined {
     const payloadMax = payloadBytesMax(this.#limits.frameBytesMax)
     // The peer would close the connection on an oversized frame, which would fail all other requests.
     if (payload.length > payloadMax)
@@ -217,17 +217,17 @@ export class RpcLink {
       let size = 0
       response.on('data', (chunk: Buffer) => {
         size += chunk.length
-        if (size <= REFUSAL_BYTES_MAX) chunks.push(chunk)
+        if (size <= REJECTION_BYTES_MAX) chunks.push(chunk)
       })
       response.on('error', () => undefined)
       response.on('close', () => {
         const body = Buffer.concat(chunks).toString()
-        const refusal = refusalOf(body)
-        failed(this.#failure(refusal.code, refusal.message))
+        const rejection = rejectionOf(body)
+        failed(this.#failure(rejection.code, rejection.message))
         // Act only on an authenticated rejection. Otherwise any listener at a broker's address could make this process
         // exit.
         if (!this.#closed && proof.believes(response.headers, body))
-          this.#options.onRefused?.({ code: refusal.said, message: refusal.message })
+          this.#options.onRefused?.({ code: rejection.said, message: rejection.message })
       })
     })
     request.on('upgrade', (response, socket, head) => {
@@ -235,11 +235,11 @@ export class RpcLink {
       const peer = peerOf(response.headers, `${this.#options.host}:${this.#options.port}`)
       const version = commonVersion(response.headers.upgrade)
       const reply = proof.respond(response.headers, peer)
-      const refusal =
-        this.#refuses(peer, response.headers.upgrade) ?? (reply === undefined ? STRANGER : undefined)
-      if (this.#attempt !== request || refusal !== undefined || version === undefined) {
+      const rejection =
+        this.#rejects(peer, response.headers.upgrade) ?? (reply === undefined ? STRANGER : undefined)
+      if (this.#attempt !== request || rejection !== undefined || version === undefined) {
         socket.destroy()
-        failed(this.#failure(refusal?.code ?? 'REFUSED', refusal?.message ?? 'closed'))
+        failed(this.#failure(rejection?.code ?? 'REFUSED', rejection?.message ?? 'closed'))
         return
       }
       this.#attempt = undefined
@@ -249,7 +249,7 @@ export class RpcLink {
     request.end()
   }
 
-  #refuses(peer: RpcPeer, protocol: string | undefined): Refusal | undefined {
+  #rejects(peer: RpcPeer, protocol: string | undefined): Rejection | undefined {
     const { expectNode, identity } = this.#options
     if (commonVersion(protocol) === undefined)
       return {
@@ -351,7 +351,7 @@ export class RpcLink {
 /** Matches the TLS error codes for a rejected certificate. */
 const CERTIFICATE_FAILURE = /CERT|SELF_SIGNED|UNABLE_TO/
 
-const STRANGER: Refusal = {
+const STRANGER: Rejection = {
   code: 'UNTRUSTED',
   message: 'the peer does not know the cluster secret of this process',
 }
@@ -365,7 +365,7 @@ function closedError(outcome: 'no' | 'unknown'): RpcError {
   return new RpcError('CLOSED', 'this side closed the connection', { outcome })
 }
 
-function refusalOf(body: string): Refusal & { readonly said: string } {
+function rejectionOf(body: string): Rejection & { readonly said: string } {
   const { code, message } = parseRemote(Buffer.from(body))
   return {
     code: code === 'UNSUPPORTED_VERSION' ? code : code === SECRET_REQUIRED ? 'UNTRUSTED' : 'REFUSED',

@@ -10,7 +10,7 @@ import {
   helloProofOf,
   helloStatement,
   peerOf,
-  refusalProof,
+  rejectionProof,
   type RpcIdentity,
   type RpcPeer,
   SECRET_REQUIRED,
@@ -58,14 +58,14 @@ export interface RpcServerOptions {
 }
 
 /** The HTTP response that rejects a hello. */
-interface Refusal {
+interface Rejection {
   readonly status: number
   readonly code: string
   readonly message: string
 }
 
 /** Time that a rejected caller has to read the reason and close, before its socket is destroyed. */
-const REFUSAL_GRACE_MS = 1000
+const REJECTION_GRACE_MS = 1000
 
 /** Accepts RPC connections, which start as an HTTP Upgrade on a server that also serves plain HTTP. */
 export class RpcServer {
@@ -109,7 +109,7 @@ export class RpcServer {
     const verdict = this.#judge(request, peer, { identity, secrets, callerNonce })
     if (typeof verdict === 'object') {
       if (verdict.code === SECRET_REQUIRED) this.#options.onUntrusted?.(peer)
-      this.#refuse(socket, verdict, { secrets, callerNonce })
+      this.#reject(socket, verdict, { secrets, callerNonce })
       return
     }
     const isProved = secrets.isSet && callerNonce !== ''
@@ -128,18 +128,18 @@ export class RpcServer {
     else this.#serve(socket, peer, verdict)
   }
 
-  #refuse(
+  #reject(
     socket: Socket,
-    { status, code, message }: Refusal,
+    { status, code, message }: Rejection,
     { secrets, callerNonce }: { readonly secrets: ClusterSecrets; readonly callerNonce: string },
   ): void {
     const component = this.#options.identity().role
     const body = JSON.stringify({ status: 'failure', code, message, component, outcome: 'no' })
     this.#track(socket)
-    endWithin(socket, REFUSAL_GRACE_MS)
+    endWithin(socket, REJECTION_GRACE_MS)
     socket.resume()
     socket.end(
-      `HTTP/1.1 ${status} Rejected\r\nUpgrade: ${OFFER}\r\n${headerLines(refusalProof(secrets, callerNonce, body))}Content-Type: application/json\r\nContent-Length: ${Buffer.byteLength(body)}\r\nConnection: close\r\n\r\n${body}`,
+      `HTTP/1.1 ${status} Rejected\r\nUpgrade: ${OFFER}\r\n${headerLines(rejectionProof(secrets, callerNonce, body))}Content-Type: application/json\r\nContent-Length: ${Buffer.byteLength(body)}\r\nConnection: close\r\n\r\n${body}`,
     )
   }
 
@@ -178,7 +178,7 @@ export class RpcServer {
       readonly secrets: ClusterSecrets
       readonly callerNonce: string
     },
-  ): number | Refusal {
+  ): number | Rejection {
     const { clusterId } = own.identity
     if (this.#closed) return { status: 503, code: 'SHUTTING_DOWN', message: 'this process is shutting down' }
     if (request.url !== UPGRADE_PATH)

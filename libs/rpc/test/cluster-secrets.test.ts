@@ -158,14 +158,14 @@ describe('two processes with a cluster secret', () => {
 
   test('only a process that knows the secret can say that a caller is refused for good', async () => {
     const admit = () => ({ code: 'BROKER_FENCED', message: 'not today' })
-    const refusals: unknown[] = []
-    const onRefused = (refusal: unknown): void => void refusals.push(refusal)
+    const rejections: unknown[] = []
+    const onRejected = (rejection: unknown): void => void rejections.push(rejection)
     const liar = await serve(undefined, { admit })
-    await expect(ask(link(liar.port, OLD, { onRefused }))).rejects.toThrow('not today')
-    expect(refusals).toEqual([])
+    await expect(ask(link(liar.port, OLD, { onRefused: onRejected }))).rejects.toThrow('not today')
+    expect(rejections).toEqual([])
     const member = await serve(OLD, { admit })
-    link(member.port, OLD, { onRefused })
-    await eventually(() => expect(refusals[0]).toEqual({ code: 'BROKER_FENCED', message: 'not today' }))
+    link(member.port, OLD, { onRefused: onRejected })
+    await eventually(() => expect(rejections[0]).toEqual({ code: 'BROKER_FENCED', message: 'not today' }))
   })
 })
 

@@ -269,7 +269,9 @@ describe('what can go wrong', () => {
 })
 
 /** Accepts connections, responds to the upgrade with `answer` (never, if undefined), and then stays silent. */
-async function mute(response?: string): Promise<{ readonly port: number; readonly sockets: Set<net.Socket> }> {
+async function mute(
+  response?: string,
+): Promise<{ readonly port: number; readonly sockets: Set<net.Socket> }> {
   const sockets = new Set<net.Socket>()
   const server = net.createServer({ allowHalfOpen: true }, (socket) => {
     sockets.add(socket)
@@ -456,7 +458,9 @@ function hello(port: number, upgrade: string): Promise<string> {
     let response = ''
     socket.on('data', (chunk) => {
       response += chunk.toString('latin1')
-      const isWhole = response.startsWith('HTTP/1.1 101') ? response.includes('\r\n\r\n') : response.endsWith('}')
+      const isWhole = response.startsWith('HTTP/1.1 101')
+        ? response.includes('\r\n\r\n')
+        : response.endsWith('}')
       if (!isWhole) return
       socket.destroy()
       resolve(response)
@@ -539,9 +543,9 @@ describe('who may connect', () => {
 
   test('whom the server does not admit hears why', async () => {
     const { port } = await serve({}, { admit: () => ({ code: 'BROKER_FENCED', message: 'not today' }) })
-    const refusals: unknown[] = []
-    const caller = link(port, { onRefused: (refusal) => refusals.push(refusal) })
+    const rejections: unknown[] = []
+    const caller = link(port, { onRefused: (rejection) => rejections.push(rejection) })
     await expect(caller.request(1, bytes(''), TIME)).rejects.toThrow('not today')
-    expect(refusals[0]).toEqual({ code: 'BROKER_FENCED', message: 'not today' })
+    expect(rejections[0]).toEqual({ code: 'BROKER_FENCED', message: 'not today' })
   })
 })

@@ -56,7 +56,7 @@ export function createHttpService(options: HttpServiceOptions): FastifyInstance 
     // All processes log a request under the same id.
     genReqId: ({ headers }) => readCallFacts(headers).logId ?? randomBytes(16).toString('hex'),
     forceCloseConnections: 'idle',
-    // `refuseWhileClosing` rejects requests during shutdown, with the standard error format.
+    // `rejectWhileClosing` rejects requests during shutdown, with the standard error format.
     return503OnClosing: false,
     requestTimeout: REQUEST_TIMEOUT_MS,
     routerOptions: { ignoreTrailingSlash: true, maxParamLength: PATH_PARAMETER_CHARACTERS_MAX },
@@ -68,7 +68,7 @@ export function createHttpService(options: HttpServiceOptions): FastifyInstance 
     schemaController: { compilersFactory: NO_COMPILERS },
   }) as unknown as FastifyInstance
   closeIdleConnections(app)
-  refuseWhileClosing(app, component)
+  rejectWhileClosing(app, component)
   app.addHttpMethod('GET', { hasBody: true, overrideExisting: true })
   parseBodies(app)
   app.setErrorHandler((error, request, reply) => {
@@ -137,7 +137,7 @@ function closeIdleConnections(app: FastifyInstance): void {
 }
 
 /** Rejects requests that arrive on keep-alive connections during shutdown. Such a request has no effect. */
-function refuseWhileClosing(app: FastifyInstance, component: Component): void {
+function rejectWhileClosing(app: FastifyInstance, component: Component): void {
   let isClosing = false
   app.addHook('preClose', (done) => {
     isClosing = true

@@ -19,7 +19,7 @@ export function parseJsonBody(bytes: Buffer, headers: BodyHeaders): unknown {
   const text = jsonText(bytes, headers)
   checkJsonStructure(text)
   const body = parsed(text)
-  refuseHalfCharacters(text, body)
+  rejectHalfCharacters(text, body)
   return body
 }
 
@@ -72,7 +72,7 @@ const HALF_ESCAPE = /\\u[dD][89a-fA-F]/
  * @param text the JSON from which `body` was parsed
  * @throws BrokerError INVALID_REQUEST with the field
  */
-function refuseHalfCharacters(text: string, body: unknown): void {
+function rejectHalfCharacters(text: string, body: unknown): void {
   // Most bodies contain no Unicode escape, which `includes` detects much faster than the regular expression.
   if (!text.includes('\\u') || !HALF_ESCAPE.test(text)) return
   const place = halfCharacterIn(body)

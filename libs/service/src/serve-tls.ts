@@ -67,7 +67,7 @@ function serveTls(
         else if (certificates.takesPlain || isOfThisMachine(socket)) {
           plain.add(socket)
           serve(socket)
-        } else refuse(socket)
+        } else reject(socket)
       })
     }
   })
@@ -103,7 +103,7 @@ function isOfThisMachine({ remoteAddress, localAddress }: Socket): boolean {
   return remoteAddress !== undefined && remoteAddress === localAddress
 }
 
-function refuse(socket: Socket): void {
+function reject(socket: Socket): void {
   const message = 'this port requires TLS: use an address that begins with https://'
   const body = JSON.stringify({ status: 'failure', code: 'INVALID_REQUEST', message, outcome: 'no' })
   socket.on('error', () => undefined)

@@ -101,9 +101,9 @@ test('a key with a limit hears of it with every answer, and is refused beyond it
   expect(responses.map(({ headers }) => headers['ratelimit'])).toEqual(
     [2, 1, 0, 0].map((available) => `"key";a=${available};w=1`),
   )
-  const refused = responses.at(-1)!
-  expect(refused.headers['retry-after']).toBe('1')
-  expect(refused.json()).toMatchObject({ code: 'RATE_LIMITED', retriable: true, outcome: 'no' })
+  const rejected = responses.at(-1)!
+  expect(rejected.headers['retry-after']).toBe('1')
+  expect(rejected.json()).toMatchObject({ code: 'RATE_LIMITED', retriable: true, outcome: 'no' })
   const clock = { method: 'GET', url: '/clock', headers: admin } as const
   expect((await running.manager.app.inject(clock)).headers).not.toHaveProperty('ratelimit')
 })
@@ -125,10 +125,10 @@ test('a manager without the setting asks for keys once there is one, and keeps t
   const statuses = [await statusFor({}), await statusFor(admin), await statusFor(key)]
   const { body } = await other.call('GET', '/access-keys', undefined, key)
   const [{ key_id: id }] = body['access_keys'] as [{ readonly key_id: string }]
-  const { body: refused } = await other.call('DELETE', `/access-keys/${id}`, undefined, key)
+  const { body: rejected } = await other.call('DELETE', `/access-keys/${id}`, undefined, key)
   await other.stop()
   expect(statuses).toEqual([401, 401, 200])
-  expect(refused['code']).toBe('LAST_ACCESS_KEY')
+  expect(rejected['code']).toBe('LAST_ACCESS_KEY')
 })
 
 test('a refusal says how a client can show a key, and does not wait for the body', async () => {

@@ -26,37 +26,37 @@ function changes(): number {
   return running.cluster.calls.filter(({ method }) => CHANGING.has(method)).length
 }
 
-interface Refusal {
+interface Rejection {
   readonly status: number
   readonly code: string
   readonly field?: string
 }
 
-async function expectRefusal(
+async function expectRejection(
   method: 'GET' | 'POST',
   url: string,
   body: unknown,
-  refusal: Refusal,
+  rejection: Rejection,
 ): Promise<void> {
   const response = await running.call(method, url, body)
   expect(response.body).toMatchObject({
     status: 'failure',
-    code: refusal.code,
+    code: rejection.code,
     component: 'write-manager',
     retriable: false,
     message: expect.any(String),
-    ...(refusal.field === undefined ? {} : { field: refusal.field }),
+    ...(rejection.field === undefined ? {} : { field: rejection.field }),
   })
-  expect(response.status).toBe(refusal.status)
+  expect(response.status).toBe(rejection.status)
   expect(changes()).toBe(changesBefore)
 }
 
-const invalid = (field: string): Refusal => ({ status: 400, code: 'INVALID_REQUEST', field })
+const invalid = (field: string): Rejection => ({ status: 400, code: 'INVALID_REQUEST', field })
 
 describe('produce refuses, and nothing is stored', () => {
   const good = { producer_id: 1, topic_name: 'A', message: 'm' }
 
-  test.each<[string, unknown, Refusal]>([
+  test.each<[string, unknown, Rejection]>([
     [
       'a topic that does not exist',
       { ...good, topic_name: 'nope' },
@@ -122,8 +122,8 @@ describe('produce refuses, and nothing is stored', () => {
       { ...good, message: 'x'.repeat(5000) },
       { status: 413, code: 'PAYLOAD_TOO_LARGE' },
     ],
-  ])('%s', async (_name, body, refusal) => {
-    await expectRefusal('POST', '/producer/produce', body, refusal)
+  ])('%s', async (_name, body, rejection) => {
+    await expectRejection('POST', '/producer/produce', body, rejection)
   })
 
   test('a content type that is not JSON', async () => {
@@ -140,7 +140,7 @@ describe('produce refuses, and nothing is stored', () => {
 })
 
 describe('administration refuses, and nothing changes', () => {
-  test.each<[string, string, unknown, Refusal]>([
+  test.each<[string, string, unknown, Rejection]>([
     ['a topic without a name', '/topics', {}, invalid('topic_name')],
     ['a topic name with a slash', '/topics', { name: 'a/b' }, invalid('name')],
     ['no partitions', '/topics', { name: 'C', partitions: 0 }, invalid('partitions')],
@@ -159,8 +159,8 @@ describe('administration refuses, and nothing changes', () => {
     ['a broker with a host of the wrong type', '/broker', { port: 7001, host: 5 }, invalid('host')],
     ['a path that does not exist', '/nowhere', {}, { status: 404, code: 'ROUTE_NOT_FOUND' }],
     ['a method that the path does not take', '/brokers', {}, { status: 405, code: 'METHOD_NOT_ALLOWED' }],
-  ])('%s', async (_name, url, body, refusal) => {
-    await expectRefusal('POST', url, body, refusal)
+  ])('%s', async (_name, url, body, rejection) => {
+    await expectRejection('POST', url, body, rejection)
   })
 
   test('a topic that exists', async () => {
@@ -173,6 +173,6 @@ describe('administration refuses, and nothing changes', () => {
   })
 
   test('a topic that is asked for and does not exist', async () => {
-    await expectRefusal('GET', '/topics/nope', undefined, { status: 404, code: 'TOPIC_NOT_FOUND' })
+    await expectRejection('GET', '/topics/nope', undefined, { status: 404, code: 'TOPIC_NOT_FOUND' })
   })
 })

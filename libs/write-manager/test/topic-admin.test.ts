@@ -66,11 +66,11 @@ describe('topics and producers', () => {
     })
     expect((await alter(null)).body).not.toHaveProperty('message_bytes_max')
     expect((await produce(['x'.repeat(11)])).status).toBe(200)
-    for (const refused of [
+    for (const rejected of [
       await alter(1024 * 1024 + 1),
       await running.call('POST', '/topics', { name: 'B', message_bytes_max: 1024 * 1024 + 1 }),
     ])
-      expect(refused).toMatchObject({
+      expect(rejected).toMatchObject({
         status: 400,
         body: {
           code: 'INVALID_REQUEST',

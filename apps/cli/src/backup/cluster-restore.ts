@@ -14,7 +14,7 @@ import { INTERNAL_HOST } from '../supervisor/cluster-plan.js'
 import { prepareGitIgnore } from '../data-directory/git-ignore.js'
 import { dataPaths } from '../data-directory/data-paths.js'
 import { type DatabaseServer, ensureDatabase } from '../supervisor/database-server.js'
-import { BrokerClient, BrokerRefusal } from '../recovery/broker-client.js'
+import { BrokerClient, BrokerRejection } from '../recovery/broker-client.js'
 import { METADATA } from '../recovery/plan.js'
 import { runCluster, type StartParts } from '../commands/start-command.js'
 import { Terminal } from '../terminal/terminal.js'
@@ -51,7 +51,7 @@ export async function restoreCluster(options: ClusterRestoreOptions): Promise<vo
     throw new BackupError(`${source} is not a backup of a whole cluster: it has no ${CLUSTER_FILE}`)
   if (existsSync(dataDirectory) && readdirSync(dataDirectory).length > 0)
     throw new BackupError(`${dataDirectory} is not empty: use --data-dir to restore into a new directory`)
-  await refuseRunning(options.fetchBroker, state)
+  await rejectRunning(options.fetchBroker, state)
   prepareGitIgnore(dataDirectory)
   const paths = dataPaths(dataDirectory)
   await writeDurably(paths.unfinishedRestore, `${source}\n`)
@@ -66,7 +66,7 @@ export async function restoreCluster(options: ClusterRestoreOptions): Promise<vo
 /**
  * Throws if the original cluster is running, because the two clusters would mistake each other's brokers for their own.
  */
-async function refuseRunning(
+async function rejectRunning(
   fetchBroker: BrokerFetch,
   { clusterId, processes }: ClusterState,
 ): Promise<void> {
@@ -189,7 +189,7 @@ async function noteRestore(
         continue
       }
     } catch (error) {
-      if (error instanceof BrokerRefusal && error.code !== 'NOT_LEADER') throw error
+      if (error instanceof BrokerRejection && error.code !== 'NOT_LEADER') throw error
       obstacle = networkReason(error)
     }
     await delay(POLL_MS)

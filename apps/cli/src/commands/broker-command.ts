@@ -9,11 +9,11 @@ import { ensureDatabase } from '../supervisor/database-server.js'
 import { START_COMMAND } from '../installation.js'
 import { leftovers, stopLeftovers } from '../supervisor/leftovers.js'
 import { ManagedProcess, type ProcessTimes } from '../supervisor/managed-process.js'
-import { listenRefusal } from '../supervisor/ports.js'
+import { listenRejection } from '../supervisor/ports.js'
 import { ProcessLogs } from '../supervisor/process-logs.js'
 import { entryOf } from '../supervisor/process-plan.js'
 import { portProblem } from '../supervisor/public-port.js'
-import { StartRefusedError } from '../supervisor/start-refused.js'
+import { StartRejectedError } from '../supervisor/start-rejected.js'
 import { StateFile } from '../data-directory/state-file.js'
 import type { Terminal } from '../terminal/terminal.js'
 
@@ -33,7 +33,7 @@ export interface ExtraBrokerParts {
  * with `POST /broker`. Its port identifies its data directory across restarts.
  *
  * @param onStart receives a handle that kills the broker immediately
- * @throws StartRefusedError, ProcessStartError or a database error; no process is left running
+ * @throws StartRejectedError, ProcessStartError or a database error; no process is left running
  */
 export async function runExtraBroker(
   parts: ExtraBrokerParts,
@@ -45,7 +45,7 @@ export async function runExtraBroker(
   const cluster = readClusterFile(paths.clusterFile)
   const serverUrl = cluster?.postgresUrl ?? null
   if (cluster === undefined || serverUrl === null || DataLock.holder(paths.lock) === undefined) {
-    throw new StartRefusedError(
+    throw new StartRejectedError(
       `No cluster is running in ${dataDirectory}; start one first with ${START_COMMAND}`,
     )
   }
@@ -54,9 +54,11 @@ export async function runExtraBroker(
   try {
     const before = readClusterFile(own.clusterFile)
     if (before !== undefined) await stopLeftovers(leftovers(before), times.stopTimeoutMs)
-    const refusal = await listenRefusal(INTERNAL_HOST, port)
-    if (refusal !== undefined)
-      throw new StartRefusedError(portProblem(refusal, INTERNAL_HOST, port, 'choose another one with --port'))
+    const rejection = await listenRejection(INTERNAL_HOST, port)
+    if (rejection !== undefined)
+      throw new StartRejectedError(
+        portProblem(rejection, INTERNAL_HOST, port, 'choose another one with --port'),
+      )
     const databaseUrl = await ensureDatabase(serverUrl, `${parts.databasePrefix}${port}`)
     const plan = planExtraBroker(
       { clusterId: cluster.clusterId, dataDirectory },
@@ -104,7 +106,7 @@ function takeLock(path: string, port: number): DataLock {
     return DataLock.take(path)
   } catch (error) {
     if (!(error instanceof LockHeldError)) throw error
-    throw new StartRefusedError(`A broker is already running on port ${port} (process ${error.pid})`)
+    throw new StartRejectedError(`A broker is already running on port ${port} (process ${error.pid})`)
   }
 }
 

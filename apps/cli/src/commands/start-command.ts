@@ -33,7 +33,7 @@ import { choosePorts } from '../supervisor/ports.js'
 import { publicPortProblem } from '../supervisor/public-port.js'
 import type { ClusterSettings } from '../settings/settings.js'
 import { openAddressProblem } from '@sluice/service'
-import { StartRefusedError } from '../supervisor/start-refused.js'
+import { StartRejectedError } from '../supervisor/start-rejected.js'
 import { StateFile } from '../data-directory/state-file.js'
 import { failureSentence } from '../terminal/system-failure.js'
 import type { Terminal } from '../terminal/terminal.js'
@@ -64,7 +64,7 @@ const portAttemptsMax = 3
  * Starts the cluster of a data directory, and stops it when `signal` aborts. Resolves when everything has stopped.
  *
  * @param onStart receives the cluster before it starts, so that the caller can kill it
- * @throws StartRefusedError, ProcessStartError or a database error; no process is left running
+ * @throws StartRejectedError, ProcessStartError or a database error; no process is left running
  */
 export async function runCluster(
   parts: StartParts,
@@ -74,7 +74,7 @@ export async function runCluster(
   const { settings, terminal } = parts
   const paths = dataPaths(settings.dataDirectory)
   if (parts.isRestore !== true && existsSync(paths.unfinishedRestore))
-    throw new StartRefusedError(
+    throw new StartRejectedError(
       `The restore into ${paths.directory} did not finish: remove that directory and restore again`,
     )
   await freeReserves(paths.directory)
@@ -87,9 +87,9 @@ export async function runCluster(
     // A cluster from before 0.3.0 may start without access control. Its load balancer logs a warning instead.
     const isOlder = predatesCredentials(paths.directory, shape.clusterId)
     const openAddress = await openAddressProblem('SLUICE_HOST', settings.host, settings.access)
-    if (openAddress !== undefined && !isOlder) throw new StartRefusedError(openAddress)
+    if (openAddress !== undefined && !isOlder) throw new StartRejectedError(openAddress)
     const problem = await publicPortProblem(settings.host, settings.port)
-    if (problem !== undefined) throw new StartRefusedError(problem)
+    if (problem !== undefined) throw new StartRejectedError(problem)
     terminal.progress(
       before === undefined ? `new cluster in ${paths.directory}` : `existing cluster in ${paths.directory}`,
     )
@@ -123,14 +123,14 @@ export async function runCluster(
   }
 }
 
-/** @throws StartRefusedError if another process has locked the directory, or it is not writable */
+/** @throws StartRejectedError if another process has locked the directory, or it is not writable */
 function lockDirectory(paths: DataPaths): DataLock {
   try {
     prepareGitIgnore(paths.directory)
     return takeLock(paths)
   } catch (error) {
-    if (error instanceof StartRefusedError) throw error
-    throw new StartRefusedError(
+    if (error instanceof StartRejectedError) throw error
+    throw new StartRejectedError(
       `The data directory ${paths.directory} cannot be used: ${failureSentence(error)}; choose another one with --data-dir or SLUICE_DATA_DIR`,
       { cause: error },
     )
@@ -167,7 +167,7 @@ async function noteRemoved(
   }
 }
 
-/** @throws StartRefusedError if the cluster already has more brokers than requested */
+/** @throws StartRejectedError if the cluster already has more brokers than requested */
 function shapeOf({ settings, keepsBrokers }: StartParts, paths: DataPaths, clusterId: string): ClusterShape {
   const known = knownBrokers(paths.directory, clusterId)
   const givenUp = givenUpBrokers(paths.directory, clusterId)
@@ -198,7 +198,7 @@ function takeLock(paths: DataPaths): DataLock {
     if (!(error instanceof LockHeldError)) throw error
     const state = readClusterFile(paths.clusterFile)
     const where = state === undefined ? '' : ` on ${httpAddress(state.host, state.port)}`
-    throw new StartRefusedError(
+    throw new StartRejectedError(
       `This cluster is already running${where} as process ${error.pid}; stop it with Ctrl-C in its terminal, or with: kill ${error.pid}`,
     )
   }

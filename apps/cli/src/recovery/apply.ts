@@ -7,7 +7,7 @@ import {
   type RecoveryView,
 } from '@sluice/contracts'
 import { delay, networkReason } from '@sluice/foundation'
-import { BrokerClient, BrokerRefusal } from './broker-client.js'
+import { BrokerClient, BrokerRejection } from './broker-client.js'
 import type { BrokerFetch } from '../commands/broker-fetch.js'
 import {
   type GroupPlan,
@@ -190,7 +190,7 @@ class Recovery {
           return
         }
       } catch (error) {
-        const isOver = error instanceof BrokerRefusal && error.code !== 'NOT_LEADER'
+        const isOver = error instanceof BrokerRejection && error.code !== 'NOT_LEADER'
         if (isOver)
           throw new RecoveryError(`the metadata leader rejected the recovery: ${error.message}`, {
             cause: error,

@@ -6,7 +6,7 @@ const TIMEOUT_MS = 10_000
 const PROBE_TIMEOUT_MS = 1500
 
 /** An error response from a broker. */
-export class BrokerRefusal extends Error {
+export class BrokerRejection extends Error {
   override readonly name = 'BrokerRefusal'
   readonly code: string
 
@@ -24,12 +24,12 @@ export class BrokerClient {
     this.#fetch = fetchBroker
   }
 
-  /** @throws BrokerRefusal, or Error if the broker does not respond */
+  /** @throws BrokerRejection, or Error if the broker does not respond */
   async view(address: string): Promise<RecoveryView> {
     return (await this.call(address, '/recovery')) as unknown as RecoveryView
   }
 
-  /** @throws BrokerRefusal, or Error if the broker does not respond */
+  /** @throws BrokerRejection, or Error if the broker does not respond */
   async call(address: string, path: string, body?: unknown): Promise<Record<string, unknown>> {
     const response = await this.#fetch(address, path, {
       ...(body === undefined
@@ -44,7 +44,7 @@ export class BrokerClient {
     const reply = (await response.json()) as Record<string, unknown>
     if (response.ok) return reply
     const { code, message } = reply
-    throw new BrokerRefusal(
+    throw new BrokerRejection(
       typeof code === 'string' ? code : '',
       typeof message === 'string' ? message : `HTTP ${response.status}`,
     )

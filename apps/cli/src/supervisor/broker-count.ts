@@ -1,5 +1,5 @@
 import type { KnownBroker, KnownBrokers } from '../commands/known-brokers.js'
-import { StartRefusedError } from './start-refused.js'
+import { StartRejectedError } from './start-rejected.js'
 
 /** The brokers to start. */
 export interface BrokerChoice {
@@ -13,7 +13,7 @@ export interface BrokerChoice {
  * Decides which brokers to start in an existing cluster.
  * @param wanted the requested number of brokers, or undefined to keep the current number
  * @param gone ids of permanently removed or evicted brokers
- * @throws StartRefusedError if the cluster has more brokers than requested
+ * @throws StartRejectedError if the cluster has more brokers than requested
  */
 export function chooseBrokers(
   known: KnownBrokers,
@@ -25,7 +25,7 @@ export function chooseBrokers(
   const founders = Array.from({ length: founderCount }, (_, index) => index + 1)
   const ids = [...founders.filter((id) => !gone.has(id)), ...added.map(({ id }) => id)]
   const missing = (wanted ?? ids.length) - ids.length
-  if (missing < 0) throw new StartRefusedError(tooFewText(ids, ids.length + missing))
+  if (missing < 0) throw new StartRejectedError(tooFewText(ids, ids.length + missing))
   const firstNew = Math.max(nextNumber, ...Array.from(gone, (id) => id + 1))
   return { founderCount, added, joining: Array.from({ length: missing }, (_, index) => firstNew + index) }
 }

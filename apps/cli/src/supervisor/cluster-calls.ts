@@ -45,10 +45,10 @@ export async function addBroker(
       const reply = (await response.json()) as Reply
       if (response.ok && typeof reply.broker_id === 'number') return reply.broker_id
       problem = `${String(reply.code)}: ${String(reply.message)}`
-      if (reply.retriable !== true) throw new AddRefusedError(problem)
+      if (reply.retriable !== true) throw new AddRejectedError(problem)
     } catch (error) {
       signal.throwIfAborted()
-      if (error instanceof AddRefusedError) throw error
+      if (error instanceof AddRejectedError) throw error
       problem = networkReason(error)
     }
     if (end.aborted) throw new Error(problem)
@@ -57,7 +57,7 @@ export async function addBroker(
 }
 
 /** The cluster rejected the broker with a non-retriable error. */
-class AddRefusedError extends Error {
+class AddRejectedError extends Error {
   override readonly name = 'AddRefusedError'
 }
 

@@ -1,6 +1,6 @@
 import { createServer, type Server } from 'node:net'
 import type { PortClaims } from './port-claims.js'
-import { StartRefusedError } from './start-refused.js'
+import { StartRejectedError } from './start-rejected.js'
 
 /** An inclusive range of ports. */
 export interface PortRange {
@@ -24,11 +24,11 @@ const ANY_PORT: readonly number[] = [0, 0, 0, 0, 0]
 
 /** Whether a server could listen on the port now. */
 export async function isPortFree(host: string, port: number): Promise<boolean> {
-  return (await listenRefusal(host, port)) === undefined
+  return (await listenRejection(host, port)) === undefined
 }
 
 /** Tries to listen on a port. Returns the error code, such as EADDRINUSE, or undefined if the port is available. */
-export async function listenRefusal(host: string, port: number): Promise<string | undefined> {
+export async function listenRejection(host: string, port: number): Promise<string | undefined> {
   const probe = await tryListen(host, port)
   if (typeof probe === 'string') return probe
   await closed(probe)
@@ -70,7 +70,7 @@ async function firstFree(host: string, wish: PortWish, claims: PortClaims): Prom
     await closed(probe)
   }
   if (wish.range === undefined) throw new Error(`no port is free on ${host}`)
-  throw new StartRefusedError(
+  throw new StartRejectedError(
     `No port from ${wish.range.first} to ${wish.range.last} is free for ${wish.name}: give --inner-ports or SLUICE_INNER_PORTS a larger range`,
   )
 }

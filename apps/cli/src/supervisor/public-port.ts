@@ -1,11 +1,11 @@
 import { get } from 'node:http'
 import { START_COMMAND } from '../installation.js'
-import { listenRefusal } from './ports.js'
+import { listenRejection } from './ports.js'
 import { reachable } from './readiness.js'
 
 /** Explains why the public port is unavailable and what to do. Returns undefined if it is available. */
 export async function publicPortProblem(host: string, port: number): Promise<string | undefined> {
-  const code = await listenRefusal(host, port)
+  const code = await listenRejection(host, port)
   if (code === undefined) return undefined
   const isOther = code === 'EADDRINUSE' && (await isSluice(host, port))
   return isOther

@@ -11,7 +11,7 @@ import { databaseOpener } from '../supervisor/database-opener.js'
 import { nameMistake } from '../settings/env-file.js'
 import { explainFailure } from '../terminal/failure-text.js'
 import { ProcessStartError } from '../supervisor/managed-process.js'
-import { listenRefusal } from '../supervisor/ports.js'
+import { listenRejection } from '../supervisor/ports.js'
 import { portProblem } from '../supervisor/public-port.js'
 import { installedScripts } from '../supervisor/scripts.js'
 import { type ClusterSettings, readSettings } from '../settings/settings.js'
@@ -85,9 +85,9 @@ async function runIn(dataDir: string): Promise<void> {
       { single: true, dataDir },
     )
     const { host, port } = settings
-    const refusal = await listenRefusal(host, port)
-    if (refusal !== undefined)
-      throw new Error(portProblem(refusal, host, port, 'leave out `port` to get a free one'))
+    const rejection = await listenRejection(host, port)
+    if (rejection !== undefined)
+      throw new Error(portProblem(rejection, host, port, 'leave out `port` to get a free one'))
     try {
       await run(settings)
       return

@@ -9,7 +9,7 @@ const SILENT_MS = 5000
 
 export interface ClientReport {
   readonly logged: readonly LoggedEntry[]
-  readonly refusedCount: number
+  readonly rejectedCount: number
   /** For each server, the time of the crash from which it never recovered, or `undefined`. */
   readonly crashedAtMs: readonly (number | undefined)[]
   readonly responseMs: readonly number[]
@@ -24,7 +24,7 @@ export class LogClient {
   readonly #logged: LoggedEntry[] = []
   readonly #responseMs: number[] = []
   readonly #crashedAtMs: (number | undefined)[]
-  #refusedCount = 0
+  #rejectedCount = 0
   /** Stops the crash loops at the end of the run. */
   readonly #over = new AbortController()
 
@@ -58,7 +58,7 @@ export class LogClient {
     for (const port of this.#ports) await call({ method: 'POST', port, path: '/exit', silentMs: 0 })
     return {
       logged: this.#logged,
-      refusedCount: this.#refusedCount,
+      rejectedCount: this.#rejectedCount,
       crashedAtMs: this.#crashedAtMs,
       responseMs: this.#responseMs,
     }
@@ -82,7 +82,7 @@ export class LogClient {
       this.#logged.push({ text, sentAtMs, respondedAtMs })
       this.#responseMs.push(respondedAtMs - sentAtMs)
     } else {
-      this.#refusedCount++
+      this.#rejectedCount++
     }
   }
 

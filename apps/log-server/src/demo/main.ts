@@ -62,7 +62,7 @@ async function runOnce(
     )
     return {
       ...judge(report.logged, logs),
-      sentCount: report.logged.length + report.refusedCount,
+      sentCount: report.logged.length + report.rejectedCount,
       loggedCount: report.logged.length,
       medianMs: median(report.responseMs),
     }

@@ -99,12 +99,12 @@ export class MessageLeases {
     settlement,
     messages,
   }: Omit<SettleCall, 'groupId'>): Promise<readonly LeasedRange[]> {
-    const { refused = [] } = await this.#replica.moveCursor({
+    const { rejected = [] } = await this.#replica.moveCursor({
       consumerId,
       messages,
       ...this.#toOperation(settlement),
     })
-    return refused
+    return rejected
   }
 
   /** Redrives or discards messages that were dead-lettered. @throws BrokerError UNSUPPORTED_VERSION */

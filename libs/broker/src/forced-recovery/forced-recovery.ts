@@ -120,7 +120,7 @@ export class ForcedRecovery {
     const request = parseForceRequest(body)
     const { plan_id: planId, cluster_id: clusterId, lost } = request
     if (request.confirm !== planId)
-      throw refusal(`the confirmed plan id does not match plan ${planId}`, 'confirm')
+      throw rejection(`the confirmed plan id does not match plan ${planId}`, 'confirm')
     this.#checkCluster(clusterId)
     this.#checkLost(lost)
     const groups = request.groups.map((order) => {
@@ -194,17 +194,17 @@ export class ForcedRecovery {
   #forceGroup(order: GroupOrder, planId: string, lost: readonly number[]): Verdict {
     const { host, metadata, quietMs } = this.#parts
     const group = host.group(order.group_id as RaftGroup['id'])
-    if (group === undefined) return refused('the Raft group is not open on this broker')
+    if (group === undefined) return rejected('the Raft group is not open on this broker')
     if (group.state.term >= order.term) return { outcome: 'done', reason: null }
     const leaderlessMs = this.#detector.leaderlessMs(order.group_id)
-    if (group.state.leader !== 0) return refused(`broker ${group.state.leader} is the leader`)
+    if (group.state.leader !== 0) return rejected(`broker ${group.state.leader} is the leader`)
     if (leaderlessMs < quietMs)
-      return refused(
+      return rejected(
         `the Raft group has been leaderless for only ${leaderlessMs} ms of the required ${quietMs} ms`,
       )
     const { configuration } = group
     if (hasMajority(configuration, lost))
-      return refused('the Raft group still has a quorum without the lost brokers')
+      return rejected('the Raft group still has a quorum without the lost brokers')
     const isMetadata = order.group_id === (METADATA_GROUP as number)
     if (!isMetadata) {
       const obstacle = obstacleInMetadata(metadata.state, planId, order)
@@ -226,21 +226,21 @@ export class ForcedRecovery {
       case 'forced':
         return { outcome: 'done', reason: null }
       case 'has-leader':
-        return refused(`broker ${forced.leader} is the leader`)
+        return rejected(`broker ${forced.leader} is the leader`)
       case 'outdated':
-        return refused(
+        return rejected(
           `the log now ends at index ${forced.lastIndex} of term ${forced.lastTerm}, and the current term is ${forced.term}: create a new plan`,
         )
       case 'recovering':
-        return refused('the write-ahead log has lost data')
+        return rejected('the write-ahead log has lost data')
       case 'invalid':
-        return refused(forced.reason)
+        return rejected(forced.reason)
     }
   }
 
   #checkCluster(clusterId: string): void {
     if (clusterId !== this.#parts.clusterId)
-      throw refusal(
+      throw rejection(
         `this broker belongs to cluster ${this.#parts.clusterId}, but the plan is for cluster ${clusterId}`,
       )
   }
@@ -248,14 +248,14 @@ export class ForcedRecovery {
   /** Rejects the list of lost brokers if it is empty, or if any of them was recently reachable. */
   #checkLost(lost: readonly number[]): void {
     const { brokerId, quietMs, metadata } = this.#parts
-    if (lost.length === 0) throw refusal('the plan lists no lost brokers', 'lost')
+    if (lost.length === 0) throw rejection('the plan lists no lost brokers', 'lost')
     if (lost.includes(brokerId))
-      throw refusal(`broker ${brokerId} is not lost: it is handling this request`, 'lost')
+      throw rejection(`broker ${brokerId} is not lost: it is handling this request`, 'lost')
     for (const id of lost) {
       if (metadata.state.broker(id) === undefined) continue
       const silentMs = this.#detector.silentMs(id)
       if (silentMs < quietMs)
-        throw refusal(`broker ${id} is not lost: it was reachable ${silentMs} ms ago`, 'lost')
+        throw rejection(`broker ${id} is not lost: it was reachable ${silentMs} ms ago`, 'lost')
     }
   }
 }
@@ -281,13 +281,13 @@ export function obstacleInMetadata(
   const recoveries = state.recoveries()
   if (!recoveries.some((recovery) => recovery.planId === planId)) return NOT_YET
   const last = recoveries.at(-1)?.planId
-  if (last !== planId) return refused(`recovery ${last} has started since this plan: create a new plan`)
+  if (last !== planId) return rejected(`recovery ${last} has started since this plan: create a new plan`)
   const partition = state.partitionByGroup(groupId)
-  if (partition === undefined) return refused('the partition has been deleted: create a new plan')
+  if (partition === undefined) return rejected('the partition has been deleted: create a new plan')
   if (partition.moveId < moveId) return NOT_YET
   const { replicas } = partition
   if (replicas.length !== voters.length || replicas.some((id) => !voters.includes(id)))
-    return refused(`the partition's replicas are now on brokers ${replicas.join(', ')}: create a new plan`)
+    return rejected(`the partition's replicas are now on brokers ${replicas.join(', ')}: create a new plan`)
   return undefined
 }
 
@@ -344,10 +344,10 @@ function commandOf({ plan_id: planId, step }: RecordRequest, at: number): Metada
   }
 }
 
-function refused(reason: string): Verdict {
+function rejected(reason: string): Verdict {
   return { outcome: 'refused', reason }
 }
 
-function refusal(message: string, field?: string): BrokerError {
+function rejection(message: string, field?: string): BrokerError {
   return new BrokerError('RECOVERY_REFUSED', message, { component: 'broker', field, outcome: 'no' })
 }

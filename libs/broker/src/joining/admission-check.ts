@@ -50,18 +50,18 @@ export async function withOthers<T>(
   run: (ask: AskBroker, signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   const { brokerId, identity, random, others } = parts
-  const refused = new AbortController()
+  const rejected = new AbortController()
   const peers = new BrokerPeers({
     self: brokerId,
     identity,
     random,
     logger: parts.logger.child({ part: 'admission' }, { level: 'silent' }),
-    onRefused: (refusal) => {
-      if (refusal.code === 'BROKER_FENCED') refused.abort(fencedError(refusal.message))
+    onRefused: (rejection) => {
+      if (rejection.code === 'BROKER_FENCED') rejected.abort(fencedError(rejection.message))
     },
   })
   const ended = new AbortController()
-  const signal = AbortSignal.any([refused.signal, parts.signal, ended.signal])
+  const signal = AbortSignal.any([rejected.signal, parts.signal, ended.signal])
   const ask: AskBroker = async (id, end) => {
     for (;;) {
       end.throwIfAborted()

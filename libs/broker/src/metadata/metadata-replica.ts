@@ -147,8 +147,8 @@ export class MetadataReplica implements StateMachine {
   async propose(command: MetadataCommand): Promise<Decision> {
     if (!this.#serving) throw this.#notLeader()
     // A command above the feature level must not reach the log: an older broker could not parse it, and would exit.
-    const refusal = this.state.levelRefusal(command)
-    if (refusal !== undefined) return { version: this.#appliedIndex, result: refusal }
+    const rejection = this.state.levelRejection(command)
+    if (rejection !== undefined) return { version: this.#appliedIndex, result: rejection }
     const outcome = this.group.propose([encodeMetadataCommand(command)])
     if (outcome.kind === 'accepted') return this.#pending.wait(outcome.firstIndex, outcome.term)
     if (outcome.kind === 'overloaded')
@@ -221,7 +221,7 @@ export class MetadataReplica implements StateMachine {
   close(): void {
     this.#serving = false
     this.#pending.leadershipLost(0)
-    this.#waiters.refuse(new BrokerError('SHUTTING_DOWN', 'this broker is stopping', { component: 'broker' }))
+    this.#waiters.reject(new BrokerError('SHUTTING_DOWN', 'this broker is stopping', { component: 'broker' }))
   }
 
   #applyEntry(entry: Entry, allChanges: MetadataChanges[]): void {

@@ -52,7 +52,8 @@ export function openPlacement(needs: Needs): Placement {
   const propose = async (command: MetadataCommand): Promise<void> => {
     const result = await metadata.propose(command)
     // A rejection means that the metadata has changed. The next round uses the new state.
-    if ('error' in result) logger.debug({ command, refusal: result.error }, 'the metadata rejected a command')
+    if ('error' in result)
+      logger.debug({ command, rejection: result.error }, 'the metadata rejected a command')
   }
   const now = (): number => clock.now()
   const mover = new ReplicaMover({ propose, now, logger })

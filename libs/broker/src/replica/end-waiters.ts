@@ -56,7 +56,7 @@ export class EndWaiters {
     if (this.#waiters.length > 0) this.#release((waiter) => waiter.consumerId === consumerId)
   }
 
-  refuse(error: Error): void {
+  reject(error: Error): void {
     const waiters = this.#waiters
     this.#waiters = []
     this.#stopIfIdle()

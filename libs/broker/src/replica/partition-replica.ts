@@ -262,7 +262,7 @@ export class PartitionReplica implements StateMachine {
     }
     this.#projection = undefined
     this.#proposals.leadershipLost(leader)
-    if (role !== Role.LEADER) this.#waiters.refuse(this.notLeader())
+    if (role !== Role.LEADER) this.#waiters.reject(this.notLeader())
   }
 
   /**
@@ -554,7 +554,7 @@ export class PartitionReplica implements StateMachine {
     this.#recent.close()
     this.#pages.close()
     this.#proposals.leadershipLost(0)
-    this.#waiters.refuse(this.notLeader())
+    this.#waiters.reject(this.notLeader())
   }
 
   #applyEntry(entry: Entry): void {

@@ -78,16 +78,16 @@ function failureOf(error: unknown): BrokerError {
     return new BrokerError('SQL_ROLE_MISSING', error.message, { outcome: 'no' })
   const { code } = error as { readonly code?: unknown }
   if (code === QUERY_CANCELED)
-    return refusal(`the query exceeded the time limit of ${TIMEOUT_MS / 1000} seconds`)
+    return rejection(`the query exceeded the time limit of ${TIMEOUT_MS / 1000} seconds`)
   if (code === TOO_MANY_CONNECTIONS)
     return new BrokerError('OVERLOADED', 'too many SQL queries are running; retry later', { outcome: 'no' })
   const isOfServer = typeof code !== 'string' || code.length !== 5 || SERVER_FAILURES.test(code)
-  if (!isOfServer) return refusal(`PostgreSQL rejected the query: ${networkReason(error)}`)
+  if (!isOfServer) return rejection(`PostgreSQL rejected the query: ${networkReason(error)}`)
   return new BrokerError('STORAGE_FAILED', `the database could not run the query: ${networkReason(error)}`, {
     outcome: 'no',
   })
 }
 
-function refusal(message: string): BrokerError {
+function rejection(message: string): BrokerError {
   return new BrokerError('INVALID_REQUEST', message, { field: 'query', outcome: 'no' })
 }

@@ -117,8 +117,8 @@ function parseText(value: string, index: number, { messageBytesMax }: MessageLim
   }
   // A UTF-16 code unit takes at most three bytes in UTF-8, so most strings need not be measured.
   if (value.length * 3 <= messageBytesMax) return message
-  const refusal = refusalOf(message, messageBytesMax, `messages[${index}].`)
-  if (refusal !== undefined) throw refusal
+  const rejection = rejectionOf(message, messageBytesMax, `messages[${index}].`)
+  if (rejection !== undefined) throw rejection
   return message
 }
 
@@ -165,8 +165,8 @@ function parseMessage(
     messageId: parseMessageId(fields.value('message_id'), `${path}message_id`),
     dedupKey: parseMessageId(fields.value('dedup_key'), `${path}dedup_key`),
   }
-  const refusal = refusalOf(message, limits.messageBytesMax, path)
-  if (refusal !== undefined) throw refusal
+  const rejection = rejectionOf(message, limits.messageBytesMax, path)
+  if (rejection !== undefined) throw rejection
   return message
 }
 
@@ -174,18 +174,18 @@ function parseMessage(
  * Returns the error for the first message that exceeds the size limit of its topic, if any. The limit of the cluster is
  * checked during parsing.
  */
-export function sizeRefusal(
+export function sizeRejection(
   { messages, single }: ProduceRequest,
   messageBytesMax: number,
 ): BrokerError | undefined {
   for (const [i, message] of messages.entries()) {
-    const refusal = refusalOf(message, messageBytesMax, single ? '' : `messages[${i}].`)
-    if (refusal !== undefined) return refusal
+    const rejection = rejectionOf(message, messageBytesMax, single ? '' : `messages[${i}].`)
+    if (rejection !== undefined) return rejection
   }
   return undefined
 }
 
-function refusalOf(
+function rejectionOf(
   { value, key, headers }: MessageInput,
   bytesMax: number,
   path: string,

@@ -2,7 +2,7 @@ import type { BrokerId, ErrorCode } from '@sluice/domain'
 import type { PartitionInfo } from './entities.js'
 
 /** The reason why a replica move was rejected. Nothing was changed. */
-export interface MoveRefusal {
+export interface MoveRejection {
   readonly code: ErrorCode
   readonly message: string
 }
@@ -42,13 +42,13 @@ export function startMove(
   partition: PartitionInfo,
   target: readonly BrokerId[],
   at: number,
-): PartitionInfo | MoveRefusal {
+): PartitionInfo | MoveRejection {
   const { name, replicas, move } = partition
   if (target.length === 0 || new Set(target).size !== target.length)
-    return refusal('INVALID_REQUEST', `the replicas of ${name} are one broker or more, each once`)
+    return rejection('INVALID_REQUEST', `the replicas of ${name} are one broker or more, each once`)
   const barred = target.find((id) => !mayHold(partition, id) && !includes(move?.joining ?? [], id))
   if (barred !== undefined)
-    return refusal('MOVE_CONFLICT', `broker ${barred} still has to let go of its earlier replica of ${name}`)
+    return rejection('MOVE_CONFLICT', `broker ${barred} still has to let go of its earlier replica of ${name}`)
   if (move === undefined && sameMembers(target, replicas)) return { ...partition, replicas: target }
   const joining = [
     ...(move?.joining ?? []),
@@ -59,11 +59,11 @@ export function startMove(
 }
 
 /** Completes a move, once the members of the partition's Raft group match the target. */
-export function finishMove(partition: PartitionInfo, moveId: number): PartitionInfo | MoveRefusal {
+export function finishMove(partition: PartitionInfo, moveId: number): PartitionInfo | MoveRejection {
   const { move, ...rest } = partition
   const { name, replicas } = rest
   if (move === undefined || partition.moveId !== moveId)
-    return refusal('MOVE_CONFLICT', `move ${moveId} of ${name} is not in progress`)
+    return rejection('MOVE_CONFLICT', `move ${moveId} of ${name} is not in progress`)
   const left = [...replicas, ...move.joining].filter((id) => !move.target.includes(id))
   return { ...rest, replicas: move.target, departing: union(partition.departing, left) }
 }
@@ -125,7 +125,7 @@ export function withMoveFields(stored: PartitionInfo): PartitionInfo {
   return { ...stored, founders, moveId, departing, departed }
 }
 
-export function isRefusal(outcome: PartitionInfo | MoveRefusal): outcome is MoveRefusal {
+export function isRejection(outcome: PartitionInfo | MoveRejection): outcome is MoveRejection {
   return 'code' in outcome
 }
 
@@ -141,6 +141,6 @@ function includes(ids: readonly number[], id: number): boolean {
   return ids.includes(id)
 }
 
-function refusal(code: ErrorCode, message: string): MoveRefusal {
+function rejection(code: ErrorCode, message: string): MoveRejection {
   return { code, message }
 }

@@ -1,5 +1,5 @@
 import type { AccessKey } from '../entities/access-key.js'
-import { type CommandOf, type Outcome, refused } from './outcome.js'
+import { type CommandOf, type Outcome, rejected } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 
 export function createAccessKey(tables: ClusterTables, command: CommandOf<'create-access-key'>): Outcome {
@@ -25,7 +25,7 @@ export function revokeAccessKey(tables: ClusterTables, command: CommandOf<'revok
   const key = tables.accessKeys.get(id)
   if (key === undefined) return { result: {}, changes: {} }
   if (tables.accessKeys.size === 1 && !mayBeLast)
-    return refused(
+    return rejected(
       'LAST_ACCESS_KEY',
       `access key ${id} is the last one; revoking it requires explicit confirmation`,
       'key_id',

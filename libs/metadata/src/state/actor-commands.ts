@@ -4,7 +4,7 @@ import type { AuditEvent } from '../entities/audit-trail.js'
 import { changedSettings, withConsumerChange } from '../entities/consumer-settings.js'
 import type { HealthCheck } from '../entities/entities.js'
 import { CLOCKS_SET_LEVEL } from '../entities/feature-level.js'
-import { type Change, type CommandOf, type Outcome, refused } from './outcome.js'
+import { type Change, type CommandOf, type Outcome, rejected } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 import { noBrokerTakesReplicas } from './too-few-brokers.js'
 
@@ -30,7 +30,7 @@ export function registerProducer(tables: ClusterTables, command: CommandOf<'regi
 export function registerConsumer(tables: ClusterTables, command: CommandOf<'register-consumer'>): Outcome {
   const topic = tables.topics.get(command.topic)
   if (topic === undefined)
-    return refused('TOPIC_NOT_FOUND', `topic ${command.topic} does not exist`, 'topic_name')
+    return rejected('TOPIC_NOT_FOUND', `topic ${command.topic} does not exist`, 'topic_name')
   const consumer = {
     id: tables.nextIds.consumer++ as ConsumerId,
     topic: topic.name,
@@ -116,8 +116,8 @@ function notRegistered(
 ): Outcome {
   const code = kind === 'producer' ? 'PRODUCER' : 'CONSUMER'
   if (actor === undefined)
-    return refused(`${code}_NOT_FOUND`, `${kind} ${id} is not registered`, `${kind}_id`)
-  return refused(
+    return rejected(`${code}_NOT_FOUND`, `${kind} ${id} is not registered`, `${kind}_id`)
+  return rejected(
     `${code}_TOPIC_MISMATCH`,
     `${kind} ${id} is registered for topic ${actor.topic}, not ${topic}`,
     `${kind}_id`,

@@ -4,7 +4,7 @@ import type { BrokerInfo, HealthCheck, PartitionInfo } from '../entities/entitie
 import { type FeatureRange, supports } from '../entities/feature-level.js'
 import { isLeaving } from '../entities/leaving.js'
 import { forgetBroker, isHolder } from '../entities/replica-move.js'
-import { type CommandOf, type Outcome, refused } from './outcome.js'
+import { type CommandOf, type Outcome, rejected } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 
 export function bootstrap(tables: ClusterTables, command: CommandOf<'bootstrap'>): Outcome {
@@ -30,10 +30,10 @@ export function bootstrap(tables: ClusterTables, command: CommandOf<'bootstrap'>
 export function addBroker(tables: ClusterTables, command: CommandOf<'add-broker'>): Outcome {
   for (const known of tables.brokers.values()) {
     if (known.uuid !== '' && known.uuid === command.uuid)
-      return refused('BROKER_EXISTS', `broker ${known.id} is already part of the cluster`, 'port')
+      return rejected('BROKER_EXISTS', `broker ${known.id} is already part of the cluster`, 'port')
     // A fenced broker never returns, so a new broker may reuse its address.
     if (known.host === command.host && known.port === command.port && !tables.lost.has(known.id))
-      return refused(
+      return rejected(
         'BROKER_REFUSED',
         `broker ${known.id} is registered at ${known.host}:${known.port} with a different data directory: restore that directory, or remove broker ${known.id} first`,
         'port',
@@ -59,9 +59,9 @@ export function addBroker(tables: ClusterTables, command: CommandOf<'add-broker'
 export function updateBroker(tables: ClusterTables, command: CommandOf<'update-broker'>): Outcome {
   if (tables.lost.has(command.id)) return fenced(tables, command.id)
   const known = tables.brokers.get(command.id)
-  if (known === undefined) return refused('BROKER_NOT_FOUND', `broker ${command.id} does not exist`, 'id')
+  if (known === undefined) return rejected('BROKER_NOT_FOUND', `broker ${command.id} does not exist`, 'id')
   if (known.uuid !== '' && command.uuid !== known.uuid)
-    return refused(
+    return rejected(
       'BROKER_REFUSED',
       `broker ${command.id} is registered with a different data directory`,
       'id',
@@ -78,7 +78,7 @@ export function updateBroker(tables: ClusterTables, command: CommandOf<'update-b
 }
 
 function fenced(tables: ClusterTables, brokerId: number): Outcome {
-  return refused(
+  return rejected(
     'BROKER_FENCED',
     `broker ${brokerId} was fenced by forced recovery ${tables.lost.get(brokerId)}: start it with an empty data directory and an empty database, and add it as a new broker`,
     'broker_id',
@@ -89,7 +89,7 @@ function fenced(tables: ClusterTables, brokerId: number): Outcome {
 function levelMisfit(tables: ClusterTables, features: FeatureRange | undefined): Outcome | undefined {
   const { featureLevel } = tables.settings
   if (features === undefined || supports(features, featureLevel)) return undefined
-  return refused(
+  return rejected(
     'UNSUPPORTED_VERSION',
     `the cluster is at feature level ${featureLevel}, but the broker supports levels ${features.min} to ${features.max}`,
     'port',
@@ -99,11 +99,11 @@ function levelMisfit(tables: ClusterTables, features: FeatureRange | undefined):
 export function changeBroker(tables: ClusterTables, command: BrokerStateCommand): Outcome {
   const broker = tables.brokers.get(command.brokerId)
   if (broker === undefined)
-    return refused('BROKER_NOT_FOUND', `broker ${command.brokerId} does not exist`, 'broker_id')
+    return rejected('BROKER_NOT_FOUND', `broker ${command.brokerId} does not exist`, 'broker_id')
   const leaves = command.kind === 'remove-broker' || isLeaving(command)
   const stay = [...tables.brokers.values()].filter((it) => it.id !== broker.id && !isLeaving(it))
   if (leaves && stay.length === 0)
-    return refused(
+    return rejected(
       'LAST_BROKER',
       `broker ${broker.id} cannot be removed: no other broker would remain`,
       'broker_id',
@@ -112,7 +112,7 @@ export function changeBroker(tables: ClusterTables, command: BrokerStateCommand)
   if (command.kind === 'set-broker-state') {
     if (tables.lost.has(broker.id)) return fenced(tables, broker.id)
     const missing = command.state === 'removing' ? missedWithout(tables, broker.id) : undefined
-    if (missing !== undefined) return refused('NOT_ENOUGH_BROKERS', missing, 'broker_id')
+    if (missing !== undefined) return rejected('NOT_ENOUGH_BROKERS', missing, 'broker_id')
     const changed = { ...broker, state: command.state }
     tables.brokers.set(broker.id, changed)
     const reason = `from ${broker.state} to ${changed.state}`
@@ -141,7 +141,7 @@ function missedWithout(tables: ClusterTables, brokerId: BrokerId): string | unde
 function removeBroker(tables: ClusterTables, brokerId: BrokerId): Outcome | PartitionInfo[] {
   for (const partition of tables.partitions.values())
     if (isHolder(partition, brokerId))
-      return refused('BROKER_IN_USE', `broker ${brokerId} holds a replica of ${partition.name}`, 'broker_id')
+      return rejected('BROKER_IN_USE', `broker ${brokerId} holds a replica of ${partition.name}`, 'broker_id')
   const partitions: PartitionInfo[] = []
   for (const partition of [...tables.partitions.values()]) {
     const changed = forgetBroker(partition, brokerId)

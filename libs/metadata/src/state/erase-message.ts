@@ -1,5 +1,5 @@
 import type { PartitionInfo } from '../entities/entities.js'
-import { type CommandOf, type Outcome, refused } from './outcome.js'
+import { type CommandOf, type Outcome, rejected } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 
 /** Maximum number of erased offsets per partition. Every broker and manager holds them in memory. */
@@ -14,11 +14,11 @@ export function eraseMessage(tables: ClusterTables, command: CommandOf<'erase-me
   const { groupId, offset, logStart } = command
   const partition = tables.partitions.get(groupId)
   if (partition === undefined)
-    return refused('PARTITION_NOT_FOUND', `no partition has Raft group id ${groupId}`, 'partition')
+    return rejected('PARTITION_NOT_FOUND', `no partition has Raft group id ${groupId}`, 'partition')
   const erased = erasedFrom(partition, logStart)
   if (erased.includes(offset)) return { result: {}, changes: {} }
   if (erased.length >= ERASED_MESSAGES_MAX)
-    return refused(
+    return rejected(
       'INVALID_REQUEST',
       `${partition.name} already has ${ERASED_MESSAGES_MAX} erased messages.`,
       'offset',

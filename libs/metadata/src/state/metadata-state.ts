@@ -33,7 +33,7 @@ import {
 import { eraseMessage } from './erase-message.js'
 import { addBroker, bootstrap, changeBroker, updateBroker } from './broker-commands.js'
 import type { HealthTable } from './health-table.js'
-import { type MetadataResult, type Outcome, refused } from './outcome.js'
+import { type MetadataResult, type Outcome, rejected } from './outcome.js'
 import { beginRecovery, endRecovery, recoverPartitions } from './recovery-commands.js'
 import { changePlan, changeReplicas } from './replica-commands.js'
 import { changeSettings, raiseFeatureLevel } from './settings-commands.js'
@@ -266,11 +266,11 @@ export class MetadataState {
   }
 
   /** Returns a rejection if the command needs a higher feature level than the cluster's, and otherwise `undefined`. */
-  levelRefusal(command: MetadataCommand): MetadataResult | undefined {
+  levelRejection(command: MetadataCommand): MetadataResult | undefined {
     const level = levelOf(command)
     const { featureLevel } = this.#tables.settings
     if (level <= featureLevel) return undefined
-    return refused(
+    return rejected(
       'UNSUPPORTED_VERSION',
       `${command.kind} needs feature level ${level}, but the cluster is at ${featureLevel}: upgrade every broker, then raise the feature level`,
     ).result
@@ -287,8 +287,8 @@ export class MetadataState {
   }
 
   #carryOut(command: MetadataCommand): Outcome {
-    const refusal = this.levelRefusal(command)
-    if (refusal !== undefined) return { result: refusal, changes: {} }
+    const rejection = this.levelRejection(command)
+    if (rejection !== undefined) return { result: rejection, changes: {} }
     switch (command.kind) {
       case 'bootstrap':
         return bootstrap(this.#tables, command)

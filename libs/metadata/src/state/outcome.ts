@@ -24,7 +24,7 @@ export interface Outcome {
 
 export type CommandOf<K extends MetadataCommand['kind']> = Extract<MetadataCommand, { kind: K }>
 
-export function refused(code: ErrorCode, message: string, field?: string): Outcome {
+export function rejected(code: ErrorCode, message: string, field?: string): Outcome {
   return {
     result: { error: { code, message, outcome: 'no', ...(field === undefined ? {} : { field }) } },
     changes: {},

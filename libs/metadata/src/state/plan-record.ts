@@ -2,7 +2,7 @@ import type { BrokerId } from '@sluice/domain'
 import { unreachable } from '@sluice/foundation'
 import type { PlanCommand } from '../command/command.js'
 import type { PartitionInfo } from '../entities/entities.js'
-import { isRefusal, type MoveRefusal, startMove } from '../entities/replica-move.js'
+import { isRejection, type MoveRejection, startMove } from '../entities/replica-move.js'
 import {
   type BalancePlan,
   isRunning,
@@ -37,7 +37,7 @@ export class PlanRecord {
     return this.#newest
   }
 
-  carryOut(command: PlanCommand, subjects: PlanSubjects): { readonly planId: number } | MoveRefusal {
+  carryOut(command: PlanCommand, subjects: PlanSubjects): { readonly planId: number } | MoveRejection {
     if (command.kind === 'start-plan') return this.#start(command)
     const plan = this.#newest
     if (plan?.id !== command.planId || !isRunning(plan))
@@ -77,7 +77,7 @@ export class PlanRecord {
     this.#newest = snapshot?.newest
   }
 
-  #start(command: Extract<PlanCommand, { kind: 'start-plan' }>): { readonly planId: number } | MoveRefusal {
+  #start(command: Extract<PlanCommand, { kind: 'start-plan' }>): { readonly planId: number } | MoveRejection {
     if (isRunning(this.#newest))
       return {
         code: 'PLAN_RUNNING',
@@ -130,7 +130,7 @@ function started(move: PlannedMove, { step, subjects }: StepContext): PlannedMov
   const unknown = move.to.find((id) => !subjects.knowsBroker(id))
   if (unknown !== undefined) return skipped(`broker ${unknown} is gone`)
   const changed = startMove(partition, move.to, step.at)
-  if (isRefusal(changed)) return skipped(changed.message)
+  if (isRejection(changed)) return skipped(changed.message)
   subjects.replace(partition, changed)
   if (changed.move === undefined) return { ...move, state: 'done', since: step.at }
   return { ...move, state: 'moving', since: step.at, moveId: changed.moveId }
@@ -144,7 +144,7 @@ function undone(move: PlannedMove, { step, subjects, isCancelling }: StepContext
   // Older clients match on this wording.
   if (partition.moveId !== move.moveId) return failed('its replicas are being changed by somebody else')
   const changed = startMove(partition, partition.replicas, step.at)
-  if (isRefusal(changed)) return failed(changed.message)
+  if (isRejection(changed)) return failed(changed.message)
   subjects.replace(partition, changed)
   // The reason is replicated state, so 0.3.0 brokers must compute the same text.
   // Older clients match on this wording.

@@ -3,7 +3,7 @@ import type { AuditEvent } from '../entities/audit-trail.js'
 import type { BrokerInfo, PartitionInfo, RecoveryInfo } from '../entities/entities.js'
 import { isLeaving } from '../entities/leaving.js'
 import { forceReplicas } from '../entities/replica-move.js'
-import { type CommandOf, type Outcome, refused } from './outcome.js'
+import { type CommandOf, type Outcome, rejected } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 
 /** Maximum number of forced recoveries. Their records are kept permanently, and each requires an operator. */
@@ -23,13 +23,13 @@ export function beginRecovery(tables: ClusterTables, command: CommandOf<'begin-r
   const known = tables.recoveries.get(planId)
   if (known !== undefined) return { result: { planId }, changes: {} }
   if (tables.recoveries.size >= RECOVERIES_MAX)
-    return refused(
+    return rejected(
       'RECOVERY_REFUSED',
       `this cluster has reached its limit of ${RECOVERIES_MAX} forced recoveries`,
     )
   const lost = command.lost as readonly BrokerId[]
   const stay = [...tables.brokers.values()].filter((it) => !lost.includes(it.id) && !isLeaving(it))
-  if (stay.length === 0) return refused('LAST_BROKER', 'no broker would remain after this recovery', 'lost')
+  if (stay.length === 0) return rejected('LAST_BROKER', 'no broker would remain after this recovery', 'lost')
   tables.putRecovery({ planId, operator, at, lost })
   const asked = { at, by: operator }
   const auditEvents = [tables.record(asked, 'recovery-begun', `recovery/${planId}`, command.summary)]
@@ -55,7 +55,7 @@ export function recoverPartitions(tables: ClusterTables, command: CommandOf<'rec
     .flatMap(({ replicas }) => replicas)
     .find((id) => !tables.brokers.has(id) || tables.lost.has(id))
   if (unfit !== undefined)
-    return refused(
+    return rejected(
       'RECOVERY_REFUSED',
       `broker ${unfit} is not a surviving broker of this cluster`,
       'replicas',
@@ -100,5 +100,5 @@ function skipIds({ nextIds }: ClusterTables, clientIds: number): void {
 }
 
 function unknownPlan(planId: string): Outcome {
-  return refused('RECOVERY_REFUSED', `no recovery has been started with plan ${planId}`, 'planId')
+  return rejected('RECOVERY_REFUSED', `no recovery has been started with plan ${planId}`, 'planId')
 }

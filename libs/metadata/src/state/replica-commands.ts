@@ -7,22 +7,22 @@ import { DETAILED_AUDIT_LEVEL } from '../entities/feature-level.js'
 import {
   copyDropped,
   finishMove,
-  isRefusal,
-  type MoveRefusal,
+  isRejection,
+  type MoveRejection,
   settleMove,
   startMove,
 } from '../entities/replica-move.js'
 import { planEvents } from '../plan/plan-events.js'
 import type { BalancePlan } from '../plan/plan.js'
-import { type Outcome, refused } from './outcome.js'
+import { type Outcome, rejected } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 
 export function changeReplicas(tables: ClusterTables, command: MoveCommand): Outcome {
   const partition = tables.partitions.get(command.groupId)
   if (partition === undefined)
-    return refused('PARTITION_NOT_FOUND', `no partition has Raft group id ${command.groupId}`, 'groupId')
+    return rejected('PARTITION_NOT_FOUND', `no partition has Raft group id ${command.groupId}`, 'groupId')
   const changed = afterMoveCommand(tables, partition, command)
-  if (isRefusal(changed)) return refused(changed.code, changed.message)
+  if (isRejection(changed)) return rejected(changed.code, changed.message)
   const planBefore = tables.plans.plan
   if (command.kind === 'move-done') tables.plans.moveEnded(command, command.at)
   const result = { moveId: changed.moveId }
@@ -88,7 +88,7 @@ function afterMoveCommand(
   tables: ClusterTables,
   partition: PartitionInfo,
   command: MoveCommand,
-): PartitionInfo | MoveRefusal {
+): PartitionInfo | MoveRejection {
   switch (command.kind) {
     case 'move-replicas': {
       const unknown = command.target.find((id) => !tables.brokers.has(id))
@@ -125,7 +125,7 @@ export function changePlan(tables: ClusterTables, command: PlanCommand): Outcome
       partitions.push(changed)
     },
   })
-  if ('code' in outcome) return refused(outcome.code, outcome.message)
+  if ('code' in outcome) return rejected(outcome.code, outcome.message)
   const auditEvents = tellsEveryStep(tables)
     ? recordPlan(tables, command, before)
     : recordPlanBriefly(tables, command, outcome.planId)

@@ -1,5 +1,5 @@
 import { FIRST_FEATURES, RAISE_TIME_LEVEL, supports } from '../entities/feature-level.js'
-import { type CommandOf, type Outcome, refused } from './outcome.js'
+import { type CommandOf, type Outcome, rejected } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 
 /** Raises the feature level if every broker supports it. Dead brokers count too, because they may return. */
@@ -8,7 +8,7 @@ export function raiseFeatureLevel(tables: ClusterTables, command: CommandOf<'rai
   if (command.level <= featureLevel) return { result: { featureLevel }, changes: {} }
   for (const { id, features = FIRST_FEATURES } of tables.brokers.values())
     if (!supports(features, command.level))
-      return refused(
+      return rejected(
         'UNSUPPORTED_VERSION',
         `broker ${id} supports feature levels ${features.min} to ${features.max}, not ${command.level}: upgrade it first`,
         'feature_level',

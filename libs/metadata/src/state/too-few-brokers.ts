@@ -1,6 +1,6 @@
 import type { BrokerInfo } from '../entities/entities.js'
 import { isLeaving } from '../entities/leaving.js'
-import { type Outcome, refused } from './outcome.js'
+import { type Outcome, rejected } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 
 /** Rejects a new partition because no broker can take a replica. */
@@ -8,13 +8,13 @@ export function noBrokerTakesReplicas(tables: ClusterTables): Outcome {
   const advice = Array.from(tables.brokers.values()).some(({ state }) => state === 'maintenance')
     ? '; to end maintenance on a broker, use POST /broker/{broker_id}/maintenance with "enabled": false'
     : ''
-  return refused('NOT_ENOUGH_BROKERS', `no broker can take a new partition${reasons(tables)}${advice}`)
+  return rejected('NOT_ENOUGH_BROKERS', `no broker can take a new partition${reasons(tables)}${advice}`)
 }
 
 /** Rejects a topic whose replication factor exceeds the number of brokers that can take a replica. */
 export function tooFewBrokers(tables: ClusterTables, replicationFactor: number): Outcome {
   const count = tables.placeable().length
-  return refused(
+  return rejected(
     'NOT_ENOUGH_BROKERS',
     `the replication factor is ${replicationFactor}, but only ${count} of ${tables.brokers.size} brokers can take a replica${reasons(tables)}`,
     'replication_factor',

@@ -2,7 +2,7 @@ import type { TopicName } from '@sluice/domain'
 import type { TopicChange } from '../command/command.js'
 import type { Removal } from '../entities/entities.js'
 import { isClosing, nextToClose, openPartitions } from '../entities/topic-partitions.js'
-import { type CommandOf, type Outcome, refused } from './outcome.js'
+import { type CommandOf, type Outcome, rejected } from './outcome.js'
 import { endMoves } from './replica-commands.js'
 import type { ClusterTables } from './tables.js'
 import { noBrokerTakesReplicas, tooFewBrokers } from './too-few-brokers.js'
@@ -10,9 +10,9 @@ import { withTopicChange } from './topic-change.js'
 
 export function createTopic(tables: ClusterTables, command: CommandOf<'create-topic'>): Outcome {
   if (tables.topics.has(command.topic))
-    return refused('TOPIC_EXISTS', `topic ${command.topic} exists`, 'topic_name')
+    return rejected('TOPIC_EXISTS', `topic ${command.topic} exists`, 'topic_name')
   if (command.partitions > tables.settings.partitionsPerTopicMax)
-    return refused(
+    return rejected(
       'PARTITION_LIMIT',
       `a topic has at most ${tables.settings.partitionsPerTopicMax} partitions`,
       'partitions',
@@ -41,7 +41,7 @@ export function createTopic(tables: ClusterTables, command: CommandOf<'create-to
 export function alterTopic(tables: ClusterTables, command: CommandOf<'alter-topic'>): Outcome {
   const topic = tables.topics.get(command.topic)
   if (topic === undefined)
-    return refused('TOPIC_NOT_FOUND', `topic ${command.topic} does not exist`, 'topic_name')
+    return rejected('TOPIC_NOT_FOUND', `topic ${command.topic} does not exist`, 'topic_name')
   const altered = withTopicChange(topic, command)
   tables.topics.set(topic.name, altered)
   const event = tables.record(command, 'topic-changed', `topic/${topic.name}`, changeText(command))
@@ -51,13 +51,13 @@ export function alterTopic(tables: ClusterTables, command: CommandOf<'alter-topi
 export function closePartition(tables: ClusterTables, command: CommandOf<'close-partition'>): Outcome {
   const topic = tables.topics.get(command.topic)
   if (topic === undefined)
-    return refused('TOPIC_NOT_FOUND', `topic ${command.topic} does not exist`, 'topic_name')
+    return rejected('TOPIC_NOT_FOUND', `topic ${command.topic} does not exist`, 'topic_name')
   const count = openPartitions(topic).length
   if (command.expectedCount !== undefined && command.expectedCount !== count)
     return { result: { closed: false }, changes: {} }
   const partition = nextToClose(topic)
   if (partition === undefined)
-    return refused(
+    return rejected(
       'PARTITION_LIMIT',
       `topic ${topic.name} cannot shrink below the ${topic.keyPartitions} partitions that it was created with, because its keys map to them`,
       'partitions',
@@ -78,10 +78,10 @@ export function removePartition(tables: ClusterTables, command: CommandOf<'remov
   if (partition === undefined) return { result: { removed: false }, changes: {} }
   const topic = tables.topics.get(partition.topic)!
   if (!isClosing(topic, partition.number))
-    return refused('PARTITION_LIMIT', `partition ${partition.name} still accepts messages: close it first`)
+    return rejected('PARTITION_LIMIT', `partition ${partition.name} still accepts messages: close it first`)
   const newest = Math.max(0, ...tables.consumers.of(topic.name))
   if (command.newestConsumer !== undefined && newest > command.newestConsumer)
-    return refused('PARTITION_LIMIT', `consumer ${newest} has not read ${partition.name} yet`)
+    return rejected('PARTITION_LIMIT', `consumer ${newest} has not read ${partition.name} yet`)
   const rest = {
     ...topic,
     partitions: topic.partitions.filter(({ number }) => number !== partition.number),
@@ -110,7 +110,7 @@ export function deleteTopic(tables: ClusterTables, command: CommandOf<'delete-to
   if (command.groupId !== undefined && topic?.partitions[0]?.groupId !== command.groupId)
     return { result: { topic: command.topic }, changes: {} }
   if (topic === undefined)
-    return refused('TOPIC_NOT_FOUND', `topic ${command.topic} does not exist`, 'topic_name')
+    return rejected('TOPIC_NOT_FOUND', `topic ${command.topic} does not exist`, 'topic_name')
   tables.topics.delete(topic.name)
   tables.closing.delete(topic.name)
   const removed: Removal[] = [{ kind: 'topic', name: topic.name }]
@@ -135,12 +135,12 @@ export function deleteTopic(tables: ClusterTables, command: CommandOf<'delete-to
 export function addPartition(tables: ClusterTables, command: CommandOf<'add-partition'>): Outcome {
   const topic = tables.topics.get(command.topic)
   if (topic === undefined)
-    return refused('TOPIC_NOT_FOUND', `topic ${command.topic} does not exist`, 'topic_name')
+    return rejected('TOPIC_NOT_FOUND', `topic ${command.topic} does not exist`, 'topic_name')
   const count = openPartitions(topic).length
   if (command.expectedCount !== undefined && command.expectedCount !== count)
     return { result: { partition: count, added: false }, changes: {} }
   if (count >= tables.settings.partitionsPerTopicMax)
-    return refused(
+    return rejected(
       'PARTITION_LIMIT',
       `topic ${topic.name} has ${count} partitions, which is the limit`,
       'topic_name',

@@ -148,15 +148,15 @@ export class LeaseTable {
    * @returns the messages that could not be settled
    */
   settle(settlement: Settlement, messages: readonly LeasedMessages[], logStart: number): LeasedMessages[] {
-    const refused: LeasedMessages[] = []
+    const rejected: LeasedMessages[] = []
     for (const { requestId, from, to } of messages)
       for (const lease of this.#index.within(from, to)) {
         const end = lease.state === 'blocked' ? lease.from + 1 : lease.to
         if (lease.state !== 'blocked' && lease.requestId === requestId && maySettle(lease, settlement))
           this.#put(settled(this.#cutOut(lease, from, to), settlement), logStart)
-        else refused.push({ requestId, from: Math.max(from, lease.from), to: Math.min(to, end) })
+        else rejected.push({ requestId, from: Math.max(from, lease.from), to: Math.min(to, end) })
       }
-    return refused
+    return rejected
   }
 
   /**

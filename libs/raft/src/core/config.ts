@@ -1,7 +1,7 @@
 import { invariant, type Random } from '@sluice/foundation'
 import type { Configuration, HardState, LogIndex, LogView, NodeId, RaftGroupId } from './types.js'
 import type { ConfigurationPool } from './configuration-pool.js'
-import { refusalOf, simpleConfiguration } from './configuration.js'
+import { rejectionOf, simpleConfiguration } from './configuration.js'
 
 export interface CoreConfig {
   readonly id: NodeId
@@ -76,7 +76,7 @@ export function limitsOf(given: Partial<CoreLimits>): CoreLimits {
 export function initialConfiguration(config: CoreConfig): Configuration {
   const configuration = simpleConfiguration(config.voters, config.learners)
   if (config.voters.length === 0) return configuration
-  const refusal = refusalOf(configuration)
-  invariant(refusal === undefined, refusal ?? '')
+  const rejection = rejectionOf(configuration)
+  invariant(rejection === undefined, rejection ?? '')
   return configuration
 }

@@ -74,13 +74,13 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration {
   )
   const [voters, votersOutgoing, learners, promotable] = lists as [NodeId[], NodeId[], NodeId[], NodeId[]]
   const configuration = { voters, votersOutgoing, learners, promotable, context: bytes.slice(at) }
-  const refusal = refusalOf(configuration)
-  if (refusal !== undefined) throw new ConfigurationError(refusal)
+  const rejection = rejectionOf(configuration)
+  if (rejection !== undefined) throw new ConfigurationError(rejection)
   return configuration
 }
 
 /** Returns the reason why the configuration is invalid, or `undefined` if it is valid. */
-export function refusalOf(configuration: Configuration): string | undefined {
+export function rejectionOf(configuration: Configuration): string | undefined {
   const { voters, votersOutgoing, learners, promotable, context } = configuration
   if (voters.length === 0) return 'a group must have at least one voter'
   if (membersOf(configuration).length > MEMBERS_MAX) return `a group can have at most ${MEMBERS_MAX} members`

@@ -1,13 +1,13 @@
 import { invariant, unreachable } from '@sluice/foundation'
 import type { CoreConfig } from './config.js'
 import { ConfigurationError, type ConfigurationChange, decodeConfiguration } from './configuration.js'
-import { appendForced, type ForcedConfiguration, type ForceResult, refusalToForce } from './forced.js'
+import { appendForced, type ForcedConfiguration, type ForceResult, rejectionToForce } from './forced.js'
 import { Election, type ElectionKind } from './election.js'
 import {
   acknowledge,
   receiveAppend,
   receiveHeartbeat,
-  refuseStaleLeader,
+  rejectStaleLeader,
   restoreSnapshot,
 } from './follower.js'
 import { ForwardedReads } from './forwarded-reads.js'
@@ -38,7 +38,7 @@ import {
   type SnapshotMeta,
   type Term,
 } from './types.js'
-import { respondToVoteRequest, refuseVoteRequest } from './voter.js'
+import { respondToVoteRequest, rejectVoteRequest } from './voter.js'
 
 export type ReadIndexResult =
   | { readonly kind: 'accepted' }
@@ -234,15 +234,15 @@ export class RaftCore {
    */
   forceConfiguration(forced: ForcedConfiguration): ForceResult {
     const state = this.#state
-    const refusal = refusalToForce(state, forced, { isRecovering: this.#recovery !== undefined })
-    if (refusal !== undefined) return refusal
+    const rejection = rejectionToForce(state, forced, { isRecovering: this.#recovery !== undefined })
+    if (rejection !== undefined) return rejection
     this.wake()
     this.#follow(forced.term, 0)
     return appendForced(state, forced)
   }
 
   /**
-   * Requests a read index. The result appears in the output's `reads` or `readsRefused`. A follower forwards the
+   * Requests a read index. The result appears in the output's `reads` or `readsRejected`. A follower forwards the
    * request to the leader. The caller chooses the token, and must not reuse it.
    */
   readIndex(token: number): ReadIndexResult {
@@ -287,7 +287,7 @@ export class RaftCore {
       this.#leader.unreachable(peer)
     } else if (peer !== 0 && peer === this.#state.leader) {
       this.wake()
-      this.#forwardedReads?.refuseAll()
+      this.#forwardedReads?.rejectAll()
       this.#state.forgetLeader()
     }
   }
@@ -405,7 +405,7 @@ export class RaftCore {
       applyTo: this.#applyingTo,
       snapshotTo: state.outgoing.takeSnapshotTo(),
       reads: state.outgoing.takeReads(),
-      readsRefused: state.outgoing.takeReadsRefused(),
+      readsRefused: state.outgoing.takeReadsRejected(),
       stateChanged: state.takeChanged(),
     }
   }
@@ -444,11 +444,11 @@ export class RaftCore {
     switch (message.kind) {
       case MessageKind.APPEND:
       case MessageKind.HEARTBEAT:
-        refuseStaleLeader(this.#state, message)
+        rejectStaleLeader(this.#state, message)
         break
       case MessageKind.PRE_VOTE:
       case MessageKind.VOTE:
-        refuseVoteRequest(this.#state, message)
+        rejectVoteRequest(this.#state, message)
         break
       default:
     }
@@ -483,7 +483,7 @@ export class RaftCore {
     switch (message.kind) {
       case MessageKind.PRE_VOTE:
       case MessageKind.VOTE:
-        if (this.#recovery?.mayVoteFor(message.from) === false) refuseVoteRequest(this.#state, message)
+        if (this.#recovery?.mayVoteFor(message.from) === false) rejectVoteRequest(this.#state, message)
         else respondToVoteRequest(this.#state, message)
         break
       case MessageKind.PRE_VOTE_RESPONSE:
@@ -496,7 +496,7 @@ export class RaftCore {
       case MessageKind.HEARTBEAT:
         if (this.#hearLeader(message.from)) receiveHeartbeat(this.#state, this.#asFarAsKnown(message))
         // A quiesced group gets no ticks, so forwarded reads whose requests were lost would never time out.
-        if (this.#state.isQuiesced) this.#forwardedReads?.refuseAll()
+        if (this.#state.isQuiesced) this.#forwardedReads?.rejectAll()
         break
       case MessageKind.APPEND_RESPONSE:
         this.#leader?.receiveAppendResponse(message)
@@ -606,7 +606,7 @@ export class RaftCore {
   }
 
   #startElection(kind: ElectionKind): void {
-    this.#forwardedReads?.refuseAll()
+    this.#forwardedReads?.rejectAll()
     if (kind === 'pre-vote') this.#state.becomePreCandidate()
     else this.#state.becomeCandidate()
     this.#election = new Election(this.#state, kind)
@@ -632,7 +632,7 @@ export class RaftCore {
     this.#leader?.abandon()
     this.#leader = undefined
     this.#election = undefined
-    this.#forwardedReads?.refuseAll()
+    this.#forwardedReads?.rejectAll()
     this.#state.becomeFollower(term, leader)
   }
 }

@@ -26,7 +26,7 @@ export function receiveAppend(state: NodeState, message: RaftMessage, entries: r
   // That also keeps it out of the truncated prefix.
   const skipped = Math.max(0, state.commit - message.index)
   if (skipped === 0 && state.log.term(message.index) !== message.logTerm) {
-    refuse(state, message)
+    reject(state, message)
     return
   }
   let at = skipped
@@ -79,7 +79,7 @@ export function restoreSnapshot(state: NodeState, snapshot: SnapshotMeta): void 
 /**
  * Rejects a message from a leader of an earlier term, which makes it step down. A pre-vote would not have that effect.
  */
-export function refuseStaleLeader(state: NodeState, message: RaftMessage): void {
+export function rejectStaleLeader(state: NodeState, message: RaftMessage): void {
   state.outgoing.sendAfterPersist({
     ...BLANK,
     kind: MessageKind.APPEND_RESPONSE,
@@ -102,7 +102,7 @@ export function acknowledge(state: NodeState, message: Pick<RaftMessage, 'from'>
   })
 }
 
-function refuse(state: NodeState, message: RaftMessage): void {
+function reject(state: NodeState, message: RaftMessage): void {
   const hint = state.log.conflictBackOff({ index: message.index, term: message.logTerm })
   state.outgoing.sendAfterPersist({
     ...BLANK,

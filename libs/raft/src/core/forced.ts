@@ -1,4 +1,4 @@
-import { encodeConfiguration, isJoint, refusalOf } from './configuration.js'
+import { encodeConfiguration, isJoint, rejectionOf } from './configuration.js'
 import type { NodeState } from './node-state.js'
 import { type Configuration, EntryKind, type LogIndex, type NodeId, type Term } from './types.js'
 
@@ -24,13 +24,13 @@ export type ForceResult =
   | { readonly kind: 'invalid'; readonly reason: string }
 
 /** Returns the reason why the configuration cannot be forced on this node now, if there is one. */
-export function refusalToForce(
+export function rejectionToForce(
   state: NodeState,
   { configuration, term, lastIndex, lastTerm }: ForcedConfiguration,
   { isRecovering }: { readonly isRecovering: boolean },
 ): Exclude<ForceResult, { readonly kind: 'forced' }> | undefined {
   const { log, leader, id } = state
-  const reason = refusalOf(configuration)
+  const reason = rejectionOf(configuration)
   if (reason !== undefined) return { kind: 'invalid', reason }
   if (isJoint(configuration)) return { kind: 'invalid', reason: 'a forced configuration must not be joint' }
   if (!configuration.voters.includes(id))

@@ -60,22 +60,22 @@ export class ForwardedReads {
     const batch = this.#batches.find(({ number }) => number === response.context)
     if (batch === undefined) return
     this.#batches = this.#batches.filter((other) => other !== batch)
-    if (response.reject) this.#refuse(batch.tokens)
+    if (response.reject) this.#reject(batch.tokens)
     else this.#respond(batch.tokens, response.index)
   }
 
   tick(): void {
     if (this.#batches.length === 0) return
     const limit = this.#state.limits.electionTicks
-    for (const batch of this.#batches) if (++batch.ageTicks >= limit) this.#refuse(batch.tokens)
+    for (const batch of this.#batches) if (++batch.ageTicks >= limit) this.#reject(batch.tokens)
     this.#batches = this.#batches.filter((batch) => batch.ageTicks < limit)
   }
 
   /** Rejects all pending reads. The caller can retry them with the next leader. */
-  refuseAll(): void {
+  rejectAll(): void {
     if (this.#count === 0) return
-    for (const batch of this.#batches) this.#refuse(batch.tokens)
-    this.#refuse(this.#asked)
+    for (const batch of this.#batches) this.#reject(batch.tokens)
+    this.#reject(this.#asked)
     this.#batches = []
     this.#asked = []
   }
@@ -85,8 +85,8 @@ export class ForwardedReads {
     for (const token of tokens) this.#state.outgoing.respondToRead(token, index)
   }
 
-  #refuse(tokens: readonly number[]): void {
+  #reject(tokens: readonly number[]): void {
     this.#count -= tokens.length
-    for (const token of tokens) this.#state.outgoing.refuseRead(token)
+    for (const token of tokens) this.#state.outgoing.rejectRead(token)
   }
 }

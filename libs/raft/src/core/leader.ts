@@ -5,7 +5,7 @@ import {
   isJoint,
   nextConfiguration,
   promoted,
-  refusalOf,
+  rejectionOf,
   sameConfiguration,
   withoutOutgoing,
 } from './configuration.js'
@@ -177,7 +177,7 @@ export class Leader {
     if (this.#changePending) return { kind: 'change-pending' }
     const present = this.#state.membership.configuration
     const next = nextConfiguration(present, change)
-    const reason = refusalOf(next)
+    const reason = rejectionOf(next)
     if (reason !== undefined) return { kind: 'invalid', reason }
     if (sameConfiguration(present, withoutOutgoing(next))) return { kind: 'unchanged' }
     return this.#appendConfiguration(next)
@@ -298,7 +298,7 @@ export class Leader {
 
   /** Rejects all pending reads on step-down, because another node may be the leader. */
   abandon(): void {
-    this.#reads?.refuseAll()
+    this.#reads?.rejectAll()
   }
 
   get #changePending(): boolean {
@@ -389,7 +389,7 @@ export class Leader {
   #settleRead(reader: Reader, index: LogIndex | undefined): void {
     const { id, term, outgoing } = this.#state
     if (reader.from === id) {
-      if (index === undefined) outgoing.refuseRead(reader.token)
+      if (index === undefined) outgoing.rejectRead(reader.token)
       else outgoing.respondToRead(reader.token, index)
       return
     }

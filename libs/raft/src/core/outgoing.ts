@@ -15,7 +15,7 @@ export class Outgoing {
   #now: RaftMessage[] | undefined
   #afterPersist: RaftMessage[] | undefined
   #reads: CompletedRead[] | undefined
-  #readsRefused: number[] | undefined
+  #readsRejected: number[] | undefined
   #snapshotTo: NodeId[] | undefined
 
   get isEmpty(): boolean {
@@ -23,7 +23,7 @@ export class Outgoing {
       this.#now === undefined &&
       this.#afterPersist === undefined &&
       this.#reads === undefined &&
-      this.#readsRefused === undefined &&
+      this.#readsRejected === undefined &&
       this.#snapshotTo === undefined
     )
   }
@@ -45,9 +45,9 @@ export class Outgoing {
     this.#reads.push({ token, index })
   }
 
-  refuseRead(token: number): void {
-    this.#readsRefused ??= []
-    this.#readsRefused.push(token)
+  rejectRead(token: number): void {
+    this.#readsRejected ??= []
+    this.#readsRejected.push(token)
   }
 
   /** Requests a snapshot for a peer that needs entries from the truncated prefix. */
@@ -74,9 +74,9 @@ export class Outgoing {
     return taken
   }
 
-  takeReadsRefused(): readonly number[] {
-    const taken = this.#readsRefused ?? NONE
-    this.#readsRefused = undefined
+  takeReadsRejected(): readonly number[] {
+    const taken = this.#readsRejected ?? NONE
+    this.#readsRejected = undefined
     return taken
   }
 

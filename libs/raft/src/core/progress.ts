@@ -97,7 +97,7 @@ export class Progress implements PeerProgress {
    *
    * @param agreement the highest index at which the two logs may match
    */
-  refuse(rejected: LogIndex, agreement: LogIndex): boolean {
+  reject(rejected: LogIndex, agreement: LogIndex): boolean {
     if (this.state === 'replicate') {
       if (rejected <= this.match) return false
       this.probe()

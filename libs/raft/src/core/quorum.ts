@@ -75,11 +75,11 @@ export function electionTally(configuration: Configuration, responses: ReadonlyM
 
 function tallyOf(voters: readonly NodeId[], responses: ReadonlyMap<NodeId, boolean>): Tally {
   let granted = 0
-  let refused = 0
+  let rejected = 0
   for (const voter of voters) {
     const response = responses.get(voter)
     if (response === true) granted++
-    else if (response === false) refused++
+    else if (response === false) rejected++
   }
-  return tally({ granted, refused, voterCount: voters.length })
+  return tally({ granted, refused: rejected, voterCount: voters.length })
 }

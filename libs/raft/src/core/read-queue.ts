@@ -76,7 +76,7 @@ export class ReadQueue {
     }
   }
 
-  refuseAll(): void {
+  rejectAll(): void {
     const readers = [...this.#rounds.flatMap((round) => round.readers), ...this.#asked]
     this.#rounds.length = 0
     this.#asked = []

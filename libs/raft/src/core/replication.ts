@@ -49,7 +49,7 @@ export class Replication {
       return true
     }
     const agreement = this.#state.log.conflictBackOff({ index: response.hint, term: response.hintTerm })
-    return progress.refuse(response.index, agreement.index)
+    return progress.reject(response.index, agreement.index)
   }
 
   /**

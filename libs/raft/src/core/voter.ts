@@ -22,7 +22,7 @@ export function respondToVoteRequest(state: NodeState, request: RaftMessage): vo
 }
 
 /** Rejects a vote request. A candidate from an earlier term learns the current term from the response. */
-export function refuseVoteRequest(state: NodeState, request: RaftMessage): void {
+export function rejectVoteRequest(state: NodeState, request: RaftMessage): void {
   respond(state, request, false)
 }
 

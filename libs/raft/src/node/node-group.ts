@@ -214,13 +214,13 @@ export class NodeGroup {
         if (outcome.kind === 'applied') resolve(outcome.result)
         else reject(outcome.error)
       }
-      const refusal = this.#refusalOf(payload, signal)
-      const sequence = refusal === undefined ? this.#pending.add(payload, settle) : undefined
+      const rejection = this.#rejectionOf(payload, signal)
+      const sequence = rejection === undefined ? this.#pending.add(payload, settle) : undefined
       const abort = (): void => {
         if (sequence !== undefined) this.#pending.abort(sequence, abortReason(signal))
       }
       if (sequence === undefined) {
-        reject(refusal ?? new CommandFailedError('QUEUE_FULL', 'no'))
+        reject(rejection ?? new CommandFailedError('QUEUE_FULL', 'no'))
         return
       }
       stopListening = onAbort(signal, abort)
@@ -291,7 +291,7 @@ export class NodeGroup {
     })
   }
 
-  #refusalOf(payload: Uint8Array, signal: AbortSignal | undefined): Error | undefined {
+  #rejectionOf(payload: Uint8Array, signal: AbortSignal | undefined): Error | undefined {
     const sizeBytesMax = this.#environment.config.commandBytesMax
     if (this.#closed) return new CommandFailedError('DESTROYED', 'no')
     if (signal?.aborted === true) return new CommandFailedError(abortReason(signal), 'no')

@@ -60,7 +60,7 @@ export class OperatorService {
         )
       return encodeAdminResponse(await this.perform(request))
     } catch (error) {
-      return encodeAdminResponse(refusalOf(error))
+      return encodeAdminResponse(rejectionOf(error))
     }
   }
 
@@ -69,7 +69,7 @@ export class OperatorService {
     try {
       return encodeAdminResponse(await this.#performHere(decodeAdminRequest(payload)))
     } catch (error) {
-      return encodeAdminResponse(refusalOf(error))
+      return encodeAdminResponse(rejectionOf(error))
     }
   }
 
@@ -240,7 +240,7 @@ function withLimit<T>(limitMs: number, start: (done: (value: T) => void) => void
   })
 }
 
-function refusalOf(error: unknown): AdminResponse {
+function rejectionOf(error: unknown): AdminResponse {
   if (error instanceof CommandFailedError)
     return { kind: 'refused', code: error.reason, outcome: error.outcome, message: error.message }
   const code = error instanceof SyncObjectError ? error.code : 'FAILED'

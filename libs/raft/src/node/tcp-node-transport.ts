@@ -2,7 +2,7 @@ import { messageOf } from '@sluice/foundation'
 import type { NodeId } from '../core/types.js'
 import type { FramePriority } from '../host/outbox.js'
 import { type PeerHello, RECOVERS_SINCE_VERSION } from '../transport/hello.js'
-import { type RefusalReport, TcpTransport } from '../transport/tcp-transport.js'
+import { type RejectionReport, TcpTransport } from '../transport/tcp-transport.js'
 import { TransportError } from '../transport/transport-error.js'
 import {
   type AdmitResponse,
@@ -51,7 +51,7 @@ class TcpNodeTransport implements NodeTransport {
           onMessage: (peer, frame) => handlers.frame(peer, frame),
           onRequest: (from, payload) =>
             from.role === 'admin' ? handlers.admin(payload) : handlers.request(from.id, payload),
-          onRefused: (report) => this.#refused(report),
+          onRefused: (report) => this.#rejected(report),
           onBindRetry: (cause) => this.#parts.handlers.notBound(this.#bindError(cause)),
         },
         signal,
@@ -122,7 +122,7 @@ class TcpNodeTransport implements NodeTransport {
     this.#names.delete(peer)
   }
 
-  #refused(report: RefusalReport): void {
+  #rejected(report: RejectionReport): void {
     const { by, code, message, remoteAddress } = report
     const peer = (report.peer === undefined ? undefined : this.#nameOf(report.peer)) ?? remoteAddress
     this.#parts.onEvent({ kind: 'peer-refused', by, peer, code, message })

@@ -12,13 +12,13 @@ export const SnapshotFrameKind = {
   CANCEL: 3,
   ACCEPT: 4,
   ACK: 5,
-  REFUSE: 6,
+  REJECT: 6,
   DONE: 7,
 } as const
 export type SnapshotFrameKind = (typeof SnapshotFrameKind)[keyof typeof SnapshotFrameKind]
 
 /** The reasons why a receiver rejects a snapshot. */
-export const SnapshotRefusal = {
+export const SnapshotRejection = {
   /** The receiver has a different incarnation of the group. */
   FOREIGN_GROUP: 1,
   UNKNOWN_GROUP: 2,
@@ -36,7 +36,7 @@ export const SnapshotRefusal = {
   /** The received data does not match the offer. */
   DAMAGED: 9,
 } as const
-export type SnapshotRefusal = (typeof SnapshotRefusal)[keyof typeof SnapshotRefusal]
+export type SnapshotRejection = (typeof SnapshotRejection)[keyof typeof SnapshotRejection]
 
 /** Identifies a transfer of one sender. `epoch` is random for each process start, and `sequence` counts from 1. */
 export interface TransferId {
@@ -80,9 +80,9 @@ interface AckFrame extends FrameHead {
   readonly isGap: boolean
 }
 
-interface RefuseFrame extends FrameHead {
-  readonly kind: typeof SnapshotFrameKind.REFUSE
-  readonly reason: SnapshotRefusal
+interface RejectFrame extends FrameHead {
+  readonly kind: typeof SnapshotFrameKind.REJECT
+  readonly reason: SnapshotRejection
 }
 
 export interface CancelFrame extends FrameHead {
@@ -96,7 +96,7 @@ interface DoneFrame extends FrameHead {
 /** A frame that the sender of a snapshot sends. */
 export type SenderFrame = OfferFrame | ChunkFrame | CancelFrame
 /** A frame that the receiver of a snapshot sends. */
-export type ReceiverFrame = AcceptFrame | AckFrame | RefuseFrame | DoneFrame
+export type ReceiverFrame = AcceptFrame | AckFrame | RejectFrame | DoneFrame
 export type SnapshotFrame = SenderFrame | ReceiverFrame
 
 /*
@@ -121,7 +121,7 @@ const OFFSET_FRAME_BYTES = HEAD_BYTES + 8
 export const CHUNK_FRAME_BYTES_MAX = 128 * 1024
 
 const KINDS: ReadonlySet<number> = new Set(Object.values(SnapshotFrameKind))
-const REFUSALS: ReadonlySet<number> = new Set(Object.values(SnapshotRefusal))
+const REJECTIONS: ReadonlySet<number> = new Set(Object.values(SnapshotRejection))
 
 export function encodeSnapshotFrame(frame: SnapshotFrame): Uint8Array {
   const bytes = new Uint8Array(sizeOf(frame))
@@ -146,7 +146,7 @@ export function encodeSnapshotFrame(frame: SnapshotFrame): Uint8Array {
     case SnapshotFrameKind.ACK:
       view.setFloat64(HEAD_BYTES, frame.offset, true)
       break
-    case SnapshotFrameKind.REFUSE:
+    case SnapshotFrameKind.REJECT:
     case SnapshotFrameKind.CANCEL:
     case SnapshotFrameKind.DONE:
       break
@@ -192,9 +192,9 @@ export function decodeSnapshotFrame(bytes: Uint8Array): SnapshotFrame {
     case SnapshotFrameKind.ACK:
       exactly(bytes, OFFSET_FRAME_BYTES)
       return { kind, ...head, offset: natural(view, HEAD_BYTES), isGap: flag(flags) }
-    case SnapshotFrameKind.REFUSE:
+    case SnapshotFrameKind.REJECT:
       exactly(bytes, HEAD_BYTES)
-      if (!isRefusal(flags)) throw new RaftDecodeError(`unknown snapshot rejection reason ${flags}`)
+      if (!isRejection(flags)) throw new RaftDecodeError(`unknown snapshot rejection reason ${flags}`)
       return { kind, ...head, reason: flags }
     case SnapshotFrameKind.CANCEL:
     case SnapshotFrameKind.DONE:
@@ -219,7 +219,7 @@ function sizeOf(frame: SnapshotFrame): number {
     case SnapshotFrameKind.ACCEPT:
     case SnapshotFrameKind.ACK:
       return OFFSET_FRAME_BYTES
-    case SnapshotFrameKind.REFUSE:
+    case SnapshotFrameKind.REJECT:
     case SnapshotFrameKind.CANCEL:
     case SnapshotFrameKind.DONE:
       return HEAD_BYTES
@@ -231,7 +231,7 @@ function sizeOf(frame: SnapshotFrame): number {
 function flagsOf(frame: SnapshotFrame): number {
   if (frame.kind === SnapshotFrameKind.OFFER) return frame.content.crc === undefined ? 0 : 1
   if (frame.kind === SnapshotFrameKind.ACK) return frame.isGap ? 1 : 0
-  return frame.kind === SnapshotFrameKind.REFUSE ? frame.reason : 0
+  return frame.kind === SnapshotFrameKind.REJECT ? frame.reason : 0
 }
 
 function putOffer(bytes: Uint8Array, view: DataView, { uuid, term, meta, content }: OfferFrame): void {
@@ -314,6 +314,6 @@ function isKind(value: number): value is SnapshotFrameKind {
   return KINDS.has(value)
 }
 
-function isRefusal(value: number): value is SnapshotRefusal {
-  return REFUSALS.has(value)
+function isRejection(value: number): value is SnapshotRejection {
+  return REJECTIONS.has(value)
 }

@@ -6,7 +6,7 @@ import {
   SnapshotCorruptError,
   SnapshotTooLargeError,
 } from './errors.js'
-import { SnapshotRefusal } from './frame.js'
+import { SnapshotRejection } from './frame.js'
 import type { IncomingSnapshot } from './incoming-snapshot.js'
 import type { ContentSource } from './snapshot-content.js'
 import type { ReceptionKey } from './reception.js'
@@ -21,7 +21,7 @@ interface IncomingFilesHandlers {
   opened(key: ReceptionKey, offset: number): void
   written(key: ReceptionKey, offset: number): void
   finished(key: ReceptionKey, source: ContentSource): void
-  failed(key: ReceptionKey, reason: SnapshotRefusal, error: Error): void
+  failed(key: ReceptionKey, reason: SnapshotRejection, error: Error): void
   /** Reports a bug, which is fatal. */
   broken(error: Error): void
 }
@@ -62,7 +62,7 @@ export class IncomingFiles {
     } catch (error) {
       if (error instanceof InvariantError) throw error
       this.#open.delete(key)
-      report = () => this.#handlers.failed(key, refusalFor(error), toError(error))
+      report = () => this.#handlers.failed(key, rejectionFor(error), toError(error))
     }
     report()
   }
@@ -95,9 +95,10 @@ export class IncomingFiles {
   }
 }
 
-function refusalFor(error: unknown): SnapshotRefusal {
-  if (error instanceof SnapshotBusyError || error instanceof SnapshotClosedError) return SnapshotRefusal.BUSY
-  if (error instanceof SnapshotTooLargeError) return SnapshotRefusal.TOO_LARGE
-  if (error instanceof SnapshotCorruptError) return SnapshotRefusal.DAMAGED
-  return SnapshotRefusal.STORAGE
+function rejectionFor(error: unknown): SnapshotRejection {
+  if (error instanceof SnapshotBusyError || error instanceof SnapshotClosedError)
+    return SnapshotRejection.BUSY
+  if (error instanceof SnapshotTooLargeError) return SnapshotRejection.TOO_LARGE
+  if (error instanceof SnapshotCorruptError) return SnapshotRejection.DAMAGED
+  return SnapshotRejection.STORAGE
 }

@@ -11,7 +11,7 @@ import {
   type ReceiverFrame,
   type SnapshotFrame,
   SnapshotFrameKind,
-  type SnapshotRefusal,
+  type SnapshotRejection,
 } from './frame.js'
 import { Gate } from './gate.js'
 import { IncomingFiles } from './incoming-files.js'
@@ -160,7 +160,7 @@ export class SnapshotExchange implements SnapshotCarrier {
         break
       case SnapshotFrameKind.ACCEPT:
       case SnapshotFrameKind.ACK:
-      case SnapshotFrameKind.REFUSE:
+      case SnapshotFrameKind.REJECT:
       case SnapshotFrameKind.DONE:
         this.#responded(from, frame)
         break
@@ -284,7 +284,7 @@ export class SnapshotExchange implements SnapshotCarrier {
     this.#options.onReceived(offer.group, from, offer.term, source.meta, delivered)
   }
 
-  #failed(key: ReceptionKey, reason: SnapshotRefusal, error: Error): void {
+  #failed(key: ReceptionKey, reason: SnapshotRejection, error: Error): void {
     const failed = this.#receiver.failed(key, reason)
     if (failed !== undefined) this.#options.onReceiveFailed?.(failed.offer.group, failed.from, error)
   }

@@ -8,7 +8,7 @@ import {
   sameTransfer,
   type SenderFrame,
   SnapshotFrameKind,
-  SnapshotRefusal,
+  SnapshotRejection,
   type TransferId,
 } from './frame.js'
 import { isOf, isSameSnapshot, type Reception, type ReceptionKey } from './reception.js'
@@ -144,12 +144,12 @@ export class SnapshotReceiver {
   }
 
   /** Reports that opening, writing or finishing failed, and that the file was cleaned up. */
-  failed(key: ReceptionKey, reason: SnapshotRefusal): FinishedReception | undefined {
+  failed(key: ReceptionKey, reason: SnapshotRejection): FinishedReception | undefined {
     const reception = this.#byKey(key)
     if (reception === undefined) return undefined
     const { from, offer } = reception
     this.#receptions.delete(offer.group)
-    this.#refuse(from, offer, reason)
+    this.#reject(from, offer, reason)
     return { from, offer }
   }
 
@@ -183,10 +183,10 @@ export class SnapshotReceiver {
       if (reception.phase !== 'opening') this.#respond(reception)
       return
     }
-    const refusal = this.#refusalOf(from, offer, reception)
-    if (refusal === 'ignore') return
-    if (refusal !== undefined) {
-      this.#refuse(from, offer, refusal)
+    const rejection = this.#rejectionOf(from, offer, reception)
+    if (rejection === 'ignore') return
+    if (rejection !== undefined) {
+      this.#reject(from, offer, rejection)
       return
     }
     if (reception === undefined) {
@@ -194,7 +194,7 @@ export class SnapshotReceiver {
       else this.#begin(from, offer)
       return
     }
-    this.#refuse(reception.from, reception.offer, SnapshotRefusal.SUPERSEDED)
+    this.#reject(reception.from, reception.offer, SnapshotRejection.SUPERSEDED)
     if (isSameSnapshot(reception.offer, offer)) {
       reception.from = from
       reception.offer = offer
@@ -207,25 +207,25 @@ export class SnapshotReceiver {
   }
 
   /** Returns the reason to reject the offer of a new transfer, if there is one. */
-  #refusalOf(
+  #rejectionOf(
     from: NodeId,
     offer: OfferFrame,
     reception: Reception | undefined,
-  ): SnapshotRefusal | 'ignore' | undefined {
+  ): SnapshotRejection | 'ignore' | undefined {
     const uuid = this.#uuidOf(offer.group)
-    if (uuid === undefined) return SnapshotRefusal.UNKNOWN_GROUP
-    if (!sameBytes(uuid, offer.uuid)) return SnapshotRefusal.FOREIGN_GROUP
-    if (offer.content.sizeBytes > this.#limits.snapshotBytesMax) return SnapshotRefusal.TOO_LARGE
+    if (uuid === undefined) return SnapshotRejection.UNKNOWN_GROUP
+    if (!sameBytes(uuid, offer.uuid)) return SnapshotRejection.FOREIGN_GROUP
+    if (offer.content.sizeBytes > this.#limits.snapshotBytesMax) return SnapshotRejection.TOO_LARGE
     if (reception === undefined) {
       const isFull = this.#receptions.size >= this.#limits.transfersMax
-      return isFull && !this.#isFinished(from, offer) ? SnapshotRefusal.BUSY : undefined
+      return isFull && !this.#isFinished(from, offer) ? SnapshotRejection.BUSY : undefined
     }
     const present = reception.offer
-    if (offer.term < present.term) return SnapshotRefusal.STALE_TERM
+    if (offer.term < present.term) return SnapshotRejection.STALE_TERM
     // Ignore a delayed offer for a transfer that its sender has since replaced.
     const isOfSender = from === reception.from && offer.transfer.epoch === present.transfer.epoch
     if (isOfSender && offer.transfer.sequence < present.transfer.sequence) return 'ignore'
-    if (reception.phase === 'finishing' || reception.phase === 'delivered') return SnapshotRefusal.BUSY
+    if (reception.phase === 'finishing' || reception.phase === 'delivered') return SnapshotRejection.BUSY
     return undefined
   }
 
@@ -233,7 +233,7 @@ export class SnapshotReceiver {
     const reception = this.#receptions.get(frame.group)
     if (reception === undefined || !isOf(reception, from, frame)) {
       if (this.#isFinished(from, frame)) this.#send(from, { ...headOf(frame), kind: SnapshotFrameKind.DONE })
-      else this.#refuse(from, frame, SnapshotRefusal.UNKNOWN_TRANSFER)
+      else this.#reject(from, frame, SnapshotRejection.UNKNOWN_TRANSFER)
       return
     }
     reception.silentTicks = 0
@@ -245,7 +245,7 @@ export class SnapshotReceiver {
     const { receivedTo, offer } = reception
     const end = frame.offset + frame.data.length
     if (end > offer.content.sizeBytes) {
-      this.#refuse(from, offer, SnapshotRefusal.DAMAGED)
+      this.#reject(from, offer, SnapshotRejection.DAMAGED)
       this.#end(reception, false)
     } else if (end <= receivedTo) this.#acknowledge(reception, reception.writtenTo, false)
     else if (frame.offset > receivedTo) this.#acknowledge(reception, receivedTo, true)
@@ -312,8 +312,8 @@ export class SnapshotReceiver {
     this.#send(from, { ...headOf(offer), kind: SnapshotFrameKind.ACK, offset, isGap })
   }
 
-  #refuse(peer: NodeId, frame: SenderFrame, reason: SnapshotRefusal): void {
-    this.#send(peer, { ...headOf(frame), kind: SnapshotFrameKind.REFUSE, reason })
+  #reject(peer: NodeId, frame: SenderFrame, reason: SnapshotRejection): void {
+    this.#send(peer, { ...headOf(frame), kind: SnapshotFrameKind.REJECT, reason })
   }
 
   #send(peer: NodeId, frame: ReceiverFrame): void {

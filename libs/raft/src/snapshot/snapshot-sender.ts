@@ -6,7 +6,7 @@ import {
   sameTransfer,
   type SenderFrame,
   SnapshotFrameKind,
-  SnapshotRefusal,
+  SnapshotRejection,
   type TransferId,
 } from './frame.js'
 import type { SnapshotContent } from './snapshot-content.js'
@@ -149,7 +149,7 @@ export class SnapshotSender {
     if (this.isEnded || !sameTransfer(frame.transfer, this.transfer)) return
     if ('offset' in frame && frame.offset > this.content.sizeBytes) return
     this.#silentTicks = 0
-    if (frame.kind !== SnapshotFrameKind.REFUSE) this.#busyTicks = undefined
+    if (frame.kind !== SnapshotFrameKind.REJECT) this.#busyTicks = undefined
     switch (frame.kind) {
       case SnapshotFrameKind.ACCEPT:
         this.#accepted(frame.offset)
@@ -157,8 +157,8 @@ export class SnapshotSender {
       case SnapshotFrameKind.ACK:
         this.#acknowledged(frame.offset, frame.isGap)
         break
-      case SnapshotFrameKind.REFUSE:
-        this.#refused(frame.reason)
+      case SnapshotFrameKind.REJECT:
+        this.#rejected(frame.reason)
         break
       case SnapshotFrameKind.DONE:
         this.#end({ kind: 'sent' })
@@ -263,16 +263,16 @@ export class SnapshotSender {
     this.#phase = ackedTo === this.content.sizeBytes ? 'finishing' : 'streaming'
   }
 
-  #refused(reason: SnapshotRefusal): void {
+  #rejected(reason: SnapshotRejection): void {
     const failure = failureOf(reason)
     if (failure !== undefined) {
       this.#fail(failure)
       return
     }
     // The receiver rejects each in-flight chunk separately, and one new offer covers all of them.
-    if (this.#phase === 'offering' && reason === SnapshotRefusal.UNKNOWN_TRANSFER) return
+    if (this.#phase === 'offering' && reason === SnapshotRejection.UNKNOWN_TRANSFER) return
     this.#phase = 'offering'
-    if (reason === SnapshotRefusal.BUSY) {
+    if (reason === SnapshotRejection.BUSY) {
       this.#busyTicks ??= 0
       this.#ticksToOffer = this.#limits.busyTicks
     } else this.#offer()

@@ -1,4 +1,4 @@
-import { SnapshotRefusal } from './frame.js'
+import { SnapshotRejection } from './frame.js'
 
 /** The reasons why a snapshot transfer to a peer fails. */
 export type TransferFailure =
@@ -35,18 +35,18 @@ export class SnapshotTransferError extends Error {
 }
 
 /** Maps a rejection to a transfer failure. Returns `undefined` if the sender should offer the snapshot again. */
-export function failureOf(refusal: SnapshotRefusal): TransferFailure | undefined {
-  return FAILURES[refusal]
+export function failureOf(rejection: SnapshotRejection): TransferFailure | undefined {
+  return FAILURES[rejection]
 }
 
 const FAILURES = {
-  [SnapshotRefusal.FOREIGN_GROUP]: 'foreign-group',
-  [SnapshotRefusal.UNKNOWN_GROUP]: 'unknown-group',
-  [SnapshotRefusal.STALE_TERM]: 'stale-term',
-  [SnapshotRefusal.BUSY]: undefined,
-  [SnapshotRefusal.SUPERSEDED]: 'superseded',
-  [SnapshotRefusal.TOO_LARGE]: 'too-large',
-  [SnapshotRefusal.UNKNOWN_TRANSFER]: undefined,
-  [SnapshotRefusal.STORAGE]: 'receiver-storage',
-  [SnapshotRefusal.DAMAGED]: 'damaged',
-} as const satisfies Record<SnapshotRefusal, TransferFailure | undefined>
+  [SnapshotRejection.FOREIGN_GROUP]: 'foreign-group',
+  [SnapshotRejection.UNKNOWN_GROUP]: 'unknown-group',
+  [SnapshotRejection.STALE_TERM]: 'stale-term',
+  [SnapshotRejection.BUSY]: undefined,
+  [SnapshotRejection.SUPERSEDED]: 'superseded',
+  [SnapshotRejection.TOO_LARGE]: 'too-large',
+  [SnapshotRejection.UNKNOWN_TRANSFER]: undefined,
+  [SnapshotRejection.STORAGE]: 'receiver-storage',
+  [SnapshotRejection.DAMAGED]: 'damaged',
+} as const satisfies Record<SnapshotRejection, TransferFailure | undefined>

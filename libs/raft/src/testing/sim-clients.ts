@@ -53,7 +53,7 @@ export class SimClients {
     const target = this.#cluster.target(where)
     for (const call of calls) incarnation.checks.invoked(call)
     // Rejects calls that never reached a replica.
-    const refuse = (): void => {
+    const reject = (): void => {
       for (const call of calls) {
         call.outcome = 'refused'
         call.answeredAt = this.#counts.events
@@ -61,15 +61,15 @@ export class SimClients {
         incarnation.checks.responded(call)
       }
     }
-    if (target === undefined) refuse()
+    if (target === undefined) reject()
     else
       target.enter(
         () => {
           const replica = target.replica(incarnation.id)
           if (replica?.incarnation === incarnation) run(replica)
-          else refuse()
+          else reject()
         },
-        { dropped: refuse },
+        { dropped: reject },
       )
   }
 }

@@ -1,4 +1,4 @@
-import { refusalOf } from '../core/configuration.js'
+import { rejectionOf } from '../core/configuration.js'
 import type { ConfigurationChange } from '../core/configuration.js'
 import type { Configuration, NodeId } from '../core/types.js'
 import type { Cluster } from './cluster.js'
@@ -142,7 +142,7 @@ export class SimOperator {
       context,
     }
     if (
-      refusalOf(configuration) !== undefined ||
+      rejectionOf(configuration) !== undefined ||
       !this.#cluster.canLive(leader.incarnation.id, configuration)
     )
       return

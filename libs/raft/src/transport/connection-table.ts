@@ -2,7 +2,7 @@ import type { NodeId } from '../core/types.js'
 import type { Connection } from './connection.js'
 import type { PeerHello } from './hello.js'
 import type { Peer } from './peer.js'
-import type { Refusal } from './refusal.js'
+import type { Rejection } from './rejection.js'
 
 /** Tracks the known peers and the open connections. Observers and administrators are called guests. */
 export class ConnectionTable {
@@ -62,7 +62,7 @@ export class ConnectionTable {
   }
 
   /** Returns the reason to reject a hello, if there is one. It is checked again when the handshake completes. */
-  conflict(hello: PeerHello): Refusal | undefined {
+  conflict(hello: PeerHello): Rejection | undefined {
     const { id, role, uuid } = hello
     const peer = this.#peers.get(id)
     if (role === 'node') {
@@ -93,7 +93,7 @@ export class ConnectionTable {
  * from the same process or a later start means that the first is dead. A connection from an earlier start or a
  * different disk comes from a copy of the node, and must not replace it.
  */
-function duplicate(hello: PeerHello, connected: PeerHello | undefined): Refusal | undefined {
+function duplicate(hello: PeerHello, connected: PeerHello | undefined): Rejection | undefined {
   if (connected === undefined) return undefined
   if (Buffer.compare(connected.uuid, hello.uuid) === 0 && connected.bootEpoch <= hello.bootEpoch)
     return undefined

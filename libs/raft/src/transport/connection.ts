@@ -6,7 +6,7 @@ import { Link, type LinkParts } from './link.js'
 import { remoteAddressOf } from './open-sockets.js'
 import { PendingRequests } from './pending-requests.js'
 import type { QueueBounds } from './priority-queues.js'
-import { decodeRefusal, encodeRefusal, type Refusal } from './refusal.js'
+import { decodeRejection, encodeRejection, type Rejection } from './rejection.js'
 import { decodeRemoteFailure, encodeRemoteFailure } from './remote-failure.js'
 import { malformed, RefusedError, TransportError } from './transport-error.js'
 
@@ -110,8 +110,8 @@ export class Connection {
   /** @throws TransportError, RemoteError, or the signal's reason */
   async request(payload: Uint8Array, { timeoutMs, signal }: RequestOptions): Promise<Uint8Array> {
     if (signal?.aborted === true) throw toError(signal.reason)
-    const refusal = this.#refusalOf(payload)
-    if (refusal !== undefined) throw refusal
+    const rejection = this.#rejectionOf(payload)
+    if (rejection !== undefined) throw rejection
     const { id, response } = this.#pending.add(timeoutMs)
     if (!this.#sendNumbered(FrameKind.REQUEST, id, payload))
       this.#pending.reject(id, new TransportError('OVERLOADED', 'the send queue of the connection is full'))
@@ -126,9 +126,9 @@ export class Connection {
   }
 
   /** Sends the reason for the rejection to the peer, and ends the connection. */
-  refuse(refusal: Refusal): void {
-    this.#link.send({ kind: FrameKind.REFUSAL, payload: encodeRefusal(refusal) }, 'urgent')
-    this.#link.end(new RefusedError(refusal, 'self'))
+  reject(rejection: Rejection): void {
+    this.#link.send({ kind: FrameKind.REJECTION, payload: encodeRejection(rejection) }, 'urgent')
+    this.#link.end(new RefusedError(rejection, 'self'))
   }
 
   /** Sends as much queued data as possible, and ends the connection. */
@@ -140,7 +140,7 @@ export class Connection {
     this.#link.close(error)
   }
 
-  #refusalOf(payload: Uint8Array): TransportError | undefined {
+  #rejectionOf(payload: Uint8Array): TransportError | undefined {
     const { frameBytesMax, requestsInFlightMax } = this.#parts.limits
     const payloadBytesMax = frameBytesMax - FRAME_HEADER_BYTES - ID_BYTES
     if (this.closed) return new TransportError('NOT_CONNECTED', 'the connection is closed')
@@ -155,8 +155,8 @@ export class Connection {
   }
 
   #take(frame: Frame): void {
-    if (frame.kind === FrameKind.REFUSAL) {
-      this.#link.close(new RefusedError(decodeRefusal(frame.payload), 'peer'))
+    if (frame.kind === FrameKind.REJECTION) {
+      this.#link.close(new RefusedError(decodeRejection(frame.payload), 'peer'))
     } else if (!this.#isReady) {
       if (frame.kind !== FrameKind.READY)
         throw malformed('received a frame before the handshake was complete')

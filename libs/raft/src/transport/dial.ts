@@ -8,7 +8,7 @@ import { withDeadline } from './deadline.js'
 import { HandshakeChannel } from './handshake-channel.js'
 import { introduceDialer } from './handshake.js'
 import type { PeerHello } from './hello.js'
-import type { Refusal } from './refusal.js'
+import type { Rejection } from './rejection.js'
 import { RefusedError, TransportError } from './transport-error.js'
 import type { PeerAddress, TransportLimits } from './transport-options.js'
 
@@ -19,7 +19,7 @@ export interface DialParts extends ConnectParts {
   readonly limits: TransportLimits
   readonly clock: Clock
   /** Returns the reason to reject the dialled node, if there is one. */
-  readonly admit: (peer: PeerHello) => Promise<Refusal | undefined>
+  readonly admit: (peer: PeerHello) => Promise<Rejection | undefined>
   readonly eventsOf: (connection: Connection) => ConnectionEvents
 }
 
@@ -75,20 +75,20 @@ export function handshakeTimeout(): RefusedError {
 /** Closes the socket after a failed handshake. If this side rejected the peer, it sends the reason first. */
 export function endHandshake(channel: HandshakeChannel, error: unknown, graceMs: number): void {
   if (channel.detached) return
-  if (error instanceof RefusedError && error.by === 'self') channel.refuse(error.refusal, graceMs)
+  if (error instanceof RefusedError && error.by === 'self') channel.reject(error.refusal, graceMs)
   else channel.destroy()
 }
 
 async function agree(connection: Connection, parts: DialParts, signal: AbortSignal): Promise<Connection> {
   try {
-    const refusal = await abortable(parts.admit(connection.peer), signal)
-    if (refusal !== undefined) throw new RefusedError(refusal, 'self')
+    const rejection = await abortable(parts.admit(connection.peer), signal)
+    if (rejection !== undefined) throw new RefusedError(rejection, 'self')
     connection.startReady(parts.eventsOf(connection))
     if (connection.closed)
       throw new TransportError('CLOSED', 'the connection was closed at the end of the handshake')
     return connection
   } catch (error) {
-    if (error instanceof RefusedError && error.by === 'self') connection.refuse(error.refusal)
+    if (error instanceof RefusedError && error.by === 'self') connection.reject(error.refusal)
     else connection.close(new TransportError('CLOSED', 'the handshake failed', { cause: error }))
     throw error
   }

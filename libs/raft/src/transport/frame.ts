@@ -14,7 +14,7 @@ export const FrameKind = {
   HELLO: 1,
   PROOF: 2,
   READY: 3,
-  REFUSAL: 4,
+  REJECTION: 4,
   PING: 5,
   PONG: 6,
   MESSAGE: 7,

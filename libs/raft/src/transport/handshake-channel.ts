@@ -3,7 +3,7 @@ import { deferred, type Deferred, toError } from '@sluice/foundation'
 import { encodeFrames, type Frame, FRAME_HEADER_BYTES, frameAt, FrameKind, frameSizeAt } from './frame.js'
 import { HANDSHAKE_FRAME_BYTES_MAX } from './hello.js'
 import { endWithin } from './link.js'
-import { decodeRefusal, encodeRefusal, type Refusal } from './refusal.js'
+import { decodeRejection, encodeRejection, type Rejection } from './rejection.js'
 import { malformed, RefusedError, TransportError } from './transport-error.js'
 
 /**
@@ -47,7 +47,7 @@ export class HandshakeChannel {
    */
   async read(kind: FrameKind): Promise<Uint8Array> {
     const frame = await this.#next()
-    if (frame.kind === FrameKind.REFUSAL) throw new RefusedError(decodeRefusal(frame.payload), 'peer')
+    if (frame.kind === FrameKind.REJECTION) throw new RefusedError(decodeRejection(frame.payload), 'peer')
     if (frame.kind !== kind) throw malformed(`unexpected frame of kind ${frame.kind} during the handshake`)
     return frame.payload
   }
@@ -70,8 +70,8 @@ export class HandshakeChannel {
    * Sends the reason for the rejection, and ends the socket. It is destroyed if the peer does not close within
    * `graceMs`.
    */
-  refuse(refusal: Refusal, graceMs: number): void {
-    this.write(FrameKind.REFUSAL, encodeRefusal(refusal))
+  reject(rejection: Rejection, graceMs: number): void {
+    this.write(FrameKind.REJECTION, encodeRejection(rejection))
     this.detach()
     this.socket.resume()
     endWithin(this.socket, graceMs)

@@ -4,7 +4,7 @@ import { type ClusterKey, type SessionKeys, type Side, transcriptOf } from './cl
 import { FrameKind } from './frame.js'
 import type { HandshakeChannel } from './handshake-channel.js'
 import { decodeHello, encodeHello, type Hello, isZero, NONCE_BYTES, type PeerHello } from './hello.js'
-import type { Refusal } from './refusal.js'
+import type { Rejection } from './rejection.js'
 import { malformed, RefusedError } from './transport-error.js'
 
 /*
@@ -45,8 +45,8 @@ export async function introduceDialer(parts: HandshakeParts, target: NodeId | 0)
   channel.write(FrameKind.HELLO, own)
   const theirs = await channel.read(FrameKind.HELLO)
   const peer = decodeHello(theirs)
-  refuseFor(clusterMistake(identity, peer) ?? secretMistake(peer, keyOf !== undefined))
-  refuseFor(respondToMistake(peer, target))
+  rejectFor(clusterMistake(identity, peer) ?? secretMistake(peer, keyOf !== undefined))
+  rejectFor(respondToMistake(peer, target))
   const key = await keyOf?.(peer.clusterId)
   const transcript = transcriptOf(own, theirs)
   channel.write(FrameKind.PROOF, proofOf(key, 'dialer', transcript))
@@ -63,21 +63,21 @@ export async function introduceDialer(parts: HandshakeParts, target: NodeId | 0)
  */
 export async function introduceAcceptor(
   parts: HandshakeParts,
-  admit: (peer: PeerHello) => Promise<Refusal | undefined>,
+  admit: (peer: PeerHello) => Promise<Rejection | undefined>,
 ): Promise<Introduction> {
   const { channel, identity, keyOf } = parts
   const theirs = await channel.read(FrameKind.HELLO)
   const peer = decodeHello(theirs)
-  refuseFor(clusterMistake(identity, peer) ?? secretMistake(peer, keyOf !== undefined))
-  refuseFor(callMistake(identity, peer))
+  rejectFor(clusterMistake(identity, peer) ?? secretMistake(peer, keyOf !== undefined))
+  rejectFor(callMistake(identity, peer))
   const own = encodeHello(ownHello(parts, peer.id))
   channel.write(FrameKind.HELLO, own)
   const key = await keyOf?.(identity.clusterId)
   const transcript = transcriptOf(theirs, own)
   const proof = await channel.read(FrameKind.PROOF)
   if (!isProof(key, 'dialer', transcript, proof))
-    refuseFor({ code: 'SECRET_WRONG', message: 'the shared secrets do not match' })
-  refuseFor(await admit(peer))
+    rejectFor({ code: 'SECRET_WRONG', message: 'the shared secrets do not match' })
+  rejectFor(await admit(peer))
   channel.write(FrameKind.PROOF, proofOf(key, 'acceptor', transcript))
   return introduction(parts, key, 'acceptor', { peer, transcript })
 }
@@ -99,21 +99,21 @@ function ownHello({ identity, keyOf }: HandshakeParts, target: NodeId | 0): Hell
   return { ...identity, target, hasSecret: keyOf !== undefined, nonce: randomBytes(NONCE_BYTES) }
 }
 
-function clusterMistake(own: PeerHello, peer: PeerHello): Refusal | undefined {
+function clusterMistake(own: PeerHello, peer: PeerHello): Rejection | undefined {
   const isAnyAdmin = [own, peer].some(({ role, clusterId }) => role === 'admin' && isZero(clusterId))
   if (isAnyAdmin || Buffer.compare(own.clusterId, peer.clusterId) === 0) return undefined
   const hex = Buffer.from(own.clusterId).toString('hex')
   return { code: 'CLUSTER', message: `the cluster ids differ: this ${own.role} belongs to cluster ${hex}` }
 }
 
-function secretMistake(peer: Hello, hasSecret: boolean): Refusal | undefined {
+function secretMistake(peer: Hello, hasSecret: boolean): Rejection | undefined {
   if (peer.hasSecret === hasSecret) return undefined
   const message = hasSecret ? 'this node requires the cluster secret' : 'this node has no cluster secret'
   return { code: 'SECRET_MISSING', message }
 }
 
 /** Returns the reason to reject the acceptor's hello, if there is one. */
-function respondToMistake(peer: Hello, target: NodeId | 0): Refusal | undefined {
+function respondToMistake(peer: Hello, target: NodeId | 0): Rejection | undefined {
   if (target !== 0 && peer.id !== target)
     return {
       code: 'WRONG_NODE',
@@ -125,7 +125,7 @@ function respondToMistake(peer: Hello, target: NodeId | 0): Refusal | undefined 
 }
 
 /** Returns the reason to reject the dialler's hello, if there is one. */
-function callMistake(own: PeerHello, peer: Hello): Refusal | undefined {
+function callMistake(own: PeerHello, peer: Hello): Rejection | undefined {
   if (peer.id === own.id)
     return { code: 'SELF', message: `node ${own.id} dialled itself, or another node has the same id` }
   if (peer.target !== 0 && peer.target !== own.id)
@@ -148,6 +148,6 @@ function isProof(
   return key === undefined ? proof.length === 0 : key.isProof(side, transcript, proof)
 }
 
-function refuseFor(refusal: Refusal | undefined): void {
-  if (refusal !== undefined) throw new RefusedError(refusal, 'self')
+function rejectFor(rejection: Rejection | undefined): void {
+  if (rejection !== undefined) throw new RefusedError(rejection, 'self')
 }

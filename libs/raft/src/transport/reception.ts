@@ -8,7 +8,7 @@ import { endHandshake, handshakeTimeout } from './dial.js'
 import { HandshakeChannel } from './handshake-channel.js'
 import { introduceAcceptor } from './handshake.js'
 import type { PeerHello } from './hello.js'
-import type { Refusal } from './refusal.js'
+import type { Rejection } from './rejection.js'
 import { RefusedError } from './transport-error.js'
 import type { TransportLimits, TransportTimings } from './transport-options.js'
 
@@ -22,7 +22,7 @@ interface ReceptionParts {
   readonly timings: TransportTimings
   readonly clock: Clock
   /** Returns the reason to reject a dialler, if there is one. */
-  readonly admit: (peer: PeerHello, socket: Socket) => Promise<Refusal | undefined>
+  readonly admit: (peer: PeerHello, socket: Socket) => Promise<Rejection | undefined>
   readonly eventsOf: (connection: Connection) => ConnectionEvents
   /** Called when an incoming handshake fails. `peer` is set if the dialler was authenticated. */
   readonly onFailed: (error: Error, caller: { readonly socket: Socket; readonly peer?: PeerHello }) => void
@@ -43,14 +43,14 @@ export class Reception {
     const [oldest] = this.#waiting
     if (oldest !== undefined && this.#waiting.size >= this.#parts.limits.handshakesMax) {
       this.#waiting.delete(oldest)
-      refuseAll([oldest], 'TOO_MANY_CONNECTIONS', 'too many handshakes are in progress')
+      rejectAll([oldest], 'TOO_MANY_CONNECTIONS', 'too many handshakes are in progress')
     }
     void this.#introduce(socket)
   }
 
   /** Rejects all handshakes in progress. */
   close(): void {
-    refuseAll([...this.#waiting], 'CLOSING', 'this node is shutting down')
+    rejectAll([...this.#waiting], 'CLOSING', 'this node is shutting down')
   }
 
   async #introduce(socket: Socket): Promise<void> {
@@ -80,7 +80,7 @@ export class Reception {
   async #handshake(
     socket: Socket,
     signal: AbortSignal,
-    admit: (peer: PeerHello) => Promise<Refusal | undefined>,
+    admit: (peer: PeerHello) => Promise<Rejection | undefined>,
   ): Promise<void> {
     const { identity, keyOf, encrypts, timings } = this.#parts
     const channel = new HandshakeChannel(socket, signal)
@@ -114,13 +114,13 @@ export class Reception {
     try {
       await abortable(ready.promise, signal)
     } catch (error) {
-      if (error instanceof RefusedError && error.by === 'self') connection.refuse(error.refusal)
+      if (error instanceof RefusedError && error.by === 'self') connection.reject(error.refusal)
       throw error
     }
   }
 }
 
-function refuseAll(
+function rejectAll(
   waiting: readonly AbortController[],
   code: 'TOO_MANY_CONNECTIONS' | 'CLOSING',
   message: string,

@@ -15,7 +15,7 @@ import { OpenSockets, remoteAddressOf } from './open-sockets.js'
 import { Peer, type PeerSettings, type PeerStatus } from './peer.js'
 import { PeerDialer } from './peer-dialer.js'
 import { Reception } from './reception.js'
-import type { Refusal, RefusalCode } from './refusal.js'
+import type { Rejection, RejectionCode } from './rejection.js'
 import { certificateMistake } from './tls.js'
 import { RefusedError, TransportError } from './transport-error.js'
 import {
@@ -31,9 +31,9 @@ import {
 } from './transport-options.js'
 
 /** Describes a connection that one side rejected, or on which it received malformed data. */
-export interface RefusalReport {
+export interface RejectionReport {
   readonly by: 'self' | 'peer'
-  readonly code: RefusalCode
+  readonly code: RejectionCode
   readonly message: string
   /** The peer's id, if it is known. */
   readonly peer: NodeId | undefined
@@ -54,7 +54,7 @@ export interface TransportEvents {
   onMessage(peer: NodeId, frame: Uint8Array): void
   /** Handles a request from a peer, an observer or an administrator. An exception is returned as a RemoteError. */
   onRequest(from: PeerHello, payload: Uint8Array): Uint8Array | Promise<Uint8Array>
-  onRefused(report: RefusalReport): void
+  onRefused(report: RejectionReport): void
   /** Called when an attempt to listen fails and will be retried. */
   onBindRetry?(error: TransportError): void
 }
@@ -254,15 +254,15 @@ export class TcpTransport implements RaftTransport {
   }
 
   /** @param socket the socket of an incoming connection, or `undefined` for a dialled peer */
-  async #admit(hello: PeerHello, socket: Socket | undefined): Promise<Refusal | undefined> {
-    const refusal = this.#table.conflict(hello) ?? this.#certificateMistake(hello, socket)
-    return refusal ?? refusalOf(await this.#options.admit?.(hello))
+  async #admit(hello: PeerHello, socket: Socket | undefined): Promise<Rejection | undefined> {
+    const rejection = this.#table.conflict(hello) ?? this.#certificateMistake(hello, socket)
+    return rejection ?? rejectionOf(await this.#options.admit?.(hello))
   }
 
   /**
    * Checks the certificate of an incoming connection against the peer's address. A dialled peer is checked on connect.
    */
-  #certificateMistake(hello: PeerHello, socket: Socket | undefined): Refusal | undefined {
+  #certificateMistake(hello: PeerHello, socket: Socket | undefined): Rejection | undefined {
     const address = this.#table.peer(hello.id)?.settings.address
     const isChecked = this.#options.tls?.checkAddress === true && hello.role === 'node'
     if (!isChecked || address === undefined || !(socket instanceof TLSSocket)) return undefined
@@ -290,7 +290,7 @@ export class TcpTransport implements RaftTransport {
     // Check again, because the owner was told that the old connection closed, and may have changed the peers.
     const conflict = this.#conflict(hello)
     if (conflict !== undefined) {
-      connection.refuse(conflict)
+      connection.reject(conflict)
       return
     }
     if (hello.role === 'node') this.#table.peer(hello.id)?.up(connection)
@@ -298,7 +298,7 @@ export class TcpTransport implements RaftTransport {
     if (hello.role !== 'admin') this.#events?.onUp(hello.id, hello)
   }
 
-  #conflict(hello: PeerHello): Refusal | undefined {
+  #conflict(hello: PeerHello): Rejection | undefined {
     if (this.#closed === undefined) return this.#table.conflict(hello)
     return { code: 'CLOSING', message: 'this node is shutting down' }
   }
@@ -319,7 +319,7 @@ export class TcpTransport implements RaftTransport {
     const connection = this.#table.connection(id)
     const peer = this.#table.peer(id)
     peer?.dialer?.stop()
-    connection?.refuse({ code: 'UNKNOWN_NODE', message: why })
+    connection?.reject({ code: 'UNKNOWN_NODE', message: why })
     this.#table.removePeer(id)
   }
 
@@ -337,7 +337,7 @@ export class TcpTransport implements RaftTransport {
   }
 }
 
-function refusalOf(response: AdmitResponse): Refusal | undefined {
+function rejectionOf(response: AdmitResponse): Rejection | undefined {
   return typeof response === 'string' ? { code: 'NOT_ADMITTED', message: response } : response
 }
 

@@ -1,6 +1,6 @@
 import tls from 'node:tls'
 import { checkPrivateKey, messageOf, parseCertificates } from '@sluice/foundation'
-import type { Refusal } from './refusal.js'
+import type { Rejection } from './rejection.js'
 import { TransportError } from './transport-error.js'
 
 /** PEM material for mutual TLS 1.3. Both ends must present a certificate signed by one of the authorities. */
@@ -34,7 +34,7 @@ export function tlsMaterial({ ca, cert, key }: TransportTls): tls.SecureContextO
 }
 
 /** Returns a rejection if the certificate is not valid for the host. A common name alone is not accepted (RFC 9525). */
-export function certificateMistake(host: string, certificate: tls.PeerCertificate): Refusal | undefined {
+export function certificateMistake(host: string, certificate: tls.PeerCertificate): Rejection | undefined {
   const covered =
     typeof certificate.subjectaltname === 'string' && tls.checkServerIdentity(host, certificate) === undefined
   return covered ? undefined : { code: 'CERTIFICATE', message: `the certificate does not cover ${host}` }

@@ -1,4 +1,4 @@
-import type { Refusal } from './refusal.js'
+import type { Rejection } from './rejection.js'
 
 export type TransportErrorCode =
   /** There is currently no connection to the peer. */
@@ -44,16 +44,16 @@ export class TransportError extends Error {
 /** One side rejected the connection, and sent the reason to the other. */
 export class RefusedError extends TransportError {
   override readonly name = 'RefusedError'
-  readonly refusal: Refusal
+  readonly refusal: Rejection
   /** The side that rejected the connection. */
   readonly by: 'self' | 'peer'
 
-  constructor(refusal: Refusal, by: 'self' | 'peer') {
+  constructor(rejection: Rejection, by: 'self' | 'peer') {
     super(
       'REFUSED',
-      `${by === 'self' ? 'rejected the connection' : 'the peer rejected the connection'} (${refusal.code}): ${refusal.message}`,
+      `${by === 'self' ? 'rejected the connection' : 'the peer rejected the connection'} (${rejection.code}): ${rejection.message}`,
     )
-    this.refusal = refusal
+    this.refusal = rejection
     this.by = by
   }
 }

@@ -2,7 +2,7 @@ import type { Clock, Random } from '@sluice/foundation'
 import { ADDRESS_BYTES_MAX, CLUSTER_ID_BYTES, isZero, type PeerHello, UUID_BYTES } from './hello.js'
 import type { AddressFamily, LookupFunction } from './name-cache.js'
 import type { QueueBounds } from './priority-queues.js'
-import type { Refusal } from './refusal.js'
+import type { Rejection } from './rejection.js'
 import { checkTls, type TransportTls } from './tls.js'
 import { TransportError } from './transport-error.js'
 
@@ -94,7 +94,7 @@ export interface PeerAddress {
 }
 
 /** `undefined` admits the peer. Anything else rejects it, and a string is sent with the code NOT_ADMITTED. */
-export type AdmitResponse = string | Refusal | undefined
+export type AdmitResponse = string | Rejection | undefined
 
 export interface TcpTransportOptions {
   /** The identity of this process. `role` must be 'node' or 'observer'. */

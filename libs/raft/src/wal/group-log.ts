@@ -192,7 +192,7 @@ export class GroupLog implements GroupStorage {
   }
 
   /** Returns the reason why this entry cannot be appended, or `undefined`. */
-  refusalOfEntry(index: LogIndex, term: Term): string | undefined {
+  rejectionOfEntry(index: LogIndex, term: Term): string | undefined {
     if (index !== this.lastIndex + 1) return `entry ${index} does not follow entry ${this.lastIndex}`
     if (term < this.#terms.lastTerm)
       return `term ${term} of entry ${index} is lower than the term of the previous entry`
@@ -200,13 +200,13 @@ export class GroupLog implements GroupStorage {
   }
 
   /** Returns the reason why the suffix starting at `from` cannot be discarded, or `undefined`. */
-  refusalOfTruncate(from: LogIndex): string | undefined {
+  rejectionOfTruncate(from: LogIndex): string | undefined {
     if (from > this.compactedIndex && from <= this.lastIndex) return undefined
     return `cannot discard entries from ${from} on: the index is not in (${this.compactedIndex}, ${this.lastIndex}]`
   }
 
   /** Returns the reason why the log prefix cannot be truncated up to `index`, or `undefined`. */
-  refusalOfCompact(index: LogIndex, term: Term): string | undefined {
+  rejectionOfCompact(index: LogIndex, term: Term): string | undefined {
     if (index <= this.compactedIndex || index > this.lastIndex)
       return `cannot truncate the log up to ${index}: the index is not in (${this.compactedIndex}, ${this.lastIndex}]`
     const known = this.#terms.at(index)
@@ -216,7 +216,7 @@ export class GroupLog implements GroupStorage {
   }
 
   /** Returns the reason why the log cannot restart after this snapshot, or `undefined`. */
-  refusalOfSnapshot({ index, term }: SnapshotMeta): string | undefined {
+  rejectionOfSnapshot({ index, term }: SnapshotMeta): string | undefined {
     if (!Number.isSafeInteger(index) || index < 1 || index < this.compactedIndex)
       return `a snapshot at index ${index} is older than the log, which starts after ${this.compactedIndex}`
     if (term < this.compactedTerm)
@@ -225,7 +225,7 @@ export class GroupLog implements GroupStorage {
   }
 
   /** Returns the reason why these are not valid copies of the log's oldest entries, or `undefined`. */
-  refusalOfCopies(copies: readonly Entry[]): string | undefined {
+  rejectionOfCopies(copies: readonly Entry[]): string | undefined {
     const last = copies.at(-1)
     if (last === undefined || last.index > this.lastIndex)
       return 'the copies are empty or extend beyond the end of the log'

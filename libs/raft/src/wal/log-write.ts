@@ -39,14 +39,14 @@ export function addWrite(batch: Batch, log: GroupLog, write: LogWrite): void {
   }
   const { snapshot, truncateFrom, entries, hardState } = write
   if (snapshot !== undefined) {
-    const refusal = log.refusalOfSnapshot(snapshot)
-    invariant(refusal === undefined, `group ${log.id}: ${refusal ?? ''}`)
+    const rejection = log.rejectionOfSnapshot(snapshot)
+    invariant(rejection === undefined, `group ${log.id}: ${rejection ?? ''}`)
     batch.addSnapshot(log.id, snapshot)
     log.restart(snapshot, batch.lsn)
   }
   if (truncateFrom !== undefined && truncateFrom <= log.lastIndex) {
-    const refusal = log.refusalOfTruncate(truncateFrom)
-    invariant(refusal === undefined, `group ${log.id}: ${refusal ?? ''}`)
+    const rejection = log.rejectionOfTruncate(truncateFrom)
+    invariant(rejection === undefined, `group ${log.id}: ${rejection ?? ''}`)
     batch.addTruncate(log.id, truncateFrom)
     log.truncateFrom(truncateFrom, batch.lsn)
   }
@@ -62,8 +62,8 @@ function addEntries(batch: Batch, log: GroupLog, entries: readonly Entry[]): voi
   let start = 0
   while (start < entries.length) {
     const { index, term } = entries[start]!
-    const refusal = log.refusalOfEntry(index, term)
-    invariant(refusal === undefined, `group ${log.id}: ${refusal ?? ''}`)
+    const rejection = log.rejectionOfEntry(index, term)
+    invariant(rejection === undefined, `group ${log.id}: ${rejection ?? ''}`)
     let end = start + 1
     while (end < entries.length && entries[end]!.term === term) {
       invariant(entries[end]!.index === index + end - start, `group ${log.id}: entries must not have gaps`)

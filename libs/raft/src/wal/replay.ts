@@ -67,25 +67,25 @@ export class Replay {
         return
       case RecordType.TRUNCATE: {
         const log = this.#group(record.group)
-        refuse(log.refusalOfTruncate(record.from))
+        reject(log.rejectionOfTruncate(record.from))
         log.truncateFrom(record.from, source.header.lsn)
         return
       }
       case RecordType.COMPACT: {
         const log = this.#group(record.group)
-        refuse(log.refusalOfCompact(record.index, record.term))
+        reject(log.rejectionOfCompact(record.index, record.term))
         log.compactTo(record.index, record.term)
         return
       }
       case RecordType.SNAPSHOT: {
         const log = this.#group(record.group)
-        refuse(log.refusalOfSnapshot(record.snapshot))
+        reject(log.rejectionOfSnapshot(record.snapshot))
         log.restart(record.snapshot, source.header.lsn)
         return
       }
       case RecordType.COPIES: {
         const log = this.#group(record.group)
-        refuse(log.refusalOfCopies(record.copies))
+        reject(log.rejectionOfCopies(record.copies))
         const { segmentSeq, at: batchAt } = source
         log.recoverCopies(record.copies, { segmentSeq, batchAt, dataAt: batchAt + record.dataAt })
         return
@@ -108,7 +108,7 @@ export class Replay {
   #entries(record: RecordOf<typeof RecordType.ENTRIES>, source: BatchSource): void {
     const log = this.#group(record.group)
     const { term, first, lengths, kinds } = record
-    refuse(log.refusalOfEntry(first, term))
+    reject(log.rejectionOfEntry(first, term))
     let dataAt = source.at + record.dataAt
     for (let i = 0; i < lengths.length; i++) {
       const lengthBytes = lengths[i]!
@@ -160,7 +160,7 @@ export class Replay {
   }
 }
 
-function refuse(reason: string | undefined): void {
+function reject(reason: string | undefined): void {
   if (reason !== undefined) throw new RecordError(reason)
 }
 

@@ -58,11 +58,11 @@ export function scanSegment(image: SegmentImage, start: ScanStart): ScannedSegme
       reason = header
       break
     }
-    const refuse = (why: string): WalCorruptError =>
+    const reject = (why: string): WalCorruptError =>
       new WalCorruptError({ file: image.path, offset: at, reason: why })
-    if (header.lsn !== lsn) throw refuse(`expected batch ${lsn}, but found batch ${header.lsn}`)
+    if (header.lsn !== lsn) throw reject(`expected batch ${lsn}, but found batch ${header.lsn}`)
     if (prevCrc !== undefined && header.prevCrc !== prevCrc)
-      throw refuse('the batch does not chain to the previous one')
+      throw reject('the batch does not chain to the previous one')
     if (header.flags === BatchFlag.END) {
       hasEnd = true
       break

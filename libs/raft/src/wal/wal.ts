@@ -73,7 +73,7 @@ export async function openWal(options: WalOptions): Promise<Wal> {
       const cache = new EntryCache(options.cacheBytesMax ?? CACHE_BYTES_MAX)
       const reader = new BatchReader(store)
       const recovered = await recoverLog({ directory, nodeUuid, files, store, cache, reader })
-      refuseLostEnd(directory, recovered, await mark.read())
+      rejectLostEnd(directory, recovered, await mark.read())
       if (recovered.tornTail !== undefined)
         options.onEvent?.({ kind: 'torn-tail-cut', ...recovered.tornTail })
       await sizes.measureFreeSpace()
@@ -105,7 +105,7 @@ export async function openWal(options: WalOptions): Promise<Wal> {
 }
 
 /** @throws WalCorruptError if the log ends before a batch that is known to have been durable */
-function refuseLostEnd(directory: string, { position, tornTail }: RecoveredLog, durableLsn: number): void {
+function rejectLostEnd(directory: string, { position, tornTail }: RecoveredLog, durableLsn: number): void {
   const lastLsn = position?.lastLsn ?? 0
   if (durableLsn <= lastLsn) return
   throw new WalCorruptError({
@@ -244,7 +244,7 @@ export class Wal implements LogStore {
    * @throws WalClosedError, or the error that `onFatal` was called with
    */
   append(writes: readonly LogWrite[], done?: () => void): void {
-    this.#refuseWhenUnusable()
+    this.#rejectWhenUnusable()
     let callBytes = 0
     for (const write of writes) callBytes += measureWrite(this.#known(write.group), write)
     const isSplit = callBytes > CALL_BYTES_MAX
@@ -270,7 +270,7 @@ export class Wal implements LogStore {
    * ignored.
    */
   compact(id: RaftGroupId, index: LogIndex): void {
-    this.#refuseWhenUnusable()
+    this.#rejectWhenUnusable()
     const log = this.#known(id)
     if (index <= log.compactedIndex) return
     const term = log.term(index)
@@ -286,7 +286,7 @@ export class Wal implements LogStore {
 
   /** Deletes a group. Its id may only be reused with a different UUID. */
   removeGroup(id: RaftGroupId): void {
-    this.#refuseWhenUnusable()
+    this.#rejectWhenUnusable()
     const log = this.#known(id)
     if (log.isDefined) this.#writer.reserve(RECORD_HEADER_BYTES).addDelete(id)
     this.#groups.delete(id)
@@ -336,7 +336,7 @@ export class Wal implements LogStore {
     }
   }
 
-  #refuseWhenUnusable(): void {
+  #rejectWhenUnusable(): void {
     if (this.#writer.failure !== undefined) throw this.#writer.failure
     if (this.#closing !== undefined) throw new WalClosedError()
   }

@@ -128,10 +128,10 @@ export class MessageSettlement {
       shares.set(key, share)
       share.messages.push(message)
     }
-    const refused = await Promise.all(
+    const rejected = await Promise.all(
       Array.from(shares.values(), (share) => this.#settleShare(consumer, share)),
     )
-    const ackIds = refused.flat().map(ackIdOf)
+    const ackIds = rejected.flat().map(ackIdOf)
     if (ackIds.length === 0) return
     const [first] = ackIds
     throw new BrokerError(
@@ -146,7 +146,7 @@ export class MessageSettlement {
     { id }: ConsumerInfo,
     { partition, settlement, messages }: Share,
   ): Promise<readonly DeliveredMessage[]> {
-    const refused = await this.#parts.partitions.settle(
+    const rejected = await this.#parts.partitions.settle(
       partition.groupId,
       { consumerId: id, settlement, messages: rangesOf(messages) },
       { timeoutMs: this.#parts.timeoutMs },
@@ -154,10 +154,10 @@ export class MessageSettlement {
     if (settlement.kind === 'reject')
       this.#parts.sweep.collect({ groupId: partition.groupId, consumerId: id })
     const lost =
-      refused.length === 0
+      rejected.length === 0
         ? []
         : messages.filter(({ offset, requestId }) =>
-            refused.some((one) => one.requestId === requestId && one.from <= offset && offset < one.to),
+            rejected.some((one) => one.requestId === requestId && one.from <= offset && offset < one.to),
           )
     this.#parts.counts.settled[settlement.kind] += messages.length - lost.length
     return lost

@@ -11,7 +11,7 @@ const CLOSE_MS = 1000
 /** The close codes of a clean close: the client is done, or its page or process is ending (RFC 6455 §7.4.1). */
 const GOODBYES: ReadonlySet<number> = new Set([1000, 1001, 1005])
 const GOING_AWAY = 1001
-const REFUSED = 1008
+const REJECTED = 1008
 
 /** Returns the response to a client's text frame. Never throws. */
 export type CommandHandler = (text: string) => Promise<string>
@@ -63,7 +63,7 @@ export class WebSocketClient implements StreamClient {
   async write(events: Buffer | string): Promise<void> {
     const texts = textsOf(events.toString())
     await Promise.all(texts.map((text) => this.#send(text)))
-    if (texts.some((text) => text.startsWith('{"event":"failure"'))) this.#endCode = REFUSED
+    if (texts.some((text) => text.startsWith('{"event":"failure"'))) this.#endCode = REJECTED
   }
 
   /** Closes the connection, forcibly if the client does not complete the closing handshake. */

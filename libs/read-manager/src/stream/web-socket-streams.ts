@@ -48,7 +48,7 @@ export class WebSocketStreams {
     // An invalid handshake gets the same error format as any other request.
     this.#server.on('wsClientError', (error, socket, request) => {
       if (socket instanceof Socket)
-        refuse(
+        reject(
           request,
           socket,
           new BrokerError('INVALID_REQUEST', `the WebSocket handshake is invalid: ${error.message}`),
@@ -84,7 +84,7 @@ export class WebSocketStreams {
       const caller = await access.identify(authorizationOf(request.headers))
       const admission = caller === undefined ? undefined : access.admit(caller)
       if (admission !== undefined) this.#limitHeaders.set(request, admission.headers)
-      if (admission?.refusal !== undefined) throw admission.refusal
+      if (admission?.rejection !== undefined) throw admission.rejection
       const query = parseQuery(request.url?.split('?')[1] ?? '')
       if (caller !== undefined) access.check(caller, API.stream.scopes, [query])
       const call = API.stream.request.parse({ query })
@@ -102,7 +102,7 @@ export class WebSocketStreams {
     } catch (error) {
       if (!(error instanceof BrokerError))
         this.#parts.logger.error({ err: error, requestId }, 'could not open a stream')
-      refuse(
+      reject(
         request,
         socket,
         error instanceof BrokerError ? error : new BrokerError('INTERNAL', 'internal error'),
@@ -117,7 +117,7 @@ export class WebSocketStreams {
   }
 }
 
-function refuse(
+function reject(
   request: IncomingMessage,
   socket: Socket,
   error: BrokerError,

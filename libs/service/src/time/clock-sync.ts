@@ -105,15 +105,15 @@ export class ClockSync {
       const options = { clock: this.#source, timeoutMs: RESPONSE_MS, signal }
       const responses = await Promise.allSettled(servers.map((server) => askTime(server, options)))
       signal.throwIfAborted()
-      const refusing = new Set<number>()
+      const rejecting = new Set<number>()
       for (const [i, response] of responses.entries()) {
         if (response.status === 'fulfilled') samples.push(response.value)
         else {
           failure = messageOf(response.reason)
-          if (response.reason instanceof NtpError && response.reason.isRefusal) refusing.add(i)
+          if (response.reason instanceof NtpError && response.reason.isRejection) rejecting.add(i)
         }
       }
-      servers = servers.filter((_server, i) => !refusing.has(i))
+      servers = servers.filter((_server, i) => !rejecting.has(i))
       const best = bestOf(samples)
       if (best !== undefined && !this.#adopt(best)) return false
       await this.#tellSkew()

@@ -42,11 +42,15 @@ export interface TimeSample {
 export class NtpError extends Error {
   override readonly name = 'NtpError'
   /** The server sent a kiss-o'-death packet, which asks the client to stop querying it. */
-  readonly isRefusal: boolean
+  readonly isRejection: boolean
 
-  constructor(server: string, reason: string, { isRefusal = false }: { readonly isRefusal?: boolean } = {}) {
+  constructor(
+    server: string,
+    reason: string,
+    { isRejection = false }: { readonly isRejection?: boolean } = {},
+  ) {
     super(`${server} ${reason}`)
-    this.isRefusal = isRefusal
+    this.isRejection = isRejection
   }
 }
 
@@ -133,7 +137,7 @@ function readSample(
   if ((packet[0]! & 7) !== SERVER_MODE) throw new NtpError(server, 'did not respond as an NTP server')
   if (stratum === 0) {
     const code = packet.toString('latin1', REFERENCE_AT, REFERENCE_AT + 4).replace(/[^ -~]/g, '')
-    throw new NtpError(server, `rejected the query: ${code}`, { isRefusal: true })
+    throw new NtpError(server, `rejected the query: ${code}`, { isRejection: true })
   }
   if (
     packet[0]! >> 6 === LEAP_UNSYNCHRONISED ||

@@ -98,7 +98,7 @@ export class BatchAccumulator {
   #failedAt = -Infinity
   /** The monotonic time since which no batch has been stored. Undefined if the last batch was stored. */
   #unstoredSince: number | undefined
-  #refusal: BrokerError | undefined
+  #rejection: BrokerError | undefined
 
   constructor(parts: {
     /** The name of the partition, such as `orders.1`. */
@@ -155,7 +155,7 @@ export class BatchAccumulator {
     identity?: PartIdentity,
     acks: Durability = 'quorum',
   ): Promise<Stored> {
-    if (this.#refusal !== undefined) return Promise.reject(this.#refusal)
+    if (this.#rejection !== undefined) return Promise.reject(this.#rejection)
     const isFull = this.#queuedBytes > 0 && this.#queuedBytes + sizeBytes > this.#limits.queueBytesMax
     if (isFull || !this.#budget.take(sizeBytes))
       return Promise.reject(
@@ -208,21 +208,21 @@ export class BatchAccumulator {
 
   /** Rejects the queued records. The callers of the batch in flight have already stopped waiting. */
   close(): void {
-    this.#refuseAll(new BrokerError('SHUTTING_DOWN', 'this process is stopping', { outcome: 'no' }))
+    this.#rejectAll(new BrokerError('SHUTTING_DOWN', 'this process is stopping', { outcome: 'no' }))
   }
 
   /** Rejects the queued records and all future ones, because the partition has been deleted. */
-  refuse(): void {
-    this.#refuseAll(
+  reject(): void {
+    this.#rejectAll(
       new BrokerError('TOPIC_NOT_FOUND', `the topic of ${this.#name} was deleted`, { outcome: 'no' }),
     )
   }
 
-  #refuseAll(refusal: BrokerError): void {
-    this.#refusal = refusal
+  #rejectAll(rejection: BrokerError): void {
+    this.#rejection = rejection
     for (const part of this.#queue.splice(0)) {
       this.#release(part)
-      part.reject(refusal)
+      part.reject(rejection)
     }
   }
 

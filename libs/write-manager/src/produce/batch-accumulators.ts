@@ -108,7 +108,7 @@ export class BatchAccumulators implements PartitionLoad {
   retain(exists: (groupId: number) => boolean): void {
     for (const [groupId, accumulator] of this.#accumulators) {
       if (exists(groupId)) continue
-      accumulator.refuse()
+      accumulator.reject()
       this.#accumulators.delete(groupId)
     }
   }

@@ -1,5 +1,5 @@
 import type { ActivityReporter, MetadataFollower, PartitionClient } from '@sluice/broker-client'
-import { type ProduceRequest, sizeRefusal } from '@sluice/contracts'
+import { type ProduceRequest, sizeRejection } from '@sluice/contracts'
 import { BrokerError, type Durability } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import {
@@ -242,10 +242,10 @@ export class Publishing {
       number !== undefined && this.#metadata.state.partition(request.topic, number) === undefined
     const isNamed = request.messages.some(({ partition }) => isUnknown(partition))
     const byId = this.#partitioner.placesById(request, call)
-    let tooLarge = this.#sizeRefusal(request)
+    let tooLarge = this.#sizeRejection(request)
     if (isNamed || tooLarge !== undefined || call.isRetry || (byId && this.#isOlderThan(OLD_MS))) {
       await this.#refresh()
-      tooLarge = this.#sizeRefusal(request)
+      tooLarge = this.#sizeRejection(request)
     } else if (byId && this.#isOlderThan(FRESH_MS)) void this.#refresh().catch(() => undefined)
     const topic = this.#metadata.state.topic(request.topic)
     if (topic === undefined) throw topicNotFound(request)
@@ -254,9 +254,9 @@ export class Publishing {
   }
 
   /** Returns the error for a message that exceeds its topic's size limit, if there is one. */
-  #sizeRefusal(request: ProduceRequest): BrokerError | undefined {
+  #sizeRejection(request: ProduceRequest): BrokerError | undefined {
     const limit = this.#metadata.state.topic(request.topic)?.settings.messageBytesMax
-    return limit === undefined ? undefined : sizeRefusal(request, limit)
+    return limit === undefined ? undefined : sizeRejection(request, limit)
   }
 
   #isOlderThan(ms: number): boolean {

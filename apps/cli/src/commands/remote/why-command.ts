@@ -33,15 +33,15 @@ export function addWhyCommand(program: Command, context: OperatorContext): void 
       parseSubject,
     )
   remoteCommand<object, [Subject]>(why, context, async (sluice, flags, subject) => {
-    const { response, events, unknown } = await explain(sluice, subject, {
+    const { answer, events, unknown } = await explain(sluice, subject, {
       directory: localDirectory(flags, env),
       now: clock.now(),
     })
     if (flags.json === true) {
-      say(jsonText({ subject, response, unknown, audit_events: events }))
+      say(jsonText({ subject, answer, unknown, audit_events: events }))
       return
     }
-    for (const line of response) say(printable(line))
+    for (const line of answer) say(printable(line))
     if (events.length > 0) say('')
     for (const event of events) say(eventLine(event))
     if (unknown.length > 0) say('')

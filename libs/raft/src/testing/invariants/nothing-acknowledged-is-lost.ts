@@ -8,21 +8,21 @@ import { holds, type InvariantCheck } from './invariant-check.js'
  */
 export function nothingAcknowledgedIsLost(): InvariantCheck {
   const done = new Map<number, LogIndex>()
-  const refused = new Set<number>()
+  const rejected = new Set<number>()
   const indexOfSerial = new Map<number, LogIndex>()
   return {
     responded({ serial, kind, outcome, index }) {
       if (kind === 'read') return
       if (outcome === 'done') done.set(serial, index)
       if (outcome !== 'refused') return
-      refused.add(serial)
+      rejected.add(serial)
       holds(!indexOfSerial.has(serial), 'a rejected write is never applied', () => `${serial}`)
     },
     applied(_replica, entry) {
       const serial = commandOf(entry)?.serial
       if (serial === undefined || indexOfSerial.has(serial)) return
       indexOfSerial.set(serial, entry.index)
-      holds(!refused.has(serial), 'a rejected write is never applied', () => `${serial} at ${entry.index}`)
+      holds(!rejected.has(serial), 'a rejected write is never applied', () => `${serial} at ${entry.index}`)
     },
     converged(members) {
       for (const { node, applied } of members)

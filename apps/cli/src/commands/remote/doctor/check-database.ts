@@ -56,7 +56,7 @@ async function checkServer(url: string): Promise<readonly Finding[]> {
   try {
     checkRootCertificate(url)
   } catch (error) {
-    return [refusal(subject, error)]
+    return [rejection(subject, error)]
   }
   const client = new pg.Client({
     connectionString: url,
@@ -72,7 +72,7 @@ async function checkServer(url: string): Promise<readonly Finding[]> {
     )
     return rows.flatMap((settings) => judge(subject, settings))
   } catch (error) {
-    return [refusal(subject, error)]
+    return [rejection(subject, error)]
   } finally {
     await client.end().catch(() => undefined)
   }
@@ -111,7 +111,7 @@ function judge(
   ]
 }
 
-function refusal(subject: string, error: unknown): Finding {
+function rejection(subject: string, error: unknown): Finding {
   const reason = networkReason(error)
   // SQLSTATE class 28 is "invalid authorization specification".
   const isLogin = error instanceof pg.DatabaseError && error.code?.startsWith('28') === true

@@ -1,4 +1,4 @@
-import { listenRefusal } from '../../../supervisor/ports.js'
+import { listenRejection } from '../../../supervisor/ports.js'
 import { publicPortProblem } from '../../../supervisor/public-port.js'
 import type { CheckResult } from './finding.js'
 
@@ -13,7 +13,7 @@ export async function checkPublicPort({
   readonly isServed: boolean
 }): Promise<CheckResult> {
   if (isServed) return { findings: [], summary: `the cluster is listening on port ${port}` }
-  const code = await listenRefusal(host, port)
+  const code = await listenRejection(host, port)
   const sentence = code === undefined ? undefined : await publicPortProblem(host, port)
   if (sentence === undefined) return { findings: [], summary: `port ${port} is free` }
   const [problem, remedy] = sentence.split(/; (.*)/s)

@@ -26,7 +26,7 @@ export function explainBroker(facts: BrokerFacts): Explanation {
   if (view === undefined && events.length === 0)
     throw new NothingKnownError(`the cluster has no broker ${id}, and the audit trail has no record of it`)
   return {
-    response: [
+    answer: [
       view === undefined ? leftText(facts) : lifeText(facts, view),
       ...(view === undefined ? [] : stateText(view, events)),
       ...(lastErrors.length === 0

@@ -23,7 +23,7 @@ export function explainClient({ kind, id, check, events, deadAfterMs }: ClientFa
   if (check === undefined && events.length === 0)
     throw new NothingKnownError(`no ${kind} ${id} is registered, and the audit trail has no record of it`)
   return {
-    response: [
+    answer: [
       check === undefined
         ? `${name} ${id} is no longer registered: it was deregistered, or its topic was deleted.`
         : lifeText(name, check, events),

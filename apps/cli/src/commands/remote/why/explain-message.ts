@@ -19,7 +19,7 @@ export function explainMessage(
   const name = `${partition}/${offset}`
   if (record === undefined)
     return {
-      response: [
+      answer: [
         `The deliveries of ${name} cannot be inspected from this machine.`,
         'With "ack": "each", the delivery_count of a consumed message shows how often it has been delivered. A dead-lettered message is in the dead-letter topic, with the reason in its headers.',
       ],
@@ -39,7 +39,7 @@ export function explainMessage(
   const shown = consumers.slice(0, CONSUMERS_SHOWN_MAX)
   const left = consumers.length - shown.length
   return {
-    response: [
+    answer: [
       ...shown.flatMap((consumer) => explainTo(consumer, offset, now)),
       ...(left > 0 ? [`The topic has ${left} more consumers.`] : []),
     ],
@@ -51,7 +51,7 @@ export function explainMessage(
 }
 
 function plain(sentence: string): Explanation {
-  return { response: [sentence], events: [], unknown: [] }
+  return { answer: [sentence], events: [], unknown: [] }
 }
 
 function explainTo(consumer: ConsumerRecord, offset: number, now: number): readonly string[] {

@@ -19,14 +19,14 @@ export function explainPartition(
   const move = events.findLast(({ kind }) => /^(?:replicas-moved|move-[a-z]+)$/.test(kind))
   if (move === undefined)
     return {
-      response: [`The audit trail has no record of a move of ${partition}.`],
+      answer: [`The audit trail has no record of a move of ${partition}.`],
       events,
       unknown: UNKNOWN,
     }
   // Plans run one at a time, so the move belongs to the last plan that started before it.
   const plan = plans.findLast(({ id }) => id < move.id)
   return {
-    response: [
+    answer: [
       `${SENTENCES[move.kind] ?? move.kind} at ${move.time}: ${move.reason}.`,
       ...(plan === undefined
         ? []

@@ -3,7 +3,7 @@ import type { AuditEvent } from '../audit-trail.js'
 /** The result of `sluice why`. */
 export interface Explanation {
   /** The explanation, with the most important sentence first. */
-  readonly response: readonly string[]
+  readonly answer: readonly string[]
   /** The related audit events, oldest first. */
   readonly events: readonly AuditEvent[]
   /** Sentences that say which information the cluster does not record. */

@@ -35,7 +35,7 @@ async function everything({ api }: LocalCluster): Promise<unknown> {
   }
 }
 
-async function refusalOf(of: LocalCluster, call: () => Promise<Reply>): Promise<Reply> {
+async function rejectionOf(of: LocalCluster, call: () => Promise<Reply>): Promise<Reply> {
   const before = await everything(of)
   const response = await call()
   expect(await everything(of)).toEqual(before)
@@ -46,7 +46,7 @@ const add = (port: number) => (): Promise<Reply> => cluster.api.post('/broker', 
 
 test('a broker that is there already: BROKER_EXISTS', async () => {
   const { port } = cluster.process('broker', 1)
-  expect(await refusalOf(cluster, add(port))).toMatchObject({
+  expect(await rejectionOf(cluster, add(port))).toMatchObject({
     status: 409,
     body: { code: 'BROKER_EXISTS', field: 'port' },
   })
@@ -55,7 +55,7 @@ test('a broker that is there already: BROKER_EXISTS', async () => {
 test('a broker of another cluster: BROKER_REFUSED', async () => {
   const { port } = other.process('broker')
   const before = await everything(other)
-  expect(await refusalOf(cluster, add(port))).toMatchObject({
+  expect(await rejectionOf(cluster, add(port))).toMatchObject({
     status: 409,
     body: { code: 'BROKER_REFUSED', component: 'broker', field: 'port' },
   })
@@ -63,7 +63,7 @@ test('a broker of another cluster: BROKER_REFUSED', async () => {
 })
 
 test('an address where nothing listens: BROKER_UNREACHABLE', async () => {
-  expect(await refusalOf(cluster, add(await freePort()))).toMatchObject({
+  expect(await rejectionOf(cluster, add(await freePort()))).toMatchObject({
     status: 502,
     body: { code: 'BROKER_UNREACHABLE', field: 'port' },
   })
@@ -91,7 +91,7 @@ test('a broker of a version that the cluster does not understand, or that does n
     })
     await node.start()
     try {
-      const { status, body } = await refusalOf(cluster, add(node.port))
+      const { status, body } = await rejectionOf(cluster, add(node.port))
       expect(body).toMatchObject({ status: 'failure', code, field: 'port' })
       expect(status).toBeGreaterThanOrEqual(400)
       // It was asked who it is, and never told to join.
@@ -103,8 +103,8 @@ test('a broker of a version that the cluster does not understand, or that does n
 })
 
 test('a removal after which a topic could not have its replicas: NOT_ENOUGH_BROKERS', async () => {
-  const refused = await refusalOf(cluster, () => cluster.api.raw('DELETE', '/broker/2', undefined))
-  expect(refused).toMatchObject({ body: { code: 'NOT_ENOUGH_BROKERS', field: 'broker_id' } })
+  const rejected = await rejectionOf(cluster, () => cluster.api.raw('DELETE', '/broker/2', undefined))
+  expect(rejected).toMatchObject({ body: { code: 'NOT_ENOUGH_BROKERS', field: 'broker_id' } })
 })
 
 test('an empty disk under the address of a broker: BROKER_REFUSED, and its own is taken again', async () => {
@@ -131,7 +131,7 @@ test('an empty disk under the address of a broker: BROKER_REFUSED, and its own i
       client.query(`DROP DATABASE sluice_broker_${first.port} WITH (FORCE)`),
     )
     extra = await ExtraBroker.start(cluster, first.port)
-    expect(await refusalOf(cluster, add(first.port))).toMatchObject({
+    expect(await rejectionOf(cluster, add(first.port))).toMatchObject({
       status: 409,
       body: { code: 'BROKER_REFUSED', field: 'port', message: expect.stringContaining('broker 4') },
     })
@@ -141,10 +141,10 @@ test('an empty disk under the address of a broker: BROKER_REFUSED, and its own i
 })
 
 test('the last broker, and one that does not exist: nothing begins to leave', async () => {
-  const last = await refusalOf(other, () => other.api.raw('DELETE', '/broker/1', undefined))
+  const last = await rejectionOf(other, () => other.api.raw('DELETE', '/broker/1', undefined))
   expect(last).toMatchObject({ status: 409, body: { code: 'LAST_BROKER', field: 'broker_id' } })
-  const forced = await refusalOf(other, () => other.api.raw('DELETE', '/broker/1?force=true', undefined))
+  const forced = await rejectionOf(other, () => other.api.raw('DELETE', '/broker/1?force=true', undefined))
   expect(forced.body).toMatchObject({ code: 'LAST_BROKER' })
-  const unknown = await refusalOf(other, () => other.api.raw('DELETE', '/broker/9', undefined))
+  const unknown = await rejectionOf(other, () => other.api.raw('DELETE', '/broker/9', undefined))
   expect(unknown).toMatchObject({ status: 404, body: { code: 'BROKER_NOT_FOUND', field: 'broker_id' } })
 })

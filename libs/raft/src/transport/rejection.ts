@@ -35,11 +35,11 @@ const CODES = [
   'TLS',
 ] as const
 
-export type RefusalCode = (typeof CODES)[number]
+export type RejectionCode = (typeof CODES)[number]
 
 /** The reason for rejecting a connection, as it is sent to the peer. */
-export interface Refusal {
-  readonly code: RefusalCode
+export interface Rejection {
+  readonly code: RejectionCode
   /** A human-readable message. It may be truncated in transit. */
   readonly message: string
 }
@@ -47,15 +47,15 @@ export interface Refusal {
 const MESSAGE_BYTES_MAX = 512
 
 /** code u8 | message, UTF-8 */
-export function encodeRefusal(refusal: Refusal): Uint8Array {
+export function encodeRejection(rejection: Rejection): Uint8Array {
   const bytes = new Uint8Array(1 + MESSAGE_BYTES_MAX)
-  bytes[0] = CODES.indexOf(refusal.code) + 1
-  const { written } = new TextEncoder().encodeInto(refusal.message, bytes.subarray(1))
+  bytes[0] = CODES.indexOf(rejection.code) + 1
+  const { written } = new TextEncoder().encodeInto(rejection.message, bytes.subarray(1))
   return bytes.subarray(0, 1 + written)
 }
 
 /** Decodes a rejection. Never throws: an unknown code from a later version becomes NOT_ADMITTED. */
-export function decodeRefusal(payload: Uint8Array): Refusal {
+export function decodeRejection(payload: Uint8Array): Rejection {
   const code = CODES[(payload[0] ?? 0) - 1] ?? 'NOT_ADMITTED'
   const text = new TextDecoder().decode(payload.subarray(1, 1 + MESSAGE_BYTES_MAX))
   // Remove control characters, because the untrusted message ends up in logs and terminals.

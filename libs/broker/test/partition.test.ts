@@ -289,7 +289,7 @@ describe('consume', () => {
     const responses = await Promise.all(all.map(() => one.fetches.fetch(request())))
     expect(responses.flatMap(valuesOf).sort()).toEqual([...all].sort())
     const empty = await one.fetches.fetch(request())
-    expect(empty).toMatchObject({ granted: false, cursor: 200, end: 200, batches: [] })
+    expect(empty).toMatchObject({ delivered: false, cursor: 200, end: 200, batches: [] })
   })
 
   test('gives the same request the same messages, also when it is under way twice', async () => {
@@ -304,7 +304,7 @@ describe('consume', () => {
     expect(valuesOf(await one.fetches.fetch(request()))).toEqual(['b'])
     expect(valuesOf(await one.fetches.fetch(request({ requestId: id, lookupOnly: true })))).toEqual(['a'])
     const unknown = await one.fetches.fetch(request({ lookupOnly: true }))
-    expect(unknown).toMatchObject({ granted: false, batches: [] })
+    expect(unknown).toMatchObject({ delivered: false, batches: [] })
   })
 
   test('gives what was released to whoever asks next, unless a later try of the request has it', async () => {
@@ -387,7 +387,7 @@ describe('consume', () => {
     await one.replica.produce(batchOf(['a']))
     const id = requestId(7_000_003)
     const fetch = (fields: Partial<FetchRequest>) => one.fetches.fetch(request(fields))
-    expect(await fetch({ requestId: id, holder: 2, lookupOnly: true })).toMatchObject({ granted: false })
+    expect(await fetch({ requestId: id, holder: 2, lookupOnly: true })).toMatchObject({ delivered: false })
     const late = { code: 'MANAGER_UNAVAILABLE', outcome: 'no' }
     await expect(fetch({ requestId: id, holder: 1 })).rejects.toMatchObject(late)
     await expect(fetch({ requestId: id, holder: 1, lookupOnly: true })).rejects.toMatchObject(late)
@@ -576,7 +576,7 @@ describe('deleted messages', () => {
     const repeat = () => one.fetches.fetch(request({ requestId: requestId(77), messagesMax: 2 }))
     const again = await repeat()
     expect(valuesOf(again)).toEqual(['m6', 'm7'])
-    expect(again).toMatchObject({ skipped: 6, granted: true })
+    expect(again).toMatchObject({ skipped: 6, delivered: true })
     expect(await repeat()).toMatchObject({ from: 6, to: 8, skipped: 6 })
     expect(await one.fetches.fetch(request())).toMatchObject({ from: 8, skipped: 0 })
   })
@@ -635,7 +635,7 @@ describe('deleted messages', () => {
     })
     expect(await acknowledged).toBe(4)
     const look = await one.fetches.fetch(request({ autoAck: false }))
-    expect(look).toMatchObject({ from: 6, skipped: 2, granted: false })
+    expect(look).toMatchObject({ from: 6, skipped: 2, delivered: false })
   })
 
   test('when all are deleted the loss is told with the next message', async () => {

@@ -71,7 +71,7 @@ describe('calls survive the wire', () => {
       cursor: natural,
       end: natural,
       logStart: natural,
-      granted: fc.boolean(),
+      delivered: fc.boolean(),
       skipped: natural,
       batches: fc.array(bytes, { maxLength: 4 }),
     })

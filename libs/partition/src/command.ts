@@ -45,7 +45,7 @@ const CURSORS = 4
 const VOID = 5
 const COMPACT = 9
 const CLOSE = 16
-const GRANT = 1
+const DELIVER = 1
 const SET = 2
 const HOLD = 3
 const RELEASE = 4
@@ -108,7 +108,7 @@ interface OperationFields {
 function fieldsOf(operation: FirstCursorOperation): OperationFields {
   switch (operation.kind) {
     case 'grant':
-      return { op: GRANT, a: operation.from, b: operation.to, holder: operation.holder }
+      return { op: DELIVER, a: operation.from, b: operation.to, holder: operation.holder }
     case 'set':
       return { op: SET, a: operation.offset, b: operation.forwardOnly ? 1 : 0, holder: 0 }
     case 'hold':
@@ -186,7 +186,7 @@ function operationOf(
   { op, a, b, holder }: OperationFields,
 ): CursorOperation {
   switch (op) {
-    case GRANT:
+    case DELIVER:
       return { kind: 'grant', ...ids, from: a, to: b, holder }
     case SET:
       return { kind: 'set', ...ids, offset: a, forwardOnly: b === 1 }

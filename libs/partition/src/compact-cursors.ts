@@ -17,7 +17,7 @@ import { VARINT_BYTES_MAX, VarintReader, writeVarint } from './varint.js'
 export const COMPACT_CURSORS = 6
 export const RETURN = 7
 
-const Op = { GRANT: 1, SET: 2, SET_FORWARD: 3, HOLD: 4, RELEASE: 5, RELEASE_EARLIER: 6 } as const
+const Op = { DELIVER: 1, SET: 2, SET_FORWARD: 3, HOLD: 4, RELEASE: 5, RELEASE_EARLIER: 6 } as const
 const OPERATION_BYTES_MAX = 1 + REQUEST_ID_BYTES + 4 * VARINT_BYTES_MAX
 /** Header size of a single-operation entry: one byte for the kind, and one for the count. */
 const SINGLE_HEADER_BYTES = 2
@@ -57,7 +57,7 @@ export function joinCompactCursors(entries: readonly Uint8Array[]): Uint8Array {
 function fieldsOf(operation: FirstCursorOperation): [op: number, ...numbers: number[]] {
   switch (operation.kind) {
     case 'grant':
-      return [Op.GRANT, operation.from, operation.to, operation.holder]
+      return [Op.DELIVER, operation.from, operation.to, operation.holder]
     case 'set':
       return [operation.forwardOnly ? Op.SET_FORWARD : Op.SET, operation.offset]
     case 'hold':
@@ -112,7 +112,7 @@ function readOperation(bytes: Uint8Array, reader: VarintReader): CursorOperation
   const consumerId = reader.number()
   const requestId = readRequestId(bytes, reader.skip(REQUEST_ID_BYTES))
   switch (op) {
-    case Op.GRANT:
+    case Op.DELIVER:
       return {
         kind: 'grant',
         consumerId,

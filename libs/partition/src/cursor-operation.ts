@@ -11,7 +11,7 @@ export type FirstCursorOperation =
       readonly requestId: string
       readonly from: number
       readonly to: number
-      /** The attempt that receives the messages and responds to the client. See `CursorGrant`. */
+      /** The attempt that receives the messages and responds to the client. See `CursorDelivery`. */
       readonly holder: number
     }
   /** Transfers a request's delivery to a later attempt of the same request. */

@@ -1,21 +1,21 @@
 import { unreachable } from '@sluice/foundation'
 import type { FirstCursorOperation, ReturnOperation } from './cursor-operation.js'
 import { IndexedCursor } from './indexed-cursor.js'
-import type { CursorGrant, CursorRow } from './rows.js'
+import type { CursorDelivery, CursorRow } from './rows.js'
 
 /**
  * Number of deliveries that a partition remembers per consumer, so that a retried request gets the same messages. The
  * leader keeps older deliveries in memory for a while, and requeues them with a `return` operation.
  */
-const REMEMBERED_GRANTS_MAX = 64
+const REMEMBERED_DELIVERIES_MAX = 64
 
 /** Returns the cursor of a consumer that has received nothing yet, or whose state was deleted. */
 export function blankCursor(consumerId: number): CursorRow {
   return { consumerId, cursor: 0, grants: [] }
 }
 
-export function isBlank({ cursor, grants }: CursorRow): boolean {
-  return cursor === 0 && grants.length === 0
+export function isBlank({ cursor, grants: deliveries }: CursorRow): boolean {
+  return cursor === 0 && deliveries.length === 0
 }
 
 export interface CursorOutcome {
@@ -27,7 +27,7 @@ export interface CursorOutcome {
   /** Number of messages that this request skipped because they were deleted before the consumer read them. */
   readonly skipped: number
   /** The oldest remembered delivery, if it was evicted to make room for this one. */
-  readonly forgotten?: CursorGrant
+  readonly forgotten?: CursorDelivery
 }
 
 /** The next unread messages of a consumer. */
@@ -43,20 +43,20 @@ export interface Unread {
 }
 
 /** Returns the delivery that an earlier request with this id received, unless it has been requeued. */
-export function grantOf(row: CursorRow | undefined, requestId: string): CursorGrant | undefined {
+export function deliveryOf(row: CursorRow | undefined, requestId: string): CursorDelivery | undefined {
   if (row === undefined || (row instanceof IndexedCursor && !row.mayHave(requestId))) return undefined
   // Compares the last character first: ids from one process differ at the end, and nearly every lookup is a miss.
   const end = requestId.charCodeAt(requestId.length - 1)
-  for (const grant of row.grants) {
-    const { requestId: id } = grant
-    if (id.charCodeAt(id.length - 1) === end && id === requestId && grant.released !== true) return grant
+  for (const delivery of row.grants) {
+    const { requestId: id } = delivery
+    if (id.charCodeAt(id.length - 1) === end && id === requestId && delivery.released !== true) return delivery
   }
   return undefined
 }
 
 function hasReleased(row: CursorRow | undefined): boolean {
   if (row === undefined || row instanceof IndexedCursor) return false
-  for (const grant of row.grants) if (grant.released === true) return true
+  for (const delivery of row.grants) if (delivery.released === true) return true
   return false
 }
 
@@ -77,8 +77,8 @@ export function unreadOf(row: CursorRow | undefined, logStart: number): Unread {
   const released = firstReleased(row, logStart)
   const from = Math.max(released?.from ?? cursor, logStart)
   let skipped = Math.max(logStart - cursor, 0)
-  for (const grant of row?.grants ?? [])
-    if (grant.released === true) skipped += Math.max(Math.min(grant.to, logStart) - grant.from, 0)
+  for (const delivery of row?.grants ?? [])
+    if (delivery.released === true) skipped += Math.max(Math.min(delivery.to, logStart) - delivery.from, 0)
   return { position, from, until: released?.to ?? Number.POSITIVE_INFINITY, skipped }
 }
 
@@ -88,8 +88,8 @@ export function countUnread(
   { logStart, end }: { readonly logStart: number; readonly end: number },
 ): number {
   let count = Math.max(end - Math.max(row?.cursor ?? 0, logStart), 0)
-  for (const grant of row?.grants ?? [])
-    if (grant.released === true) count += Math.max(grant.to - Math.max(grant.from, logStart), 0)
+  for (const delivery of row?.grants ?? [])
+    if (delivery.released === true) count += Math.max(delivery.to - Math.max(delivery.from, logStart), 0)
   return count
 }
 
@@ -98,7 +98,7 @@ export function countUnread(
  * that does not start at the next unread message is empty, because another request has moved the cursor.
  */
 export function moveCursor(row: CursorRow, operation: CursorMove, logStart: number): CursorOutcome {
-  const earlier = grantOf(row, operation.requestId)
+  const earlier = deliveryOf(row, operation.requestId)
   switch (operation.kind) {
     case 'grant':
       return earlier === undefined ? give(row, operation, logStart) : unchanged(row, earlier)
@@ -124,25 +124,25 @@ function give(row: CursorRow, operation: Operation<'grant'>, logStart: number): 
   if (from !== start || to > until) return nothing(row, from)
   const given = skipped === 0 ? { requestId, from, to, holder } : { requestId, from, to, holder, skipped }
   if (!hasReleased(row)) {
-    const forgotten = row.grants.length < REMEMBERED_GRANTS_MAX ? undefined : row.grants[0]
+    const forgotten = row.grants.length < REMEMBERED_DELIVERIES_MAX ? undefined : row.grants[0]
     return delivered(IndexedCursor.of(row).advance(given, forgotten === undefined ? 0 : 1), given, forgotten)
   }
   const cursor = until === Number.POSITIVE_INFINITY ? to : row.cursor
-  const { grants, forgotten } = remember(withoutGiven(row.grants, to), given)
-  return delivered({ consumerId: row.consumerId, cursor, grants }, given, forgotten)
+  const { grants: deliveries, forgotten } = remember(withoutGiven(row.grants, to), given)
+  return delivered({ consumerId: row.consumerId, cursor, grants: deliveries }, given, forgotten)
 }
 
-function delivered(row: CursorRow, given: Given, forgotten: CursorGrant | undefined): CursorOutcome {
+function delivered(row: CursorRow, given: Given, forgotten: CursorDelivery | undefined): CursorOutcome {
   if (forgotten === undefined) return changed(row, given)
   const { from, to, skipped = 0 } = given
   return { row, changed: true, from, to, skipped, forgotten }
 }
 
 /** Removes the requeued offsets before `to`, which have now been delivered or were deleted. */
-function withoutGiven(grants: readonly CursorGrant[], to: number): readonly CursorGrant[] {
-  return grants.flatMap((grant) => {
-    if (grant.released !== true || grant.from >= to) return [grant]
-    return grant.to > to ? [{ ...grant, from: to }] : []
+function withoutGiven(deliveries: readonly CursorDelivery[], to: number): readonly CursorDelivery[] {
+  return deliveries.flatMap((delivery) => {
+    if (delivery.released !== true || delivery.from >= to) return [delivery]
+    return delivery.to > to ? [{ ...delivery, from: to }] : []
   })
 }
 
@@ -151,19 +151,19 @@ function set(row: CursorRow, { requestId, offset, forwardOnly }: Operation<'set'
   const given = { requestId, from: target, to: target }
   // A seek discards all requeued ranges, and an acknowledgement those before its offset. The affected deliveries lose
   // their attempt number, so that a late release cannot undo either operation.
-  const kept = row.grants.flatMap((grant) => {
-    if (forwardOnly && grant.from >= offset) return [grant]
-    if (grant.released !== true) return [withoutHolder(grant)]
-    return forwardOnly && grant.to > offset ? [{ ...grant, from: offset }] : []
+  const kept = row.grants.flatMap((delivery) => {
+    if (forwardOnly && delivery.from >= offset) return [delivery]
+    if (delivery.released !== true) return [withoutHolder(delivery)]
+    return forwardOnly && delivery.to > offset ? [{ ...delivery, from: offset }] : []
   })
   return changed({ ...row, cursor: target, grants: remember(kept, given).grants }, given)
 }
 
-function hold(row: CursorRow, held: CursorGrant, holder: number): CursorOutcome {
+function hold(row: CursorRow, held: CursorDelivery, holder: number): CursorOutcome {
   // A delayed earlier attempt gets the same result, but does not take over the delivery.
   if (held.holder === undefined || holder <= held.holder) return unchanged(row, held)
-  const grants = row.grants.map((grant) => (grant === held ? { ...held, holder } : grant))
-  return changed({ ...row, grants }, held)
+  const deliveries = row.grants.map((delivery) => (delivery === held ? { ...held, holder } : delivery))
+  return changed({ ...row, grants: deliveries }, held)
 }
 
 /** Returns true if the releasing attempt is allowed to release a delivery that attempt `held` owns. */
@@ -171,13 +171,13 @@ export function isHeldBy(held: number | undefined, { holder, orEarlier }: Operat
   return held === holder || (orEarlier && held !== undefined && held < holder)
 }
 
-function release(row: CursorRow, held: CursorGrant, operation: Operation<'release'>): CursorOutcome {
+function release(row: CursorRow, held: CursorDelivery, operation: Operation<'release'>): CursorOutcome {
   if (!isHeldBy(held.holder, operation) || operation.from >= held.to) return nothing(row, held.to)
   const isPart = operation.from > held.from
   // The range includes the deleted messages that the delivery skipped, so that they are reported again.
   const from = isPart ? operation.from : held.from - (held.skipped ?? 0)
-  const kept = row.grants.flatMap((grant) => {
-    if (grant !== held) return [grant]
+  const kept = row.grants.flatMap((delivery) => {
+    if (delivery !== held) return [delivery]
     return isPart ? [{ ...held, to: from }] : []
   })
   const given = { from, to: held.to }
@@ -201,47 +201,47 @@ function giveBack(row: CursorRow, requestId: string, given: Given): CursorOutcom
 /** Moves the cursor back over any requeued ranges that end at it. */
 function joined(row: CursorRow): CursorRow {
   let { cursor } = row
-  let grants = row.grants
+  let deliveries = row.grants
   for (;;) {
-    const last = grants.find((grant) => grant.released === true && grant.to === cursor)
-    if (last === undefined) return { ...row, cursor, grants }
+    const last = deliveries.find((delivery) => delivery.released === true && delivery.to === cursor)
+    if (last === undefined) return { ...row, cursor, grants: deliveries }
     cursor = last.from
-    grants = grants.filter((grant) => grant !== last)
+    deliveries = deliveries.filter((delivery) => delivery !== last)
   }
 }
 
 /** Returns the first requeued range that is not entirely deleted. */
-function firstReleased(row: CursorRow | undefined, logStart: number): CursorGrant | undefined {
-  let first: CursorGrant | undefined
-  for (const grant of row?.grants ?? [])
-    if (grant.released === true && grant.to > logStart && (first === undefined || grant.from < first.from))
-      first = grant
+function firstReleased(row: CursorRow | undefined, logStart: number): CursorDelivery | undefined {
+  let first: CursorDelivery | undefined
+  for (const delivery of row?.grants ?? [])
+    if (delivery.released === true && delivery.to > logStart && (first === undefined || delivery.from < first.from))
+      first = delivery
   return first
 }
 
 function remember(
-  grants: readonly CursorGrant[],
-  given: CursorGrant,
-): { readonly grants: readonly CursorGrant[]; readonly forgotten: CursorGrant | undefined } {
+  deliveries: readonly CursorDelivery[],
+  given: CursorDelivery,
+): { readonly grants: readonly CursorDelivery[]; readonly forgotten: CursorDelivery | undefined } {
   let held = 0
-  for (const grant of grants) if (grant.released !== true) held++
-  const remembered = grants.slice()
+  for (const delivery of deliveries) if (delivery.released !== true) held++
+  const remembered = deliveries.slice()
   const [forgotten] =
-    held < REMEMBERED_GRANTS_MAX
+    held < REMEMBERED_DELIVERIES_MAX
       ? []
       : remembered.splice(
-          remembered.findIndex((grant) => grant.released !== true),
+          remembered.findIndex((delivery) => delivery.released !== true),
           1,
         )
   remembered.push(given)
   return { grants: remembered, forgotten }
 }
 
-function withoutHolder({ requestId, from, to, skipped }: CursorGrant): CursorGrant {
+function withoutHolder({ requestId, from, to, skipped }: CursorDelivery): CursorDelivery {
   return { requestId, from, to, ...(skipped === undefined ? {} : { skipped }) }
 }
 
-type Given = Pick<CursorGrant, 'from' | 'to' | 'skipped'>
+type Given = Pick<CursorDelivery, 'from' | 'to' | 'skipped'>
 
 function changed(row: CursorRow, { from, to, skipped = 0 }: Given): CursorOutcome {
   return { row, changed: true, from, to, skipped }

@@ -49,12 +49,12 @@ export type { KeyBacklog, LeaseOperation, Settlement as LeaseSettlement } from '
 export { type DeliveryHistory, type Lease, LEASE_MS_MAX } from './leases/lease.js'
 export { NewestOfKeys } from './newest-of-keys.js'
 export { type BatchIdentity } from './producer-sequence.js'
-export { type AppendPlan, type EarlierGrant, LeaderProjection } from './projection.js'
+export { type AppendPlan, type EarlierDelivery, LeaderProjection } from './projection.js'
 export { RecentBatches, RecentBudget } from './recent-batches.js'
 export { resident } from './rows.js'
 export type {
   AppliedBatch,
-  CursorGrant,
+  CursorDelivery,
   CursorRow,
   FencedKey,
   PartitionDelta,

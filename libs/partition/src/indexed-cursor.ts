@@ -1,4 +1,4 @@
-import type { CursorGrant, CursorRow } from './rows.js'
+import type { CursorDelivery, CursorRow } from './rows.js'
 
 /** Only the last digits are hashed: ids from one load balancer differ at the end, and client ids differ everywhere. */
 const HASHED_DIGITS = 7
@@ -13,14 +13,14 @@ const HASHED_DIGITS = 7
 export class IndexedCursor implements CursorRow {
   readonly consumerId: number
   readonly cursor: number
-  readonly grants: readonly CursorGrant[]
+  readonly grants: readonly CursorDelivery[]
   /** One hash per delivery, in the same order. */
   readonly #hashes: readonly number[]
 
-  private constructor({ consumerId, cursor, grants }: CursorRow, hashes: readonly number[]) {
+  private constructor({ consumerId, cursor, grants: deliveries }: CursorRow, hashes: readonly number[]) {
     this.consumerId = consumerId
     this.cursor = cursor
-    this.grants = grants
+    this.grants = deliveries
     this.#hashes = hashes
   }
 
@@ -39,12 +39,12 @@ export class IndexedCursor implements CursorRow {
   }
 
   /** Returns the row with a new delivery added, the cursor moved past it, and the oldest `forgottenCount` evicted. */
-  advance(grant: CursorGrant, forgottenCount: number): IndexedCursor {
-    const grants = this.grants.slice(forgottenCount)
+  advance(delivery: CursorDelivery, forgottenCount: number): IndexedCursor {
+    const deliveries = this.grants.slice(forgottenCount)
     const hashes = this.#hashes.slice(forgottenCount)
-    grants.push(grant)
-    hashes.push(hashOf(grant.requestId))
-    return new IndexedCursor({ consumerId: this.consumerId, cursor: grant.to, grants }, hashes)
+    deliveries.push(delivery)
+    hashes.push(hashOf(delivery.requestId))
+    return new IndexedCursor({ consumerId: this.consumerId, cursor: delivery.to, grants: deliveries }, hashes)
   }
 }
 

@@ -2,10 +2,10 @@ import type { DedupEntry, KeyOutcome } from '@sluice/domain'
 import { invariant, TurnoverMap } from '@sluice/foundation'
 import { Consumer } from './consumer.js'
 import type { CursorOperation } from './cursor-operation.js'
-import { blankCursor, grantOf, type Unread, unreadOf } from './cursor.js'
+import { blankCursor, deliveryOf, type Unread, unreadOf } from './cursor.js'
 import { ConsumerLeases } from './leases/consumer-leases.js'
 import { type BatchIdentity, advanceSequence, judgeSequence } from './producer-sequence.js'
-import type { CursorGrant, SequenceRow } from './rows.js'
+import type { CursorDelivery, SequenceRow } from './rows.js'
 import type { PartitionState } from './state.js'
 
 /** Separates dedup key hashes from idempotency keys, which clients can choose freely. */
@@ -19,7 +19,7 @@ export type AppendPlan =
   | { readonly kind: 'closed' }
 
 /** The delivery that an earlier attempt of a request received. */
-export interface EarlierGrant extends CursorGrant {
+export interface EarlierDelivery extends CursorDelivery {
   /** Index of the consumer's newest entry in flight, which may be this delivery. 0 if all are applied. */
   readonly index: number
 }
@@ -174,10 +174,10 @@ export class LeaderProjection {
   }
 
   /** Returns the request's earlier delivery, whether it is applied or still in flight. */
-  earlierGrant(consumerId: number, requestId: string): EarlierGrant | undefined {
-    const grant = grantOf(this.#consumer(consumerId)?.row, requestId)
-    if (grant === undefined) return undefined
-    return { ...grant, index: this.cursorIndex(consumerId) }
+  earlierDelivery(consumerId: number, requestId: string): EarlierDelivery | undefined {
+    const delivery = deliveryOf(this.#consumer(consumerId)?.row, requestId)
+    if (delivery === undefined) return undefined
+    return { ...delivery, index: this.cursorIndex(consumerId) }
   }
 
   /** Returns the index of the newest entry in flight that changes this consumer, or 0 if there is none. */

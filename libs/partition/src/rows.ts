@@ -20,7 +20,7 @@ interface StoredLease {
 }
 
 /** A record of one delivery to a consumer, so that a retry of the request gets the same messages. */
-export interface CursorGrant {
+export interface CursorDelivery {
   /** The id that the caller chose for the request: 16 bytes as 32 hex digits. */
   readonly requestId: string
   readonly from: number
@@ -45,7 +45,7 @@ export interface CursorRow {
   /** The first offset that has never been delivered. Requeued messages lie before it, and are delivered first. */
   readonly cursor: number
   /** A limited number of recent deliveries, oldest first, and the requeued ranges. */
-  readonly grants: readonly CursorGrant[]
+  readonly grants: readonly CursorDelivery[]
   /** From feature level 5 on: in a snapshot, all of the consumer's leases, and in a delta, the changed ones. */
   readonly leases?: readonly Lease[]
   /** In a delta: the first offsets of the leases to delete before `leases` are written. */

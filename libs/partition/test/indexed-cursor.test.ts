@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals'
 import fc from 'fast-check'
 import type { FirstCursorOperation } from '../src/cursor-operation.js'
-import { blankCursor, grantOf, moveCursor, unreadOf } from '../src/cursor.js'
+import { blankCursor, deliveryOf, moveCursor, unreadOf } from '../src/cursor.js'
 import type { CursorRow } from '../src/rows.js'
 
 const CONSUMER = 7
@@ -9,32 +9,32 @@ const CONSUMER = 7
 /** Ids whose numbers differ by a multiple of 50 end alike, so they have the same hash. */
 const idOf = (n: number): string => n.toString(16).padStart(16, '0') + String(n % 50).padStart(16, '0')
 
-function grant(row: CursorRow, n: number, logStart = 0): FirstCursorOperation {
+function deliver(row: CursorRow, n: number, logStart = 0): FirstCursorOperation {
   const { from } = unreadOf(row, logStart)
   return { kind: 'grant', consumerId: CONSUMER, requestId: idOf(n), from, to: from + 1, holder: 1 }
 }
 
-function afterGrants(count: number): CursorRow {
+function afterDeliveries(count: number): CursorRow {
   let row = blankCursor(CONSUMER)
-  for (let n = 0; n < count; n++) row = moveCursor(row, grant(row, n), 0).row
+  for (let n = 0; n < count; n++) row = moveCursor(row, deliver(row, n), 0).row
   return row
 }
 
 const asStored = <T>(value: T): T => JSON.parse(JSON.stringify(value)) as T
 
 test('a consumer that reads on remembers its newest 64 deliveries, also those whose ids end alike', () => {
-  const row = afterGrants(100)
-  for (let n = 0; n < 200; n++) expect(grantOf(row, idOf(n))?.from).toBe(n >= 36 && n < 100 ? n : undefined)
-  expect(moveCursor(row, grant(row, 100), 0).forgotten).toMatchObject({ requestId: idOf(36) })
+  const row = afterDeliveries(100)
+  for (let n = 0; n < 200; n++) expect(deliveryOf(row, idOf(n))?.from).toBe(n >= 36 && n < 100 ? n : undefined)
+  expect(moveCursor(row, deliver(row, 100), 0).forgotten).toMatchObject({ requestId: idOf(36) })
 })
 
 test('a row is stored without its hashes, and a move leaves the row before it as it was', () => {
-  const row = afterGrants(64)
+  const row = afterDeliveries(64)
   const stored = asStored(row)
   expect(Object.keys(stored)).toEqual(['consumerId', 'cursor', 'grants'])
-  moveCursor(row, grant(row, 64), 0)
+  moveCursor(row, deliver(row, 64), 0)
   expect(asStored(row)).toEqual(stored)
-  expect([grantOf(row, idOf(0))?.from, grantOf(row, idOf(64))]).toEqual([0, undefined])
+  expect([deliveryOf(row, idOf(0))?.from, deliveryOf(row, idOf(64))]).toEqual([0, undefined])
 })
 
 test('a replica that restarts before every operation decides the same as one that never does', () => {
@@ -44,7 +44,7 @@ test('a replica that restarts before every operation decides the same as one tha
   })
   fc.assert(
     fc.property(fc.nat(70), fc.array(step, { maxLength: 150, size: 'max' }), (before, steps) => {
-      let row = afterGrants(before)
+      let row = afterDeliveries(before)
       let next = before
       let logStart = 0
       for (const { kind, back } of steps) {
@@ -58,7 +58,7 @@ test('a replica that restarts before every operation decides the same as one tha
               ? { kind, ...call, holder: 2 }
               : kind === 'seek'
                 ? { kind: 'set', ...call, requestId: idOf(next++), offset: back, forwardOnly: false }
-                : grant(row, kind === 'repeat' ? earlier : next++, logStart)
+                : deliver(row, kind === 'repeat' ? earlier : next++, logStart)
         const outcome = moveCursor(row, operation, logStart)
         expect(JSON.stringify(outcome)).toBe(JSON.stringify(moveCursor(asStored(row), operation, logStart)))
         row = outcome.row

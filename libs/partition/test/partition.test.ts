@@ -54,7 +54,7 @@ function append(state: PartitionState, index: number, shape: Shape): void {
 
 const ID = { groupId: 7, topic: 'orders', number: 1 }
 const requestId = (n: number): string => n.toString(16).padStart(32, '0')
-const grant = (
+const deliver = (
   consumerId: number,
   n: number,
   from: number,
@@ -87,7 +87,7 @@ const release = (n: number, holder: number, more = {}): FirstCursorOperation => 
 describe('commands', () => {
   test('cursor operations survive encoding', () => {
     const operations: FirstCursorOperation[] = [
-      grant(3, 0xabcdef, 5, 9),
+      deliver(3, 0xabcdef, 5, 9),
       { kind: 'set', consumerId: 4, requestId: 'ff'.repeat(16), offset: 2 ** 40, forwardOnly: true },
       { kind: 'set', consumerId: 5, requestId: '00'.repeat(16), offset: 0, forwardOnly: false },
       hold(6, 2 ** 50),
@@ -148,7 +148,7 @@ describe('duplicate suppression', () => {
   test('the state is the same after a restart from what was drained', () => {
     const state = new PartitionState()
     append(state, 1, { base: 0, producerId, sequence: 0 })
-    state.apply(2, 1, encodeCursors([grant(1, 1, 0, 1)]))
+    state.apply(2, 1, encodeCursors([deliver(1, 1, 0, 1)]))
     const restarted = new PartitionState(state.snapshot())
     expect(restarted.snapshot()).toEqual(state.snapshot())
     const plan = new LeaderProjection(restarted).planAppend(readBatchHeader(batch({ base: 0, producerId })))
@@ -182,16 +182,16 @@ describe('cursors', () => {
     const state = new PartitionState()
     append(state, 1, { base: 0, count: 10 })
     const given = { kind: 'cursors', outcomes: [{ from: 0, to: 4, skipped: 0 }] }
-    expect(state.apply(2, 1, encodeCursors([grant(1, 1, 0, 4)]))).toMatchObject(given)
-    expect(state.apply(3, 1, encodeCursors([grant(1, 1, 0, 4)]))).toMatchObject(given)
+    expect(state.apply(2, 1, encodeCursors([deliver(1, 1, 0, 4)]))).toMatchObject(given)
+    expect(state.apply(3, 1, encodeCursors([deliver(1, 1, 0, 4)]))).toMatchObject(given)
     expect(state.cursorRow(1)?.cursor).toBe(4)
   })
 
   test('a grant that does not start at the cursor gets nothing', () => {
     const state = new PartitionState()
     append(state, 1, { base: 0, count: 10 })
-    state.apply(2, 1, encodeCursors([grant(1, 1, 0, 4)]))
-    const late = state.apply(3, 1, encodeCursors([grant(1, 2, 0, 4)]))
+    state.apply(2, 1, encodeCursors([deliver(1, 1, 0, 4)]))
+    const late = state.apply(3, 1, encodeCursors([deliver(1, 2, 0, 4)]))
     expect(late).toMatchObject({ kind: 'cursors', outcomes: [{ from: 0, to: 0, skipped: 0 }] })
     expect(state.cursorRow(1)?.cursor).toBe(4)
   })
@@ -213,7 +213,7 @@ describe('cursors', () => {
   test('a remembered request is bounded in number', () => {
     const state = new PartitionState()
     append(state, 1, { base: 0, count: 200 })
-    for (let i = 0; i < 100; i++) state.apply(i + 2, 1, encodeCursors([grant(1, i, i, i + 1)]))
+    for (let i = 0; i < 100; i++) state.apply(i + 2, 1, encodeCursors([deliver(1, i, i, i + 1)]))
     expect(state.cursorRow(1)?.grants).toHaveLength(64)
     expect(state.cursorRow(1)?.cursor).toBe(100)
   })
@@ -222,7 +222,7 @@ describe('cursors', () => {
 test('a consumer that is forgotten has no position, here or in the database', () => {
   const state = new PartitionState()
   append(state, 1, { base: 0, count: 10 })
-  state.apply(2, 1, encodeCursors([grant(1, 1, 0, 4)]))
+  state.apply(2, 1, encodeCursors([deliver(1, 1, 0, 4)]))
   state.drain(ID)
   state.apply(3, 1, encodeLease({ kind: 'forget', consumerId: 1 }))
   expect([...state.consumerIds()]).toEqual([])
@@ -244,16 +244,16 @@ describe('deletion', () => {
   test('a consumer that was overtaken goes on at the start, and its grant says over how much', () => {
     const state = new PartitionState()
     append(state, 1, { base: 0, count: 10 })
-    state.apply(2, 1, encodeCursors([grant(1, 1, 0, 2)]))
+    state.apply(2, 1, encodeCursors([deliver(1, 1, 0, 2)]))
     state.apply(3, 1, encodeTrim(6))
-    const late = state.apply(4, 1, encodeCursors([grant(1, 2, 2, 4)]))
+    const late = state.apply(4, 1, encodeCursors([deliver(1, 2, 2, 4)]))
     expect(late).toMatchObject({ kind: 'cursors', outcomes: [{ from: 2, to: 2, skipped: 0 }] })
     const jumped = { kind: 'cursors', outcomes: [{ from: 6, to: 8, skipped: 4 }] }
-    expect(state.apply(5, 1, encodeCursors([grant(1, 3, 6, 8)]))).toMatchObject(jumped)
+    expect(state.apply(5, 1, encodeCursors([deliver(1, 3, 6, 8)]))).toMatchObject(jumped)
     const restarted = new PartitionState(state.snapshot())
-    expect(restarted.apply(6, 1, encodeCursors([grant(1, 3, 6, 8)]))).toMatchObject(jumped)
+    expect(restarted.apply(6, 1, encodeCursors([deliver(1, 3, 6, 8)]))).toMatchObject(jumped)
     const next = { kind: 'cursors', outcomes: [{ from: 8, to: 10, skipped: 0 }] }
-    expect(state.apply(6, 1, encodeCursors([grant(1, 4, 8, 10)]))).toMatchObject(next)
+    expect(state.apply(6, 1, encodeCursors([deliver(1, 4, 8, 10)]))).toMatchObject(next)
   })
 
   test('what was deleted before it was written down is not in the delta', () => {
@@ -278,22 +278,22 @@ describe('messages that reached nobody', () => {
   }
 
   test('are unread again once their holder releases them; the request that had them has nothing', () => {
-    const { state, projection } = made(grant(1, 1, 0, 4), release(1, 1))
+    const { state, projection } = made(deliver(1, 1, 0, 4), release(1, 1))
     expect(state.unread(1).from).toBe(0)
-    expect(projection.earlierGrant(1, requestId(1))).toBeUndefined()
+    expect(projection.earlierDelivery(1, requestId(1))).toBeUndefined()
   })
 
   test('come before what follows them, when that was given meanwhile, and are given in one run', () => {
-    const { state, projection } = made(grant(1, 1, 0, 4), grant(1, 2, 4, 6), release(1, 1))
+    const { state, projection } = made(deliver(1, 1, 0, 4), deliver(1, 2, 4, 6), release(1, 1))
     expect(projection.unread(1)).toMatchObject({ from: 0, until: 4 })
-    state.apply(5, 1, encodeCursors([grant(1, 3, 0, 3)]))
+    state.apply(5, 1, encodeCursors([deliver(1, 3, 0, 3)]))
     expect(projection.unread(1)).toMatchObject({ from: 3, until: 4 })
-    state.apply(6, 1, encodeCursors([grant(1, 4, 3, 4)]))
+    state.apply(6, 1, encodeCursors([deliver(1, 4, 3, 4)]))
     expect(projection.unread(1).from).toBe(6)
   })
 
   test('count as unread, and those that others have been given since do not', () => {
-    const { state } = made(grant(1, 1, 0, 4), grant(1, 2, 4, 7), release(1, 1))
+    const { state } = made(deliver(1, 1, 0, 4), deliver(1, 2, 4, 7), release(1, 1))
     expect(state.countUnread(1)).toBe(4 + 3)
     expect(state.countUnread(2)).toBe(10)
     state.apply(5, 1, encodeTrim(1))
@@ -303,12 +303,12 @@ describe('messages that reached nobody', () => {
   })
 
   test('that meet the cursor are before it', () => {
-    const { state } = made(grant(1, 1, 0, 4), grant(1, 2, 4, 6), release(1, 1), release(2, 1))
+    const { state } = made(deliver(1, 1, 0, 4), deliver(1, 2, 4, 6), release(1, 1), release(2, 1))
     expect(state.cursorRow(1)).toEqual({ consumerId: 1, cursor: 0, grants: [] })
   })
 
   test('are not released by who has them no more: a later try that was told the same has them', () => {
-    const { state } = made(grant(1, 1, 0, 4), hold(1, 2), release(1, 1), release(1, 1, { orEarlier: true }))
+    const { state } = made(deliver(1, 1, 0, 4), hold(1, 2), release(1, 1), release(1, 1, { orEarlier: true }))
     expect(state.unread(1).from).toBe(4)
     const again = state.apply(6, 1, encodeCursors([hold(1, 1)]))
     expect(again).toMatchObject({ kind: 'cursors', outcomes: [{ from: 0, to: 4, skipped: 0 }] })
@@ -317,27 +317,27 @@ describe('messages that reached nobody', () => {
   })
 
   test('are released for an earlier try by a later one that could not find out', () => {
-    expect(made(grant(1, 1, 0, 4), release(1, 2)).state.unread(1).from).toBe(4)
-    expect(made(grant(1, 1, 0, 4), release(1, 2, { orEarlier: true })).state.unread(1).from).toBe(0)
+    expect(made(deliver(1, 1, 0, 4), release(1, 2)).state.unread(1).from).toBe(4)
+    expect(made(deliver(1, 1, 0, 4), release(1, 2, { orEarlier: true })).state.unread(1).from).toBe(0)
   })
 
   test('take the news of deleted ones with them: who gets them next is told', () => {
     const state = new PartitionState()
     append(state, 1, { base: 0, count: 10 })
     state.apply(2, 1, encodeTrim(4))
-    state.apply(3, 1, encodeCursors([grant(1, 1, 4, 6), grant(1, 2, 6, 8), release(1, 1)]))
+    state.apply(3, 1, encodeCursors([deliver(1, 1, 4, 6), deliver(1, 2, 6, 8), release(1, 1)]))
     expect(state.unread(1)).toEqual({ position: 0, from: 4, until: 6, skipped: 4 })
     state.apply(4, 1, encodeTrim(9))
     expect(state.unread(1)).toEqual({ position: 0, from: 9, until: Infinity, skipped: 7 })
-    const given = state.apply(5, 1, encodeCursors([grant(1, 3, 9, 10)]))
+    const given = state.apply(5, 1, encodeCursors([deliver(1, 3, 9, 10)]))
     expect(given).toMatchObject({ kind: 'cursors', outcomes: [{ from: 9, to: 10, skipped: 7 }] })
     expect(state.unread(1)).toEqual({ position: 10, from: 10, until: Infinity, skipped: 0 })
   })
 
   test('are released in part: the request keeps what was delivered', () => {
-    const { state, projection } = made(grant(1, 1, 0, 4), release(1, 1, { from: 2 }))
+    const { state, projection } = made(deliver(1, 1, 0, 4), release(1, 1, { from: 2 }))
     expect(state.unread(1).from).toBe(2)
-    expect(projection.earlierGrant(1, requestId(1))).toMatchObject({ from: 0, to: 2 })
+    expect(projection.earlierDelivery(1, requestId(1))).toMatchObject({ from: 0, to: 2 })
   })
 
   test('are not brought back by a release that comes after a seek or an acknowledgement', () => {
@@ -348,12 +348,12 @@ describe('messages that reached nobody', () => {
       offset,
       forwardOnly,
     })
-    expect(made(grant(1, 1, 0, 4), set(4, true), release(1, 1)).state.unread(1).from).toBe(4)
-    expect(made(grant(1, 1, 0, 4), set(2, false), release(1, 1)).state.unread(1).from).toBe(2)
-    const ahead = made(grant(1, 1, 0, 4), grant(1, 2, 4, 6), release(1, 1), set(3, true))
+    expect(made(deliver(1, 1, 0, 4), set(4, true), release(1, 1)).state.unread(1).from).toBe(4)
+    expect(made(deliver(1, 1, 0, 4), set(2, false), release(1, 1)).state.unread(1).from).toBe(2)
+    const ahead = made(deliver(1, 1, 0, 4), deliver(1, 2, 4, 6), release(1, 1), set(3, true))
     expect(ahead.state.unread(1).from).toBe(3)
     expect(
-      made(grant(1, 1, 0, 4), grant(1, 2, 4, 6), release(1, 1), set(5, false)).state.unread(1).from,
+      made(deliver(1, 1, 0, 4), deliver(1, 2, 4, 6), release(1, 1), set(5, false)).state.unread(1).from,
     ).toBe(5)
   })
 
@@ -366,18 +366,18 @@ describe('messages that reached nobody', () => {
       state.apply(++index, 1, encodeCursors([operation]))
     for (let i = 0; i < 800; i++) {
       const { from } = new LeaderProjection(state).unread(1)
-      apply(grant(1, i, from, from + 1))
+      apply(deliver(1, i, from, from + 1))
       // All but the newest, which stands between the others and the cursor.
       if (i % 70 === 69) for (let back = 1; back <= 70; back++) apply(release(i - back, 1))
-      const { grants } = state.cursorRow(1)!
-      expect(grants.length).toBeLessThanOrEqual(64 + 64)
-      releasedMax = Math.max(releasedMax, grants.filter((one) => one.released).length)
+      const { grants: deliveries } = state.cursorRow(1)!
+      expect(deliveries.length).toBeLessThanOrEqual(64 + 64)
+      releasedMax = Math.max(releasedMax, deliveries.filter((one) => one.released).length)
     }
     expect(releasedMax).toBeGreaterThan(50)
   })
 
   test('can be released, too, when an older version gave them', () => {
-    const old = encodeCursors([grant(1, 1, 0, 4)])
+    const old = encodeCursors([deliver(1, 1, 0, 4)])
     const without = new Uint8Array(old.length - 8)
     without.set(old.subarray(0, without.length))
     without[0] = 2
@@ -456,7 +456,7 @@ test('what a leader projects is what every replica applies, whatever the mix', (
         } else {
           const { from, until } = projection.unread(action.consumer)
           const to = Math.min(end, from + action.take, until)
-          const operation = grant(action.consumer, action.request, from, to)
+          const operation = deliver(action.consumer, action.request, from, to)
           log.push(encodeCursors([operation]))
           projection.moved(log.length, [operation])
         }
@@ -478,7 +478,7 @@ test('deltas add up: draining at any points gives the same rows as draining once
   append(state, 1, { base: 0, count: 2, producerId: 5n })
   const first = state.drain(ID)!
   expect(state.drain(ID)).toBeUndefined()
-  state.apply(2, 1, encodeCursors([grant(1, 1, 0, 2)]))
+  state.apply(2, 1, encodeCursors([deliver(1, 1, 0, 2)]))
   state.skip(3, 2)
   const second = state.drain(ID)!
   parts.push(first.previousIndex, first.appliedIndex, second.previousIndex, second.appliedIndex)

@@ -9,7 +9,7 @@ import { markCompacted, replaceBatches } from './compacted-batches.js'
 import { writeLeases } from './consumer-leases.js'
 import { writeFencedKeys } from './fenced-keys.js'
 import { writeDedupKeys } from './stored-dedup-keys.js'
-import { encodeGrants } from './stored-grants.js'
+import { encodeDeliveries } from './stored-deliveries.js'
 import type { Tables } from './tables.js'
 
 /**
@@ -276,7 +276,7 @@ async function writeCursors(
       ${int4Array(rows.map((row) => row.groupId))}::integer[],
       ${int8Array(rows.map((row) => row.consumerId))}::bigint[],
       ${int8Array(rows.map((row) => row.cursor))}::bigint[],
-      ${textArray(await encodeGrants(transaction, rows))}::text[]
+      ${textArray(await encodeDeliveries(transaction, rows))}::text[]
     ) AS row (group_id, consumer_id, cursor, grants)
     ON CONFLICT (group_id, consumer_id) DO UPDATE SET cursor = excluded.cursor, grants = excluded.grants`.execute(
     transaction,

@@ -10,7 +10,7 @@ import { offsetAtTime } from './offset-at-time.js'
 import { isRestoring } from './partition-restore.js'
 import { readStoredDedupEntries } from './stored-dedup-entries.js'
 import { readDedupKeys } from './stored-dedup-keys.js'
-import { decodeGrants } from './stored-grants.js'
+import { decodeDeliveries } from './stored-deliveries.js'
 
 const copied = new CopiedBatches()
 
@@ -79,12 +79,12 @@ export class PartitionStore {
             ...(state.configuration === null ? {} : { configuration: state.configuration }),
             ...(state.log_configuration === null ? {} : { logConfiguration: state.log_configuration }),
             cursors: (cursors.get(state.group_id) ?? []).map(
-              ({ consumer_id: consumerId, cursor, grants }) => {
+              ({ consumer_id: consumerId, cursor, grants: deliveries }) => {
                 const leases = leasesOf(state.group_id, consumerId)
                 return {
                   consumerId,
                   cursor,
-                  grants: decodeGrants(grants),
+                  grants: decodeDeliveries(deliveries),
                   ...(leases === undefined ? {} : { leases }),
                 }
               },

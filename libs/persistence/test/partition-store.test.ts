@@ -41,7 +41,7 @@ describe('a partition', () => {
   })
 
   test('loads as it was flushed, the newest rows winning', async () => {
-    const grants = [{ requestId: 'ab'.repeat(16), from: 0, to: 2 }]
+    const deliveries = [{ requestId: 'ab'.repeat(16), from: 0, to: 2 }]
     const huge = 9_223_372_036_854_775_807n
     const batches = [{ sequence: 0, count: 2, baseOffset: 0 }]
     await flush(
@@ -50,7 +50,7 @@ describe('a partition', () => {
         batches: [batchAt(0, [record('a'), record('b')])],
         cursors: [
           { consumerId: 7, cursor: 1, grants: [] },
-          { consumerId: 8, cursor: 2, grants },
+          { consumerId: 8, cursor: 2, grants: deliveries },
         ],
         sequences: [
           { producerId: 1n, epoch: 0, lastSequence: 1, batches, at: BASE_TIME },
@@ -64,7 +64,7 @@ describe('a partition', () => {
         appliedIndex: 9,
         appliedTerm: 4,
         nextOffset: 2,
-        cursors: [{ consumerId: 7, cursor: 2, grants }],
+        cursors: [{ consumerId: 7, cursor: 2, grants: deliveries }],
         sequences: [{ producerId: 2n, epoch: 1, lastSequence: 0, batches: [], at: BASE_TIME + 1 }],
         expiredSequences: [1n, 99n],
       }),
@@ -76,8 +76,8 @@ describe('a partition', () => {
       logStart: 0,
       dedupEntries: [],
       cursors: [
-        { consumerId: 7, cursor: 2, grants },
-        { consumerId: 8, cursor: 2, grants },
+        { consumerId: 7, cursor: 2, grants: deliveries },
+        { consumerId: 8, cursor: 2, grants: deliveries },
       ],
       sequences: [
         { producerId: 2n, epoch: 1, lastSequence: 0, batches: [], at: BASE_TIME + 1 },

@@ -19,7 +19,7 @@ const TEXT = fc.string({
 })
 const RUNS = { seed: 26, numRuns: 40 }
 
-const grantsWith = (error: string) => [
+const deliveriesWith = (error: string) => [
   { requestId: 'ab'.repeat(16), from: 0, to: 1, lease: { until: 5, deliveries: 1, deliveredAt: [1], error } },
   { requestId: 'cd'.repeat(16), from: 1, to: 2 },
 ]
@@ -50,15 +50,15 @@ describe.each(['UTF8', 'LATIN1', 'SQL_ASCII'])('in a database with the encoding 
 
   const flushError = (error: string): Promise<void> =>
     store.flush(db, [
-      delta({ groupId: ++groupId, cursors: [{ consumerId: 1, cursor: 2, grants: grantsWith(error) }] }),
+      delta({ groupId: ++groupId, cursors: [{ consumerId: 1, cursor: 2, grants: deliveriesWith(error) }] }),
     ])
-  const loadGrants = async () => (await store.load(db, groupId))!.cursors[0]!.grants
+  const loadDeliveries = async () => (await store.load(db, groupId))!.cursors[0]!.grants
 
   test("a handler's error is loaded exactly as it was flushed", async () => {
     await fc.assert(
       fc.asyncProperty(TEXT, async (error) => {
         await flushError(error)
-        expect(await loadGrants()).toEqual(grantsWith(error))
+        expect(await loadDeliveries()).toEqual(deliveriesWith(error))
       }),
       RUNS,
     )
@@ -69,7 +69,7 @@ describe.each(['UTF8', 'LATIN1', 'SQL_ASCII'])('in a database with the encoding 
     await sql`UPDATE consumer_cursors SET grants = jsonb_set(grants, '{0,lease,error}', '"newer"')`.execute(
       db,
     )
-    expect(await loadGrants()).toEqual(grantsWith('newer'))
+    expect(await loadDeliveries()).toEqual(deliveriesWith('newer'))
   })
 
   test('the audit trail takes any name of a caller, and the snapshot keeps it exactly', async () => {

@@ -31,7 +31,7 @@ async function followed() {
       cursor: end,
       end,
       logStart,
-      granted: false,
+      delivered: false,
       skipped: from - offset,
     })
   }

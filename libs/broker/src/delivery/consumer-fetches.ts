@@ -11,7 +11,7 @@ import type {
 } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
-import type { CursorGrant, CursorOperation, EarlierGrant, Unread } from '@sluice/partition'
+import type { CursorDelivery, CursorOperation, EarlierDelivery, Unread } from '@sluice/partition'
 import { DeliveredTimes } from './delivered-times.js'
 import { FetchFences } from './fetch-fences.js'
 import { ForgottenDeliveries } from './forgotten-deliveries.js'
@@ -59,7 +59,7 @@ export class PartitionFetches {
 
   async fetch(request: FetchRequest): Promise<FetchResponse> {
     this.#fences.pass(this.#groupId, request)
-    const earlier = this.#earlierGrant(request)
+    const earlier = this.#earlierDelivery(request)
     if (earlier !== undefined) return this.#giveAgain(request, earlier)
     const forgotten = this.#forgottenOf(request, { orEarlier: true })
     if (forgotten !== undefined) {
@@ -93,7 +93,7 @@ export class PartitionFetches {
       const from = Math.max(offset, logStart)
       const range = from < end ? await this.#reader.read(this.#replica, from, bounds) : nothingAt(from)
       if (range !== undefined)
-        return { ...range, cursor: range.to, end, logStart, granted: false, skipped: from - offset }
+        return { ...range, cursor: range.to, end, logStart, delivered: false, skipped: from - offset }
     }
   }
 
@@ -109,7 +109,7 @@ export class PartitionFetches {
   async release(request: ReleaseRequest): Promise<void> {
     this.#fences.released(this.#groupId, request)
     const projection = this.#replica.projection()
-    const earlier = projection.earlierGrant(request.consumerId, request.requestId)
+    const earlier = projection.earlierDelivery(request.consumerId, request.requestId)
     const leases = projection.leases(request.consumerId, this.#replica.appendTime)
     if (earlier === undefined && !leases.hasReceived(request.requestId)) {
       const forgotten = this.#forgottenOf(request, request)
@@ -154,8 +154,8 @@ export class PartitionFetches {
   }
 
   /** Looks up this request's earlier delivery. Synchronous, so that a concurrent duplicate cannot slip in between. */
-  #earlierGrant(request: FetchRequest): EarlierGrant | undefined {
-    return this.#replica.projection().earlierGrant(request.consumerId, request.requestId)
+  #earlierDelivery(request: FetchRequest): EarlierDelivery | undefined {
+    return this.#replica.projection().earlierDelivery(request.consumerId, request.requestId)
   }
 
   /**
@@ -163,7 +163,7 @@ export class PartitionFetches {
    * or if the consumer does not allow skipping, the delivery is requeued instead, so that the next fetch reports the
    * deleted messages.
    */
-  async #giveAgain(request: FetchRequest, earlier: EarlierGrant): Promise<FetchResponse> {
+  async #giveAgain(request: FetchRequest, earlier: EarlierDelivery): Promise<FetchResponse> {
     const { holder } = earlier
     if (request.autoAck && holder !== undefined && holder < request.holder) {
       const held = await this.#replica.moveCursor(holdOf(request))
@@ -172,18 +172,18 @@ export class PartitionFetches {
     } else await this.#replica.appliedTo(earlier.index)
     // Confirms leadership, because a deposed leader might not know about a deletion.
     await this.#replica.barrier()
-    const { from: granted, to, skipped = 0 } = earlier
+    const { from: delivered, to, skipped = 0 } = earlier
     for (;;) {
-      const from = Math.min(Math.max(granted, this.#replica.logStart), to)
-      const isLost = from > granted && (from === to || !request.skipDeleted)
+      const from = Math.min(Math.max(delivered, this.#replica.logStart), to)
+      const isLost = from > delivered && (from === to || !request.skipDeleted)
       if (isLost && (await this.#takeBack(request))) return this.fetch(request)
       const range = await this.#reader.readExactly(this.#replica, from, to)
       if (range === undefined) continue
       const isCompacted = from < to && range.count === 0
       if (isCompacted && (await this.#takeBack(request))) return this.fetch(request)
       return this.#respond(request.consumerId, range, {
-        granted: true,
-        skipped: skipped + from - granted,
+        delivered: true,
+        skipped: skipped + from - delivered,
       })
     }
   }
@@ -192,7 +192,7 @@ export class PartitionFetches {
   #forgottenOf(
     { consumerId, requestId, holder }: RequestHolder,
     { orEarlier }: { readonly orEarlier: boolean },
-  ): CursorGrant | undefined {
+  ): CursorDelivery | undefined {
     if (!this.#replica.takesReturns) return undefined
     return this.#forgotten.take(this.#groupId, { consumerId, requestId, holder, orEarlier })
   }
@@ -203,7 +203,7 @@ export class PartitionFetches {
    */
   async #giveBack(
     { consumerId, requestId }: RequestHolder,
-    forgotten: CursorGrant,
+    forgotten: CursorDelivery,
     start = 0,
   ): Promise<void> {
     const { to, skipped = 0 } = forgotten
@@ -223,13 +223,13 @@ export class PartitionFetches {
       holder,
       orEarlier: true,
     })
-    return this.#earlierGrant(request) === undefined
+    return this.#earlierDelivery(request) === undefined
   }
 
   async #lookUp(request: FetchRequest): Promise<FetchResponse> {
     await this.#replica.barrier()
     this.#fences.pass(this.#groupId, request)
-    const earlier = this.#earlierGrant(request)
+    const earlier = this.#earlierDelivery(request)
     if (earlier !== undefined) return this.#giveAgain(request, earlier)
     return this.#nothing(request.consumerId)
   }
@@ -257,7 +257,7 @@ export class PartitionFetches {
         })
         continue
       }
-      return this.#respond(request.consumerId, range, { granted: false, skipped })
+      return this.#respond(request.consumerId, range, { delivered: false, skipped })
     }
   }
 
@@ -267,7 +267,7 @@ export class PartitionFetches {
       // The caller may have timed out in the meantime, and been told that nothing was delivered.
       this.#fences.pass(this.#groupId, request)
       // A concurrent duplicate of this request may have received a delivery in the meantime.
-      const earlier = this.#earlierGrant(request)
+      const earlier = this.#earlierDelivery(request)
       if (earlier !== undefined) return this.#giveAgain(request, earlier)
       const unread = this.#replica.projection().unread(request.consumerId)
       const { from } = unread
@@ -308,7 +308,7 @@ export class PartitionFetches {
         })
       const { skipped, forgotten } = given
       if (forgotten !== undefined) this.#forgotten.add(this.#groupId, request.consumerId, forgotten)
-      return this.#respond(request.consumerId, range, { granted: true, skipped })
+      return this.#respond(request.consumerId, range, { delivered: true, skipped })
     }
   }
 
@@ -365,20 +365,20 @@ export class PartitionFetches {
   #nothing(consumerId: number): FetchResponse {
     const cursor = this.#committedStart(consumerId)
     // Skipped messages are reported with the next non-empty response.
-    return this.#respond(consumerId, nothingAt(cursor), { granted: false, skipped: 0 })
+    return this.#respond(consumerId, nothingAt(cursor), { delivered: false, skipped: 0 })
   }
 
   #respond(
     consumerId: number,
     range: MessageRange,
-    given: { readonly granted: boolean; readonly skipped: number },
+    given: { readonly delivered: boolean; readonly skipped: number },
   ): FetchResponse {
     const { from, to, batches } = range
     return {
       from,
       to,
       batches,
-      granted: given.granted,
+      delivered: given.delivered,
       skipped: given.skipped,
       cursor: this.#committedStart(consumerId),
       end: this.#replica.nextOffset,

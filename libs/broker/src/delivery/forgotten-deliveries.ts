@@ -1,10 +1,10 @@
-import type { CursorGrant } from '@sluice/partition'
+import type { CursorDelivery } from '@sluice/partition'
 
 /** Limit across all partitions. It is far more than the number of requests in flight at any time. */
 const DELIVERIES_MAX = 20_000
 
 /** Deliveries by partition and consumer, then by request id. */
-type Deliveries = Map<string, Map<string, CursorGrant>>
+type Deliveries = Map<string, Map<string, CursorDelivery>>
 
 interface Holder {
   readonly consumerId: number
@@ -26,13 +26,13 @@ export class ForgottenDeliveries {
   #older: Deliveries = new Map()
   #newerCount = 0
 
-  add(groupId: number, consumerId: number, grant: CursorGrant): void {
+  add(groupId: number, consumerId: number, delivery: CursorDelivery): void {
     // A delivery without an attempt number cannot be requeued.
-    if (grant.holder === undefined) return
+    if (delivery.holder === undefined) return
     const key = keyOf(groupId, consumerId)
     let known = this.#newer.get(key)
-    if (known === undefined) this.#newer.set(key, (known = new Map<string, CursorGrant>()))
-    known.set(grant.requestId, grant)
+    if (known === undefined) this.#newer.set(key, (known = new Map<string, CursorDelivery>()))
+    known.set(delivery.requestId, delivery)
     this.#newerCount++
     if (this.#newerCount < DELIVERIES_MAX / 2) return
     this.#older = this.#newer
@@ -41,15 +41,15 @@ export class ForgottenDeliveries {
   }
 
   /** Removes and returns a request's delivery, unless it belongs to a later attempt. */
-  take(groupId: number, { consumerId, requestId, holder, orEarlier }: Holder): CursorGrant | undefined {
+  take(groupId: number, { consumerId, requestId, holder, orEarlier }: Holder): CursorDelivery | undefined {
     const key = keyOf(groupId, consumerId)
     for (const deliveries of [this.#newer, this.#older]) {
       const known = deliveries.get(key)
-      const grant = known?.get(requestId)
-      if (grant === undefined) continue
-      if (grant.holder !== holder && !(orEarlier && grant.holder! < holder)) return undefined
+      const delivery = known?.get(requestId)
+      if (delivery === undefined) continue
+      if (delivery.holder !== holder && !(orEarlier && delivery.holder! < holder)) return undefined
       known!.delete(requestId)
-      return grant
+      return delivery
     }
     return undefined
   }

@@ -37,7 +37,7 @@ export class Leases {
   /**
    * Starts extending the leases of new deliveries. @param leaseMs their duration, which follows the group's settings
    */
-  grant(deliveries: readonly Delivery[], leaseMs = this.#leaseMs): void {
+  deliver(deliveries: readonly Delivery[], leaseMs = this.#leaseMs): void {
     if (leaseMs !== this.#leaseMs) {
       this.#leaseMs = leaseMs
       clearInterval(this.#timer)

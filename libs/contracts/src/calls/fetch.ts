@@ -33,7 +33,7 @@ export interface FetchResponse {
   readonly end: number
   readonly logStart: number
   /** True when the cursor was advanced for this request, now or earlier. */
-  readonly granted: boolean
+  readonly delivered: boolean
   /** Number of messages before `from` that were deleted before the consumer received them. */
   readonly skipped: number
   /** The batches that contain the messages. They may also contain messages outside [from, to). */
@@ -91,7 +91,7 @@ export function encodeFetchResponse(response: FetchResponse): Uint8Array {
     .natural(response.cursor)
     .natural(response.end)
     .natural(response.logStart)
-    .u8(response.granted ? 1 : 0)
+    .u8(response.delivered ? 1 : 0)
     .natural(response.skipped)
     .u32(response.batches.length)
   for (const batch of response.batches) writer.u32(batch.length).raw(batch)
@@ -105,12 +105,12 @@ export function decodeFetchResponse(bytes: Uint8Array): FetchResponse {
   const cursor = reader.natural()
   const end = reader.natural()
   const logStart = reader.natural()
-  const granted = reader.u8() === 1
+  const delivered = reader.u8() === 1
   const skipped = reader.natural()
   const count = reader.u32()
   if (count * 4 > reader.remaining) throw new BrokerError('INVALID_REQUEST', 'a fetch response is truncated')
   const batches: Uint8Array[] = []
   for (let i = 0; i < count; i++) batches.push(reader.bytes(reader.u32()))
   reader.end()
-  return { from, to, cursor, end, logStart, granted, skipped, batches }
+  return { from, to, cursor, end, logStart, delivered, skipped, batches }
 }

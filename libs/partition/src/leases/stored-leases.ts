@@ -3,7 +3,7 @@
  * From level 5 on, each lease has its own row, so that a flush writes only the changed ones. The count of skipped messages
  * is stored in `grants` at both levels.
  */
-import type { CursorGrant, CursorRow } from '../rows.js'
+import type { CursorDelivery, CursorRow } from '../rows.js'
 import { LeaseTable } from './lease-table.js'
 import { type Lease, NO_REQUEST } from './lease.js'
 
@@ -13,13 +13,13 @@ export function loadRow(stored: CursorRow): {
   readonly table: LeaseTable | undefined
 } {
   const { consumerId, cursor, leases = [] } = stored
-  const grants = stored.grants.filter((grant) => grant.lease === undefined && !isSkipCount(grant))
-  const row = { consumerId, cursor, grants }
-  if (leases.length === 0 && grants.length === stored.grants.length) return { row, table: undefined }
+  const deliveries = stored.grants.filter((delivery) => delivery.lease === undefined && !isSkipCount(delivery))
+  const row = { consumerId, cursor, grants: deliveries }
+  if (leases.length === 0 && deliveries.length === stored.grants.length) return { row, table: undefined }
   const table = new LeaseTable()
   for (const lease of leases) table.add(lease)
   if (leases.length > 0) table.takeChanges()
-  for (const grant of stored.grants) addGrant(table, grant)
+  for (const delivery of stored.grants) addDelivery(table, delivery)
   return { row, table }
 }
 
@@ -29,30 +29,30 @@ export function rowWithChanges(row: CursorRow, table: LeaseTable): CursorRow {
   return { ...row, grants: [...row.grants, ...skipCounts(table)], leases: written, removedLeases: removed }
 }
 
-/** Returns the row with all its leases. @param asGrants if true, uses the format of feature level 4 */
-export function wholeRow(row: CursorRow, table: LeaseTable, asGrants: boolean): CursorRow {
-  const grants = [...row.grants, ...skipCounts(table)]
+/** Returns the row with all its leases. @param asDeliveries if true, uses the format of feature level 4 */
+export function wholeRow(row: CursorRow, table: LeaseTable, asDeliveries: boolean): CursorRow {
+  const deliveries = [...row.grants, ...skipCounts(table)]
   const leases = table.index.within(0, Infinity)
-  if (!asGrants) return { ...row, grants, leases }
-  return { ...row, grants: [...grants, ...joined(leases.flatMap(grantsOf).sort((a, b) => a.from - b.from))] }
+  if (!asDeliveries) return { ...row, grants: deliveries, leases }
+  return { ...row, grants: [...deliveries, ...joined(leases.flatMap(deliveriesOf).sort((a, b) => a.from - b.from))] }
 }
 
-function isSkipCount({ to, skipped }: CursorGrant): boolean {
+function isSkipCount({ to, skipped }: CursorDelivery): boolean {
   return to === 0 && skipped !== undefined
 }
 
-function skipCounts({ skipped, reports }: LeaseTable): readonly CursorGrant[] {
-  const grants: CursorGrant[] = skipped === 0 ? [] : [{ requestId: NO_REQUEST, from: 0, to: 0, skipped }]
+function skipCounts({ skipped, reports }: LeaseTable): readonly CursorDelivery[] {
+  const deliveries: CursorDelivery[] = skipped === 0 ? [] : [{ requestId: NO_REQUEST, from: 0, to: 0, skipped }]
   for (const { requestId, holder, count } of reports)
-    grants.push({ requestId, from: 0, to: 0, skipped: count, holder })
-  return grants
+    deliveries.push({ requestId, from: 0, to: 0, skipped: count, holder })
+  return deliveries
 }
 
-function addGrant(table: LeaseTable, grant: CursorGrant): void {
-  const { requestId, from, to, holder, lease } = grant
-  if (isSkipCount(grant)) {
-    if (holder === undefined) table.skipped = grant.skipped!
-    else table.reports = [...table.reports, { requestId, holder, count: grant.skipped! }]
+function addDelivery(table: LeaseTable, delivery: CursorDelivery): void {
+  const { requestId, from, to, holder, lease } = delivery
+  if (isSkipCount(delivery)) {
+    if (holder === undefined) table.skipped = delivery.skipped!
+    else table.reports = [...table.reports, { requestId, holder, count: delivery.skipped! }]
   }
   if (lease === undefined) return
   if (lease.key !== undefined && requestId === NO_REQUEST) table.setAside(from, to, lease.key)
@@ -60,7 +60,7 @@ function addGrant(table: LeaseTable, grant: CursorGrant): void {
   else table.add({ ...lease, state: lease.until === 0 ? 'ready' : 'backing-off', from, to, requestId })
 }
 
-function grantsOf(lease: Lease): readonly CursorGrant[] {
+function deliveriesOf(lease: Lease): readonly CursorDelivery[] {
   if (lease.state === 'blocked') {
     const waiting = { until: 0, deliveries: 0, deliveredAt: [], key: lease.key }
     return lease.offsets.map((from) => ({
@@ -73,28 +73,28 @@ function grantsOf(lease: Lease): readonly CursorGrant[] {
   }
   const { requestId, from, to, holder, until, deliveries, deliveredAt, error, key } = lease
   const optional = { ...(error === undefined ? {} : { error }), ...(key === undefined ? {} : { key }) }
-  const grant = {
+  const delivery = {
     requestId,
     from,
     to,
     released: true,
     lease: { until, deliveries, deliveredAt, ...optional },
   } as const
-  return [holder === undefined ? grant : { ...grant, holder }]
+  return [holder === undefined ? delivery : { ...delivery, holder }]
 }
 
 /**
  * Merges equal adjacent ranges, as version 0.3.0 does. Its replicas accept a lease only within a single stored range.
  */
-function joined(grants: readonly CursorGrant[]): readonly CursorGrant[] {
-  const result: CursorGrant[] = []
-  for (const grant of grants) {
+function joined(deliveries: readonly CursorDelivery[]): readonly CursorDelivery[] {
+  const result: CursorDelivery[] = []
+  for (const delivery of deliveries) {
     const last = result.at(-1)
     const isAlike =
-      last?.to === grant.from && last.requestId === grant.requestId && last.holder === grant.holder
-    if (isAlike && JSON.stringify(last.lease) === JSON.stringify(grant.lease))
-      result[result.length - 1] = { ...last, to: grant.to }
-    else result.push(grant)
+      last?.to === delivery.from && last.requestId === delivery.requestId && last.holder === delivery.holder
+    if (isAlike && JSON.stringify(last.lease) === JSON.stringify(delivery.lease))
+      result[result.length - 1] = { ...last, to: delivery.to }
+    else result.push(delivery)
   }
   return result
 }

@@ -108,7 +108,7 @@ export class CursorSource implements PartitionSource {
       return { records, skipped: response.skipped }
     } catch (error) {
       // The cursor has moved past messages that cannot be delivered.
-      if (response.granted) pass.inDoubt.add(groupId)
+      if (response.delivered) pass.inDoubt.add(groupId)
       throw error
     }
   }

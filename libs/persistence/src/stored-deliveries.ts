@@ -1,4 +1,4 @@
-import type { CursorGrant, CursorRow } from '@sluice/partition'
+import type { CursorDelivery, CursorRow } from '@sluice/partition'
 import type { Database } from './database.js'
 import { isPlainJson, storableTextOf, type ToStorable, toAsciiJson } from './storable-text.js'
 
@@ -7,7 +7,7 @@ import { isPlainJson, storableTextOf, type ToStorable, toAsciiJson } from './sto
  * store that text, `lease.error` holds a readable substitute, and `exactError` holds the original, so that a replica has
  * the same state after a restart as one that kept running.
  */
-interface StoredGrant extends CursorGrant {
+interface StoredDelivery extends CursorDelivery {
   readonly exactError?: {
     /** The original error, as an ASCII-only JSON string. */
     readonly json: string
@@ -19,28 +19,30 @@ interface StoredGrant extends CursorGrant {
 }
 
 /** Returns the JSON of each row's deliveries. */
-export async function encodeGrants(db: Database, rows: readonly CursorRow[]): Promise<readonly string[]> {
-  const encoded = rows.map(({ grants }) => JSON.stringify(grants))
+export async function encodeDeliveries(db: Database, rows: readonly CursorRow[]): Promise<readonly string[]> {
+  const encoded = rows.map(({ grants: deliveries }) => JSON.stringify(deliveries))
   if (encoded.every(isPlainJson)) return encoded
   const toStorable = await storableTextOf(db)
-  return rows.map(({ grants }) => JSON.stringify(grants.map((grant) => toStoredGrant(grant, toStorable))))
-}
-
-export function decodeGrants(stored: unknown): readonly CursorGrant[] {
-  return (stored as readonly StoredGrant[]).map(({ exactError, ...grant }) =>
-    exactError === undefined || grant.lease?.error !== exactError.substitute
-      ? grant
-      : { ...grant, lease: { ...grant.lease, error: JSON.parse(exactError.json) as string } },
+  return rows.map(({ grants: deliveries }) =>
+    JSON.stringify(deliveries.map((delivery) => toStoredDelivery(delivery, toStorable))),
   )
 }
 
-function toStoredGrant(grant: CursorGrant, toStorable: ToStorable): StoredGrant {
-  const { lease } = grant
-  if (lease?.error === undefined) return grant
+export function decodeDeliveries(stored: unknown): readonly CursorDelivery[] {
+  return (stored as readonly StoredDelivery[]).map(({ exactError, ...delivery }) =>
+    exactError === undefined || delivery.lease?.error !== exactError.substitute
+      ? delivery
+      : { ...delivery, lease: { ...delivery.lease, error: JSON.parse(exactError.json) as string } },
+  )
+}
+
+function toStoredDelivery(delivery: CursorDelivery, toStorable: ToStorable): StoredDelivery {
+  const { lease } = delivery
+  if (lease?.error === undefined) return delivery
   const substitute = toStorable(lease.error)
-  if (substitute === lease.error) return grant
+  if (substitute === lease.error) return delivery
   return {
-    ...grant,
+    ...delivery,
     lease: { ...lease, error: substitute },
     exactError: { json: toAsciiJson(lease.error), substitute },
   }

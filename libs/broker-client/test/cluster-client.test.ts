@@ -273,7 +273,7 @@ describe('the partition client', () => {
     const wish: FetchRequest = {
       consumerId: 1,
       requestId: 'ab'.repeat(16),
-      holder: 1,
+      attempt: 1,
       messagesMax: 1,
       bytesMax: 1000,
       autoAck: true,

@@ -14,7 +14,7 @@ afterEach(() => one.destroy())
 const call = (consumerId: number, n: number) => ({
   consumerId,
   requestId: requestId(n),
-  holder: 1,
+  attempt: 1,
   messagesMax: 1,
   bytesMax: 100_000,
   lookupOnly: false,

@@ -2,10 +2,10 @@ import { expect, test } from '@jest/globals'
 import { FetchFences } from '../src/delivery/fetch-fences.js'
 
 const GROUP = 7
-const tryOf = (holder: number, lookupOnly = false) => ({
+const tryOf = (attempt: number, lookupOnly = false) => ({
   consumerId: 1,
   requestId: 'aa'.repeat(16),
-  holder,
+  attempt,
   lookupOnly,
 })
 

@@ -9,7 +9,7 @@ test('the log names a call that failed by the ids of the clients’ calls behind
     groupId: 2,
     consumerId: 1,
     requestId: requestId(5),
-    holder: 1,
+    attempt: 1,
     messagesMax: 1,
     bytesMax: 1,
     autoAck: true,

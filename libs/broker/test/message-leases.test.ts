@@ -32,7 +32,7 @@ describe('messages under lease', () => {
     partition.leases.lease({
       consumerId: CONSUMER,
       requestId: id(call),
-      holder: 1,
+      attempt: 1,
       messagesMax: 1,
       bytesMax: 100_000,
       leaseMs: LEASE_MS,
@@ -138,10 +138,10 @@ describe('messages under lease', () => {
 
   test('are those of the later try when a call is sent again, and the earlier one gets nothing more', async () => {
     await produce('a', 'b', 'c')
-    expect(await take(1, { messagesMax: 2, holder: 5 })).toEqual(['a', 'b'])
-    expect(await take(1, { lookupOnly: true, holder: 6 })).toEqual([])
-    await expect(take(1, { holder: 5 })).rejects.toMatchObject({ code: 'MANAGER_UNAVAILABLE' })
-    const again = await lease(1, { messagesMax: 2, holder: 6 })
+    expect(await take(1, { messagesMax: 2, attempt: 5 })).toEqual(['a', 'b'])
+    expect(await take(1, { lookupOnly: true, attempt: 6 })).toEqual([])
+    await expect(take(1, { attempt: 5 })).rejects.toMatchObject({ code: 'MANAGER_UNAVAILABLE' })
+    const again = await lease(1, { messagesMax: 2, attempt: 6 })
     expect([valuesOf(again), again.parts[0]!.deliveries]).toEqual([['a', 'b'], 1])
   })
 
@@ -163,7 +163,7 @@ describe('messages under lease', () => {
   test('that reached nobody are free at once', async () => {
     await produce('a', 'b')
     expect(await take(1, { messagesMax: 2 })).toEqual(['a', 'b'])
-    const release = { consumerId: CONSUMER, requestId: id(1), from: 1, holder: 1, orEarlier: false }
+    const release = { consumerId: CONSUMER, requestId: id(1), from: 1, attempt: 1, orEarlier: false }
     await partition.fetches.release(release)
     await partition.fetches.release(release)
     expect(await take(2, { messagesMax: 2 })).toEqual(['b'])
@@ -283,7 +283,7 @@ describe('messages under lease', () => {
     partition.leases.leaseDead({
       consumerId: CONSUMER,
       requestId: id(call),
-      holder: 1,
+      attempt: 1,
       bytesMax: 100_000,
       leaseMs: LEASE_MS,
       lookupOnly: false,
@@ -389,7 +389,7 @@ describe('messages under lease', () => {
       code: 'OFFSET_OUT_OF_RANGE',
     })
     expect(await lease(3, byKey)).toMatchObject({ parts: [], skipped: 3 })
-    expect(await lease(3, { ...byKey, holder: 1 })).toMatchObject({ parts: [], skipped: 3 })
+    expect(await lease(3, { ...byKey, attempt: 1 })).toMatchObject({ parts: [], skipped: 3 })
     expect(await lease(4, byKey)).toMatchObject({ parts: [], skipped: 0 })
     expect(await resolve('redrive', 0)).toEqual(['deleted'])
   })

@@ -123,7 +123,14 @@ describe('a replica that lacks part of a partition', () => {
     await bringUp(first, await snapshot())
     expect(first.counters).toMatchObject({ batches: 5, kept: 0 })
     await produce(from, ['6', '7'])
-    const move = { kind: 'grant', consumerId: 4, requestId: requestId(1), from: 0, to: 7, holder: 1 } as const
+    const move = {
+      kind: 'deliver',
+      consumerId: 4,
+      requestId: requestId(1),
+      from: 0,
+      to: 7,
+      attempt: 1,
+    } as const
     await from.replica.moveCursor(move)
     await from.flushed()
     const second = catchUp()

@@ -24,12 +24,12 @@ async function filled(): Promise<SnapshotSource> {
   for (let i = 0; i < 30; i++)
     await from.replica.produce(batchOf([`${i}a`, `${i}b ${'x'.repeat(i * 100)}`], { sequence: 2 * i }))
   await from.replica.moveCursor({
-    kind: 'grant',
+    kind: 'deliver',
     consumerId: 4,
     requestId: requestId(1),
     from: 0,
     to: 7,
-    holder: 1,
+    attempt: 1,
   })
   await from.replica.resolveKeys([requestId(2)])
   await from.flushed()

@@ -29,7 +29,7 @@ const request = (fields: Partial<FetchRequest> = {}): FetchRequest => ({
   bytesMax: 1_000_000,
   autoAck: true,
   lookupOnly: false,
-  holder: 1,
+  attempt: 1,
   skipDeleted: true,
   ...fields,
 })
@@ -312,19 +312,19 @@ describe('consume', () => {
     await one.replica.produce(batchOf(['a', 'b', 'c', 'd']))
     const [first, second] = [requestId(7_000_001), requestId(7_000_002)]
     const fetch = (fields: Partial<FetchRequest>) => one.fetches.fetch(request(fields))
-    const release = (id: string, holder: number) =>
-      one.fetches.release({ consumerId: 1, requestId: id, from: 0, holder, orEarlier: false })
-    expect(valuesOf(await fetch({ requestId: first, holder: 10 }))).toEqual(['a'])
-    expect(valuesOf(await fetch({ requestId: second, holder: 20 }))).toEqual(['b'])
+    const release = (id: string, attempt: number) =>
+      one.fetches.release({ consumerId: 1, requestId: id, from: 0, attempt, orEarlier: false })
+    expect(valuesOf(await fetch({ requestId: first, attempt: 10 }))).toEqual(['a'])
+    expect(valuesOf(await fetch({ requestId: second, attempt: 20 }))).toEqual(['b'])
     await release(first, 10)
     await release(first, 10)
     expect(await one.fetches.offsets(1)).toMatchObject({ cursor: 0 })
     // A late fetch of the released attempt is rejected, because no client would receive its messages.
-    await expect(fetch({ requestId: first, holder: 10 })).rejects.toMatchObject({
+    await expect(fetch({ requestId: first, attempt: 10 })).rejects.toMatchObject({
       code: 'MANAGER_UNAVAILABLE',
       outcome: 'no',
     })
-    expect(valuesOf(await fetch({ requestId: second, holder: 30, lookupOnly: true }))).toEqual(['b'])
+    expect(valuesOf(await fetch({ requestId: second, attempt: 30, lookupOnly: true }))).toEqual(['b'])
     await release(second, 20)
     expect(valuesOf(await fetch({ messagesMax: 4 }))).toEqual(['a'])
     expect(valuesOf(await fetch({ messagesMax: 4 }))).toEqual(['c', 'd'])
@@ -348,7 +348,7 @@ describe('consume', () => {
     const releases = [...lost, ...lost.slice(0, 20)].sort(() => random.below(3) - 1)
     await Promise.all(
       releases.map(({ id, from }) =>
-        one.fetches.release({ consumerId: 1, requestId: id, from, holder: 1, orEarlier: false }),
+        one.fetches.release({ consumerId: 1, requestId: id, from, attempt: 1, orEarlier: false }),
       ),
     )
     for (;;) {
@@ -366,7 +366,7 @@ describe('consume', () => {
     const first = requestId(8_200_000)
     await one.fetches.fetch(request({ requestId: first }))
     await Promise.all(Array.from({ length: 79 }, () => one.fetches.fetch(request())))
-    await one.fetches.release({ consumerId: 1, requestId: first, from: 0, holder: 1, orEarlier: false })
+    await one.fetches.release({ consumerId: 1, requestId: first, from: 0, attempt: 1, orEarlier: false })
     expect(valuesOf(await one.fetches.fetch(request()))).toEqual(['m80'])
   })
 
@@ -378,7 +378,7 @@ describe('consume', () => {
     await Promise.all(Array.from({ length: 79 }, () => one.fetches.fetch(request())))
     const target = { kind: 'offset', offset: 90 } as const
     await one.fetches.seek({ consumerId: 1, requestId: requestId(8_100_001), target })
-    await one.fetches.release({ consumerId: 1, requestId: first, from: 0, holder: 1, orEarlier: false })
+    await one.fetches.release({ consumerId: 1, requestId: first, from: 0, attempt: 1, orEarlier: false })
     expect(valuesOf(await one.fetches.fetch(request({ messagesMax: 2 })))).toEqual(['m90', 'm91'])
   })
 
@@ -387,19 +387,19 @@ describe('consume', () => {
     await one.replica.produce(batchOf(['a']))
     const id = requestId(7_000_003)
     const fetch = (fields: Partial<FetchRequest>) => one.fetches.fetch(request(fields))
-    expect(await fetch({ requestId: id, holder: 2, lookupOnly: true })).toMatchObject({ delivered: false })
+    expect(await fetch({ requestId: id, attempt: 2, lookupOnly: true })).toMatchObject({ delivered: false })
     const late = { code: 'MANAGER_UNAVAILABLE', outcome: 'no' }
-    await expect(fetch({ requestId: id, holder: 1 })).rejects.toMatchObject(late)
-    await expect(fetch({ requestId: id, holder: 1, lookupOnly: true })).rejects.toMatchObject(late)
-    expect(valuesOf(await fetch({ requestId: id, holder: 2 }))).toEqual(['a'])
+    await expect(fetch({ requestId: id, attempt: 1 })).rejects.toMatchObject(late)
+    await expect(fetch({ requestId: id, attempt: 1, lookupOnly: true })).rejects.toMatchObject(late)
+    expect(valuesOf(await fetch({ requestId: id, attempt: 2 }))).toEqual(['a'])
     // Nor does it requeue a delivery that the later attempt holds or has already released.
-    const release = (holder: number) =>
-      one.fetches.release({ consumerId: 1, requestId: id, from: 0, holder, orEarlier: true })
+    const release = (attempt: number) =>
+      one.fetches.release({ consumerId: 1, requestId: id, from: 0, attempt, orEarlier: true })
     await release(1)
     expect(await one.fetches.offsets(1)).toMatchObject({ cursor: 1 })
     await release(2)
     expect(await one.fetches.offsets(1)).toMatchObject({ cursor: 0 })
-    await expect(fetch({ requestId: id, holder: 1, lookupOnly: true })).rejects.toMatchObject(late)
+    await expect(fetch({ requestId: id, attempt: 1, lookupOnly: true })).rejects.toMatchObject(late)
   })
 
   test('without automatic acknowledgement moves nothing until it is acknowledged', async () => {
@@ -427,11 +427,11 @@ describe('consume', () => {
     await eventually(() => expect(one.replica.recent.firstOffset).toBeUndefined())
     const slow = request({ requestId: requestId(90), messagesMax: 1 })
     const given = one.fetches.fetch(slow)
-    const { consumerId, requestId: id, holder } = slow
+    const { consumerId, requestId: id, attempt } = slow
     const back = one.fetches.release({
       consumerId,
       requestId: id,
-      holder,
+      attempt,
       from: 0,
       orEarlier: false,
     })

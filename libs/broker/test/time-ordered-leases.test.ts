@@ -26,7 +26,7 @@ function arrivals(id = call++): Promise<ArrivalsResponse> {
   const request = {
     consumerId: CONSUMER,
     requestId: requestId(id),
-    holder: 1,
+    attempt: 1,
     skipDeleted: true,
     isRetry: false,
   }
@@ -39,7 +39,7 @@ function lease(
   id = call++,
   { deliveriesMax = 10, isAlone = offsets.length === 1 } = {},
 ): Promise<LeaseResponse> {
-  const request = { consumerId: CONSUMER, requestId: requestId(id), holder: 1, leaseMs: 30_000, newest }
+  const request = { consumerId: CONSUMER, requestId: requestId(id), attempt: 1, leaseMs: 30_000, newest }
   const ranges = offsets.map((from) => ({ from, to: from + 1 }))
   return one.inOrder.lease({ ...request, deliveriesMax, isAlone, ranges })
 }

@@ -82,7 +82,7 @@ const request = (fields: Partial<FetchRequest> = {}): FetchRequest => ({
   bytesMax: 1_000_000,
   autoAck: true,
   lookupOnly: false,
-  holder: 1,
+  attempt: 1,
   skipDeleted: true,
   ...fields,
 })
@@ -184,7 +184,7 @@ describe('a consumer that acknowledges each message', () => {
     const response = await one.leases.lease({
       consumerId: 1,
       requestId: requestId(call++),
-      holder: 1,
+      attempt: 1,
       messagesMax: 1,
       bytesMax: 100_000,
       leaseMs: 1000,
@@ -237,7 +237,7 @@ describe('a consumer that acknowledges each message', () => {
       const { arrivals } = await one.inOrder.arrivals({
         consumerId: 1,
         requestId: requestId(call++),
-        holder: 1,
+        attempt: 1,
         messagesMax: 10,
         windowMs: 1000,
         skipDeleted: true,
@@ -249,7 +249,7 @@ describe('a consumer that acknowledges each message', () => {
       one.inOrder.lease({
         consumerId: 1,
         requestId: requestId(call++),
-        holder: 1,
+        attempt: 1,
         leaseMs: 1000,
         deliveriesMax: 3,
         ranges: [{ from, to }],

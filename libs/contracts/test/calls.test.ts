@@ -59,7 +59,7 @@ describe('calls survive the wire', () => {
       requestId,
       messagesMax: u32,
       bytesMax: u32,
-      holder: natural,
+      attempt: natural,
       autoAck: fc.boolean(),
       lookupOnly: fc.boolean(),
       skipDeleted: fc.boolean(),
@@ -84,14 +84,14 @@ describe('calls survive the wire', () => {
       consumerId: u32,
       requestId,
       from: natural,
-      holder: natural,
+      attempt: natural,
       orEarlier: fc.boolean(),
     })
     roundTrip(call, contracts.encodeReleaseCall, contracts.decodeReleaseCall)
   })
 
   test('what came when, and the lease of what was chosen of it', () => {
-    const consumer = { groupId: u32, consumerId: u32, requestId, holder: natural }
+    const consumer = { groupId: u32, consumerId: u32, requestId, attempt: natural }
     roundTrip(
       fc.record({
         ...consumer,
@@ -134,7 +134,7 @@ describe('calls survive the wire', () => {
       groupId: u32,
       consumerId: u32,
       requestId,
-      holder: natural,
+      attempt: natural,
       messagesMax: u32,
       bytesMax: u32,
       leaseMs: u32,

@@ -39,7 +39,7 @@ export type PartitionCommand =
   | { readonly kind: 'close' }
 
 const APPEND = 1
-const CURSORS_WITHOUT_HOLDER = 2
+const CURSORS_WITHOUT_ATTEMPT = 2
 const TRIM = 3
 const CURSORS = 4
 const VOID = 5
@@ -49,8 +49,8 @@ const DELIVER = 1
 const SET = 2
 const HOLD = 3
 const RELEASE = 4
-const OPERATION_BYTES_WITHOUT_HOLDER = 1 + 4 + 16 + 8 + 8
-const OPERATION_BYTES = OPERATION_BYTES_WITHOUT_HOLDER + 8
+const OPERATION_BYTES_WITHOUT_ATTEMPT = 1 + 4 + 16 + 8 + 8
+const OPERATION_BYTES = OPERATION_BYTES_WITHOUT_ATTEMPT + 8
 const CURSORS_HEADER_BYTES = 5
 const TRIM_BYTES = 1 + 8
 
@@ -86,13 +86,13 @@ export function encodeCursors(operations: readonly FirstCursorOperation[]): Uint
   view.setUint32(1, operations.length, true)
   let at = CURSORS_HEADER_BYTES
   for (const operation of operations) {
-    const { op, a, b, holder } = fieldsOf(operation)
+    const { op, a, b, attempt } = fieldsOf(operation)
     view.setUint8(at, op)
     view.setUint32(at + 1, operation.consumerId, true)
     writeRequestId(command, at + 5, operation.requestId)
     view.setFloat64(at + 21, a, true)
     view.setFloat64(at + 29, b, true)
-    view.setFloat64(at + 37, holder, true)
+    view.setFloat64(at + 37, attempt, true)
     at += OPERATION_BYTES
   }
   return command
@@ -102,19 +102,19 @@ interface OperationFields {
   readonly op: number
   readonly a: number
   readonly b: number
-  readonly holder: number
+  readonly attempt: number
 }
 
 function fieldsOf(operation: FirstCursorOperation): OperationFields {
   switch (operation.kind) {
-    case 'grant':
-      return { op: DELIVER, a: operation.from, b: operation.to, holder: operation.holder }
+    case 'deliver':
+      return { op: DELIVER, a: operation.from, b: operation.to, attempt: operation.attempt }
     case 'set':
-      return { op: SET, a: operation.offset, b: operation.forwardOnly ? 1 : 0, holder: 0 }
+      return { op: SET, a: operation.offset, b: operation.forwardOnly ? 1 : 0, attempt: 0 }
     case 'hold':
-      return { op: HOLD, a: 0, b: 0, holder: operation.holder }
+      return { op: HOLD, a: 0, b: 0, attempt: operation.attempt }
     case 'release':
-      return { op: RELEASE, a: operation.from, b: operation.orEarlier ? 0 : 1, holder: operation.holder }
+      return { op: RELEASE, a: operation.from, b: operation.orEarlier ? 0 : 1, attempt: operation.attempt }
     default:
       return unreachable(operation)
   }
@@ -157,11 +157,11 @@ export function decodePartitionCommand(bytes: Uint8Array): PartitionCommand {
     for (let at = 1; at < bytes.length; at += ID_BYTES) ids.push(readRequestId(bytes, at))
     return { kind: 'fence', ids }
   }
-  const hasHolders = bytes[0] === CURSORS
-  if ((!hasHolders && bytes[0] !== CURSORS_WITHOUT_HOLDER) || bytes.length < CURSORS_HEADER_BYTES)
+  const hasAttempts = bytes[0] === CURSORS
+  if ((!hasAttempts && bytes[0] !== CURSORS_WITHOUT_ATTEMPT) || bytes.length < CURSORS_HEADER_BYTES)
     throw unreadable(bytes[0]!)
   const count = view.getUint32(1, true)
-  const sizeBytes = hasHolders ? OPERATION_BYTES : OPERATION_BYTES_WITHOUT_HOLDER
+  const sizeBytes = hasAttempts ? OPERATION_BYTES : OPERATION_BYTES_WITHOUT_ATTEMPT
   if (bytes.length !== CURSORS_HEADER_BYTES + count * sizeBytes)
     throw new BrokerError(
       'CORRUPT_BATCH',
@@ -174,7 +174,7 @@ export function decodePartitionCommand(bytes: Uint8Array): PartitionCommand {
       op: view.getUint8(at),
       a: position(view.getFloat64(at + 21, true)),
       b: position(view.getFloat64(at + 29, true)),
-      holder: hasHolders ? position(view.getFloat64(at + 37, true)) : 0,
+      attempt: hasAttempts ? position(view.getFloat64(at + 37, true)) : 0,
     }
     operations.push(operationOf(ids, fields))
   }
@@ -183,17 +183,17 @@ export function decodePartitionCommand(bytes: Uint8Array): PartitionCommand {
 
 function operationOf(
   ids: { readonly consumerId: number; readonly requestId: string },
-  { op, a, b, holder }: OperationFields,
+  { op, a, b, attempt }: OperationFields,
 ): CursorOperation {
   switch (op) {
     case DELIVER:
-      return { kind: 'grant', ...ids, from: a, to: b, holder }
+      return { kind: 'deliver', ...ids, from: a, to: b, attempt }
     case SET:
       return { kind: 'set', ...ids, offset: a, forwardOnly: b === 1 }
     case HOLD:
-      return { kind: 'hold', ...ids, holder }
+      return { kind: 'hold', ...ids, attempt }
     case RELEASE:
-      return { kind: 'release', ...ids, from: a, holder, orEarlier: b === 0 }
+      return { kind: 'release', ...ids, from: a, attempt, orEarlier: b === 0 }
     default:
       throw new BrokerError('CORRUPT_BATCH', `cursor operation of unknown kind ${op}`)
   }
@@ -201,7 +201,7 @@ function operationOf(
 
 /** A kind's format never changes, so a known kind is corrupt and an unknown kind comes from a newer version. */
 function unreadable(kind: number): BrokerError {
-  return [CURSORS, CURSORS_WITHOUT_HOLDER, TRIM, VOID, CLOSE].includes(kind)
+  return [CURSORS, CURSORS_WITHOUT_ATTEMPT, TRIM, VOID, CLOSE].includes(kind)
     ? new BrokerError('CORRUPT_BATCH', `a partition command of kind ${kind} has the wrong size`)
     : new BrokerError(
         'UNSUPPORTED_VERSION',

@@ -56,14 +56,14 @@ export function joinCompactCursors(entries: readonly Uint8Array[]): Uint8Array {
 
 function fieldsOf(operation: FirstCursorOperation): [op: number, ...numbers: number[]] {
   switch (operation.kind) {
-    case 'grant':
-      return [Op.DELIVER, operation.from, operation.to, operation.holder]
+    case 'deliver':
+      return [Op.DELIVER, operation.from, operation.to, operation.attempt]
     case 'set':
       return [operation.forwardOnly ? Op.SET_FORWARD : Op.SET, operation.offset]
     case 'hold':
-      return [Op.HOLD, operation.holder]
+      return [Op.HOLD, operation.attempt]
     case 'release':
-      return [operation.orEarlier ? Op.RELEASE_EARLIER : Op.RELEASE, operation.from, operation.holder]
+      return [operation.orEarlier ? Op.RELEASE_EARLIER : Op.RELEASE, operation.from, operation.attempt]
     default:
       return unreachable(operation)
   }
@@ -114,12 +114,12 @@ function readOperation(bytes: Uint8Array, reader: VarintReader): CursorOperation
   switch (op) {
     case Op.DELIVER:
       return {
-        kind: 'grant',
+        kind: 'deliver',
         consumerId,
         requestId,
         from: reader.number(),
         to: reader.number(),
-        holder: reader.number(),
+        attempt: reader.number(),
       }
     case Op.SET:
     case Op.SET_FORWARD:
@@ -131,11 +131,11 @@ function readOperation(bytes: Uint8Array, reader: VarintReader): CursorOperation
         forwardOnly: op === Op.SET_FORWARD,
       }
     case Op.HOLD:
-      return { kind: 'hold', consumerId, requestId, holder: reader.number() }
+      return { kind: 'hold', consumerId, requestId, attempt: reader.number() }
     case Op.RELEASE:
     case Op.RELEASE_EARLIER: {
-      const [from, holder] = [reader.number(), reader.number()]
-      return { kind: 'release', consumerId, requestId, from, holder, orEarlier: op === Op.RELEASE_EARLIER }
+      const [from, attempt] = [reader.number(), reader.number()]
+      return { kind: 'release', consumerId, requestId, from, attempt, orEarlier: op === Op.RELEASE_EARLIER }
     }
     default:
       throw new BrokerError('CORRUPT_BATCH', `cursor operation of unknown kind ${op}`)

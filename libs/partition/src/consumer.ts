@@ -68,14 +68,14 @@ export class Consumer {
 
   apply(operation: CursorOperation, logStart: number): MoveOutcome {
     switch (operation.kind) {
-      case 'grant':
+      case 'deliver':
       case 'hold':
       case 'return':
       case 'set':
       case 'release': {
-        const isHolder = (holder: number | undefined): boolean =>
-          operation.kind === 'release' && isHeldBy(holder, operation)
-        if (operation.kind === 'release' && this.#table?.takeBack(operation, isHolder, logStart) === true)
+        const isOwnAttempt = (attempt: number | undefined): boolean =>
+          operation.kind === 'release' && isHeldBy(attempt, operation)
+        if (operation.kind === 'release' && this.#table?.takeBack(operation, isOwnAttempt, logStart) === true)
           return this.#outcome(true)
         const outcome = moveCursor(this.#row, operation, logStart)
         this.#row = outcome.row
@@ -102,7 +102,7 @@ export class Consumer {
         if (from >= cursor ? !this.#pass(operation, logStart) : from >= to || !table.leaseAgain(operation))
           return this.#outcome(false)
         if (from >= cursor) table.leaseNew(operation)
-        const isForClient = operation.holder > 0 && operation.isDead !== true
+        const isForClient = operation.attempt > 0 && operation.isDead !== true
         return { changed: true, from, to, skipped: isForClient ? table.report(operation) : 0 }
       }
       case 'set-aside':

@@ -6,20 +6,20 @@ export type CursorOperation = FirstCursorOperation | ReturnOperation | LeaseOper
 /** The cursor operations that exist at feature level 3 and below. */
 export type FirstCursorOperation =
   | {
-      readonly kind: 'grant'
+      readonly kind: 'deliver'
       readonly consumerId: number
       readonly requestId: string
       readonly from: number
       readonly to: number
       /** The attempt that receives the messages and responds to the client. See `CursorDelivery`. */
-      readonly holder: number
+      readonly attempt: number
     }
   /** Transfers a request's delivery to a later attempt of the same request. */
   | {
       readonly kind: 'hold'
       readonly consumerId: number
       readonly requestId: string
-      readonly holder: number
+      readonly attempt: number
     }
   /** Requeues the messages of a request's delivery from offset `from`, because they never reached the client. */
   | {
@@ -27,7 +27,7 @@ export type FirstCursorOperation =
       readonly consumerId: number
       readonly requestId: string
       readonly from: number
-      readonly holder: number
+      readonly attempt: number
       /** If true, an earlier attempt's delivery is also requeued. A later attempt's never is. */
       readonly orEarlier: boolean
     }

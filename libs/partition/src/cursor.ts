@@ -49,7 +49,8 @@ export function deliveryOf(row: CursorRow | undefined, requestId: string): Curso
   const end = requestId.charCodeAt(requestId.length - 1)
   for (const delivery of row.grants) {
     const { requestId: id } = delivery
-    if (id.charCodeAt(id.length - 1) === end && id === requestId && delivery.released !== true) return delivery
+    if (id.charCodeAt(id.length - 1) === end && id === requestId && delivery.released !== true)
+      return delivery
   }
   return undefined
 }
@@ -100,12 +101,12 @@ export function countUnread(
 export function moveCursor(row: CursorRow, operation: CursorMove, logStart: number): CursorOutcome {
   const earlier = deliveryOf(row, operation.requestId)
   switch (operation.kind) {
-    case 'grant':
+    case 'deliver':
       return earlier === undefined ? give(row, operation, logStart) : unchanged(row, earlier)
     case 'set':
       return earlier === undefined ? set(row, operation) : unchanged(row, earlier)
     case 'hold':
-      return earlier === undefined ? nothing(row, row.cursor) : hold(row, earlier, operation.holder)
+      return earlier === undefined ? nothing(row, row.cursor) : hold(row, earlier, operation.attempt)
     case 'release':
       return earlier === undefined ? nothing(row, row.cursor) : release(row, earlier, operation)
     case 'return':
@@ -118,8 +119,8 @@ export function moveCursor(row: CursorRow, operation: CursorMove, logStart: numb
 type CursorMove = FirstCursorOperation | ReturnOperation
 type Operation<K extends CursorMove['kind']> = Extract<CursorMove, { kind: K }>
 
-function give(row: CursorRow, operation: Operation<'grant'>, logStart: number): CursorOutcome {
-  const { requestId, from, to, holder } = operation
+function give(row: CursorRow, operation: Operation<'deliver'>, logStart: number): CursorOutcome {
+  const { requestId, from, to, attempt: holder } = operation
   const { from: start, until, skipped } = unreadOf(row, logStart)
   if (from !== start || to > until) return nothing(row, from)
   const given = skipped === 0 ? { requestId, from, to, holder } : { requestId, from, to, holder, skipped }
@@ -153,22 +154,24 @@ function set(row: CursorRow, { requestId, offset, forwardOnly }: Operation<'set'
   // their attempt number, so that a late release cannot undo either operation.
   const kept = row.grants.flatMap((delivery) => {
     if (forwardOnly && delivery.from >= offset) return [delivery]
-    if (delivery.released !== true) return [withoutHolder(delivery)]
+    if (delivery.released !== true) return [withoutAttempt(delivery)]
     return forwardOnly && delivery.to > offset ? [{ ...delivery, from: offset }] : []
   })
   return changed({ ...row, cursor: target, grants: remember(kept, given).grants }, given)
 }
 
-function hold(row: CursorRow, held: CursorDelivery, holder: number): CursorOutcome {
+function hold(row: CursorRow, held: CursorDelivery, attempt: number): CursorOutcome {
   // A delayed earlier attempt gets the same result, but does not take over the delivery.
-  if (held.holder === undefined || holder <= held.holder) return unchanged(row, held)
-  const deliveries = row.grants.map((delivery) => (delivery === held ? { ...held, holder } : delivery))
+  if (held.holder === undefined || attempt <= held.holder) return unchanged(row, held)
+  const deliveries = row.grants.map((delivery) =>
+    delivery === held ? { ...held, holder: attempt } : delivery,
+  )
   return changed({ ...row, grants: deliveries }, held)
 }
 
 /** Returns true if the releasing attempt is allowed to release a delivery that attempt `held` owns. */
-export function isHeldBy(held: number | undefined, { holder, orEarlier }: Operation<'release'>): boolean {
-  return held === holder || (orEarlier && held !== undefined && held < holder)
+export function isHeldBy(held: number | undefined, { attempt, orEarlier }: Operation<'release'>): boolean {
+  return held === attempt || (orEarlier && held !== undefined && held < attempt)
 }
 
 function release(row: CursorRow, held: CursorDelivery, operation: Operation<'release'>): CursorOutcome {
@@ -181,18 +184,18 @@ function release(row: CursorRow, held: CursorDelivery, operation: Operation<'rel
     return isPart ? [{ ...held, to: from }] : []
   })
   const given = { from, to: held.to }
-  return giveBack({ ...row, grants: kept }, held.requestId, given)
+  return requeue({ ...row, grants: kept }, held.requestId, given)
 }
 
 /** Requeues an untracked delivery, unless its messages are already unread, for example after a seek. */
 function takeBack(row: CursorRow, { requestId, from, to }: Operation<'return'>): CursorOutcome {
   const isUnread = row.grants.some((one) => one.released === true && one.from < to && from < one.to)
   if (to > row.cursor || isUnread) return nothing(row, row.cursor)
-  return giveBack(row, requestId, { from, to })
+  return requeue(row, requestId, { from, to })
 }
 
 /** Marks messages as unread: by moving the cursor back if they end at it, and otherwise as a requeued range. */
-function giveBack(row: CursorRow, requestId: string, given: Given): CursorOutcome {
+function requeue(row: CursorRow, requestId: string, given: Given): CursorOutcome {
   const { from, to } = given
   if (to === row.cursor) return changed(joined({ ...row, cursor: from }), given)
   return changed({ ...row, grants: [...row.grants, { requestId, from, to, released: true }] }, given)
@@ -214,7 +217,11 @@ function joined(row: CursorRow): CursorRow {
 function firstReleased(row: CursorRow | undefined, logStart: number): CursorDelivery | undefined {
   let first: CursorDelivery | undefined
   for (const delivery of row?.grants ?? [])
-    if (delivery.released === true && delivery.to > logStart && (first === undefined || delivery.from < first.from))
+    if (
+      delivery.released === true &&
+      delivery.to > logStart &&
+      (first === undefined || delivery.from < first.from)
+    )
       first = delivery
   return first
 }
@@ -237,7 +244,7 @@ function remember(
   return { grants: remembered, forgotten }
 }
 
-function withoutHolder({ requestId, from, to, skipped }: CursorDelivery): CursorDelivery {
+function withoutAttempt({ requestId, from, to, skipped }: CursorDelivery): CursorDelivery {
   return { requestId, from, to, ...(skipped === undefined ? {} : { skipped }) }
 }
 

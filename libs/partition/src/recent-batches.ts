@@ -14,7 +14,7 @@ export class RecentBudget {
   /** The partitions that have a flushed batch to evict, in round-robin order. */
   readonly #givers = new Set<RecentBatches>()
   /** The partitions that have batch bytes in memory. */
-  readonly #holders = new Set<RecentBatches>()
+  readonly #attempts = new Set<RecentBatches>()
 
   constructor(bounds: {
     /** Memory limit above which flushed batches are evicted. */
@@ -42,9 +42,9 @@ export class RecentBudget {
       owner.dropOldest()
       this.changed(owner)
     }
-    for (const owner of this.#holders) {
+    for (const owner of this.#attempts) {
       if (this.#usedBytes <= this.#heldBytesMax) return
-      this.#holders.delete(owner)
+      this.#attempts.delete(owner)
       owner.pageOutOldest()
       this.changed(owner)
     }
@@ -64,8 +64,8 @@ export class RecentBudget {
   changed(owner: RecentBatches): void {
     if (owner.canDrop) this.#givers.add(owner)
     else this.#givers.delete(owner)
-    if (owner.holds) this.#holders.add(owner)
-    else this.#holders.delete(owner)
+    if (owner.holds) this.#attempts.add(owner)
+    else this.#attempts.delete(owner)
   }
 }
 

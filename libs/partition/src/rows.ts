@@ -31,6 +31,7 @@ export interface CursorDelivery {
   /**
    * The number of the request attempt that responds to the client. Later attempts have higher numbers. Only this
    * attempt or a later one may requeue the delivery. If absent, the delivery can never be requeued.
+   * Databases and snapshots store it under this name.
    */
   readonly holder?: number
   /** Set if the messages were requeued. They are delivered before those at the cursor. */

@@ -28,19 +28,19 @@ import fc from 'fast-check'
 
 const ids = { consumerId: 3, requestId: '00112233445566778899aabbccddeeff' }
 const OPERATIONS: readonly FirstCursorOperation[] = [
-  { kind: 'grant', ...ids, from: 5, to: 300, holder: 2 ** 40 },
+  { kind: 'deliver', ...ids, from: 5, to: 300, attempt: 2 ** 40 },
   { kind: 'set', ...ids, offset: 2 ** 52, forwardOnly: true },
   { kind: 'set', ...ids, offset: 0, forwardOnly: false },
-  { kind: 'hold', ...ids, holder: 7 },
-  { kind: 'release', ...ids, from: 5, holder: 7, orEarlier: true },
-  { kind: 'release', ...ids, from: 5, holder: 7, orEarlier: false },
+  { kind: 'hold', ...ids, attempt: 7 },
+  { kind: 'release', ...ids, from: 5, attempt: 7, orEarlier: true },
+  { kind: 'release', ...ids, from: 5, attempt: 7, orEarlier: false },
 ]
 const RETURN = { kind: 'return', ...ids, from: 5, to: 300 } as const
 const MESSAGES = [{ requestId: ids.requestId, from: 5, to: 300 }]
 const LEASES: readonly (readonly [hex: string, operation: LeaseOperation])[] = [
   [
     `0103${ids.requestId}05ac0207ac0282d30a`,
-    { kind: 'lease', ...ids, from: 5, to: 300, holder: 7, at: 300, until: 174_466 },
+    { kind: 'lease', ...ids, from: 5, to: 300, attempt: 7, at: 300, until: 174_466 },
   ],
   [`020301${ids.requestId}05ac02`, { kind: 'acknowledge', consumerId: 3, messages: MESSAGES }],
   [`0303ac0201${ids.requestId}05ac02`, { kind: 'extend', consumerId: 3, until: 300, messages: MESSAGES }],
@@ -50,7 +50,7 @@ const LEASES: readonly (readonly [hex: string, operation: LeaseOperation])[] = [
   ],
   [
     `0503${ids.requestId}05060700ac02ffffffff0f`,
-    { kind: 'lease', ...ids, from: 5, to: 6, holder: 7, at: 0, until: 300, key: 2 ** 32 - 1 },
+    { kind: 'lease', ...ids, from: 5, to: 6, attempt: 7, at: 0, until: 300, key: 2 ** 32 - 1 },
   ],
   [`0703`, { kind: 'forget', consumerId: 3 }],
   [`080305ac02`, { kind: 'set-aside', consumerId: 3, from: 5, to: 300 }],
@@ -59,7 +59,7 @@ const LEASES: readonly (readonly [hex: string, operation: LeaseOperation])[] = [
 const LEASES_OF_LEVEL_5: typeof LEASES = [
   [
     `0903${ids.requestId}05060700ac02`,
-    { kind: 'lease', ...ids, from: 5, to: 6, holder: 7, at: 0, until: 300, isDead: true },
+    { kind: 'lease', ...ids, from: 5, to: 6, attempt: 7, at: 0, until: 300, isDead: true },
   ],
   [`0a0301${ids.requestId}05ac02`, { kind: 'unlease', consumerId: 3, messages: MESSAGES }],
   [
@@ -80,7 +80,7 @@ const LEASES_OF_LEVEL_5: typeof LEASES = [
       ],
     },
   ],
-  [`0e03${ids.requestId}07`, { kind: 'report-skipped', ...ids, holder: 7 }],
+  [`0e03${ids.requestId}07`, { kind: 'report-skipped', ...ids, attempt: 7 }],
   ['0f0305', { kind: 'redrive', consumerId: 3, offset: 5 }],
   ['10030509', { kind: 'redrive', consumerId: 3, offset: 5, key: 9 }],
 ]
@@ -118,7 +118,7 @@ const GOLDEN: readonly Golden[] = [
     kind: 2,
     level: 1,
     hex: `0201000000` + `01${WIDE_ID}00000000000014400000000000c07240`,
-    command: { kind: 'cursors', operations: [{ kind: 'grant', ...ids, from: 5, to: 300, holder: 0 }] },
+    command: { kind: 'cursors', operations: [{ kind: 'deliver', ...ids, from: 5, to: 300, attempt: 0 }] },
   },
   {
     kind: 3,
@@ -262,19 +262,19 @@ const named = {
 }
 const operation: fc.Arbitrary<FirstCursorOperation> = fc.oneof(
   fc.record({
-    kind: fc.constant('grant' as const),
+    kind: fc.constant('deliver' as const),
     ...named,
     from: position,
     to: position,
-    holder: position,
+    attempt: position,
   }),
   fc.record({ kind: fc.constant('set' as const), ...named, offset: position, forwardOnly: fc.boolean() }),
-  fc.record({ kind: fc.constant('hold' as const), ...named, holder: position }),
+  fc.record({ kind: fc.constant('hold' as const), ...named, attempt: position }),
   fc.record({
     kind: fc.constant('release' as const),
     ...named,
     from: position,
-    holder: position,
+    attempt: position,
     orEarlier: fc.boolean(),
   }),
 )
@@ -320,9 +320,10 @@ describe('compact cursor operations', () => {
   })
 
   test('with a number that no number holds are CORRUPT_BATCH', () => {
-    const hold = (holder: string): Uint8Array => new Uint8Array(Buffer.from(`06010403${ID}${holder}`, 'hex'))
+    const hold = (attempt: string): Uint8Array =>
+      new Uint8Array(Buffer.from(`06010403${ID}${attempt}`, 'hex'))
     expect(decodePartitionCommand(hold('ffffffffffffff0f'))).toMatchObject({
-      operations: [{ holder: Number.MAX_SAFE_INTEGER }],
+      operations: [{ attempt: Number.MAX_SAFE_INTEGER }],
     })
     for (const large of ['8080808080808010', '808080808080808001', 'ff'.repeat(20)])
       expect(() => decodePartitionCommand(hold(large))).toThrow(
@@ -336,7 +337,7 @@ describe('compact cursor operations', () => {
   })
 
   test('take two thirds of the room for what a consumer usually does', () => {
-    const usual: FirstCursorOperation = { kind: 'grant', ...ids, from: 100_000, to: 100_001, holder: 1 }
+    const usual: FirstCursorOperation = { kind: 'deliver', ...ids, from: 100_000, to: 100_001, attempt: 1 }
     const [compact, wide] = [encodeCompactCursors([usual]).length, encodeCursors([usual]).length]
     expect(compact).toBeLessThanOrEqual((wide * 2) / 3)
   })

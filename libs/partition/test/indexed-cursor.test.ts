@@ -11,7 +11,7 @@ const idOf = (n: number): string => n.toString(16).padStart(16, '0') + String(n 
 
 function deliver(row: CursorRow, n: number, logStart = 0): FirstCursorOperation {
   const { from } = unreadOf(row, logStart)
-  return { kind: 'grant', consumerId: CONSUMER, requestId: idOf(n), from, to: from + 1, holder: 1 }
+  return { kind: 'deliver', consumerId: CONSUMER, requestId: idOf(n), from, to: from + 1, attempt: 1 }
 }
 
 function afterDeliveries(count: number): CursorRow {
@@ -24,7 +24,8 @@ const asStored = <T>(value: T): T => JSON.parse(JSON.stringify(value)) as T
 
 test('a consumer that reads on remembers its newest 64 deliveries, also those whose ids end alike', () => {
   const row = afterDeliveries(100)
-  for (let n = 0; n < 200; n++) expect(deliveryOf(row, idOf(n))?.from).toBe(n >= 36 && n < 100 ? n : undefined)
+  for (let n = 0; n < 200; n++)
+    expect(deliveryOf(row, idOf(n))?.from).toBe(n >= 36 && n < 100 ? n : undefined)
   expect(moveCursor(row, deliver(row, 100), 0).forgotten).toMatchObject({ requestId: idOf(36) })
 })
 
@@ -53,9 +54,9 @@ test('a replica that restarts before every operation decides the same as one tha
         if (kind === 'trim') logStart = Math.max(logStart, row.cursor - back + 3)
         const operation: FirstCursorOperation =
           kind === 'release'
-            ? { kind, ...call, from: 0, holder: 2, orEarlier: true }
+            ? { kind, ...call, from: 0, attempt: 2, orEarlier: true }
             : kind === 'hold'
-              ? { kind, ...call, holder: 2 }
+              ? { kind, ...call, attempt: 2 }
               : kind === 'seek'
                 ? { kind: 'set', ...call, requestId: idOf(next++), offset: back, forwardOnly: false }
                 : deliver(row, kind === 'repeat' ? earlier : next++, logStart)

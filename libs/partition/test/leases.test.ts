@@ -62,9 +62,9 @@ class Partition {
   /** Leases the next messages. @returns [from, to) */
   take(
     request: number,
-    wish: { count?: number; now?: number; until?: number; holder?: number; end?: number; key?: number } = {},
+    wish: { count?: number; now?: number; until?: number; attempt?: number; end?: number; key?: number } = {},
   ): readonly [number, number] | undefined {
-    const { count = 1, now = 0, until = now + 100, holder = 1, end = Infinity, key } = wish
+    const { count = 1, now = 0, until = now + 100, attempt = 1, end = Infinity, key } = wish
     const { from, to: limit } = this.leases(now).next()
     const to = Math.min(from + count, limit, end)
     if (from >= to) return undefined
@@ -74,7 +74,7 @@ class Partition {
       requestId: id(request),
       from,
       to,
-      holder,
+      attempt,
       at: now,
       until,
       ...keyed,
@@ -164,11 +164,11 @@ describe.each([4, 5])('leased messages at feature level %i', (level) => {
 
   test('whose response was lost are free at once and were not delivered, unless a retry has them', () => {
     const partition = new Partition(level)
-    partition.take(1, { count: 3, holder: 5 })
+    partition.take(1, { count: 3, attempt: 5 })
     const release = { kind: 'release', requestId: id(1), from: 1, orEarlier: false } as const
-    partition.move({ ...release, holder: 4 })
+    partition.move({ ...release, attempt: 4 })
     expect(partition.take(2, { now: 1 })).toEqual([3, 4])
-    partition.move({ ...release, holder: 5 })
+    partition.move({ ...release, attempt: 5 })
     expect(partition.leases(1).next()).toMatchObject({
       from: 1,
       to: 3,
@@ -207,7 +207,7 @@ describe.each([4, 5])('leased messages at feature level %i', (level) => {
     partition.take(3)
     partition.restart()
     expect(partition.leases().skipped).toBe(0)
-    partition.move({ kind: 'release', requestId: id(2), from: 0, holder: 1, orEarlier: false })
+    partition.move({ kind: 'release', requestId: id(2), from: 0, attempt: 1, orEarlier: false })
     partition.settle([[1, 2]], { kind: 'nack', until: 0, error: '' })
     partition.restart()
     expect(partition.leases().skipped).toBe(10)
@@ -291,7 +291,7 @@ test("a leader's projection has its own copy of the leases, until the log has ca
   stampBatch(batchOf(append), toOffset(0), 1)
   state.apply(1, 1, append)
   const held = { consumerId: CONSUMER, requestId: id(1), from: 0, to: 5 }
-  state.apply(2, 1, encodeLease({ kind: 'lease', ...held, holder: 1, at: 0, until: 100 }))
+  state.apply(2, 1, encodeLease({ kind: 'lease', ...held, attempt: 1, at: 0, until: 100 }))
   const projection = new LeaderProjection(state)
   const nack = { kind: 'nack', consumerId: CONSUMER, messages: [held], until: 50, error: '' } as const
   projection.moved(3, [nack])
@@ -364,7 +364,7 @@ test.each([4, 5].flatMap((level) => [1, 2, 3, 4, 5, 6].map((seed) => [level, see
         requestId: id(step),
         from,
         to: end,
-        holder: 1,
+        attempt: 1,
         at: now,
         until: now + 200,
       } as const

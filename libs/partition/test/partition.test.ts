@@ -59,27 +59,27 @@ const deliver = (
   n: number,
   from: number,
   to: number,
-  holder = 1,
+  attempt = 1,
 ): FirstCursorOperation => ({
-  kind: 'grant',
+  kind: 'deliver',
   consumerId,
   requestId: requestId(n),
   from,
   to,
-  holder,
+  attempt,
 })
-const hold = (n: number, holder: number): FirstCursorOperation => ({
+const hold = (n: number, attempt: number): FirstCursorOperation => ({
   kind: 'hold',
   consumerId: 1,
   requestId: requestId(n),
-  holder,
+  attempt,
 })
-const release = (n: number, holder: number, more = {}): FirstCursorOperation => ({
+const release = (n: number, attempt: number, more = {}): FirstCursorOperation => ({
   kind: 'release',
   consumerId: 1,
   requestId: requestId(n),
   from: 0,
-  holder,
+  attempt,
   orEarlier: false,
   ...more,
 })
@@ -399,7 +399,7 @@ test('what a leader projects is what every replica applies, whatever the mix', (
       sequence: fc.integer({ min: 0, max: 12 }),
     }),
     fc.record({
-      kind: fc.constant('grant' as const),
+      kind: fc.constant('deliver' as const),
       consumer: fc.integer({ min: 1, max: 3 }),
       request: fc.integer({ min: 0, max: 8 }),
       take: fc.integer({ min: 1, max: 4 }),
@@ -408,7 +408,7 @@ test('what a leader projects is what every replica applies, whatever the mix', (
       kind: fc.constant('release' as const),
       consumer: fc.integer({ min: 1, max: 3 }),
       request: fc.integer({ min: 0, max: 8 }),
-      holder: fc.integer({ min: 1, max: 2 }),
+      attempt: fc.integer({ min: 1, max: 2 }),
       orEarlier: fc.boolean(),
     }),
     fc.record({ kind: fc.constant('trim' as const), behind: fc.integer({ min: 0, max: 9 }) }),
@@ -448,7 +448,7 @@ test('what a leader projects is what every replica applies, whatever the mix', (
           projection.trimmed(log.length, logStart)
         } else if (action.kind === 'release') {
           const operation = {
-            ...release(action.request, action.holder, { orEarlier: action.orEarlier }),
+            ...release(action.request, action.attempt, { orEarlier: action.orEarlier }),
             consumerId: action.consumer,
           }
           log.push(encodeCursors([operation]))

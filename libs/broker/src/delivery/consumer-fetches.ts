@@ -19,7 +19,7 @@ import { GroupMemberships } from './group-memberships.js'
 import { type MessageRange, PAGES_PER_READ, type PartitionReader } from './partition-reader.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
-type RequestHolder = Pick<ReleaseRequest, 'consumerId' | 'requestId' | 'holder'>
+type RequestAttempt = Pick<ReleaseRequest, 'consumerId' | 'requestId' | 'attempt'>
 
 /** The delivery state that all partitions led by this broker share. */
 export class ConsumerFetches {
@@ -164,8 +164,8 @@ export class PartitionFetches {
    * deleted messages.
    */
   async #giveAgain(request: FetchRequest, earlier: EarlierDelivery): Promise<FetchResponse> {
-    const { holder } = earlier
-    if (request.autoAck && holder !== undefined && holder < request.holder) {
+    const { attempt } = earlier
+    if (request.autoAck && attempt !== undefined && attempt < request.attempt) {
       const held = await this.#replica.moveCursor(holdOf(request))
       // The delivery was requeued in the meantime, so there is nothing to repeat.
       if (held.to !== earlier.to || held.from !== earlier.from) return this.fetch(request)
@@ -190,11 +190,11 @@ export class PartitionFetches {
 
   /** Removes and returns this request's delivery if the partition no longer tracks it. The caller must requeue it. */
   #forgottenOf(
-    { consumerId, requestId, holder }: RequestHolder,
+    { consumerId, requestId, attempt }: RequestAttempt,
     { orEarlier }: { readonly orEarlier: boolean },
   ): CursorDelivery | undefined {
     if (!this.#replica.takesReturns) return undefined
-    return this.#forgotten.take(this.#groupId, { consumerId, requestId, holder, orEarlier })
+    return this.#forgotten.take(this.#groupId, { consumerId, requestId, attempt, orEarlier })
   }
 
   /**
@@ -202,7 +202,7 @@ export class PartitionFetches {
    * @param start messages before this offset reached the client and are not requeued
    */
   async #giveBack(
-    { consumerId, requestId }: RequestHolder,
+    { consumerId, requestId }: RequestAttempt,
     forgotten: CursorDelivery,
     start = 0,
   ): Promise<void> {
@@ -214,13 +214,13 @@ export class PartitionFetches {
 
   /** Requeues this request's delivery. Returns false if that is impossible because the consumer has seeked since. */
   async #takeBack(request: FetchRequest): Promise<boolean> {
-    const { consumerId, requestId, holder } = request
+    const { consumerId, requestId, attempt } = request
     await this.#replica.moveCursor({
       kind: 'release',
       consumerId,
       requestId,
       from: 0,
-      holder,
+      attempt,
       orEarlier: true,
     })
     return this.#earlierDelivery(request) === undefined
@@ -299,7 +299,7 @@ export class PartitionFetches {
         requestId: isCompacted ? randomBytes(16).toString('hex') : request.requestId,
         from,
         to: range.to,
-        holder: request.holder,
+        attempt: request.attempt,
       })
       if (isCompacted) continue
       if (given.to !== range.to || given.from !== range.from)
@@ -399,8 +399,8 @@ function outOfRange(replica: PartitionReplica, offset: number): BrokerError {
   )
 }
 
-function holdOf({ consumerId, requestId, holder }: FetchRequest): CursorOperation {
-  return { kind: 'hold', consumerId, requestId, holder }
+function holdOf({ consumerId, requestId, attempt }: FetchRequest): CursorOperation {
+  return { kind: 'hold', consumerId, requestId, attempt }
 }
 
 export function behindTheStart(

@@ -33,7 +33,7 @@ export class FetchFences {
   /** @throws BrokerError CONSUMER_NOT_FOUND; MANAGER_UNAVAILABLE if a later attempt has superseded this one */
   pass(
     groupId: number,
-    fetch: RequestName & { readonly holder: number; readonly lookupOnly: boolean },
+    fetch: RequestName & { readonly attempt: number; readonly lookupOnly: boolean },
   ): void {
     if (this.#wasDeregistered(fetch.consumerId))
       throw new BrokerError('CONSUMER_NOT_FOUND', `consumer ${fetch.consumerId} was deregistered`, {
@@ -43,12 +43,12 @@ export class FetchFences {
     const known = this.#get(keyOf(groupId, fetch))
     if (
       fetch.lookupOnly &&
-      (known === undefined || known === fetch.holder || Math.abs(known) < fetch.holder)
+      (known === undefined || known === fetch.attempt || Math.abs(known) < fetch.attempt)
     ) {
-      this.#put(groupId, fetch, fetch.holder)
+      this.#put(groupId, fetch, fetch.attempt)
       return
     }
-    if (known !== undefined && known !== fetch.holder)
+    if (known !== undefined && known !== fetch.attempt)
       throw new BrokerError(
         'MANAGER_UNAVAILABLE',
         'this consume request was superseded by a retry, or cancelled',
@@ -60,13 +60,14 @@ export class FetchFences {
   }
 
   /** Records that an attempt has released its delivery, so that any delayed fetch from it is rejected. */
-  released(groupId: number, release: RequestName & { readonly holder: number }): void {
+  released(groupId: number, release: RequestName & { readonly attempt: number }): void {
     const known = this.#get(keyOf(groupId, release))
-    if (known === undefined || Math.abs(known) <= release.holder) this.#put(groupId, release, -release.holder)
+    if (known === undefined || Math.abs(known) <= release.attempt)
+      this.#put(groupId, release, -release.attempt)
   }
 
-  #put(groupId: number, request: RequestName, holder: number): void {
-    this.#newer.set(keyOf(groupId, request), holder)
+  #put(groupId: number, request: RequestName, attempt: number): void {
+    this.#newer.set(keyOf(groupId, request), attempt)
     // Evicts the older half in one step, because finding the oldest key of a Map is slow after many deletions.
     if (this.#newer.size < FENCES_MAX / 2) return
     this.#older = this.#newer

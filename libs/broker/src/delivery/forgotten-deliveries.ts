@@ -6,10 +6,10 @@ const DELIVERIES_MAX = 20_000
 /** Deliveries by partition and consumer, then by request id. */
 type Deliveries = Map<string, Map<string, CursorDelivery>>
 
-interface Holder {
+interface Attempt {
   readonly consumerId: number
   readonly requestId: string
-  readonly holder: number
+  readonly attempt: number
   /** If true, a delivery made to an earlier attempt also matches. */
   readonly orEarlier: boolean
 }
@@ -41,13 +41,13 @@ export class ForgottenDeliveries {
   }
 
   /** Removes and returns a request's delivery, unless it belongs to a later attempt. */
-  take(groupId: number, { consumerId, requestId, holder, orEarlier }: Holder): CursorDelivery | undefined {
+  take(groupId: number, { consumerId, requestId, attempt, orEarlier }: Attempt): CursorDelivery | undefined {
     const key = keyOf(groupId, consumerId)
     for (const deliveries of [this.#newer, this.#older]) {
       const known = deliveries.get(key)
       const delivery = known?.get(requestId)
       if (delivery === undefined) continue
-      if (delivery.holder !== holder && !(orEarlier && delivery.holder! < holder)) return undefined
+      if (delivery.holder !== attempt && !(orEarlier && delivery.holder! < attempt)) return undefined
       known!.delete(requestId)
       return delivery
     }

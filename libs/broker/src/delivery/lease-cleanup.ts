@@ -31,7 +31,7 @@ export async function passGaps(
       requestId,
       from,
       to,
-      holder: 0,
+      attempt: 0,
       at: now,
       until: now,
     }),
@@ -56,8 +56,8 @@ export function dropAbandoned(replica: PartitionReplica, consumerId: number): Pr
  */
 export function takeBack(
   replica: PartitionReplica,
-  { consumerId, requestId, holder }: Pick<LeaseRequest, 'consumerId' | 'requestId' | 'holder'>,
+  { consumerId, requestId, attempt }: Pick<LeaseRequest, 'consumerId' | 'requestId' | 'attempt'>,
 ): Promise<unknown> | undefined {
   if (!replica.projection().leases(consumerId, replica.appendTime).hasReceived(requestId)) return undefined
-  return replica.moveCursor({ kind: 'release', consumerId, requestId, holder, from: 0, orEarlier: true })
+  return replica.moveCursor({ kind: 'release', consumerId, requestId, attempt, from: 0, orEarlier: true })
 }

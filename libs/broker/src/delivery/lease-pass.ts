@@ -121,7 +121,7 @@ export class LeasePass {
 
   /** @param run for a consumer with key order, the run of same-key messages at the cursor */
   #lease({ from, to, earlier }: Available, leases: ConsumerLeases, now: number, run?: KeyRun): Step {
-    const { consumerId, requestId, holder, deliveriesMax, messagesMax, hasOthers, leaseMs } = this.#request
+    const { consumerId, requestId, attempt, deliveriesMax, messagesMax, hasOthers, leaseMs } = this.#request
     const leased = this.#leased
     const dead = isDead(earlier, deliveriesMax)
     const isLast = !dead && isLastDelivery((earlier?.deliveries ?? 0) + 1, deliveriesMax)
@@ -152,7 +152,7 @@ export class LeasePass {
       kind: 'lease',
       consumerId,
       requestId,
-      holder,
+      attempt,
       from,
       to: range.to,
       at: now,
@@ -199,8 +199,8 @@ export class LeasePass {
   }
 
   #reportSkipped({ skipped, cursor }: ConsumerLeases): Step {
-    const { consumerId, requestId, holder } = this.#request
-    const decided = this.#replica.moveCursor({ kind: 'report-skipped', consumerId, requestId, holder })
+    const { consumerId, requestId, attempt } = this.#request
+    const decided = this.#replica.moveCursor({ kind: 'report-skipped', consumerId, requestId, attempt })
     this.#leased.proposed({ from: cursor, to: cursor }, { skipped, decided })
     return 'done'
   }

@@ -81,7 +81,7 @@ export class TimeOrderedLeases {
    * @throws BrokerError MANAGER_UNAVAILABLE if a later attempt has superseded this one
    */
   async lease(request: LeaseChosenRequest): Promise<LeaseResponse> {
-    const { consumerId, requestId, holder } = request
+    const { consumerId, requestId, attempt } = request
     const { groupId } = this.#replica.info
     this.#parts.fences.pass(groupId, { ...request, lookupOnly: false })
     await takeBack(this.#replica, request)
@@ -112,7 +112,7 @@ export class TimeOrderedLeases {
           kind: 'lease',
           consumerId,
           requestId,
-          holder,
+          attempt,
           from,
           to,
           at: now,
@@ -128,7 +128,7 @@ export class TimeOrderedLeases {
     const { cursor, skipped } = this.#leases(consumerId)
     // With no message to carry it, the count of deleted messages is reported alone.
     if (request.ranges.length === 0 && skipped > 0 && this.#replica.hasLeaseTable) {
-      const decided = this.#replica.moveCursor({ kind: 'report-skipped', consumerId, requestId, holder })
+      const decided = this.#replica.moveCursor({ kind: 'report-skipped', consumerId, requestId, attempt })
       leased.proposed({ from: cursor, to: cursor }, { skipped, decided })
     }
     this.#delivered.delivered(groupId, consumerId, request.newest)

@@ -9,7 +9,7 @@ export interface ArrivalsRequest {
   /** 32 hex digits. */
   readonly requestId: string
   /** The attempt number of the request. A later attempt has a higher number. */
-  readonly holder: number
+  readonly attempt: number
   /** An earlier attempt may still be in flight. It must receive no messages from now on. */
   readonly isRetry: boolean
   /** Maximum number of messages that the consume request accepts. */
@@ -63,7 +63,7 @@ export function encodeArrivalsCall(call: ArrivalsCall): Uint8Array {
     .u32(call.groupId)
     .u32(call.consumerId)
     .requestId(call.requestId)
-    .natural(call.holder)
+    .natural(call.attempt)
     .u32(call.messagesMax)
     .u32(call.windowMs)
     .u8((call.skipDeleted ? SKIP_DELETED : 0) | (call.isRetry ? IS_RETRY : 0)).bytes
@@ -75,7 +75,7 @@ export function decodeArrivalsCall(bytes: Uint8Array): ArrivalsCall {
     groupId: reader.u32(),
     consumerId: reader.u32(),
     requestId: reader.requestId(),
-    holder: reader.natural(),
+    attempt: reader.natural(),
     messagesMax: reader.u32(),
     windowMs: reader.u32(),
   }

@@ -9,7 +9,7 @@ export interface FetchRequest {
   readonly messagesMax: number
   readonly bytesMax: number
   /** The attempt number of the request that will receive the messages. A later attempt has a higher number. */
-  readonly holder: number
+  readonly attempt: number
   /** Advances the cursor past the delivered messages. */
   readonly autoAck: boolean
   /** Returns only the messages that were already delivered to this request id. */
@@ -51,7 +51,7 @@ export function encodeFetchCall(call: FetchCall): Uint8Array {
     .requestId(call.requestId)
     .u32(call.messagesMax)
     .u32(call.bytesMax)
-    .natural(call.holder)
+    .natural(call.attempt)
     .u8(
       (call.autoAck ? AUTO_ACK : 0) |
         (call.lookupOnly ? LOOKUP_ONLY : 0) |
@@ -66,7 +66,7 @@ export function decodeFetchCall(bytes: Uint8Array): FetchCall {
   const requestId = reader.requestId()
   const messagesMax = reader.u32()
   const bytesMax = reader.u32()
-  const holder = reader.natural()
+  const attempt = reader.natural()
   const flags = reader.u8()
   reader.end()
   return {
@@ -75,7 +75,7 @@ export function decodeFetchCall(bytes: Uint8Array): FetchCall {
     requestId,
     messagesMax,
     bytesMax,
-    holder,
+    attempt,
     autoAck: (flags & AUTO_ACK) !== 0,
     lookupOnly: (flags & LOOKUP_ONLY) !== 0,
     skipDeleted: (flags & SKIP_DELETED) !== 0,

@@ -14,7 +14,7 @@ export interface LeaseChosenRequest {
   readonly consumerId: number
   /** 32 hex digits. Messages leased to an earlier attempt of the request are released first. */
   readonly requestId: string
-  readonly holder: number
+  readonly attempt: number
   readonly leaseMs: number
   readonly deliveriesMax: number
   /**
@@ -36,7 +36,7 @@ export function encodeLeaseChosenCall(call: LeaseChosenCall): Uint8Array {
     .u32(call.groupId)
     .u32(call.consumerId)
     .requestId(call.requestId)
-    .natural(call.holder)
+    .natural(call.attempt)
     .u32(call.leaseMs)
     .u32(call.deliveriesMax)
     .u8(call.isAlone ? 1 : 0)
@@ -52,7 +52,7 @@ export function decodeLeaseChosenCall(bytes: Uint8Array): LeaseChosenCall {
     groupId: reader.u32(),
     consumerId: reader.u32(),
     requestId: reader.requestId(),
-    holder: reader.natural(),
+    attempt: reader.natural(),
     leaseMs: reader.u32(),
     deliveriesMax: reader.u32(),
     isAlone: reader.u8() !== 0,

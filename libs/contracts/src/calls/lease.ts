@@ -7,7 +7,7 @@ export interface LeaseRequest {
   /** 32 hex digits. Messages leased to an earlier attempt of the request are released first. */
   readonly requestId: string
   /** The attempt number of the request that will receive the messages. A later attempt has a higher number. */
-  readonly holder: number
+  readonly attempt: number
   readonly messagesMax: number
   readonly bytesMax: number
   readonly leaseMs: number
@@ -82,7 +82,7 @@ export function encodeLeaseCall(call: LeaseCall): Uint8Array {
     .u32(call.groupId)
     .u32(call.consumerId)
     .requestId(call.requestId)
-    .natural(call.holder)
+    .natural(call.attempt)
     .u32(call.messagesMax)
     .u32(call.bytesMax)
     .u32(call.leaseMs)
@@ -109,7 +109,7 @@ export function decodeLeaseCall(bytes: Uint8Array): LeaseCall {
     groupId: reader.u32(),
     consumerId: reader.u32(),
     requestId: reader.requestId(),
-    holder: reader.natural(),
+    attempt: reader.natural(),
     messagesMax: reader.u32(),
     bytesMax: reader.u32(),
     leaseMs: reader.u32(),

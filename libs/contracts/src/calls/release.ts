@@ -9,7 +9,7 @@ export interface ReleaseRequest {
   readonly requestId: string
   /** Messages before this offset did reach the client. */
   readonly from: number
-  readonly holder: number
+  readonly attempt: number
   /** Also requeues the messages that an earlier attempt of the request holds. */
   readonly orEarlier: boolean
 }
@@ -24,7 +24,7 @@ export function encodeReleaseCall(call: ReleaseCall): Uint8Array {
     .u32(call.consumerId)
     .requestId(call.requestId)
     .natural(call.from)
-    .natural(call.holder)
+    .natural(call.attempt)
     .u8(call.orEarlier ? 1 : 0).bytes
 }
 
@@ -35,7 +35,7 @@ export function decodeReleaseCall(bytes: Uint8Array): ReleaseCall {
     consumerId: reader.u32(),
     requestId: reader.requestId(),
     from: reader.natural(),
-    holder: reader.natural(),
+    attempt: reader.natural(),
     orEarlier: reader.u8() === 1,
   }
   reader.end()

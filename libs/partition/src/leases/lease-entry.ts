@@ -92,8 +92,8 @@ function bytesMaxOf(field: Field): number {
 function fieldsOf(operation: LeaseOperation): readonly [op: number, ...fields: Field[]] {
   switch (operation.kind) {
     case 'lease': {
-      const { from, to, holder, at, until, key, isDead } = operation
-      const fields = [operation, from, to, holder, at, until]
+      const { from, to, attempt, at, until, key, isDead } = operation
+      const fields = [operation, from, to, attempt, at, until]
       if (isDead === true) return [Op.LEASE_DEAD, ...fields]
       return key === undefined ? [Op.LEASE, ...fields] : [Op.LEASE_KEY, ...fields, key]
     }
@@ -111,7 +111,7 @@ function fieldsOf(operation: LeaseOperation): readonly [op: number, ...fields: F
       return [Op.BLOCK, from, to, keys.length, ...backlogs]
     }
     case 'report-skipped':
-      return [Op.REPORT_SKIPPED, operation, operation.holder]
+      return [Op.REPORT_SKIPPED, operation, operation.attempt]
     case 'redrive':
       return operation.key === undefined
         ? [Op.REDRIVE, operation.offset]
@@ -164,14 +164,14 @@ function readOperation(reader: FieldReader): LeaseOperation {
     case Op.LEASE_KEY:
     case Op.LEASE_DEAD: {
       const requestId = reader.requestId()
-      const [from, to, holder, at, until] = [
+      const [from, to, attempt, at, until] = [
         reader.number(),
         reader.number(),
         reader.number(),
         reader.number(),
         reader.number(),
       ]
-      const lease = { kind: 'lease', consumerId, requestId, from, to, holder, at, until } as const
+      const lease = { kind: 'lease', consumerId, requestId, from, to, attempt, at, until } as const
       if (op === Op.LEASE) return lease
       return op === Op.LEASE_KEY ? { ...lease, key: reader.number() } : { ...lease, isDead: true }
     }
@@ -190,7 +190,7 @@ function readOperation(reader: FieldReader): LeaseOperation {
       return { kind: 'block', consumerId, from, to, keys: reader.list(() => readBacklog(reader, from)) }
     }
     case Op.REPORT_SKIPPED:
-      return { kind: 'report-skipped', consumerId, requestId: reader.requestId(), holder: reader.number() }
+      return { kind: 'report-skipped', consumerId, requestId: reader.requestId(), attempt: reader.number() }
     case Op.REDRIVE:
       return { kind: 'redrive', consumerId, offset: reader.number() }
     case Op.REDRIVE_KEY:

@@ -35,7 +35,7 @@ export type LeaseOperation = { readonly consumerId: number } & (
   | (LeasedMessages & {
       readonly kind: 'lease'
       /** The request's attempt number, or 0 when the leader leases offsets in order to skip them. */
-      readonly holder: number
+      readonly attempt: number
       /** The leader's current time. Like `until`, it is in milliseconds since the epoch. */
       readonly at: number
       readonly until: number
@@ -56,7 +56,7 @@ export type LeaseOperation = { readonly consumerId: number } & (
       readonly keys: readonly KeyBacklog[]
     }
   /** Reports to a request how many messages retention has deleted, without delivering any. */
-  | { readonly kind: 'report-skipped'; readonly requestId: string; readonly holder: number }
+  | { readonly kind: 'report-skipped'; readonly requestId: string; readonly attempt: number }
   /** Makes a message before the cursor ready again, with its attempt count reset. */
   | { readonly kind: 'redrive'; readonly offset: number; readonly key?: number }
   /** Deletes the cursor and leases of a deregistered consumer. */

@@ -21,7 +21,7 @@ const BLOCKED_TOGETHER_MAX = 128
 /** The number of deleted messages that was reported to a request. */
 export interface SkipReport {
   readonly requestId: string
-  readonly holder: number
+  readonly attempt: number
   readonly count: number
 }
 
@@ -133,12 +133,12 @@ export class LeaseTable {
   }
 
   /** Records that the skipped messages are reported to a request, and returns their number. */
-  report({ requestId, holder }: Omit<SkipReport, 'count'>): number {
+  report({ requestId, attempt }: Omit<SkipReport, 'count'>): number {
     const count = this.skipped
     if (count === 0) return 0
     const earlier = this.reportOf(requestId)
     const others = this.reports.filter((report) => report !== earlier).slice(1 - REPORTS_MAX)
-    this.reports = [...others, { requestId, holder, count: count + (earlier?.count ?? 0) }]
+    this.reports = [...others, { requestId, attempt, count: count + (earlier?.count ?? 0) }]
     this.skipped = 0
     return count
   }
@@ -165,14 +165,14 @@ export class LeaseTable {
    */
   takeBack(
     { requestId, from }: Omit<LeasedMessages, 'to'>,
-    isHolder: (holder: number | undefined) => boolean,
+    isOwnAttempt: (attempt: number | undefined) => boolean,
     logStart: number,
   ): boolean {
-    const held = this.#index.heldBy(requestId).filter(({ to, holder }) => to > from && isHolder(holder))
+    const held = this.#index.heldBy(requestId).filter(({ to, attempt }) => to > from && isOwnAttempt(attempt))
     for (const range of held)
       this.#put(settled(this.#cutOut(range, from, range.to), { kind: 'unlease' }), logStart)
     const report = this.reportOf(requestId)
-    if (report === undefined || from > 0 || !isHolder(report.holder)) return held.length > 0
+    if (report === undefined || from > 0 || !isOwnAttempt(report.attempt)) return held.length > 0
     this.skipped += report.count
     this.reports = this.reports.filter((other) => other !== report)
     return true
@@ -239,14 +239,14 @@ function ready(from: number, to: number, key: number | undefined): LeaseRange {
   return key === undefined ? range : { ...range, key }
 }
 
-function leased(range: LeaseRange, { requestId, holder, at, until, isDead }: LeaseOf): LeaseRange {
-  if (isDead === true) return { ...range, state: 'leased', requestId, holder, until, isDead }
+function leased(range: LeaseRange, { requestId, attempt, at, until, isDead }: LeaseOf): LeaseRange {
+  if (isDead === true) return { ...range, state: 'leased', requestId, attempt, until, isDead }
   const deliveredAt = [...range.deliveredAt.slice(1 - TIMES_MAX), at]
   return {
     ...range,
     state: 'leased',
     requestId,
-    holder,
+    attempt,
     until,
     deliveries: range.deliveries + 1,
     deliveredAt,
@@ -265,7 +265,7 @@ function maySettle({ state }: LeaseRange, { kind }: Settlement): boolean {
 function settled(range: LeaseRange, settlement: Settlement): LeaseRange | undefined {
   if (settlement.kind === 'acknowledge') return undefined
   if (settlement.kind === 'extend') return { ...range, until: settlement.until }
-  const { holder, ...unheld } = range
+  const { attempt, ...unheld } = range
   switch (settlement.kind) {
     case 'nack':
       return {
@@ -275,7 +275,7 @@ function settled(range: LeaseRange, settlement: Settlement): LeaseRange | undefi
         error: settlement.error.slice(0, LEASE_ERROR_MAX),
       }
     case 'unlease': {
-      if (holder === undefined) return range
+      if (attempt === undefined) return range
       const free = { ...unheld, state: 'ready', until: 0 } as const
       if (range.isDead === true) return free
       return { ...free, deliveries: range.deliveries - 1, deliveredAt: range.deliveredAt.slice(0, -1) }

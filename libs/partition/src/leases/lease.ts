@@ -46,7 +46,7 @@ export interface LeaseRange extends DeliveryHistory {
   /** The request that last received the messages. Only its ack ids can settle them. */
   readonly requestId: string
   /** The number of the request attempt that holds the lease. Present only in state `leased`. */
-  readonly holder?: number
+  readonly attempt?: number
   /** When the lease or backoff expires on the leader's clock, in milliseconds since the epoch. 0 in other states. */
   readonly until: number
   /** The key hash, for a consumer with key order. A range with a key contains exactly one message. */

@@ -13,7 +13,9 @@ export function loadRow(stored: CursorRow): {
   readonly table: LeaseTable | undefined
 } {
   const { consumerId, cursor, leases = [] } = stored
-  const deliveries = stored.grants.filter((delivery) => delivery.lease === undefined && !isSkipCount(delivery))
+  const deliveries = stored.grants.filter(
+    (delivery) => delivery.lease === undefined && !isSkipCount(delivery),
+  )
   const row = { consumerId, cursor, grants: deliveries }
   if (leases.length === 0 && deliveries.length === stored.grants.length) return { row, table: undefined }
   const table = new LeaseTable()
@@ -34,7 +36,10 @@ export function wholeRow(row: CursorRow, table: LeaseTable, asDeliveries: boolea
   const deliveries = [...row.grants, ...skipCounts(table)]
   const leases = table.index.within(0, Infinity)
   if (!asDeliveries) return { ...row, grants: deliveries, leases }
-  return { ...row, grants: [...deliveries, ...joined(leases.flatMap(deliveriesOf).sort((a, b) => a.from - b.from))] }
+  return {
+    ...row,
+    grants: [...deliveries, ...joined(leases.flatMap(deliveriesOf).sort((a, b) => a.from - b.from))],
+  }
 }
 
 function isSkipCount({ to, skipped }: CursorDelivery): boolean {
@@ -42,21 +47,22 @@ function isSkipCount({ to, skipped }: CursorDelivery): boolean {
 }
 
 function skipCounts({ skipped, reports }: LeaseTable): readonly CursorDelivery[] {
-  const deliveries: CursorDelivery[] = skipped === 0 ? [] : [{ requestId: NO_REQUEST, from: 0, to: 0, skipped }]
-  for (const { requestId, holder, count } of reports)
-    deliveries.push({ requestId, from: 0, to: 0, skipped: count, holder })
+  const deliveries: CursorDelivery[] =
+    skipped === 0 ? [] : [{ requestId: NO_REQUEST, from: 0, to: 0, skipped }]
+  for (const { requestId, attempt, count } of reports)
+    deliveries.push({ requestId, from: 0, to: 0, skipped: count, holder: attempt })
   return deliveries
 }
 
 function addDelivery(table: LeaseTable, delivery: CursorDelivery): void {
-  const { requestId, from, to, holder, lease } = delivery
+  const { requestId, from, to, holder: attempt, lease } = delivery
   if (isSkipCount(delivery)) {
-    if (holder === undefined) table.skipped = delivery.skipped!
-    else table.reports = [...table.reports, { requestId, holder, count: delivery.skipped! }]
+    if (attempt === undefined) table.skipped = delivery.skipped!
+    else table.reports = [...table.reports, { requestId, attempt, count: delivery.skipped! }]
   }
   if (lease === undefined) return
   if (lease.key !== undefined && requestId === NO_REQUEST) table.setAside(from, to, lease.key)
-  else if (holder !== undefined) table.add({ ...lease, state: 'leased', from, to, requestId, holder })
+  else if (attempt !== undefined) table.add({ ...lease, state: 'leased', from, to, requestId, attempt })
   else table.add({ ...lease, state: lease.until === 0 ? 'ready' : 'backing-off', from, to, requestId })
 }
 
@@ -71,7 +77,7 @@ function deliveriesOf(lease: Lease): readonly CursorDelivery[] {
       lease: waiting,
     }))
   }
-  const { requestId, from, to, holder, until, deliveries, deliveredAt, error, key } = lease
+  const { requestId, from, to, attempt, until, deliveries, deliveredAt, error, key } = lease
   const optional = { ...(error === undefined ? {} : { error }), ...(key === undefined ? {} : { key }) }
   const delivery = {
     requestId,
@@ -80,7 +86,7 @@ function deliveriesOf(lease: Lease): readonly CursorDelivery[] {
     released: true,
     lease: { until, deliveries, deliveredAt, ...optional },
   } as const
-  return [holder === undefined ? delivery : { ...delivery, holder }]
+  return [attempt === undefined ? delivery : { ...delivery, holder: attempt }]
 }
 
 /**

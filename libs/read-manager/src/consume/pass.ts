@@ -99,12 +99,12 @@ export class Pass {
   }
 
   /** The fields that every fetch or lease request to a partition has. */
-  get identity(): { consumerId: number; requestId: string; holder: number; skipDeleted: boolean } {
+  get identity(): { consumerId: number; requestId: string; attempt: number; skipDeleted: boolean } {
     const { consumer, requestId, tryNumber } = this.request
     return {
       consumerId: consumer.id,
       requestId,
-      holder: tryNumber,
+      attempt: tryNumber,
       skipDeleted: consumer.autoOffsetReset !== 'none',
     }
   }

@@ -59,7 +59,7 @@ export class Requeues {
   /** Requeues a whole delivery, whichever read manager made it. */
   addDelivery({ groupIds, consumerId, requestId, tryNumber }: DeliveryReceipt): void {
     for (const groupId of groupIds)
-      this.add({ consumerId, groupId, requestId, from: 0, holder: tryNumber, orEarlier: false })
+      this.add({ consumerId, groupId, requestId, from: 0, attempt: tryNumber, orEarlier: false })
   }
 
   /** Returns whether this consumer has a pending requeue in this partition. Later messages have to wait for it. */

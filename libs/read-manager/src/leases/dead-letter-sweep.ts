@@ -107,7 +107,7 @@ export class DeadLetterSweep {
       {
         consumerId,
         requestId,
-        holder: 1,
+        attempt: 1,
         messagesMax: MESSAGES_MAX,
         bytesMax: BYTES_MAX,
         leaseMs: LEASE_MS,

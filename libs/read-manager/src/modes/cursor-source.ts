@@ -128,7 +128,7 @@ export class CursorSource implements PartitionSource {
 
   /** @param from the messages before this offset are in the response */
   #releaseOf(groupId: number, from = 0): ReleaseCall {
-    const { consumerId, requestId, holder } = this.#pass.identity
-    return { consumerId, groupId, requestId, from, holder, orEarlier: this.#pass.notLookedUp.has(groupId) }
+    const { consumerId, requestId, attempt } = this.#pass.identity
+    return { consumerId, groupId, requestId, from, attempt, orEarlier: this.#pass.notLookedUp.has(groupId) }
   }
 }

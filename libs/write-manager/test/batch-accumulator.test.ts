@@ -23,7 +23,7 @@ interface Sent {
   readonly baseSequence: number
   readonly timeoutMs: number
   readonly acks: Durability
-  readonly runIds: readonly string[]
+  readonly idempotencyKeys: readonly string[]
   readonly response: Deferred<Awaited<ReturnType<SendBatch>>>
 }
 
@@ -48,13 +48,13 @@ function open(limits: Partial<AccumulatorLimits> = {}, budgetBytes = 1_000_000) 
     send: (batch, { timeoutMs, acks }) => {
       const response = deferred<Awaited<ReturnType<SendBatch>>>()
       const values = decodeRecords(batch).map(({ value }) => Buffer.from(value!).toString())
-      const runIds = readDedupEntries(batch).map(({ id }) => id)
+      const idempotencyKeys = readDedupEntries(batch).map(({ id }) => id)
       sent.push({
         values,
         baseSequence: readBatchHeader(batch).baseSequence,
         timeoutMs,
         acks,
-        runIds,
+        idempotencyKeys,
         response,
       })
       return response.promise
@@ -126,11 +126,11 @@ describe('messages that come again', () => {
     const { sent, addAs } = open()
     const calls = [addAs(id(1), 'a'), addAs(id(2), 'b'), addAs(id(3), 'c')]
     const batch = await nth(sent, 1)
-    expect(batch.runIds).toEqual([id(1), id(2), id(3)])
+    expect(batch.idempotencyKeys).toEqual([id(1), id(2), id(3)])
     batch.response.resolve({ repeated: new Map([[1, { kind: 'stored', baseOffset: 70, at: 5 }]]) })
     expect(await calls[1]).toEqual({ ...storedAt(70), earlierAt: 5 })
     const rest = await nth(sent, 2)
-    expect(rest).toMatchObject({ values: ['a', 'c'], runIds: [id(1), id(3)], baseSequence: 3 })
+    expect(rest).toMatchObject({ values: ['a', 'c'], idempotencyKeys: [id(1), id(3)], baseSequence: 3 })
     rest.response.resolve(storedAt(80))
     expect(await Promise.all(calls)).toEqual([storedAt(80), { ...storedAt(70), earlierAt: 5 }, storedAt(81)])
   })

@@ -24,7 +24,7 @@ export function callIdentityOf({ headers }: Pick<FastifyRequest, 'headers'>): Ca
 }
 
 /** Returns the idempotency key of a message with a `message_id`. It is scoped to the producer, not to the request. */
-export function ownRunId(producerId: ProducerId, messageId: string): string {
+export function ownIdempotencyKey(producerId: ProducerId, messageId: string): string {
   return digest(`m/${producerId}/`, messageId)
 }
 
@@ -32,7 +32,7 @@ export function ownRunId(producerId: ProducerId, messageId: string): string {
  * Returns the idempotency key of one message in a request that the client may retry. It covers the content, so a client
  * that reuses a request id for different messages has all of them stored.
  */
-export function messageRunId(requestId: string, place: number, message: MessageInput): string {
+export function messageIdempotencyKey(requestId: string, place: number, message: MessageInput): string {
   const { value, key, headers, dedupKey = '' } = message
   return digest(`c/${requestId}/${place}/`, key ?? '', '/', value, JSON.stringify(headers ?? {}), dedupKey)
 }
@@ -47,7 +47,7 @@ export function dedupKeyHash(dedupKey: string): string {
  * client that reuses its key for other messages has them stored. Timestamps are omitted, because a retry may have new
  * ones.
  */
-export function sharedRunId(
+export function sharedIdempotencyKey(
   requestId: string,
   messages: readonly MessageInput[],
   { places, records }: { readonly places: readonly number[]; readonly records: readonly RecordData[] },
@@ -70,7 +70,7 @@ export function sharedRunId(
 /**
  * Returns the idempotency key of the messages at these positions in a request. @param places ascending, at least one
  */
-export function partRunId(requestId: string, places: readonly number[]): string {
+export function partIdempotencyKey(requestId: string, places: readonly number[]): string {
   return digest(`p/${requestId}/${places[0]!}/${places.at(-1)!}/${places.length}`)
 }
 

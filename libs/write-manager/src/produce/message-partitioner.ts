@@ -5,10 +5,10 @@ import type { PartIdentity } from './batch-accumulator.js'
 import {
   type CallIdentity,
   dedupKeyHash,
-  messageRunId,
-  ownRunId,
-  partRunId,
-  sharedRunId,
+  messageIdempotencyKey,
+  ownIdempotencyKey,
+  partIdempotencyKey,
+  sharedIdempotencyKey,
 } from './call-identity.js'
 import { placedById } from './earlier-places.js'
 import { recordOf, sizeOfRecord } from './message-record.js'
@@ -132,7 +132,10 @@ export class MessagePartitioner {
     return parts.map((part) =>
       'identity' in part
         ? part
-        : { ...part, identity: { id: sharedRunId(call.requestId, request.messages, part), at: now } },
+        : {
+            ...part,
+            identity: { id: sharedIdempotencyKey(call.requestId, request.messages, part), at: now },
+          },
     )
   }
 
@@ -140,8 +143,8 @@ export class MessagePartitioner {
     const message = request.messages[place]!
     const id =
       message.messageId === undefined
-        ? messageRunId(call.requestId, place, message)
-        : ownRunId(request.producerId, message.messageId)
+        ? messageIdempotencyKey(call.requestId, place, message)
+        : ownIdempotencyKey(request.producerId, message.messageId)
     const record = recordOf(message, { now, clockOffsetMs: request.clockOffsetMs })
     const sizeBytes = sizeOfRecord(record) + DEDUP_ENTRY_BYTES
     if (message.dedupKey !== undefined) {
@@ -206,7 +209,7 @@ export class MessagePartitioner {
       places,
       sizeBytes,
       identity: {
-        id: request.messages.length === 1 ? call.requestId : partRunId(call.requestId, places),
+        id: request.messages.length === 1 ? call.requestId : partIdempotencyKey(call.requestId, places),
         at: now,
       },
       earlier: call.isRetry ? topic.partitions.filter((one) => one !== partition) : [],

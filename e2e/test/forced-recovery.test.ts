@@ -441,13 +441,14 @@ test('all who made the cluster are lost for good, and those who were added later
     60_000,
     () => 'those who were added do not have everything',
   )
-  const founders = [1, 2, 3]
-  const leftOf = (replicas: readonly number[]): number[] => replicas.filter((id) => !founders.includes(id))
+  const bootstrapMembers = [1, 2, 3]
+  const leftOf = (replicas: readonly number[]): number[] =>
+    replicas.filter((id) => !bootstrapMembers.includes(id))
   const named = (isLeft: (left: number) => boolean): string[] =>
     partitions.filter(({ replicas }) => isLeft(leftOf(replicas).length)).map(({ name }) => name)
   expect(named((left) => left === 1).length).toBeGreaterThan(0)
 
-  await Promise.all(founders.map((id) => destroy(running, brokerOf(running, id))))
+  await Promise.all(bootstrapMembers.map((id) => destroy(running, brokerOf(running, id))))
   for (const extra of extras) {
     process.kill(extra.pid, 'SIGKILL')
     await extra.stop()
@@ -462,7 +463,7 @@ test('all who made the cluster are lost for good, and those who were added later
   for (const { loss } of file.partitions) expect(loss).toMatch(/^offsets 0 to 2 are kept/)
   expect(file.gone.map(({ name }) => name)).toEqual(named((left) => left === 0))
   await applied(running, made.id)
-  await expectFourthInEach(running, producer, { partitions, lost: founders })
+  await expectFourthInEach(running, producer, { partitions, lost: bootstrapMembers })
 })
 
 test('a topic whose creation was stored and not answered is kept, and needs a plan of its own', async () => {

@@ -14,13 +14,13 @@ const KILLS = 6
 const KILLED_WITHIN_MS = 3000
 
 /** A broker of the cluster that was killed, and whose data directory was moved. */
-interface Founder extends ClusterProcess {
+interface BootstrapMember extends ClusterProcess {
   readonly launch: Launch
   readonly oldDirectory: string
 }
 
 let cluster: LocalCluster
-let founders: readonly Founder[]
+let bootstrapMembers: readonly BootstrapMember[]
 
 // Each test starts the bootstrap members itself, with its own data directories and databases.
 beforeAll(async () => {
@@ -35,7 +35,7 @@ beforeAll(async () => {
       message: `m${i}`,
     })
   await acknowledgedInEachDatabase(cluster, ['orders'], 20)
-  founders = await Promise.all(
+  bootstrapMembers = await Promise.all(
     cluster
       .processes()
       .filter(({ kind }) => kind === 'broker')
@@ -46,7 +46,7 @@ beforeAll(async () => {
 afterAll(() => cluster.destroy())
 
 /** Kills a broker and puts a file in the place of its data directory, so that the supervisor cannot restart it. */
-async function takeAway(broker: ClusterProcess): Promise<Founder> {
+async function takeAway(broker: ClusterProcess): Promise<BootstrapMember> {
   const launch = launchOf(broker)
   cluster.kill(broker)
   const directory = path.join(cluster.dataDirectory, `broker-${broker.id}`)
@@ -57,7 +57,7 @@ async function takeAway(broker: ClusterProcess): Promise<Founder> {
 }
 
 /** Runs a bootstrap member with a new data directory and database, whose names end in `suffix`. */
-function anew({ launch, id }: Founder, suffix: string, kill: AbortSignal): Promise<Ended> {
+function anew({ launch, id }: BootstrapMember, suffix: string, kill: AbortSignal): Promise<Ended> {
   const url = new URL(launch.env['BROKER_DATABASE_URL']!)
   url.pathname += `_${suffix}`
   const directory = path.join(cluster.dataDirectory, `broker-${id}-${suffix}`)
@@ -101,7 +101,7 @@ async function whatItWaitsFor({ port }: ClusterProcess): Promise<string> {
 }
 
 test('founders with new disks wait for all the others, and are refused by the one that knows the cluster', async () => {
-  const [first, second, third] = founders
+  const [first, second, third] = bootstrapMembers
   // Two of three are a majority: together they would found an empty cluster over what the first one has.
   const limit = AbortSignal.timeout(LIMIT_MS)
   const ends = Promise.all([second!, third!].map((broker) => anew(broker, 'anew', limit)))
@@ -140,7 +140,7 @@ test('founders that are killed while they agree found one cluster all the same',
   const seed = Date.now() % 2 ** 32
   const random = new SeededRandom(seed)
   const end = new AbortController()
-  const ends = founders.map(async (broker) => {
+  const ends = bootstrapMembers.map(async (broker) => {
     for (let kills = 0; kills < KILLS && !end.signal.aborted; kills++)
       await anew(broker, 'killed', AbortSignal.timeout(random.below(KILLED_WITHIN_MS)))
     return anew(broker, 'killed', end.signal)
@@ -148,7 +148,7 @@ test('founders that are killed while they agree found one cluster all the same',
   let views: unknown[] = []
   await until(
     async () => {
-      views = await Promise.all(founders.map(metadataOf))
+      views = await Promise.all(bootstrapMembers.map(metadataOf))
       return views.every((view) => view !== undefined)
     },
     LIMIT_MS * 2,
@@ -156,13 +156,13 @@ test('founders that are killed while they agree found one cluster all the same',
   ).finally(() => end.abort())
   expect(new Set(views.map((view) => JSON.stringify(view))).size).toBe(1)
   expect(views[0]).toMatchObject({ voters: [1, 2, 3] })
-  const noted = founders.map(
+  const noted = bootstrapMembers.map(
     ({ id }) =>
       JSON.parse(
         readFileSync(path.join(cluster.dataDirectory, `broker-${id}-killed`, 'node.json'), 'utf8'),
       ) as Record<string, unknown>,
   )
-  const agreed = founders.map(({ id }, i) => ({ id, uuid: noted[i]!['nodeUuid'] }))
+  const agreed = bootstrapMembers.map(({ id }, i) => ({ id, uuid: noted[i]!['nodeUuid'] }))
   for (const identity of noted) expect(identity['founders']).toEqual(agreed)
   await Promise.all(ends)
 })

@@ -30,19 +30,19 @@ describe('the brokers that a data directory knows', () => {
   test('are none before the cluster is founded', () => {
     note('broker-1', { brokerId: 1, isPlaced: false })
     writeFileSync(join(directory, 'broker-2'), '')
-    expect(knownBrokers(directory, CLUSTER)).toEqual({ founderCount: 0, added: [], nextNumber: 1 })
+    expect(knownBrokers(directory, CLUSTER)).toEqual({ bootstrapMemberCount: 0, added: [], nextNumber: 1 })
   })
 
   test('are its founders, all of them when one was never there, and those that were added', () => {
-    const founders = [{ id: 1 }, { id: 2 }, { id: 3 }]
-    note('broker-1', { brokerId: 1, founders })
+    const bootstrapMembers = [{ id: 1 }, { id: 2 }, { id: 3 }]
+    note('broker-1', { brokerId: 1, founders: bootstrapMembers })
     note('broker-2', '{')
     note('broker-5', { brokerId: 6 })
     note('broker-6', { brokerId: 6, isPlaced: false })
     note('broker-7', { brokerId: 7, clusterId: 'another' })
     note('broker-extra-7104', { brokerId: 4 })
     expect(knownBrokers(directory, CLUSTER)).toEqual({
-      founderCount: 3,
+      bootstrapMemberCount: 3,
       added: [{ number: 5, id: 6 }],
       nextNumber: 7,
     })
@@ -50,12 +50,12 @@ describe('the brokers that a data directory knows', () => {
 
   test('all founded a cluster whose founders nobody noted', () => {
     for (const brokerId of [1, 2]) note(`broker-${brokerId}`, { brokerId, isPlaced: undefined })
-    expect(knownBrokers(directory, CLUSTER)).toMatchObject({ founderCount: 2, added: [] })
+    expect(knownBrokers(directory, CLUSTER)).toMatchObject({ bootstrapMemberCount: 2, added: [] })
   })
 })
 
 describe('the brokers of a start', () => {
-  const known = { founderCount: 3, added: [{ number: 4, id: 4 }], nextNumber: 5 }
+  const known = { bootstrapMemberCount: 3, added: [{ number: 4, id: 4 }], nextNumber: 5 }
 
   test('are those that there are, unless more are wanted', () => {
     expect(chooseBrokers(known, undefined, NONE).joining).toEqual([])
@@ -65,7 +65,7 @@ describe('the brokers of a start', () => {
 
   test('never have the number of one that is gone', () => {
     const gone = new Set([3, 4])
-    expect(chooseBrokers(known, undefined, gone)).toEqual({ founderCount: 3, added: [], joining: [] })
+    expect(chooseBrokers(known, undefined, gone)).toEqual({ bootstrapMemberCount: 3, added: [], joining: [] })
     expect(chooseBrokers(known, 3, gone).joining).toEqual([5])
     expect(chooseBrokers({ ...known, nextNumber: 4 }, 3, gone).joining).toEqual([5])
     expect(() => chooseBrokers(known, 1, gone)).toThrow(/has 2 brokers \(1, 2\).*sluice broker remove 2/)

@@ -46,7 +46,7 @@ test.each(FORMS)('the files of a data directory are read from %s', (_name, form)
   mkdirSync(join(directory, 'broker-1'))
   writeFileSync(node, `${JSON.stringify({ clusterId: ID, brokerId: 1, isPlaced: true }, null, 2)}\n`)
   saveAgain(node, form)
-  expect(knownBrokers(directory, ID).founderCount).toBe(1)
+  expect(knownBrokers(directory, ID).bootstrapMemberCount).toBe(1)
 })
 
 test.each(FORMS)('a plan of recovery is read from %s', async (_name, form) => {

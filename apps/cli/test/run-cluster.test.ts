@@ -301,10 +301,15 @@ describe('a cluster', () => {
 
 describe('a cluster that has one broker', () => {
   /** As the broker notes it once it has founded the cluster, or was added to it. */
-  function noteBroker(id: number, founders: readonly { readonly id: number }[]): void {
+  function noteBroker(id: number, bootstrapMembers: readonly { readonly id: number }[]): void {
     const directory = join(world.directory, `broker-${id}`)
     mkdirSync(directory, { recursive: true })
-    const identity = { clusterId: state().clusterId, brokerId: id, isPlaced: true, founders }
+    const identity = {
+      clusterId: state().clusterId,
+      brokerId: id,
+      isPlaced: true,
+      founders: bootstrapMembers,
+    }
     writeFileSync(join(directory, 'node.json'), JSON.stringify(identity))
   }
 

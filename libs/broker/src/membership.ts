@@ -54,13 +54,13 @@ export class Membership {
   /** The response to NODE_INFO. */
   get info(): NodeInfoResponse {
     const { current, savedLevel } = this.#parts.identity
-    const { clusterId, nodeUuid, brokerId, isPlaced, founders, since } = current
+    const { clusterId, nodeUuid, brokerId, isPlaced, founders: bootstrapMembers, since } = current
     return {
       clusterId,
       nodeUuid,
       brokerId: brokerId === 0 ? null : brokerId,
       isPlaced,
-      founders,
+      founders: bootstrapMembers,
       state: this.#member === undefined ? 'waiting' : 'serving',
       protocol: CLUSTER_PROTOCOL,
       groups: this.#member?.partitions.replicas.size ?? 0,

@@ -36,7 +36,7 @@ beforeEach(async () => {
 afterEach(() => rm(directory, { recursive: true, force: true }))
 
 /** A bootstrap member whose only peer is not running. */
-function lonelyFounder(otherPort: number): Record<string, string> {
+function lonelyBootstrapMember(otherPort: number): Record<string, string> {
   return {
     ...env,
     SLUICE_CLUSTER_ID: 'c'.repeat(32),
@@ -63,7 +63,7 @@ async function identity(): Promise<Record<string, unknown>> {
 test('a founder that waits for the others stops when it is told to, and may be added to a cluster instead', async () => {
   const stop = new AbortController()
   const starting = Broker.start(
-    readBrokerConfig(lonelyFounder(await closedPort())),
+    readBrokerConfig(lonelyBootstrapMember(await closedPort())),
     logger,
     hooks,
     stop.signal,

@@ -19,8 +19,8 @@ const call = (url: string, key?: string) => ({
 test('a broker with a secret shows its metrics to who has a key that may view, and nothing else', async () => {
   const state = new MetadataState()
   const brokers = [{ id: 1, host: 'h', port: 7001, uuid: 'u' }]
-  const founding = { kind: 'bootstrap', at: 1, clusterId: 'c', brokers, settings: DEFAULT_SETTINGS } as const
-  state.apply(1, founding)
+  const bootstrap = { kind: 'bootstrap', at: 1, clusterId: 'c', brokers, settings: DEFAULT_SETTINGS } as const
+  state.apply(1, bootstrap)
   const settings = { adminKeyHash: hashOfKey(KEY), tokens: undefined }
   const readers = new MetricsReaders(settings, () => sourceOf(state), systemClock)
   expect(await readers.admits(call('/metrics', KEY))).toBe(true)

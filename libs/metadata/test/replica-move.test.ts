@@ -133,8 +133,8 @@ describe('a move of replicas', () => {
 
   test('survives a snapshot, also one of a version that knew no moves', () => {
     const cluster = new Cluster()
-    const { founders, moveId, departing, departed, ...earlier } = cluster.partition
-    expect([founders, moveId, departing, departed]).toEqual([[1, 2, 3], 0, [], []])
+    const { founders: bootstrapMembers, moveId, departing, departed, ...earlier } = cluster.partition
+    expect([bootstrapMembers, moveId, departing, departed]).toEqual([[1, 2, 3], 0, [], []])
     const snapshot = cluster.state.toJSON()
     const topics = [{ ...snapshot.topics[0]!, partitions: [earlier] }]
     const json: unknown = JSON.parse(JSON.stringify({ ...snapshot, topics }))

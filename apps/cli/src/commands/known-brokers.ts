@@ -12,7 +12,7 @@ export interface KnownBroker {
 /** The brokers in a data directory that have joined its cluster. */
 export interface KnownBrokers {
   /** Brokers 1 to this number are the bootstrap members. 0 if the cluster has not been bootstrapped yet. */
-  readonly founderCount: number
+  readonly bootstrapMemberCount: number
   /** The brokers that were added after the bootstrap. */
   readonly added: readonly KnownBroker[]
   /** A number that no broker has ever had as its number or id. */
@@ -30,7 +30,7 @@ interface Identity {
 /** Reads the identity files (`node.json`) of the brokers in a data directory. */
 export function knownBrokers(dataDirectory: string, clusterId: string): KnownBrokers {
   const placed: KnownBroker[] = []
-  const founders = new Set<number>()
+  const bootstrapMembers = new Set<number>()
   let highest = 0
   for (const name of readdirSync(dataDirectory)) {
     const match = /^broker-(extra-)?([1-9][0-9]*)$/.exec(name)
@@ -41,13 +41,18 @@ export function knownBrokers(dataDirectory: string, clusterId: string): KnownBro
     highest = Math.max(highest, id)
     if (match[1] !== undefined) continue
     placed.push({ number: Number(match[2]), id })
-    for (const founder of foundersOf(identity)) founders.add(founder)
+    for (const bootstrapMember of bootstrapMembersOf(identity)) bootstrapMembers.add(bootstrapMember)
   }
   // Early versions did not record the bootstrap members. In their clusters, every broker is one.
-  const founderCount = Math.max(0, ...(founders.size > 0 ? founders : placed.map(({ number }) => number)))
-  const added = placed.filter(({ number }) => number > founderCount).sort((a, b) => a.number - b.number)
+  const bootstrapMemberCount = Math.max(
+    0,
+    ...(bootstrapMembers.size > 0 ? bootstrapMembers : placed.map(({ number }) => number)),
+  )
+  const added = placed
+    .filter(({ number }) => number > bootstrapMemberCount)
+    .sort((a, b) => a.number - b.number)
   const numbers = added.map(({ number }) => number)
-  return { founderCount, added, nextNumber: Math.max(highest, founderCount, ...numbers) + 1 }
+  return { bootstrapMemberCount, added, nextNumber: Math.max(highest, bootstrapMemberCount, ...numbers) + 1 }
 }
 
 /** Whether the cluster was created by a version before 0.3.0, which had no credentials. */
@@ -70,9 +75,9 @@ function readIdentity(directory: string): Identity | undefined {
   }
 }
 
-function foundersOf({ founders }: Identity): readonly number[] {
-  if (!Array.isArray(founders)) return []
-  return founders.flatMap((one: { readonly id?: unknown } | null) =>
+function bootstrapMembersOf({ founders: bootstrapMembers }: Identity): readonly number[] {
+  if (!Array.isArray(bootstrapMembers)) return []
+  return bootstrapMembers.flatMap((one: { readonly id?: unknown } | null) =>
     typeof one?.id === 'number' ? [one.id] : [],
   )
 }

@@ -171,17 +171,17 @@ async function noteRemoved(
 function shapeOf({ settings, keepsBrokers }: StartParts, paths: DataPaths, clusterId: string): ClusterShape {
   const known = knownBrokers(paths.directory, clusterId)
   const givenUp = givenUpBrokers(paths.directory, clusterId)
-  const isFounded = known.founderCount > 0
+  const isFounded = known.bootstrapMemberCount > 0
   const wanted = keepsBrokers === true ? undefined : settings.brokerCount
-  const { founderCount, added, joining } = isFounded
+  const { bootstrapMemberCount, added, joining } = isFounded
     ? chooseBrokers(known, wanted, givenUp)
-    : { founderCount: settings.brokerCount, added: [], joining: [] }
+    : { bootstrapMemberCount: settings.brokerCount, added: [], joining: [] }
   return {
     clusterId,
     dataDirectory: paths.directory,
     host: settings.host,
     port: settings.port,
-    brokerCount: founderCount,
+    brokerCount: bootstrapMemberCount,
     givenUp,
     added,
     joining,

@@ -3,7 +3,7 @@ import { StartRejectedError } from './start-rejected.js'
 
 /** The brokers to start. */
 export interface BrokerChoice {
-  readonly founderCount: number
+  readonly bootstrapMemberCount: number
   readonly added: readonly KnownBroker[]
   /** Numbers of the new brokers, which are added to the cluster once it is running. */
   readonly joining: readonly number[]
@@ -20,14 +20,18 @@ export function chooseBrokers(
   wanted: number | undefined,
   gone: ReadonlySet<number>,
 ): BrokerChoice {
-  const { founderCount, nextNumber } = known
+  const { bootstrapMemberCount, nextNumber } = known
   const added = known.added.filter(({ id }) => !gone.has(id))
-  const founders = Array.from({ length: founderCount }, (_, index) => index + 1)
-  const ids = [...founders.filter((id) => !gone.has(id)), ...added.map(({ id }) => id)]
+  const bootstrapMembers = Array.from({ length: bootstrapMemberCount }, (_, index) => index + 1)
+  const ids = [...bootstrapMembers.filter((id) => !gone.has(id)), ...added.map(({ id }) => id)]
   const missing = (wanted ?? ids.length) - ids.length
   if (missing < 0) throw new StartRejectedError(tooFewText(ids, ids.length + missing))
   const firstNew = Math.max(nextNumber, ...Array.from(gone, (id) => id + 1))
-  return { founderCount, added, joining: Array.from({ length: missing }, (_, index) => firstNew + index) }
+  return {
+    bootstrapMemberCount,
+    added,
+    joining: Array.from({ length: missing }, (_, index) => firstNew + index),
+  }
 }
 
 function tooFewText(ids: readonly number[], wanted: number): string {

@@ -167,7 +167,7 @@ export function planBrokers(
   const { clusterId, givenUp, added = [], joining = [] } = shape
   const addressOf = ({ number, id }: KnownBroker): string =>
     `${id}=${INTERNAL_HOST}:${portOf(ports, brokerName(number))}`
-  const founders = ids(shape.brokerCount).map((number) => ({ number, id: number }))
+  const bootstrapMembers = ids(shape.brokerCount).map((number) => ({ number, id: number }))
   const plan = (number: number, id: number, env: Readonly<Record<string, string>>): ProcessPlan => {
     const port = portOf(ports, brokerName(number))
     const directory = join(shape.dataDirectory, brokerName(number))
@@ -181,27 +181,30 @@ export function planBrokers(
     })
   }
   return [
-    ...founders
+    ...bootstrapMembers
       .filter(({ id }) => givenUp?.has(id) !== true)
       .map(({ number, id }) =>
         plan(number, id, {
           SLUICE_CLUSTER_ID: clusterId,
-          SLUICE_BOOTSTRAP_BROKERS: founders.map(addressOf).join(','),
+          SLUICE_BOOTSTRAP_BROKERS: bootstrapMembers.map(addressOf).join(','),
           BROKER_PEERS: added.map(addressOf).join(','),
           BROKER_ID: String(id),
         }),
       ),
     ...added.map(({ number, id }) =>
-      plan(number, id, { ...NO_FOUNDER, BROKER_PEERS: [...founders, ...added].map(addressOf).join(',') }),
+      plan(number, id, {
+        ...NO_BOOTSTRAP,
+        BROKER_PEERS: [...bootstrapMembers, ...added].map(addressOf).join(','),
+      }),
     ),
-    ...joining.map((number) => ({ ...plan(number, number, NO_FOUNDER), readyPath: WAITING_PATH })),
+    ...joining.map((number) => ({ ...plan(number, number, NO_BOOTSTRAP), readyPath: WAITING_PATH })),
   ]
 }
 
 /**
  * Clears the bootstrap settings. The broker reads its identity from its data directory, or has none until it is added.
  */
-const NO_FOUNDER = { SLUICE_CLUSTER_ID: '', SLUICE_BOOTSTRAP_BROKERS: '', BROKER_ID: '', BROKER_PEERS: '' }
+const NO_BOOTSTRAP = { SLUICE_CLUSTER_ID: '', SLUICE_BOOTSTRAP_BROKERS: '', BROKER_ID: '', BROKER_PEERS: '' }
 /** A broker is not ready until it has been added, so wait only for liveness. */
 const WAITING_PATH = '/health/live'
 
@@ -223,7 +226,7 @@ export function planExtraBroker(
     args: processMarks(clusterId, name),
     env: {
       ...brokerEnv(broker.port, join(dataDirectory, name), broker.databaseUrl),
-      ...NO_FOUNDER,
+      ...NO_BOOTSTRAP,
     },
     readyPath: WAITING_PATH,
   }

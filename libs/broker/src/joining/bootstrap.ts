@@ -1,6 +1,6 @@
 import { BrokerError } from '@sluice/domain'
 import { type AdmissionCheckParts, withOthers } from './admission-check.js'
-import { type Founder, isFounders } from './node-identity.js'
+import { type BootstrapMember, isBootstrapMemberList } from './node-identity.js'
 
 /** Interval between log warnings while waiting for other bootstrap members. */
 const SAY_MS = 5000
@@ -20,7 +20,7 @@ export interface BootstrapParts extends AdmissionCheckParts {
  * @returns all bootstrap members, which must be stored durably before this broker joins any Raft group
  * @throws BrokerError BROKER_REFUSED if the cluster was bootstrapped with a different directory; BROKER_FENCED
  */
-export async function agreeOnBootstrapMembers(parts: BootstrapParts): Promise<readonly Founder[]> {
+export async function agreeOnBootstrapMembers(parts: BootstrapParts): Promise<readonly BootstrapMember[]> {
   const { brokerId, nodeUuid, others, logger } = parts
   return withOthers(parts, async (ask, signal) => {
     const missing = new Set(others.map(({ id }) => id))
@@ -47,12 +47,13 @@ export async function agreeOnBootstrapMembers(parts: BootstrapParts): Promise<re
 
 /** Returns another bootstrap member's UUID, after checking that it accepts this broker's data directory. */
 function uuidOf(info: unknown, self: Pick<BootstrapParts, 'brokerId' | 'nodeUuid'>): string {
-  const { nodeUuid, isPlaced, founders } = (info ?? {}) as Record<string, unknown>
+  const { nodeUuid, isPlaced, founders: bootstrapMembers } = (info ?? {}) as Record<string, unknown>
   const { brokerId } = self
   // Older versions do not report `isPlaced`, and join immediately.
   const isNew = isPlaced === false
   const knowsThis =
-    isFounders(founders) && founders.some(({ id, uuid }) => id === brokerId && uuid === self.nodeUuid)
+    isBootstrapMemberList(bootstrapMembers) &&
+    bootstrapMembers.some(({ id, uuid }) => id === brokerId && uuid === self.nodeUuid)
   if (typeof nodeUuid === 'string' && (isNew || knowsThis)) return nodeUuid
   throw new BrokerError(
     'BROKER_REFUSED',

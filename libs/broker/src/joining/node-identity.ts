@@ -19,7 +19,7 @@ export interface NodeIdentity {
    */
   readonly isPlaced: boolean
   /** The bootstrap members. Empty if this broker was added later, or bootstrapped by an older version. */
-  readonly founders: readonly Founder[]
+  readonly founders: readonly BootstrapMember[]
   /** Number of times this broker has started. Raft uses it to tell a node's successive processes apart. */
   readonly starts: number
   /** The last known broker addresses, used to find the cluster after a restart. */
@@ -31,7 +31,7 @@ export interface NodeIdentity {
 }
 
 /** A bootstrap member: its broker id, and the UUID of its original data directory. */
-export interface Founder {
+export interface BootstrapMember {
   readonly id: number
   readonly uuid: string
 }
@@ -100,11 +100,11 @@ function parseIdentity(text: string, file: string, features: FeatureRange): Node
   checkVersion(fields, file, features)
   const { nodeUuid, clusterId, brokerId, starts = 0, brokers, featureLevel = 0 } = fields
   // Versions that did not record bootstrap members joined the cluster immediately.
-  const { isPlaced = clusterId !== '', founders = [], since = '' } = fields
+  const { isPlaced = clusterId !== '', founders: bootstrapMembers = [], since = '' } = fields
   if (
     !isUuid(nodeUuid) ||
     typeof isPlaced !== 'boolean' ||
-    !isFounders(founders) ||
+    !isBootstrapMemberList(bootstrapMembers) ||
     typeof clusterId !== 'string' ||
     !isCount(brokerId) ||
     !isCount(starts) ||
@@ -120,7 +120,7 @@ function parseIdentity(text: string, file: string, features: FeatureRange): Node
     clusterId,
     brokerId,
     isPlaced,
-    founders,
+    founders: bootstrapMembers,
     starts,
     brokers: brokers.map(toBrokerAddress),
     featureLevel,
@@ -161,7 +161,7 @@ function isUuid(value: unknown): value is string {
 }
 
 /** Validates a list of bootstrap members from node.json or from another broker. */
-export function isFounders(value: unknown): value is readonly Founder[] {
+export function isBootstrapMemberList(value: unknown): value is readonly BootstrapMember[] {
   return (
     Array.isArray(value) &&
     value.every((one: Partial<Record<string, unknown>> | null) => isCount(one?.['id']) && isUuid(one['uuid']))

@@ -62,9 +62,18 @@ export function checkRacksAreKnown(state: MetadataState, command: MetadataComman
  * @throws BrokerError if the metadata rejects the command or is unavailable
  */
 export async function registerBroker(parts: RegistrationParts, at: number): Promise<void> {
-  const { metadata, source, clusterId, brokerId, nodeUuid, address, founders, config } = parts
+  const {
+    metadata,
+    source,
+    clusterId,
+    brokerId,
+    nodeUuid,
+    address,
+    founders: bootstrapMembers,
+    config,
+  } = parts
   if (metadata.serving && metadata.state.clusterId === '') {
-    const brokers = founders.map((broker) => ({ ...broker, uuid: '' }))
+    const brokers = bootstrapMembers.map((broker) => ({ ...broker, uuid: '' }))
     const { replicationFactor, deadAfterMs } = config
     const settings = { ...DEFAULT_SETTINGS, replicationFactor, deadAfterMs }
     await metadata.propose({ kind: 'bootstrap', at, clusterId, brokers, settings })

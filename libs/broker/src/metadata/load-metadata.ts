@@ -20,8 +20,8 @@ export interface LoadedMetadata {
 
 /** Loads the metadata from the database, or from another broker if the database has lost it. */
 export async function loadMetadata(parts: MemberParts): Promise<LoadedMetadata> {
-  const { database, brokerId, founders } = parts
-  const firstVoters = founders
+  const { database, brokerId, founders: bootstrapMembers } = parts
+  const firstVoters = bootstrapMembers
     .map((broker) => broker.id)
     .sort((a, b) => a - b)
     .slice(0, METADATA_VOTERS_MAX)
@@ -41,10 +41,10 @@ export async function loadMetadata(parts: MemberParts): Promise<LoadedMetadata> 
 
 /** Finds the metadata to start from, using temporary connections to other brokers if it must be copied. */
 async function findStart(parts: MemberParts, store: MetadataStore): Promise<MetadataStart> {
-  const { brokerId, founders, database, wal, random, logger } = parts
+  const { brokerId, founders: bootstrapMembers, database, wal, random, logger } = parts
   const peers = new BrokerPeers({ self: brokerId, identity: brokerIdentity(parts), random, logger })
   try {
-    const others = founders.length > 0 ? founders : parts.brokers
+    const others = bootstrapMembers.length > 0 ? bootstrapMembers : parts.brokers
     peers.update(others)
     return await startOfMetadata({
       stored: await store.load(database),

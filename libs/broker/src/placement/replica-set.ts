@@ -261,15 +261,20 @@ export class ReplicaSet {
 }
 
 /** Returns the Raft group's initial voters, or none for a replica that joins later and learns them from the log. */
-function firstVoters({ founders, replicas }: PartitionInfo, brokerId: number): readonly number[] {
-  const isFounder = [founders, replicas].every((ids) => (ids as readonly number[]).includes(brokerId))
-  return isFounder ? founders : []
+function firstVoters(
+  { founders: bootstrapMembers, replicas }: PartitionInfo,
+  brokerId: number,
+): readonly number[] {
+  const isBootstrapMember = [bootstrapMembers, replicas].every((ids) =>
+    (ids as readonly number[]).includes(brokerId),
+  )
+  return isBootstrapMember ? bootstrapMembers : []
 }
 
 /** Returns the Raft configuration of a partition whose members have not changed since its creation. */
-function firstConfiguration({ founders }: PartitionInfo): Uint8Array {
+function firstConfiguration({ founders: bootstrapMembers }: PartitionInfo): Uint8Array {
   return encodeConfiguration({
-    voters: founders as readonly number[] as readonly NodeId[],
+    voters: bootstrapMembers as readonly number[] as readonly NodeId[],
     votersOutgoing: [],
     learners: [],
     promotable: [],

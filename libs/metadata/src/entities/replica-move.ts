@@ -48,7 +48,10 @@ export function startMove(
     return rejection('INVALID_REQUEST', `the replicas of ${name} are one broker or more, each once`)
   const barred = target.find((id) => !mayHold(partition, id) && !includes(move?.joining ?? [], id))
   if (barred !== undefined)
-    return rejection('MOVE_CONFLICT', `broker ${barred} still has to let go of its earlier replica of ${name}`)
+    return rejection(
+      'MOVE_CONFLICT',
+      `broker ${barred} still has to let go of its earlier replica of ${name}`,
+    )
   if (move === undefined && sameMembers(target, replicas)) return { ...partition, replicas: target }
   const joining = [
     ...(move?.joining ?? []),
@@ -106,23 +109,34 @@ export function forceReplicas(
   { replicas, moveId }: { readonly replicas: readonly BrokerId[]; readonly moveId: number },
   isLost: (brokerId: BrokerId) => boolean,
 ): PartitionInfo {
-  const { groupId, topic, number, name, founders, createdAt } = partition
+  const { groupId, topic, number, name, founders: bootstrapMembers, createdAt } = partition
   const stays = (id: BrokerId): boolean => !isLost(id) && !replicas.includes(id)
   const left = [...partition.replicas, ...(partition.move?.joining ?? [])].filter(stays)
   const departing = union(partition.departing.filter(stays), left)
   const departed = partition.departed.filter(stays)
-  return { groupId, topic, number, name, replicas, founders, moveId, departing, departed, createdAt }
+  return {
+    groupId,
+    topic,
+    number,
+    name,
+    replicas,
+    founders: bootstrapMembers,
+    moveId,
+    departing,
+    departed,
+    createdAt,
+  }
 }
 
 /** Adds the default move fields to a partition stored by a version that could not move replicas. */
 export function withMoveFields(stored: PartitionInfo): PartitionInfo {
   const {
-    founders = stored.replicas,
+    founders: bootstrapMembers = stored.replicas,
     moveId = 0,
     departing = [],
     departed = [],
   } = stored as Partial<PartitionInfo>
-  return { ...stored, founders, moveId, departing, departed }
+  return { ...stored, founders: bootstrapMembers, moveId, departing, departed }
 }
 
 export function isRejection(outcome: PartitionInfo | MoveRejection): outcome is MoveRejection {

@@ -14,7 +14,7 @@ export function bootstrap(tables: ClusterTables, command: CommandOf<'bootstrap'>
   const brokers: BrokerInfo[] = []
   const healthChecks: HealthCheck[] = []
   for (const seat of command.brokers.toSorted((a, b) => a.id - b.id)) {
-    const broker = { ...seat, id: seat.id as BrokerId, ...FOUNDER, createdAt: command.at }
+    const broker = { ...seat, id: seat.id as BrokerId, ...BOOTSTRAP_MEMBER, createdAt: command.at }
     tables.putBroker(broker)
     tables.nextIds.broker = Math.max(tables.nextIds.broker, seat.id + 1)
     brokers.push(broker)
@@ -153,5 +153,5 @@ function removeBroker(tables: ClusterTables, brokerId: BrokerId): Outcome | Part
   return partitions
 }
 
-const FOUNDER = { rack: '', state: 'active' } as const
+const BOOTSTRAP_MEMBER = { rack: '', state: 'active' } as const
 const NEW_BROKER = { rack: '', state: 'joining' } as const

@@ -58,7 +58,7 @@ export class BrokerAdmission {
         `${addressText(address)} uses version ${protocol} of the broker protocol, but this cluster uses version ${CLUSTER_PROTOCOL}`,
         { component: 'broker', outcome: 'no' },
       )
-    const member = this.#member(nodeUuid) ?? this.#founder(knownAs, clusterId)
+    const member = this.#member(nodeUuid) ?? this.#bootstrapMember(knownAs, clusterId)
     // A removed broker cannot rejoin, because its log and votes belong to a membership that has ended permanently.
     if (member === undefined && clusterId !== '')
       throw new BrokerError(
@@ -128,7 +128,7 @@ export class BrokerAdmission {
   }
 
   /** Finds a bootstrap member that has not registered the id of its data directory yet. */
-  #founder(brokerId: number | null, clusterId: string): BrokerInfo | undefined {
+  #bootstrapMember(brokerId: number | null, clusterId: string): BrokerInfo | undefined {
     const broker =
       brokerId === null || clusterId === '' ? undefined : this.#cluster.metadata.state.broker(brokerId)
     return broker?.uuid === '' ? broker : undefined

@@ -3,7 +3,7 @@ import os from 'node:os'
 import path from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals'
 import { RpcMethod } from '@sluice/contracts'
-import { entropy } from '@sluice/foundation'
+import { systemRandom } from '@sluice/foundation'
 import { ClusterSecrets, type RpcIdentity, RpcLink } from '@sluice/rpc'
 import { Api } from '../src/api.js'
 import { BackgroundLoad, readAll } from '../src/background-load.js'
@@ -68,7 +68,7 @@ describe('a cluster with a secret', () => {
         host: '127.0.0.1',
         port,
         identity: { ...identity, credentials },
-        random: entropy(),
+        random: systemRandom(),
       })
       try {
         for (const method of methods)

@@ -6,7 +6,7 @@ import { connect, type TLSSocket } from 'node:tls'
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals'
 import { Sluice } from '@sluice/client'
 import { RpcMethod } from '@sluice/contracts'
-import { entropy } from '@sluice/foundation'
+import { systemRandom } from '@sluice/foundation'
 import { ClusterSecrets, type RpcCredentials, RpcLink } from '@sluice/rpc'
 import { createHttpService, EnvReader, Metrics, readCredentials, secureService } from '@sluice/service'
 import { pino } from 'pino'
@@ -190,7 +190,7 @@ describe('a cluster with certificates', () => {
         host: '127.0.0.1',
         port: cluster.process('broker').port,
         identity: { clusterId, nodeId: 'write-manager-1', role: 'manager', credentials },
-        random: entropy(),
+        random: systemRandom(),
       })
       try {
         return await link.request(RpcMethod.NODE_INFO, Buffer.from('{}'), { timeoutMs: 10_000 })

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { rename, stat, writeFile } from 'node:fs/promises'
 import { createServer, type Server } from 'node:http'
 import { join } from 'node:path'
-import { entropy } from '@sluice/foundation'
+import { systemRandom } from '@sluice/foundation'
 import type { TurnScheduler } from '@sluice/raft'
 import type { LogServerArguments } from './arguments.js'
 import { ClientDoor, logText } from './client-door.js'
@@ -50,7 +50,7 @@ export async function startLogServer(
     nodeCount: settings.nodes.length,
     groupUuid: settings.groupUuid,
     boot,
-    random: entropy(),
+    random: systemRandom(),
     scheduler: turns,
     send: (peer, frame) => links.get(peer)?.send(frame),
     onFatal: parts.onFatal,
@@ -61,7 +61,7 @@ export async function startLogServer(
     const link = new PeerLink({
       address,
       identity,
-      random: entropy(),
+      random: systemRandom(),
       onDown: () => node.peerDown(id),
       onRefused: (reason) => parts.onFatal(new Error(`node ${id} rejected this node: ${reason}`)),
     })

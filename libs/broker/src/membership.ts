@@ -1,6 +1,6 @@
 import { CLUSTER_PROTOCOL, type NodeInfoResponse, type NodeJoinCall } from '@sluice/contracts'
 import { BrokerError, toBrokerId } from '@sluice/domain'
-import { BUILD_VERSION, type Clock, type Closers, entropy } from '@sluice/foundation'
+import { BUILD_VERSION, type Clock, type Closers, systemRandom } from '@sluice/foundation'
 import { FEATURES } from '@sluice/metadata'
 import type { Metrics } from '@sluice/service'
 import type { Logger } from 'pino'
@@ -110,7 +110,7 @@ export class Membership {
       brokerId,
       identity: brokerIdentity({ clusterId, brokerId, config }),
       others: others.filter(({ id }) => id !== brokerId),
-      random: entropy(),
+      random: systemRandom(),
       logger,
       signal,
     }
@@ -141,7 +141,7 @@ export class Membership {
       snapshots,
       clock,
       signal,
-      random: entropy(),
+      random: systemRandom(),
       logger: logger.child({ brokerId }),
       onFatal,
       onFeatureLevel: (featureLevel) => {

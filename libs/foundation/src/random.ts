@@ -47,6 +47,6 @@ export class SeededRandom implements Random {
 }
 
 /** Returns a generator with a random seed, which differs between processes and restarts. */
-export function entropy(): SeededRandom {
+export function systemRandom(): SeededRandom {
   return new SeededRandom(Math.floor(Math.random() * 0x1_0000_0000))
 }

@@ -1,6 +1,6 @@
 import type { SecureContext } from 'node:tls'
 import { buildConnector, type Dispatcher, Pool } from 'undici'
-import { delay, entropy, messageOf, TurnoverMap } from '@sluice/foundation'
+import { delay, systemRandom, messageOf, TurnoverMap } from '@sluice/foundation'
 import { type HttpMethod, ManagerHeader, type RelayedCall, toBrokerError } from '@sluice/contracts'
 import { RelayLink, type RelayLinkOptions } from '@sluice/relay'
 import { OPENNESS, type Openness } from '@sluice/service'
@@ -122,7 +122,7 @@ export class Manager {
         host: hostname.replace(/^\[|\]$/g, ''),
         port: Number(port === '' ? 80 : port),
         nodeId: 'load-balancer',
-        random: entropy(),
+        random: systemRandom(),
         ...trust,
       })
     this.#bulk = connect()

@@ -1,4 +1,4 @@
-import { type Clock, entropy, type Random } from '@sluice/foundation'
+import { type Clock, systemRandom, type Random } from '@sluice/foundation'
 
 /**
  * The maximum number of attempts per request, regardless of the number of managers. Each request reserves this many
@@ -13,7 +13,7 @@ const CALLS_PER_MS = 16
  */
 export class TryNumbers {
   readonly #clock: Clock
-  readonly #random: Random = entropy()
+  readonly #random: Random = systemRandom()
   #last = 0
 
   constructor(clock: Clock) {

@@ -1,4 +1,4 @@
-import { entropy, systemClock } from '@sluice/foundation'
+import { systemRandom, systemClock } from '@sluice/foundation'
 import { openTracing, type StartService } from '@sluice/service'
 import { startWriteManager } from './app.js'
 import { readWriteManagerConfig } from './config.js'
@@ -6,5 +6,5 @@ import { readWriteManagerConfig } from './config.js'
 export const startService: StartService = async ({ env, logger, signal }) => {
   const config = readWriteManagerConfig(env)
   const tracing = await openTracing(env, { component: 'write-manager', logger })
-  return startWriteManager(config, { clock: systemClock, random: entropy(), logger, tracing }, signal)
+  return startWriteManager(config, { clock: systemClock, random: systemRandom(), logger, tracing }, signal)
 }

@@ -1,6 +1,6 @@
 import { ClusterClient } from '@sluice/broker-client'
 import type { GroupId } from '@sluice/domain'
-import { entropy, systemClock } from '@sluice/foundation'
+import { systemRandom, systemClock } from '@sluice/foundation'
 import { pino } from 'pino'
 import type { RunningCluster } from './cluster.js'
 
@@ -24,7 +24,7 @@ export async function withTopic<T>(
     nodeId: `write-manager-load-${process.pid}`,
     seeds: cluster.brokers.map(({ port }) => ({ host: '127.0.0.1', port })),
     clock: systemClock,
-    random: entropy(),
+    random: systemRandom(),
     logger: pino({ level: 'silent' }),
   })
   client.start()

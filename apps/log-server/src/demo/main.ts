@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { entropy, median, messageOf } from '@sluice/foundation'
+import { systemRandom, median, messageOf } from '@sluice/foundation'
 import { NODES_MAX } from '../arguments.js'
 import { LogClient } from './log-client.js'
 import { type Scenario, SCENARIOS } from './scenario.js'
@@ -49,7 +49,12 @@ async function runOnce(
     program: PROGRAM,
   })
   try {
-    const client = new LogClient({ ports: servers.ports, scenario, speed: options.speed, random: entropy() })
+    const client = new LogClient({
+      ports: servers.ports,
+      scenario,
+      speed: options.speed,
+      random: systemRandom(),
+    })
     const report = await client.run(onProgress)
     const files = await readdir(join(folder, 'output'))
     const logs = await Promise.all(

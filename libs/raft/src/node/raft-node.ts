@@ -4,7 +4,7 @@ import {
   Closers,
   deferred,
   type Deferred,
-  entropy,
+  systemRandom,
   invariant,
   type Random,
   systemClock,
@@ -102,7 +102,7 @@ export class RaftNode {
         names,
         identity: storage.identity,
         peers: storage.peers,
-        random: options.random ?? entropy(),
+        random: options.random ?? systemRandom(),
         handlers: handlersOf(late),
         onEvent,
       })
@@ -125,7 +125,7 @@ export class RaftNode {
     },
   ) {
     const { names, storage, transport, closers } = parts
-    const { config, clock = systemClock, random = entropy() } = options
+    const { config, clock = systemClock, random = systemRandom() } = options
     this.names = names
     this.config = config
     this.transport = transport

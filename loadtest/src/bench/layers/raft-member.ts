@@ -9,7 +9,7 @@ import {
   type StateMachine,
   TcpTransport,
 } from '@sluice/raft'
-import { deferred, type Deferred, entropy } from '@sluice/foundation'
+import { deferred, type Deferred, systemRandom } from '@sluice/foundation'
 import { until } from '@sluice/e2e'
 import { closedLoop } from '../../closed-loop.js'
 import type { LayerLoad, RaftMemberSettings } from './layer-load.js'
@@ -27,7 +27,7 @@ const LOG_ENTRIES_KEPT = 8192
 const { index, ports, directory } = JSON.parse(process.argv[2]!) as RaftMemberSettings
 const voters = ports.map((_, i) => (i + 1) as NodeId)
 const nodeId = voters[index]!
-const random = entropy()
+const random = systemRandom()
 const fail = (error: Error): never => {
   throw error
 }

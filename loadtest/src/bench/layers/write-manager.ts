@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import path from 'node:path'
-import { entropy } from '@sluice/foundation'
+import { systemRandom } from '@sluice/foundation'
 import { freePort, until } from '@sluice/e2e'
 import { RelayLink } from '@sluice/relay'
 import { Api } from '../../api.js'
@@ -31,7 +31,7 @@ export async function writeManagerWork({ programs, closers }: BenchContext): Pro
   })
   closers.add('the write manager', () => service.stop())
   const producerId = await new Api(`http://127.0.0.1:${port}`).registerProducer(TOPIC)
-  const link = new RelayLink({ host: '127.0.0.1', port, nodeId: 'bench', random: entropy() })
+  const link = new RelayLink({ host: '127.0.0.1', port, nodeId: 'bench', random: systemRandom() })
   closers.add('the connection to the write manager', () => link.close())
   await until(
     () => link.connected,

@@ -71,7 +71,7 @@ export class ChaosRun {
       await delay(WARM_UP_MS, this.#stop)
       await this.#play(episodes, cluster, startedMs + minutes * 60_000)
       this.#say('all faults healed; waiting for the clients to finish')
-      const finishLimitMs = this.#patience(FINISH_LIMIT_MS)
+      const finishLimitMs = this.#timeout(FINISH_LIMIT_MS)
       if (!(await workload.finish(finishLimitMs)))
         this.#violations.push({
           check: 'recovery',
@@ -137,7 +137,7 @@ export class ChaosRun {
         })
         return
       }
-      const lacking = await awaitRedundancy(cluster, this.#patience(WHOLE_LIMIT_MS), name)
+      const lacking = await awaitRedundancy(cluster, this.#timeout(WHOLE_LIMIT_MS), name)
       if (lacking.length > 0) {
         this.#isHopeless = true
         this.#violations.push(...lacking)
@@ -149,10 +149,10 @@ export class ChaosRun {
 
   /** Runs all checks. A failure to read the replicas also counts as a violation. */
   async #judge(cluster: ChaosCluster, workload: Workload): Promise<readonly Violation[]> {
-    const limitMs = this.#patience(CONVERGENCE_LIMIT_MS)
+    const limitMs = this.#timeout(CONVERGENCE_LIMIT_MS)
     const violations = [...this.#violations, ...(await awaitConvergence(cluster, limitMs))]
     try {
-      await awaitMetadata(cluster, this.#patience(limitMs))
+      await awaitMetadata(cluster, this.#timeout(limitMs))
       this.#say('reading every replica')
       const contents = await drain(cluster)
       violations.push(...checkEverything(workload.history(), contents, REPLICATION_FACTOR, this.#spans))
@@ -162,7 +162,7 @@ export class ChaosRun {
     return violations
   }
 
-  #patience(limitMs: number): number {
+  #timeout(limitMs: number): number {
     if (this.#isHopeless) return HOPELESS_LIMIT_MS
     return this.#settings.mutant === '' ? limitMs : Math.min(limitMs, MUTANT_LIMIT_MS)
   }

@@ -65,8 +65,8 @@ export class ActivityReporter {
     try {
       await this.#send({ now: this.#clock.now(), producers, consumers, brokers: [] })
     } catch (error) {
-      for (const [id] of producers) this.#giveBack('producer', id)
-      for (const [id] of consumers) this.#giveBack('consumer', id)
+      for (const [id] of producers) this.#release('producer', id)
+      for (const [id] of consumers) this.#release('consumer', id)
       this.#logger.debug({ err: error }, 'could not report producer and consumer activity')
     }
   }
@@ -88,7 +88,7 @@ export class ActivityReporter {
     return taken
   }
 
-  #giveBack(kind: ActorKind, id: number): void {
+  #release(kind: ActorKind, id: number): void {
     if (this.#seen[kind].has(id)) this.#unreported[kind].add(id)
   }
 }

@@ -71,7 +71,7 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
     { name: 'replica moves', everyMs: 250, run: whenReady(() => mover.round(replicas.moved())) },
     { name: 'closing partitions', everyMs: 250, run: whenReady(() => closer.round()) },
     { name: 'reports of dropped replicas', everyMs: 250, run: whenReady(placement.reportDropped) },
-    { name: 'preferred leaders', everyMs: 1000, run: sweeping((some) => giveBackLeaderships(parts, some)) },
+    { name: 'preferred leaders', everyMs: 1000, run: sweeping((some) => restoreLeaderships(parts, some)) },
     {
       name: 'health of producers, consumers and brokers',
       everyMs: 1000,
@@ -109,7 +109,7 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
   ]
 }
 
-function giveBackLeaderships(
+function restoreLeaderships(
   { metadata, brokerId }: BackgroundWorkParts,
   replicas: readonly PartitionReplica[],
 ): void {

@@ -24,13 +24,13 @@ function tasksOf(
 
 test('a task comes again, one round at a time, and not any more once it is stopped', async () => {
   let rounds = 0
-  let underWay = 0
+  let inFlight = 0
   let most = 0
   const run = async (): Promise<void> => {
-    most = Math.max(most, ++underWay)
+    most = Math.max(most, ++inFlight)
     await new Promise((resolve) => setImmediate(resolve))
     rounds++
-    underWay--
+    inFlight--
   }
   const one = tasksOf([{ name: 'task', everyMs: 1, run }])
   one.start()
@@ -40,7 +40,7 @@ test('a task comes again, one round at a time, and not any more once it is stopp
   const stopped = rounds
   await one.stop()
   await new Promise((resolve) => setTimeout(resolve, 20))
-  expect({ rounds, underWay, most }).toEqual({ rounds: stopped, underWay: 0, most: 1 })
+  expect({ rounds, inFlight, most }).toEqual({ rounds: stopped, inFlight: 0, most: 1 })
 })
 
 test('a task that begins at once does not wait for its first round', async () => {

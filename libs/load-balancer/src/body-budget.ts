@@ -25,7 +25,7 @@ export class BodyBudget {
     this.#usedBytes += sizeBytes
   }
 
-  giveBack(sizeBytes: number): void {
+  release(sizeBytes: number): void {
     this.#usedBytes -= sizeBytes
   }
 }

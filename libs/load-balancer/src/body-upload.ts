@@ -99,7 +99,7 @@ export class BodyUpload {
     const moreBytes = this.#sizeBytes - this.#countedBytes
     const rejection = budget.rejection(moreBytes)
     if (rejection !== undefined) return rejection
-    if (this.#countedBytes === 0) response.once('close', () => budget.giveBack(this.#countedBytes))
+    if (this.#countedBytes === 0) response.once('close', () => budget.release(this.#countedBytes))
     budget.take(moreBytes)
     this.#countedBytes += moreBytes
     return undefined

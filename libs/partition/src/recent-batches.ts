@@ -56,7 +56,7 @@ export class RecentBudget {
     this.#usedBytes += sizeBytes + this.#batchOverheadBytes
   }
 
-  giveBack({ sizeBytes }: AppliedBatch): void {
+  release({ sizeBytes }: AppliedBatch): void {
     this.#usedBytes -= sizeBytes + this.#batchOverheadBytes
   }
 
@@ -156,7 +156,7 @@ export class RecentBatches {
     invariant(oldest !== undefined, 'bytes of a batch are in memory')
     oldest.bytes = undefined
     this.#resident++
-    this.#budget.giveBack(oldest)
+    this.#budget.release(oldest)
   }
 
   /**
@@ -224,7 +224,7 @@ export class RecentBatches {
     this.#first++
     if (this.#resident < this.#first) {
       this.#resident = this.#first
-      this.#budget.giveBack(oldest)
+      this.#budget.release(oldest)
     }
     if (this.#first <= 64 || this.#first * 2 <= this.#batches.length) return
     this.#batches = this.#batches.slice(this.#first)

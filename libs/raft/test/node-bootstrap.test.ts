@@ -23,7 +23,7 @@ class Model {
   readonly names: readonly string[]
   readonly nodes = new Map<string, ModelNode>()
   /** Requests and responses in flight. Each may arrive at any time, or never. */
-  #underWay: (() => void)[] = []
+  #inFlight: (() => void)[] = []
   #now = 0
   #uuids = 0
   /** The last moment at which no node had any data of a group. */
@@ -47,7 +47,7 @@ class Model {
     const kind = this.#random.below(mayLose ? 385 : 380)
     if (kind >= 380) this.lose(name)
     else if (kind >= 360) this.#recover(name)
-    else if (kind >= 160 && this.#underWay.length > 0) this.#deliver()
+    else if (kind >= 160 && this.#inFlight.length > 0) this.#deliver()
     else this.#ask(name, this.#any(this.names))
     if (![...this.nodes.values()].some(({ state }) => state === 'member')) this.#emptyAt = this.#now
   }
@@ -57,7 +57,7 @@ class Model {
   }
 
   #deliver(): void {
-    const [message] = this.#underWay.splice(this.#random.below(this.#underWay.length), 1)
+    const [message] = this.#inFlight.splice(this.#random.below(this.#inFlight.length), 1)
     message!()
   }
 
@@ -65,11 +65,11 @@ class Model {
     if (from === to) return
     const asker = this.nodes.get(from)!
     const question = viewOf(asker)
-    this.#underWay.push(() => {
+    this.#inFlight.push(() => {
       const asked = this.nodes.get(to)!
       this.#hear(to, asked, from, question)
       const response = viewOf(asked)
-      this.#underWay.push(() => this.#hear(from, asker, to, response))
+      this.#inFlight.push(() => this.#hear(from, asker, to, response))
     })
   }
 

@@ -303,7 +303,7 @@ describe('topics and producers', () => {
   test('a message goes elsewhere when its partition was closed before this manager heard of it', async () => {
     const producer = await running.register('A')
     await running.call('POST', '/partition', { topic_name: 'A' })
-    await running.cluster.partition('A', 2).closeForGood()
+    await running.cluster.partition('A', 2).closePermanently()
     const message = { producer_id: producer, topic_name: 'A', message: 'm' }
     const close = { kind: 'close-partition', at: Date.now(), topic: 'A' } as const
     running.cluster.script = (call, carryOut) => {

@@ -77,7 +77,7 @@ export class PartitionCatchUp {
   #batches = 0
   #bytes = 0
   #kept = 0
-  #piecesUnderWay = 0
+  #piecesInFlight = 0
   readonly #waiting: (() => void)[] = []
 
   constructor(parts: {
@@ -221,13 +221,13 @@ export class PartitionCatchUp {
   }
 
   async #piece<T>(get: () => Promise<T>): Promise<T> {
-    if (this.#piecesUnderWay === PIECES_MAX) await new Promise<void>((resolve) => this.#waiting.push(resolve))
-    else this.#piecesUnderWay++
+    if (this.#piecesInFlight === PIECES_MAX) await new Promise<void>((resolve) => this.#waiting.push(resolve))
+    else this.#piecesInFlight++
     try {
       return await get()
     } finally {
       const next = this.#waiting.shift()
-      if (next === undefined) this.#piecesUnderWay--
+      if (next === undefined) this.#piecesInFlight--
       else next()
     }
   }

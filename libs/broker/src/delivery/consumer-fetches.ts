@@ -63,7 +63,7 @@ export class PartitionFetches {
     if (earlier !== undefined) return this.#giveAgain(request, earlier)
     const forgotten = this.#forgottenOf(request, { orEarlier: true })
     if (forgotten !== undefined) {
-      await this.#giveBack(request, forgotten)
+      await this.#release(request, forgotten)
       return this.fetch(request)
     }
     if (request.lookupOnly) return this.#lookUp(request)
@@ -113,7 +113,7 @@ export class PartitionFetches {
     const leases = projection.leases(request.consumerId, this.#replica.appendTime)
     if (earlier === undefined && !leases.hasReceived(request.requestId)) {
       const forgotten = this.#forgottenOf(request, request)
-      if (forgotten !== undefined) return this.#giveBack(request, forgotten, request.from)
+      if (forgotten !== undefined) return this.#release(request, forgotten, request.from)
       // An earlier try of this release may be in flight, so success is reported only after that one commits.
       const onItsWay = projection.cursorIndex(request.consumerId)
       await this.#replica.barrier()
@@ -164,7 +164,7 @@ export class PartitionFetches {
    * deleted messages.
    */
   async #giveAgain(request: FetchRequest, earlier: EarlierDelivery): Promise<FetchResponse> {
-    const { attempt } = earlier
+    const { holder: attempt } = earlier
     if (request.autoAck && attempt !== undefined && attempt < request.attempt) {
       const held = await this.#replica.moveCursor(holdOf(request))
       // The delivery was requeued in the meantime, so there is nothing to repeat.
@@ -201,7 +201,7 @@ export class PartitionFetches {
    * Requeues a delivery that the partition no longer tracks.
    * @param start messages before this offset reached the client and are not requeued
    */
-  async #giveBack(
+  async #release(
     { consumerId, requestId }: RequestAttempt,
     forgotten: CursorDelivery,
     start = 0,
@@ -294,7 +294,7 @@ export class PartitionFetches {
       // If compaction removed all of these messages, they are skipped by delivering them to an unused request id.
       const isCompacted = range.count === 0
       const given = await this.#replica.moveCursor({
-        kind: 'grant',
+        kind: 'deliver',
         consumerId: request.consumerId,
         requestId: isCompacted ? randomBytes(16).toString('hex') : request.requestId,
         from,

@@ -46,7 +46,7 @@ export class PartitionCloser {
   }
 
   async #step(led: PartitionReplica): Promise<void> {
-    await led.closeForGood()
+    await led.closePermanently()
     const { groupId } = led.info
     const { propose, now, graceMs } = this.#parts
     const isExpired = led.logStart === led.nextOffset

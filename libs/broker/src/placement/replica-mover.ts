@@ -79,7 +79,7 @@ export class ReplicaMover {
     const seen = new Map<number, SeenGroup>()
     const reports: MetadataCommand[] = []
     for (const { info, group } of replicas) {
-      if (info.moveId === 0 || !group.isLeader || !isUnderWay(info, group)) continue
+      if (info.moveId === 0 || !group.isLeader || !isInFlight(info, group)) continue
       const { configuration, commit, isConfigurationCommitted } = group
       const before = this.#seen.get(info.groupId)
       if (isConfigurationCommitted) seen.set(info.groupId, { configuration, commit })
@@ -106,7 +106,7 @@ export class ReplicaMover {
   }
 }
 
-function isUnderWay({ move, moveId, departed, departing }: PartitionInfo, group: RaftGroup): boolean {
+function isInFlight({ move, moveId, departed, departing }: PartitionInfo, group: RaftGroup): boolean {
   return (
     move !== undefined ||
     moveIdOf(group.configuration) !== moveId ||

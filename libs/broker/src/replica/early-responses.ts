@@ -39,10 +39,10 @@ export class EarlyResponses {
     if (!this.hasRoomFor(sizeBytes)) return quorum
     const cost = sizeBytes + BATCH_COST_BYTES
     this.#usedBytes += cost
-    const giveBack = (): void => {
+    const release = (): void => {
       this.#usedBytes -= cost
     }
-    committed.then(giveBack, giveBack)
+    committed.then(release, release)
     const leader = new Promise<Durability>((resolve) => onPersisted(() => resolve('leader')))
     return Promise.race([quorum, leader])
   }

@@ -388,7 +388,7 @@ export class PartitionReplica implements StateMachine {
    * Permanently closes the partition to new messages, and resolves once that is committed.
    * @throws BrokerError NOT_LEADER
    */
-  async closeForGood(): Promise<void> {
+  async closePermanently(): Promise<void> {
     const projection = this.projection()
     if (projection.isClosed) return this.barrier()
     const { decided } = this.#proposals.propose(encodeClose())

@@ -151,8 +151,8 @@ export class MemoryPartition {
   }
 
   /** Makes the partition reject messages permanently. */
-  async closeForGood(): Promise<void> {
-    await (await this.leader()).closeForGood()
+  async closePermanently(): Promise<void> {
+    await (await this.leader()).closePermanently()
   }
 
   /** Inverts a byte of a stored batch, so that its checksum fails. A second call repairs it. */

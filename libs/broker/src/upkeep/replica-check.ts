@@ -43,7 +43,7 @@ export interface CheckCounters {
 const ALARMS_MAX = 100
 /** Maximum number of attempts for a lagging replica when `awaitReplicas` is set. */
 const BEHIND_TRIES = 20
-const PATIENCE_MS = 250
+const TIMEOUT_MS = 250
 
 interface Reply {
   readonly broker: number
@@ -107,7 +107,9 @@ export class ReplicaCheck {
     const found = {
       ...nothing,
       to,
-      unchecked: responses.flatMap(({ broker, reason }) => (reason === undefined ? [] : [{ broker, reason }])),
+      unchecked: responses.flatMap(({ broker, reason }) =>
+        reason === undefined ? [] : [{ broker, reason }],
+      ),
     }
     const compared = responses.filter(({ digest }) => digest !== undefined)
     if (compared.length < 2) return found
@@ -145,7 +147,7 @@ export class ReplicaCheck {
             ? { broker: response.broker, reason: 'the range was just compacted', isBehind: true }
             : response,
         )
-      await delay(PATIENCE_MS)
+      await delay(TIMEOUT_MS)
     }
   }
 
@@ -153,7 +155,7 @@ export class ReplicaCheck {
     for (let attempt = 1; ; attempt++) {
       const response = await this.#askOnce(broker, range)
       if (response.isBehind !== true || !awaitReplicas || attempt === BEHIND_TRIES) return response
-      await delay(PATIENCE_MS)
+      await delay(TIMEOUT_MS)
     }
   }
 

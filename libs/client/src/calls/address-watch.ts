@@ -2,7 +2,7 @@ import { Client } from 'undici'
 import { SluiceError } from '../sluice-error.js'
 
 /** How long a request waits for its response before the address gets a liveness check, in milliseconds. */
-const PATIENCE_MS = 1500
+const TIMEOUT_MS = 1500
 /** A busy load balancer may miss one check. */
 const FAILURES_MAX = 2
 
@@ -43,7 +43,7 @@ export class AddressWatch {
   }
 
   #schedule(): void {
-    this.#timer ??= setTimeout(() => void this.#check(), PATIENCE_MS).unref()
+    this.#timer ??= setTimeout(() => void this.#check(), TIMEOUT_MS).unref()
   }
 
   #stop(): void {
@@ -53,7 +53,7 @@ export class AddressWatch {
 
   async #check(): Promise<void> {
     const now = performance.now()
-    const late = Array.from(this.#waiting).filter(({ since }) => now - since >= PATIENCE_MS / 2)
+    const late = Array.from(this.#waiting).filter(({ since }) => now - since >= TIMEOUT_MS / 2)
     if (late.length > 0 && !(await this.#isThere()))
       for (const call of late) {
         this.#waiting.delete(call)
@@ -73,9 +73,9 @@ export class AddressWatch {
     const { origin, pathname } = new URL(this.#base)
     for (let failures = 0; failures < FAILURES_MAX; failures++) {
       const client = new Client(origin, {
-        connect: { ...this.#connect, timeout: PATIENCE_MS },
-        headersTimeout: PATIENCE_MS,
-        bodyTimeout: PATIENCE_MS,
+        connect: { ...this.#connect, timeout: TIMEOUT_MS },
+        headersTimeout: TIMEOUT_MS,
+        bodyTimeout: TIMEOUT_MS,
       })
       try {
         const { body } = await client.request({ method: 'GET', path: `${pathname}health/live` })

@@ -21,7 +21,7 @@ export class QueueBytes {
     this.#usedBytes += bytes
   }
 
-  giveBack(bytes: number): void {
+  release(bytes: number): void {
     this.#usedBytes -= bytes
     for (const wake of this.#waiters.splice(0)) wake()
   }

@@ -105,7 +105,7 @@ export class TopicProducer {
       const batch = this.#takeBatch()
       await this.#send(batch)
       this.#settledCount += batch.length
-      this.#parts.queueBytes.giveBack(batch.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0))
+      this.#parts.queueBytes.release(batch.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0))
       for (const { resolve } of this.#flushes.filter(({ upTo }) => upTo <= this.#settledCount)) resolve()
       this.#flushes = this.#flushes.filter(({ upTo }) => upTo > this.#settledCount)
     }

@@ -37,7 +37,7 @@ export class NameCache {
   readonly #failCacheTimeMs: number
   readonly #clock: Clock
   readonly #responses = new Map<string, Reply>()
-  readonly #underWay = new Map<string, Promise<Reply>>()
+  readonly #inFlight = new Map<string, Promise<Reply>>()
 
   constructor(parts: {
     readonly lookup: LookupFunction
@@ -61,7 +61,8 @@ export class NameCache {
     const family = isIP(host)
     if (family !== 0) return [{ address: host, family }]
     let response = this.#responses.get(host)
-    if (response === undefined || response.expiresAt <= this.#clock.monotonic()) response = await this.#ask(host)
+    if (response === undefined || response.expiresAt <= this.#clock.monotonic())
+      response = await this.#ask(host)
     if (response.addresses.length === 0) throw response.error!
     return response.addresses
   }
@@ -75,14 +76,14 @@ export class NameCache {
   }
 
   #ask(host: string): Promise<Reply> {
-    const asked = this.#underWay.get(host)
+    const asked = this.#inFlight.get(host)
     if (asked !== undefined) return asked
     const asking = this.#responseOf(host).then((response) => {
-      this.#underWay.delete(host)
+      this.#inFlight.delete(host)
       this.#keep(host, response)
       return response
     })
-    this.#underWay.set(host, asking)
+    this.#inFlight.set(host, asking)
     return asking
   }
 

@@ -17,7 +17,7 @@ export class PeerDialer {
   readonly #parts: PeerDialerParts
   #attempts = 0
   #retries = 0
-  #underWay: AbortController | undefined
+  #inFlight: AbortController | undefined
   #timer: NodeJS.Timeout | undefined
   #stopped = false
 
@@ -39,17 +39,17 @@ export class PeerDialer {
   stop(): void {
     this.#stopped = true
     clearTimeout(this.#timer)
-    this.#underWay?.abort(new TransportError('CLOSED', 'connecting to the peer was cancelled'))
+    this.#inFlight?.abort(new TransportError('CLOSED', 'connecting to the peer was cancelled'))
   }
 
   async #attempt(): Promise<void> {
     const controller = new AbortController()
-    this.#underWay = controller
+    this.#inFlight = controller
     try {
       await this.#parts.dial(this.#attempts++, controller.signal)
-      this.#underWay = undefined
+      this.#inFlight = undefined
     } catch (error) {
-      this.#underWay = undefined
+      this.#inFlight = undefined
       if (error instanceof InvariantError) throw error
       if (this.#stopped) return
       this.#parts.onFailed(toError(error))

@@ -30,7 +30,7 @@ export class SlabPool {
     return this.#free.pop() ?? new Slab(this.#slabBytes)
   }
 
-  giveBack(slab: Slab): void {
+  release(slab: Slab): void {
     if (slab.bytes.length === this.#slabBytes && this.#free.length < KEPT_MAX) this.#free.push(slab)
   }
 }

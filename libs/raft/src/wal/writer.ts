@@ -339,7 +339,7 @@ export class LogWriter {
   #complete(batch: Batch): void {
     this.#durableLsn = batch.lsn
     this.#isSealed = batch.flags === BatchFlag.SEAL
-    this.#slabs.giveBack(batch.slab)
+    this.#slabs.release(batch.slab)
     this.#options.onDurable(batch.lsn)
     for (const done of batch.callbacks) {
       if (this.#failure !== undefined) return

@@ -356,7 +356,7 @@ export class BatchAccumulator {
 
   #release(part: Part): void {
     this.#queuedBytes -= part.sizeBytes
-    this.#budget.giveBack(part.sizeBytes)
+    this.#budget.release(part.sizeBytes)
   }
 }
 

@@ -18,7 +18,7 @@ export class ByteBudget {
     return true
   }
 
-  giveBack(bytes: number): void {
+  release(bytes: number): void {
     this.#usedBytes -= bytes
   }
 }

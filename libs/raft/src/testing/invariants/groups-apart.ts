@@ -10,7 +10,7 @@ import { holds, type InvariantCheck, type ObservedGroup, type ObservedReplica } 
  */
 export function groupsApart(group: ObservedGroup): InvariantCheck {
   const sleepsWithout = new Map<string, number>()
-  const patienceTicks = 2 * group.electionTicks
+  const timeoutTicks = 2 * group.electionTicks
 
   function checkLeader(replica: ObservedReplica): void {
     const { node, configuration, log } = replica
@@ -32,7 +32,7 @@ export function groupsApart(group: ObservedGroup): InvariantCheck {
       const isBack = replica.progress(peer)?.isLost === true && replica.silentTicks(peer) <= 2
       const ticks = isBack ? (sleepsWithout.get(key) ?? 0) + 1 : 0
       sleepsWithout.set(key, ticks)
-      holds(ticks <= patienceTicks, 'a group wakes when a member returns', () => key)
+      holds(ticks <= timeoutTicks, 'a group wakes when a member returns', () => key)
     }
   }
 
@@ -54,7 +54,7 @@ export function groupsApart(group: ObservedGroup): InvariantCheck {
       if (role === Role.LEADER || !isQuiesced) return
       holds(leader !== 0, 'a quiesced follower has a leader', () => `${node}`)
       holds(
-        replica.silentTicks(leader) <= patienceTicks,
+        replica.silentTicks(leader) <= timeoutTicks,
         'followers wake when the leader fails',
         () => `${node} of ${leader}: ${replica.silentTicks(leader)} ticks`,
       )

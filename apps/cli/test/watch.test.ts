@@ -39,6 +39,7 @@ const broker = (id: number, version: string | null): BrokerView => ({
   replicas: 3,
   preferred: 1,
   leads: 1,
+  appended: 0,
   lag: 0,
   version,
   disk: null,

@@ -168,7 +168,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     id: 'reads-never-settled',
     bug: 'Reads that are pending when the leader steps down never complete (NATS #5666).',
     file: 'core/leader.js',
-    find: 'this.#reads?.refuseAll();',
+    find: 'this.#reads?.rejectAll();',
     replace: '',
     caughtBy: test('core-read-index'),
   },

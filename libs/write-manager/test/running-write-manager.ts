@@ -1,9 +1,9 @@
-import type { RunningManager } from '@sluice/broker-client'
+import type { RunningManager as StartedManager } from '@sluice/broker-client'
 import { type TestCluster, runManager, type RunningManager } from '@sluice/broker/testing'
 import { startWriteManager } from '../src/app.js'
 import { readWriteManagerConfig } from '../src/config.js'
 
-export interface Running extends RunningManager<RunningManager> {
+export interface Running extends RunningManager<StartedManager> {
   /** A producer's id, registered for the topic. */
   register(topic: string): Promise<number>
 }

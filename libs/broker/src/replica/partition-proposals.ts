@@ -85,7 +85,7 @@ export class PartitionProposals {
     switch (operation.kind) {
       case 'return':
         return this.#alone(encodeReturn(operation))
-      case 'grant':
+      case 'deliver':
       case 'hold':
       case 'release':
       case 'set':

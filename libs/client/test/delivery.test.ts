@@ -178,6 +178,23 @@ test('a last attempt runs alone even when its response has later messages', asyn
   expect(batches).toEqual([[0], [1, 2]])
 })
 
+test.each([
+  [
+    'a final attempt is reported, because it may be a dead letter',
+    last(0),
+    [{ code: 'LEASE_EXPIRED', outcome: 'unknown' }],
+  ],
+  ['an earlier attempt is left to the cluster', leased(0), []],
+])('an ack after the lease of %s', async (_case, message, expected) => {
+  await start([[message]], { settings: { lease_ms: 500 } })
+  const errors: unknown[] = []
+  void sluice.work('t', { onError: (error) => errors.push(error) }, () => {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 550)
+  })
+  await until(() => idsOf('ack').length > 0)
+  expect(errors).toMatchObject(expected)
+})
+
 test('a read manager of 0.3.0 behind a new load balancer is asked again without the newer fields', async () => {
   await start([[leased(0)]], {
     respond: ({ body }) => {

@@ -7,7 +7,7 @@ import { type Failure, failureOf } from './failure.js'
 import { type Capacity, FetchPolicy, isIdle, type Load } from './fetch-policy.js'
 import { type Fetched, Fetcher, type Skipped } from './fetcher.js'
 import { LastAttemptWait } from './last-attempt-wait.js'
-import { leaseExpired, Leases } from './leases.js'
+import { finalLeaseExpired, leaseExpired, Leases } from './leases.js'
 import type { NackOptions } from './message.js'
 import type { ConsumerOptions } from './options.js'
 import type { MessageFields } from './received-message.js'
@@ -129,7 +129,12 @@ export class Consumer implements DeliveryOwner {
       delivery.state = 'nacked'
       this.report(() => this.#parts.onLost?.(leaseExpired(delivery)))
     } else if (delivery.followsFailure) this.release(delivery)
-    else if (this.#settle(delivery, 'acked')) this.#settlements.ack(delivery)
+    else if (this.#settle(delivery, 'acked')) {
+      this.#settlements.ack(delivery)
+      // The cluster confirms the ack of a finished message, even if it finished as a dead letter.
+      if (this.#isFinal(delivery) && delivery.expiresAt <= performance.now())
+        this.report(() => this.#parts.onLost?.(finalLeaseExpired(delivery)))
+    }
   }
 
   nack(delivery: Delivery, { error, delayMs }: NackOptions): void {
@@ -377,16 +382,20 @@ export class Consumer implements DeliveryOwner {
    * such a message stays here and runs.
    */
   #keepOrNack(deliveries: readonly Delivery[]): void {
-    const { deliveriesMax } = this.#registration.leases!
     const now = performance.now()
     for (const delivery of deliveries) {
-      const isFinal = delivery.message.deliveryCount >= deliveriesMax
+      const isFinal = this.#isFinal(delivery)
       if (isFinal && !delivery.wasStarted && delivery.expiresAt > now && this.#phase !== 'closing') {
         delivery.state = 'prefetched'
         this.#leases!.add(delivery)
         this.#prefetched.push(delivery)
       } else this.#settlements.nack(delivery, undefined, 0)
     }
+  }
+
+  /** Whether the message is dead-lettered if this delivery fails. */
+  #isFinal({ message }: Delivery): boolean {
+    return message.deliveryCount >= (this.#registration.leases?.deliveriesMax ?? Infinity)
   }
 
   #end(): void {

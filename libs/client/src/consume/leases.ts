@@ -132,3 +132,10 @@ export function leaseExpired({ message }: Delivery): SluiceError {
   const text = `The lease of the message at offset ${message.offset} of ${message.partition} expired, so it is redelivered.`
   return new SluiceError('LEASE_EXPIRED', text, { retriable: false, outcome: 'no' })
 }
+
+export function finalLeaseExpired({ message }: Delivery): SluiceError {
+  const text =
+    `The message at offset ${message.offset} of ${message.partition} was handled after the lease of its final attempt expired, ` +
+    'so it may have been dead-lettered too. Raise leaseMs, or call message.extend() before blocking the event loop.'
+  return new SluiceError('LEASE_EXPIRED', text, { retriable: false, outcome: 'unknown' })
+}

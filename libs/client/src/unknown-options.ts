@@ -21,14 +21,15 @@ const warned = new Set<string>()
 export function warnOfUnknownOptions(options: object, names: OptionNames): void {
   for (const name in options) {
     if (names.known.has(name) || (options as Record<string, unknown>)[name] === undefined) continue
-    const problem = `${names.method} ignores the unknown option "${name}".`
-    if (warned.has(problem) || warned.size >= WARNINGS_MAX) continue
-    warned.add(problem)
-    process.emitWarning(`${problem} ${adviceFor(name, names)}`, {
-      type: 'SluiceWarning',
-      code: 'SLUICE_UNKNOWN_OPTION',
-    })
+    warnOnce(`${names.method} ignores the unknown option "${name}".`, () => adviceFor(name, names))
   }
+}
+
+/** Emits a process warning about an ignored option, unless the same problem has been reported before. */
+export function warnOnce(problem: string, advice: () => string): void {
+  if (warned.has(problem) || warned.size >= WARNINGS_MAX) return
+  warned.add(problem)
+  process.emitWarning(`${problem} ${advice()}`, { type: 'SluiceWarning', code: 'SLUICE_UNKNOWN_OPTION' })
 }
 
 function adviceFor(name: string, { known, hints }: OptionNames): string {

@@ -30,6 +30,11 @@ test.each([{ maxDeliveries: 3 }, { deliveriesMax: 3 }, { maxDeliveries: 3, deliv
   },
 )
 
+test("autoOffsetReset: 'latest', which 0.3.0 ignored, is still ignored", async () => {
+  const options = { autoOffsetReset: 'latest' } as unknown as SubscribeOptions
+  expect(await registrationWith(options)).not.toHaveProperty('auto_offset_reset')
+})
+
 test.each([{}, { group: 'g' }])('autoOffsetReset is sent for a consumer with %j', async (options) => {
   expect(await registrationWith({ autoOffsetReset: 'none', ...options })).toMatchObject({
     auto_offset_reset: 'none',
@@ -39,7 +44,7 @@ test.each([{}, { group: 'g' }])('autoOffsetReset is sent for a consumer with %j'
 test.each([
   ['maxDeliveries must be an integer from 1 to 1000, not 0', { maxDeliveries: 0 }],
   ['their values differ', { maxDeliveries: 3, deliveriesMax: 4 }],
-  ['the start position is set by "from"', { autoOffsetReset: 'latest' }],
+  ['the start position is set by "from"', { autoOffsetReset: 'newest' }],
 ])('an invalid consumer option throws before any request: %s', (message, options) => {
   expect(() => sluice.subscribe('t', options as SubscribeOptions)).toThrow(message)
   expect(stub.calls).toEqual([])

@@ -29,7 +29,8 @@ const CONSUMER = {
   from: mustBe("'earliest', 'latest', a Date, milliseconds since the epoch or { offset }", isStart),
   autoOffsetReset: mustBe(
     "'earliest' or 'none' (the start position is set by \"from\")",
-    (value) => value === 'earliest' || value === 'none',
+    // Kafka's 'latest' is ignored with a warning, because programs written for earlier releases may pass it.
+    (value) => value === 'earliest' || value === 'none' || value === 'latest',
   ),
   order: oneOf('any', 'key', 'partition', 'time'),
   windowMs: integerOrDigits(1, 60_000),

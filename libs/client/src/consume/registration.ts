@@ -6,6 +6,7 @@ import { createTopic } from '../calls/create-topic.js'
 import { withLateAbort } from '../calls/late-abort.js'
 import { millisecondsOf } from '../publish/outgoing-message.js'
 import { isCode } from '../sluice-error.js'
+import { warnOnce } from '../unknown-options.js'
 import type { ConsumerIdentity } from './consumer-identity.js'
 import type { ConsumerOptions } from './options.js'
 import { startAtOffset } from './start-at-offset.js'
@@ -53,7 +54,7 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
   const body = {
     topic_name: topic,
     start: startOf(from),
-    auto_offset_reset: options.autoOffsetReset,
+    auto_offset_reset: offsetResetOf(options.autoOffsetReset),
     ...(hasLeases ? groupFields(options) : {}),
   }
   const call = { deadline: performance.now() + timeoutMs, signal }
@@ -106,7 +107,9 @@ export function cleanupOptions(): CallOptions {
 /** @throws TypeError when a group is to start at an offset */
 export function checkStart({ group, from }: ConsumerOptions): void {
   if (group !== undefined && isOffset(from ?? 'earliest'))
-    throw new TypeError('A group starts at a time, not at an offset, because its members share one position.')
+    throw new TypeError(
+      "A consumer group can start at a time, but not at an offset. Set from to a Date, 'earliest' or 'latest', or seek the group.",
+    )
 }
 
 interface ReportedSettings {
@@ -162,4 +165,10 @@ function newMember(): string {
     .replaceAll(/[^A-Za-z0-9-]/g, '-')
     .slice(0, 60)
   return `${host}-${process.pid}-${randomBytes(4).toString('hex')}`
+}
+
+function offsetResetOf(value: string | undefined): string | undefined {
+  if (value !== 'latest') return value
+  warnOnce("autoOffsetReset: 'latest' is ignored.", () => "To start with new messages, use from: 'latest'.")
+  return undefined
 }

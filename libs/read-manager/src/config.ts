@@ -33,7 +33,7 @@ export function readReadManagerConfig(env: NodeJS.ProcessEnv): ReadManagerConfig
       max: 60_000,
       fallback: 1000,
     }),
-    responseBytesMax: reader.integer('SLUICE_ANSWER_BYTES_MAX', {
+    responseBytesMax: reader.integer('SLUICE_RESPONSE_BYTES_MAX', {
       min: KIB,
       max: 12 * MIB,
       fallback: 8 * MIB,

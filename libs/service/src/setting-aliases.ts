@@ -8,5 +8,7 @@ export interface SettingAlias {
 /** The aliases, by the standard name of their setting. `EnvReader` resolves them. */
 export const SETTING_ALIASES: Readonly<Record<string, SettingAlias>> = {
   SLUICE_PARTITION_TIMEOUT_MS: { name: 'SLUICE_PARTITION_PATIENCE_MS' },
+  SLUICE_RESPONSE_BYTES_MAX: { name: 'SLUICE_ANSWER_BYTES_MAX' },
+  LOAD_BALANCER_RESPONSE_BYTES_MAX: { name: 'LOAD_BALANCER_ANSWER_BYTES_MAX' },
   SLUICE_TLS_OPTIONAL: { name: 'SLUICE_TLS_PLAIN', values: { refused: 'false', taken: 'true' } },
 }

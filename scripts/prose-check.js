@@ -4,6 +4,7 @@
  */
 import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
+import { parseArgs } from 'node:util'
 import { hasProse, passagesOf } from './prose/passages.js'
 import { RULES } from './prose/rules.js'
 
@@ -23,15 +24,8 @@ function* findings(path) {
       }
 }
 
-const listing = [
-  'ls-files',
-  '-z',
-  '--cached',
-  '--others',
-  '--exclude-standard',
-  '--',
-  ...process.argv.slice(2),
-]
+const { positionals } = parseArgs({ allowPositionals: true })
+const listing = ['ls-files', '-z', '--cached', '--others', '--exclude-standard', '--', ...positionals]
 const paths = execFileSync('git', listing, { encoding: 'utf8' })
   .split('\0')
   .filter((path) => hasProse(path) && path !== RULES_FILE && existsSync(path))

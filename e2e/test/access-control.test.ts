@@ -250,7 +250,7 @@ test('the commands use the key file of the data directory, or the key that they 
     code: 0,
   })
   const rejected = await sluice(['key', 'list', ...url], directory, { SLUICE_KEY: key })
-  expect(rejected).toMatchObject({ code: 1, output: expect.stringContaining('takes view') })
+  expect(rejected).toMatchObject({ code: 1, output: expect.stringContaining('needs the scope view') })
   const list = await sluice(['key', 'list', ...local], directory)
   expect(list.output).toMatch(/till .* 50\/s/)
   const [, id] = key.split('_')

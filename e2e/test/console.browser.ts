@@ -96,7 +96,7 @@ test('somebody makes a topic, publishes to it, finds the message again as text, 
 test('the page of a compacted topic does not claim unlimited retention', async () => {
   await cluster.api.must('POST', '/topics', { topic_name: 'prices', retention_by_key: true })
   const page = await open('console/#/topics/prices')
-  await page.getByText('Retention: compacted by key ·').waitFor()
+  expect(await page.getByText('Retention:').textContent()).toContain('Retention: compacted by key ·')
 })
 
 test('a group shows what it has left, and is paused', async () => {

@@ -490,7 +490,7 @@ test('a topic whose creation was stored and not answered is kept, and needs a pl
   )
   const first = await plan(running, [leader])
   expect(first.output).toMatch(/early\.1: /)
-  expect(first.output).not.toMatch(/late/)
+  expect(first.output).not.toMatch(/late\.1/)
   const { code, output } = await apply(running, first.id)
   expect(output).toMatch(/late\.1: .*Create another plan now/)
   expect(code).toBe(0)

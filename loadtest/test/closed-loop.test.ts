@@ -30,7 +30,7 @@ test('a loop counts failures by reason, and goes on after them', async () => {
     if (calls > 3) return Promise.resolve(false)
     return calls === 2 ? Promise.reject(new Error('refused')) : Promise.resolve()
   })
-  expect(result).toMatchObject({ calls: 2, failures: { rejected: 1 } })
+  expect(result).toMatchObject({ calls: 2, failures: { refused: 1 } })
 })
 
 test('a loop ends before its time when every caller has made its last call', async () => {

@@ -21,7 +21,7 @@ test.each([1772271000000, '2026-02-28T09:30:00Z', '2026-02-28 10:30:00+01:00'])(
 )
 
 test.each([
-  ['{"value":1,"timestamp":"2026-02-28T09:30:00"}', 'with a zone'],
+  ['{"value":1,"timestamp":"2026-02-28T09:30:00"}', 'with a time zone'],
   ['[{"value":1},{"value":2}]', 'this begins a JSON array, but --json reads JSON Lines'],
   ['[', 'this begins a JSON array'],
   ['{', 'an object that spans several lines'],

@@ -132,7 +132,7 @@ describe('a server of our own', () => {
     expect(readFileSync(logFile, 'utf8')).toContain('ready to accept connections')
 
     const second = await start()
-    expect(await query(second, 'SELECT answer FROM kept', 'it "is" ours')).toEqual([{ response: 42 }])
+    expect(await query(second, 'SELECT answer FROM kept', 'it "is" ours')).toEqual([{ answer: 42 }])
   })
 
   test('that is durable keeps what was committed when it is killed', async () => {
@@ -143,7 +143,7 @@ describe('a server of our own', () => {
     expect(await first.exited).toEqual({ code: null, signal: 'SIGKILL' })
 
     const second = await start({ durable: true })
-    expect(await query(second, 'SELECT answer FROM kept')).toEqual([{ response: 42 }])
+    expect(await query(second, 'SELECT answer FROM kept')).toEqual([{ answer: 42 }])
   })
 
   test('ends with its parent, and starts again at once', async () => {
@@ -222,7 +222,7 @@ describe('authentication', () => {
       server = await start({ onLog: (line) => notices.push(line) })
       await expectPasswordRequired(server)
       expect(server.password).toMatch(/^[0-9a-f]{64}$/)
-      expect(await query(server, 'SELECT answer FROM kept')).toEqual([{ response: 42 }])
+      expect(await query(server, 'SELECT answer FROM kept')).toEqual([{ answer: 42 }])
       expect(notices).toContainEqual(expect.stringMatching(/requires the password in .*sluice\.password$/))
       if (!('sluice.password' in files)) expect(statSync(fileOf('sluice.password')).mode & 0o777).toBe(0o600)
       // The old version reads this file, and cannot log in with a password.
@@ -365,7 +365,7 @@ describe('what a start finds is cleaned up', () => {
     await query(first, 'CREATE TABLE kept AS SELECT 42 AS answer')
     await first.stop()
     const second = await start()
-    expect(await query(second, 'SELECT answer FROM kept')).toEqual([{ response: 42 }])
+    expect(await query(second, 'SELECT answer FROM kept')).toEqual([{ answer: 42 }])
     expect(existsSync(path.join(folder, 'data', 'PG_VERSION'))).toBe(true)
   })
 

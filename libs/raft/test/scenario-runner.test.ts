@@ -50,9 +50,13 @@ describe('a scenario', () => {
     {
       name: 'an option that nobody takes',
       lines: ['add-nodes 1 colour=red'],
-      message: 'does not know colour',
+      message: 'has unexpected arguments: colour',
     },
-    { name: 'a word too many', lines: ['add-nodes 1', 'compact 1 0 0'], message: 'does not know 0' },
+    {
+      name: 'a word too many',
+      lines: ['add-nodes 1', 'compact 1 0 0'],
+      message: 'has unexpected arguments: 0',
+    },
     { name: 'an option given twice', lines: ['add-nodes 1 term=1 term=2'], message: 'term is given twice' },
     {
       name: 'a word that is no number',

@@ -349,7 +349,7 @@ describe('a receiver', () => {
     receiver.opened(1, 900)
     wanted(receiver)
     receiver.receive(FROM, chunk(900, 1001))
-    expect(wanted(receiver)).toEqual(['refuse DAMAGED to 1', 'abort'])
+    expect(wanted(receiver)).toEqual(['reject DAMAGED to 1', 'abort'])
     receiver.written(1, 1000)
     expect(wanted(receiver)).toEqual([])
   })
@@ -357,14 +357,14 @@ describe('a receiver', () => {
   test('takes nothing without an offer, and nothing from others than the one who offered', () => {
     const receiver = receiving()
     receiver.receive(FROM, chunk(0, 100))
-    expect(wanted(receiver)).toEqual(['refuse UNKNOWN_TRANSFER to 1'])
+    expect(wanted(receiver)).toEqual(['reject UNKNOWN_TRANSFER to 1'])
     receiver.receive(FROM, offer())
     receiver.opened(1, 0)
     wanted(receiver)
     receiver.receive(OTHER, chunk(0, 100))
     receiver.receive(OTHER, { kind: CANCEL, ...HEAD })
     receiver.receive(FROM, { kind: CANCEL, group: GROUP, transfer: { epoch: 5, sequence: 9 } })
-    expect(wanted(receiver)).toEqual(['refuse UNKNOWN_TRANSFER to 2'])
+    expect(wanted(receiver)).toEqual(['reject UNKNOWN_TRANSFER to 2'])
     receiver.receive(FROM, { kind: CANCEL, ...HEAD })
     expect(wanted(receiver)).toEqual(['suspend'])
   })
@@ -377,11 +377,11 @@ describe('a receiver', () => {
     receiver.receive(FROM, offer())
     receiver.receive(FROM, offer({ group: groupId(GROUP + 1) }))
     expect(wanted(receiver)).toEqual([
-      'refuse FOREIGN_GROUP to 1',
-      'refuse UNKNOWN_GROUP to 1',
-      'refuse TOO_LARGE to 1',
+      'reject FOREIGN_GROUP to 1',
+      'reject UNKNOWN_GROUP to 1',
+      'reject TOO_LARGE to 1',
       'open',
-      'refuse BUSY to 1',
+      'reject BUSY to 1',
     ])
   })
 
@@ -391,13 +391,13 @@ describe('a receiver', () => {
     receiver.receive(FROM, offer({ transfer: { epoch: 5, sequence: 1 } }))
     wanted(receiver)
     receiver.receive(FROM, later)
-    expect(wanted(receiver)).toEqual(['refuse SUPERSEDED to 1', 'abort', 'open'])
+    expect(wanted(receiver)).toEqual(['reject SUPERSEDED to 1', 'abort', 'open'])
     receiver.receive(FROM, offer({ transfer: { epoch: 5, sequence: 1 } }))
     expect(wanted(receiver)).toEqual([])
     receiver.receive(OTHER, offer({ term: 2 }))
-    expect(wanted(receiver)).toEqual(['refuse STALE_TERM to 2'])
+    expect(wanted(receiver)).toEqual(['reject STALE_TERM to 2'])
     receiver.receive(OTHER, offer({ term: 4, meta: metaOf(5) }))
-    expect(wanted(receiver)).toEqual(['refuse SUPERSEDED to 1', 'abort', 'open'])
+    expect(wanted(receiver)).toEqual(['reject SUPERSEDED to 1', 'abort', 'open'])
     // The first two file operations complete after their transfers were superseded.
     receiver.opened(1, 0)
     receiver.failed(2, SnapshotRejection.STORAGE)
@@ -413,10 +413,10 @@ describe('a receiver', () => {
     wanted(receiver)
     const taken = offer({ term: 4, transfer: { epoch: 8, sequence: 1 } })
     receiver.receive(OTHER, taken)
-    expect(wanted(receiver)).toEqual(['refuse SUPERSEDED to 1', 'accept 100 to 2'])
+    expect(wanted(receiver)).toEqual(['reject SUPERSEDED to 1', 'accept 100 to 2'])
     receiver.receive(FROM, chunk(100, 200))
     receiver.receive(OTHER, { ...chunk(100, 200), transfer: taken.transfer })
-    expect(wanted(receiver)).toEqual(['refuse UNKNOWN_TRANSFER to 1', 'write 100-200'])
+    expect(wanted(receiver)).toEqual(['reject UNKNOWN_TRANSFER to 1', 'write 100-200'])
   })
 
   test('takes no other snapshot while one is made durable or is with its group', () => {
@@ -426,10 +426,10 @@ describe('a receiver', () => {
     wanted(receiver)
     const newer = offer({ transfer: { epoch: 5, sequence: 2 }, meta: metaOf(20) })
     receiver.receive(FROM, newer)
-    expect(wanted(receiver)).toEqual(['refuse BUSY to 1'])
+    expect(wanted(receiver)).toEqual(['reject BUSY to 1'])
     receiver.finished(1)
     receiver.receive(FROM, newer)
-    expect(wanted(receiver)).toEqual(['done to 1', 'refuse BUSY to 1'])
+    expect(wanted(receiver)).toEqual(['done to 1', 'reject BUSY to 1'])
     receiver.released(1)
     receiver.receive(FROM, newer)
     expect(wanted(receiver)).toEqual(['open'])
@@ -469,7 +469,7 @@ describe('a receiver', () => {
     receiver.receive(FROM, offer())
     expect(receiver.failed(1, SnapshotRejection.STORAGE)).toMatchObject({ from: FROM })
     receiver.receive(FROM, offer())
-    expect(wanted(receiver)).toEqual(['open', 'refuse STORAGE to 1', 'open'])
+    expect(wanted(receiver)).toEqual(['open', 'reject STORAGE to 1', 'open'])
   })
 })
 

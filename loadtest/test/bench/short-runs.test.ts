@@ -19,7 +19,7 @@ test('a run that ends before the first answer is repeated for longer, up to a bo
 })
 
 test('a run with a failed call is not repeated', async () => {
-  expect(await measure(1.5, { rejected: 2 })).toEqual({
+  expect(await measure(1.5, { refused: 2 })).toEqual({
     lengths: [0.5],
     faults: ['2 requests failed: refused', 'no request succeeded'],
   })

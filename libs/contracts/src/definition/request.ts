@@ -37,6 +37,7 @@ interface Declaration<Params extends Fields, Others extends Fields> {
 }
 
 /** The fields of a part that the operation does not declare. */
+// eslint-disable-next-line @typescript-eslint/no-generated-empty-object-type -- it is only intersected with other fields
 type NoFields = Readonly<Record<never, never>>
 
 /**

@@ -7,7 +7,10 @@ export type ActorKind = 'producer' | 'consumer'
 const INTERVAL_MS = 1000
 /** The maximum number of producers, and of consumers, in one report. The rest go into the next report. */
 const REPORTED_MAX = 10_000
-/** The maximum number of actors to remember. The least recently seen are evicted; they have already been reported. */
+/**
+ * The maximum number of producers and consumers to remember. The least recently seen are evicted; their activity has already been
+ * reported to the brokers.
+ */
 const REMEMBERED_MAX = 200_000
 
 /**

@@ -16,12 +16,13 @@ const TRANSACTION_BYTES = 8 * 1024 * 1024
 /** How long the flusher waits for more entries before it starts a transaction. */
 const GATHER_MS = 100
 /**
- * The wait under continuous traffic. It is longer, because a transaction costs about the same for few batches as for
- * many. It ends early once `GATHERED_BYTES`, enough for one statement, are pending.
+ * How long batches are collected before a flush under continuous traffic. A transaction costs about the same for few
+ * batches as for many, so fewer flushes are cheaper. The flush starts early once
+ * `GATHERED_BYTES`, enough for one statement, are pending.
  */
 const GATHER_WHILE_BUSY_MS = 500
 const GATHERED_BYTES = 512 * 1024
-/** The wait when only cursors and other state are pending, and no batches. They are durable in the log meanwhile. */
+/** The delay before a flush when only cursors and other state are pending. They are durable in the log meanwhile. */
 const GATHER_WITHOUT_BATCHES_MS = 5000
 const RETRY_MS_MAX = 2000
 /** A stall names at most this many partitions. */

@@ -21,7 +21,7 @@ export interface MessageFields {
   readonly late?: boolean
 }
 
-/** The delivery that a message came with. */
+/** The lease state behind a received message, through which its methods ack, nack, release and extend it. */
 export interface MessageDelivery {
   readonly topic: string
   /** Undefined for a consumer without leases. */

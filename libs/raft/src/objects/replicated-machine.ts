@@ -115,7 +115,7 @@ export class ReplicatedMachine implements Caller {
     const method = this.#methodTable.idOf(object, name, this.#codeVersion)
     if (method === undefined)
       throw new CodeVersionError(
-        `the method ${name} is not available in the group's enabled code version ${this.#codeVersion}`,
+        `the method ${name} needs a higher code version than ${this.#codeVersion}, which the Raft group has enabled. Raise it with setCodeVersion()`,
       )
     const { session } = options
     if (session === undefined) {

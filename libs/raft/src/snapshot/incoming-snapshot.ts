@@ -39,7 +39,10 @@ export class ReceivingSnapshot implements IncomingSnapshot {
     readonly draft: Draft
     readonly sizeBytes: number
     readonly crc: number | undefined
-    /** Renames the complete, closed file to its final name in a turn of the group, unless the group was removed. */
+    /**
+     * Gives the complete, closed file its final name, unless the Raft group was removed. It is serialized with the group's other
+     * snapshot operations.
+     */
     readonly commit: (info: SnapshotFileInfo, checkWanted: () => void) => Promise<ContentSource>
     /** Deletes the received data. */
     readonly remove: () => Promise<void>

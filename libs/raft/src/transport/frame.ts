@@ -162,7 +162,7 @@ export class FrameParser {
     return chunk.length
   }
 
-  /** Continues the buffered frame, and returns the new position in the chunk. */
+  /** Appends bytes of the chunk to the partly received frame, and returns the new position in the chunk. */
   #continue(chunk: Uint8Array, start: number): number {
     if (this.#filled < FRAME_HEADER_BYTES) {
       const at = this.#fill(chunk, start, FRAME_HEADER_BYTES)

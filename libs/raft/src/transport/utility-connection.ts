@@ -81,7 +81,12 @@ export class UtilityConnection {
           onReady: () => undefined,
           onMessage: () => undefined,
           onRequest: () =>
-            Promise.reject(new TransportError('REFUSED', 'an admin connection does not accept requests')),
+            Promise.reject(
+              new TransportError(
+                'REFUSED',
+                'an admin client only sends requests, and does not serve requests from the node',
+              ),
+            ),
           onClose: () => undefined,
         }),
       },

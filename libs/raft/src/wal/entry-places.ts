@@ -14,7 +14,7 @@ export class EntryPlaces {
   #copied: EntryIndex | undefined
   readonly #rest: EntryIndex
 
-  /** Creates the locations for a log that ends at `last`. No location is known yet. */
+  /** Creates an empty index of where entries lie in the write-ahead log, for a Raft log that ends at `last`. */
   constructor(last: LogIndex) {
     this.#rest = new EntryIndex(last)
   }

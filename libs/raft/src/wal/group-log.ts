@@ -269,7 +269,10 @@ export class GroupLog implements GroupStorage {
     if (places.last > this.compactedIndex) this.#places.copied(places)
   }
 
-  /** Like `copied`, but during replay, where the copies may be all that remains of the entries. */
+  /**
+   * Records, during replay, old entries that were copied to a newer segment. Their original segment may have been deleted, so
+   * their terms are restored from the copies too.
+   */
   recoverCopies(copies: readonly Entry[], place: EntriesPlace): void {
     this.#terms.setFirst(
       copies.map((copy) => copy.term),

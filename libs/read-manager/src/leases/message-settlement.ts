@@ -136,7 +136,7 @@ export class MessageSettlement {
     const [first] = ackIds
     throw new BrokerError(
       'LEASE_EXPIRED',
-      `the leases of ${ackIds.length} of ${messages.length} messages are no longer held by this worker; the first is ${first}`,
+      `the leases of ${ackIds.length} of ${messages.length} messages in topic ${consumer.topic} are no longer held by this worker, usually because they expired; the first ack id is ${first}`,
       { field: 'ack_ids', ackIds, outcome: ackIds.length === messages.length ? 'no' : 'unknown' },
     )
   }

@@ -76,7 +76,8 @@ export class CommandLine {
   /** @throws ScenarioError if any word or option was not taken */
   end(): void {
     const left = [...this.#words, ...this.#options.keys()]
-    if (left.length > 0) throw new ScenarioError(`${this.name} does not know ${left.join(' and ')}`)
+    if (left.length > 0)
+      throw new ScenarioError(`${this.name} has unexpected arguments: ${left.join(' and ')}`)
   }
 }
 

@@ -62,8 +62,11 @@ function run(world: ScriptWorld, text: string, lineNumber: number): readonly str
     const printed = world.takeLines()
     return isQuiet ? [] : printed
   } catch (error) {
-    throw new ScenarioError(`“${text}” (before line ${lineNumber}): ${toError(error).message}`, {
-      cause: error,
-    })
+    throw new ScenarioError(
+      `the command “${text}”, which ends before line ${lineNumber}, failed: ${toError(error).message}`,
+      {
+        cause: error,
+      },
+    )
   }
 }

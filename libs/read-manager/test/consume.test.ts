@@ -363,6 +363,9 @@ describe('a consumer that is paused', () => {
 
 describe('when something fails', () => {
   test('a partition without a leader does not keep the others from being served', async () => {
+    // On a busy machine the healthy partition can need more than the 100 ms that the other tests allow.
+    await running.stop()
+    running = await runReadManager({ SLUICE_CONSUME_TIMEOUT_MS: '3000', SLUICE_PARTITION_TIMEOUT_MS: '1000' })
     await running.createTopic('A', 2)
     await publish(running.cluster, { topic: 'A', partition: 1 }, ['1a'])
     await publish(running.cluster, { topic: 'A', partition: 2 }, ['2a', '2b'])

@@ -62,8 +62,10 @@ describe('a group with a few entries in an old segment', () => {
     expect(events).toEqual([report])
     for (let i = 0; i < 5; i++) await fillSegment(wal, HALF_SEGMENT_BYTES)
     await eventually(() => expect(removedIn(events).slice(0, 4)).toEqual([1, 2, 3, 4]))
-    expect(events[0]).toEqual(report)
-    expect(events.filter(({ kind }) => kind === 'group-holds-segment')).toHaveLength(1)
+    // The segment that holds the copies may have been reported by now, but the first one is never reported again.
+    expect(events.filter((event) => event.kind === 'group-holds-segment' && event.segmentSeq === 1)).toEqual([
+      report,
+    ])
     expect(await describeLog(log)).toEqual(before)
     // And again and again, as the copies become old themselves.
     for (let round = 2; round < 5; round++) {

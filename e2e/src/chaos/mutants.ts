@@ -122,12 +122,16 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'A resent batch is stored twice.',
     changes: [
       {
-        file: 'libs/partition/dist/producer-sequence.js',
+        file: 'libs/partition/dist/dedup/producer-sequence.js',
         find: 'if (known === undefined ||',
         replace: 'if (true ||',
       },
       // Otherwise the message ids would still deduplicate the batch.
-      { file: 'libs/partition/dist/duplicate-window.js', find: FORGET_RUNS[0], replace: FORGET_RUNS[1] },
+      {
+        file: 'libs/partition/dist/dedup/duplicate-window.js',
+        find: FORGET_RUNS[0],
+        replace: FORGET_RUNS[1],
+      },
     ],
     faults: ['kill-one', 'pause-one', 'cut-outgoing', 'cut-both'],
     caughtBy: ['duplicate', 'wrong-refusal'],
@@ -136,7 +140,11 @@ export const MUTANTS: readonly Mutant[] = [
     id: 'forgets-message-ids',
     bug: 'A message that is retried through another write manager is stored twice.',
     changes: [
-      { file: 'libs/partition/dist/duplicate-window.js', find: FORGET_RUNS[0], replace: FORGET_RUNS[1] },
+      {
+        file: 'libs/partition/dist/dedup/duplicate-window.js',
+        find: FORGET_RUNS[0],
+        replace: FORGET_RUNS[1],
+      },
     ],
     faults: ['kill-write-manager', 'kill-load-balancer', 'kill-front'],
     caughtBy: ['duplicate', 'wrong-refusal'],
@@ -159,7 +167,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'A consume request that is retried after a lost response gets the next messages instead of the same ones.',
     changes: [
       {
-        file: 'libs/partition/dist/cursor.js',
+        file: 'libs/partition/dist/consumer/cursor.js',
         find: 'const end = requestId.charCodeAt(requestId.length - 1);',
         replace: "const end = 'never';",
       },
@@ -172,7 +180,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'A read manager requeues messages that another read manager has delivered since.',
     changes: [
       {
-        file: 'libs/partition/dist/cursor.js',
+        file: 'libs/partition/dist/consumer/cursor.js',
         find: 'if (!isHeldBy(held.holder, operation) || operation.from >= held.to)',
         replace: 'if (operation.from >= held.to)',
       },
@@ -185,7 +193,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'A per-message ack succeeds, but has no effect.',
     changes: [
       {
-        file: 'libs/partition/dist/leases/lease-table.js',
+        file: 'libs/partition/dist/consumer/lease-table.js',
         find: `if (settlement.kind === 'acknowledge')
         return undefined;`,
         replace: `if (settlement.kind === 'acknowledge')
@@ -200,7 +208,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'An ack of one message also acknowledges the adjacent messages of the same lease.',
     changes: [
       {
-        file: 'libs/partition/dist/leases/lease-table.js',
+        file: 'libs/partition/dist/consumer/lease-table.js',
         find: 'this.#cutOut(lease, from, to), settlement)',
         replace:
           "settlement.kind === 'acknowledge' ? this.#cutOut(lease, 0, Infinity) : this.#cutOut(lease, from, to), settlement)",
@@ -214,7 +222,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'Messages are redelivered to another worker long before their lease expires.',
     changes: [
       {
-        file: 'libs/partition/dist/leases/lease.js',
+        file: 'libs/partition/dist/consumer/lease.js',
         find: 'return until <= now ||',
         replace: 'return until <= now + 2500 ||',
       },
@@ -227,7 +235,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'A message does not wait for the previous message with the same key.',
     changes: [
       {
-        file: 'libs/partition/dist/leases/consumer-leases.js',
+        file: 'libs/partition/dist/consumer/consumer-leases.js',
         find: 'return this.#index.firstOfKey(key) !== undefined;',
         replace: 'return false;',
       },

@@ -61,7 +61,7 @@ export const MUTANTS: readonly Omit<Mutant, 'faults'>[] = [
     bug: 'Retention deletes messages that are backing off or waiting for their key, and no consumer is told.',
     changes: [
       {
-        file: 'libs/partition/dist/consumer.js',
+        file: 'libs/partition/dist/consumer/consumer.js',
         find: 'this.#table.skipped += this.#table.dropBefore(logStart);',
         replace: 'this.#table.dropBefore(logStart);',
       },

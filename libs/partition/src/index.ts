@@ -10,25 +10,25 @@ export {
   encodeTrim,
   encodeFence,
   type PartitionCommand,
-} from './command.js'
+} from './entries/command.js'
 export { arrivalOf, BatchCompactor } from './compaction.js'
 export {
   compactCursorsBytesMax,
   encodeCompactCursors,
   encodeReturn,
   joinCompactCursors,
-} from './compact-cursors.js'
-export { isBlank, type Unread } from './cursor.js'
-export type { MoveOutcome } from './consumer.js'
-export type { CursorOperation, FirstCursorOperation } from './cursor-operation.js'
+} from './entries/compact-cursors.js'
+export { isBlank, type Unread } from './consumer/cursor.js'
+export type { MoveOutcome } from './consumer/consumer.js'
+export type { CursorOperation, FirstCursorOperation } from './consumer/cursor-operation.js'
 export {
   DEDUP_KEYS_PER_PARTITION_MAX,
   DedupKeys,
   lastOffsetOfDedupKeys,
   PACKED_DEDUP_KEY_BYTES,
-} from './dedup-keys.js'
-export { DuplicateBudget } from './duplicate-budget.js'
-export { DUPLICATE_WINDOW_CALLS } from './duplicate-window.js'
+} from './dedup/dedup-keys.js'
+export { DuplicateBudget } from './dedup/duplicate-budget.js'
+export { DUPLICATE_WINDOW_CALLS } from './dedup/duplicate-window.js'
 export {
   checkEntryLevel,
   COMPACT_CURSORS_LEVEL,
@@ -36,19 +36,19 @@ export {
   LEASE_LEVEL,
   LEASE_TABLE_LEVEL,
   RETURN_LEVEL,
-} from './entry-level.js'
-export { GroupMembers } from './group-members.js'
+} from './entries/entry-level.js'
+export { GroupMembers } from './consumer/group-members.js'
 export {
   type Available,
   CONSUMER_LEASE_BYTES_MAX,
   type ConsumerLeases,
   isDead,
-} from './leases/consumer-leases.js'
-export { encodeLease, joinLeases } from './leases/lease-entry.js'
-export type { KeyBacklog, LeaseOperation, Settlement as LeaseSettlement } from './leases/lease-operation.js'
-export { type DeliveryHistory, type Lease, LEASE_MS_MAX } from './leases/lease.js'
+} from './consumer/consumer-leases.js'
+export { encodeLease, joinLeases } from './entries/lease-entry.js'
+export type { KeyBacklog, LeaseOperation, Settlement as LeaseSettlement } from './consumer/lease-operation.js'
+export { type DeliveryHistory, type Lease, LEASE_MS_MAX } from './consumer/lease.js'
 export { NewestOfKeys } from './newest-of-keys.js'
-export { type BatchIdentity } from './producer-sequence.js'
+export { type BatchIdentity } from './dedup/producer-sequence.js'
 export { type AppendPlan, type EarlierDelivery, LeaderProjection } from './projection.js'
 export { RecentBatches, RecentBudget } from './recent-batches.js'
 export { resident } from './rows.js'

@@ -1,6 +1,6 @@
 import type { DedupEntry } from '@sluice/domain'
-import type { DedupKeysDelta } from './dedup-keys.js'
-import type { Lease } from './leases/lease.js'
+import type { DedupKeysDelta } from './dedup/dedup-keys.js'
+import type { Lease } from './consumer/lease.js'
 
 /** A lease in the storage format of feature level 4. */
 interface StoredLease {

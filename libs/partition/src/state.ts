@@ -8,17 +8,17 @@ import {
   type KeyOutcome,
 } from '@sluice/domain'
 import { invariant, unreachable } from '@sluice/foundation'
-import { decodePartitionCommand } from './command.js'
-import { Consumer, type MoveOutcome } from './consumer.js'
-import type { CursorOperation } from './cursor-operation.js'
-import { blankCursor, type Unread } from './cursor.js'
-import { DedupKeys } from './dedup-keys.js'
-import type { DuplicateBudget } from './duplicate-budget.js'
-import { DUPLICATE_WINDOW_CALLS, DuplicateWindow } from './duplicate-window.js'
-import { ConsumerLeases } from './leases/consumer-leases.js'
-import { LEASES } from './leases/lease-entry.js'
-import { loadRow, rowWithChanges, wholeRow } from './leases/stored-leases.js'
-import { advanceSequence } from './producer-sequence.js'
+import { decodePartitionCommand } from './entries/command.js'
+import { Consumer, type MoveOutcome } from './consumer/consumer.js'
+import type { CursorOperation } from './consumer/cursor-operation.js'
+import { blankCursor, type Unread } from './consumer/cursor.js'
+import { DedupKeys } from './dedup/dedup-keys.js'
+import type { DuplicateBudget } from './dedup/duplicate-budget.js'
+import { DUPLICATE_WINDOW_CALLS, DuplicateWindow } from './dedup/duplicate-window.js'
+import { ConsumerLeases } from './consumer/consumer-leases.js'
+import { LEASES } from './entries/lease-entry.js'
+import { loadRow, rowWithChanges, wholeRow } from './consumer/stored-leases.js'
+import { advanceSequence } from './dedup/producer-sequence.js'
 import type {
   AppliedBatch,
   CursorRow,

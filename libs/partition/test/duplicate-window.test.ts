@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import type { KeyOutcome } from '@sluice/domain'
 import { describe, expect, test } from '@jest/globals'
-import { DuplicateBudget } from '../src/duplicate-budget.js'
-import { DUPLICATE_WINDOW_CALLS, DuplicateWindow } from '../src/duplicate-window.js'
+import { DuplicateBudget } from '../src/dedup/duplicate-budget.js'
+import { DUPLICATE_WINDOW_CALLS, DuplicateWindow } from '../src/dedup/duplicate-window.js'
 
 const id = (n: number): string => n.toString(16).padStart(32, '0')
 const stored = (baseOffset: number): KeyOutcome => ({ kind: 'stored', baseOffset, at: 1 })

@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals'
 import { SeededRandom } from '@sluice/foundation'
-import { GroupMembers } from '../src/group-members.js'
+import { GroupMembers } from '../src/consumer/group-members.js'
 
 const PARTITIONS = [1, 2, 3, 4, 5]
 const SILENCE_MS = 5000

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals'
 import fc from 'fast-check'
-import type { FirstCursorOperation } from '../src/cursor-operation.js'
-import { blankCursor, deliveryOf, moveCursor, unreadOf } from '../src/cursor.js'
+import type { FirstCursorOperation } from '../src/consumer/cursor-operation.js'
+import { blankCursor, deliveryOf, moveCursor, unreadOf } from '../src/consumer/cursor.js'
 import type { CursorRow } from '../src/rows.js'
 
 const CONSUMER = 7

@@ -1,7 +1,7 @@
 import { unreachable } from '@sluice/foundation'
 import type { FirstCursorOperation, ReturnOperation } from './cursor-operation.js'
 import { IndexedCursor } from './indexed-cursor.js'
-import type { CursorDelivery, CursorRow } from './rows.js'
+import type { CursorDelivery, CursorRow } from '../rows.js'
 
 /**
  * Number of deliveries that a partition remembers per consumer, so that a retried request gets the same messages. The

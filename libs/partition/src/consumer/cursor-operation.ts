@@ -1,4 +1,4 @@
-import type { LeaseOperation } from './leases/lease-operation.js'
+import type { LeaseOperation } from './lease-operation.js'
 
 /** An operation on one consumer's cursor or leases. */
 export type CursorOperation = FirstCursorOperation | ReturnOperation | LeaseOperation

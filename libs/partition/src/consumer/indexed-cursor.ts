@@ -1,4 +1,4 @@
-import type { CursorDelivery, CursorRow } from './rows.js'
+import type { CursorDelivery, CursorRow } from '../rows.js'
 
 /** Only the last digits are hashed: ids from one load balancer differ at the end, and client ids differ everywhere. */
 const HASHED_DIGITS = 7

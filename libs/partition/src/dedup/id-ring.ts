@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto'
 import { invariant } from '@sluice/foundation'
-import { REQUEST_ID_BYTES, writeRequestId } from './request-id.js'
+import { REQUEST_ID_BYTES, writeRequestId } from '../entries/request-id.js'
 
 const CAPACITY_MIN = 16
 /** An id is stored and compared as four 32-bit words. */

@@ -1,8 +1,8 @@
 import { BrokerError } from '@sluice/domain'
 import { BUILD_VERSION, unreachable, unwrittenBytes } from '@sluice/foundation'
 import { COMPACT_CURSORS, decodeCompactCursors, decodeReturn, RETURN } from './compact-cursors.js'
-import type { CursorOperation, FirstCursorOperation } from './cursor-operation.js'
-import { decodeLeases, LEASE, LEASES } from './leases/lease-entry.js'
+import type { CursorOperation, FirstCursorOperation } from '../consumer/cursor-operation.js'
+import { decodeLeases, LEASE, LEASES } from './lease-entry.js'
 import { readRequestId, REQUEST_ID_BYTES as ID_BYTES, writeRequestId } from './request-id.js'
 
 /**
@@ -17,7 +17,7 @@ import { readRequestId, REQUEST_ID_BYTES as ID_BYTES, writeRequestId } from './r
  *     cursors : 2 | like 4 without holders, ops 1 and 2 only; still read, but no longer written
  *     cursors : 6 | the operations of 4 in a compact encoding, see `compact-cursors.ts`
  *     return  : 7 | requeues a delivery that is no longer tracked, see `compact-cursors.ts`
- *     lease   : 8 | one operation for a consumer with per-message acknowledgement, see `leases/lease-entry.ts`
+ *     lease   : 8 | one operation for a consumer with per-message acknowledgement, see `lease-entry.ts`
  *     compact : 9 | one record batch, which replaces all batches in its offset range
  *     leases  : 10 | several lease operations
  *     close   : 16 | no fields

@@ -9,10 +9,10 @@ import {
   type Unread,
   unreadOf,
 } from './cursor.js'
-import type { LeasedMessages, LeaseOperation } from './leases/lease-operation.js'
-import { LeaseTable } from './leases/lease-table.js'
-import { countOf } from './leases/lease.js'
-import type { CursorRow } from './rows.js'
+import type { LeasedMessages, LeaseOperation } from './lease-operation.js'
+import { LeaseTable } from './lease-table.js'
+import { countOf } from './lease.js'
+import type { CursorRow } from '../rows.js'
 
 /** The result of a cursor operation: the request received offsets [from, to), after `skipped` deleted messages. */
 export interface MoveOutcome extends Omit<CursorOutcome, 'row'> {

@@ -1,6 +1,6 @@
 import type { DedupEntry, KeyOutcome } from '@sluice/domain'
 import { IdRing } from './id-ring.js'
-import { REQUEST_ID_BYTES } from './request-id.js'
+import { REQUEST_ID_BYTES } from '../entries/request-id.js'
 
 /** Takes about 50 MB per replica. At the limit, the leader rejects new keys rather than evict one within its window. */
 export const DEDUP_KEYS_PER_PARTITION_MAX = 1_000_000

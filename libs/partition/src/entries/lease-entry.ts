@@ -1,8 +1,8 @@
 import { BrokerError } from '@sluice/domain'
 import { unreachable } from '@sluice/foundation'
-import { readRequestId, REQUEST_ID_BYTES, writeRequestId } from '../request-id.js'
-import { VARINT_BYTES_MAX, VarintReader, writeVarint } from '../varint.js'
-import type { KeyBacklog, LeasedMessages, LeaseOperation } from './lease-operation.js'
+import { readRequestId, REQUEST_ID_BYTES, writeRequestId } from './request-id.js'
+import { VARINT_BYTES_MAX, VarintReader, writeVarint } from './varint.js'
+import type { KeyBacklog, LeasedMessages, LeaseOperation } from '../consumer/lease-operation.js'
 
 /*
  *     lease     :  8 | operation                     feature level 4, ops 1 to 8

@@ -1,6 +1,6 @@
 import { BrokerError } from '@sluice/domain'
 import { unreachable } from '@sluice/foundation'
-import type { CursorOperation, FirstCursorOperation, ReturnOperation } from './cursor-operation.js'
+import type { CursorOperation, FirstCursorOperation, ReturnOperation } from '../consumer/cursor-operation.js'
 import { readRequestId, REQUEST_ID_BYTES, writeRequestId } from './request-id.js'
 import { VARINT_BYTES_MAX, VarintReader, writeVarint } from './varint.js'
 

@@ -1,4 +1,4 @@
-import type { SequenceRow } from './rows.js'
+import type { SequenceRow } from '../rows.js'
 
 /** Number of recent batches remembered per producer. As in Kafka, a retry of an older batch is rejected. */
 const REMEMBERED_BATCHES_MAX = 5

@@ -5,11 +5,14 @@ import type { Logger } from 'pino'
 export type ActorKind = 'producer' | 'consumer'
 
 const INTERVAL_MS = 1000
-/** The maximum number of producers, and of consumers, in one report. The rest go into the next report. */
+/**
+ * The maximum number of producers, and of consumers, in one activity report to the brokers. The rest go into the next
+ * report.
+ */
 const REPORTED_MAX = 10_000
 /**
- * The maximum number of producers and consumers to remember. The least recently seen are evicted; their activity has already been
- * reported to the brokers.
+ * The maximum number of producers, and of consumers, whose last activity time this process remembers. The least
+ * recently seen are evicted; their activity has already been reported to the brokers.
  */
 const REMEMBERED_MAX = 200_000
 
@@ -55,12 +58,15 @@ export class ActivityReporter {
     }
   }
 
-  /** Returns when this process last saw the actor, in milliseconds since the epoch. */
+  /** Returns when this process last had a request from the producer or consumer, in milliseconds since the epoch. */
   lastSeen(kind: ActorKind, id: number): number | undefined {
     return this.#seen[kind].get(id)
   }
 
-  /** Sends the unreported activity. After a failure it is included in the next report. Never rejects. */
+  /**
+   * Sends the unreported producer and consumer activity to the metadata leader. If that fails, the activity is included
+   * in the next report. Never rejects.
+   */
   async report(): Promise<void> {
     const producers = this.#take('producer')
     const consumers = this.#take('consumer')

@@ -30,7 +30,7 @@ export class BrokerLinks {
   }
 
   /**
-   * Returns the connection to `address`, and opens it on first use.
+   * Returns the connection to the broker at `address`, and opens it on first use.
    * @throws BrokerError SHUTTING_DOWN
    */
   to(address: BrokerAddress): RpcLink {
@@ -58,7 +58,10 @@ export class BrokerLinks {
     return link
   }
 
-  /** Closes the connections to all other addresses, so that connections to removed brokers do not accumulate. */
+  /**
+   * Closes every broker connection except those to `addresses`, so that connections to removed brokers do not
+   * accumulate.
+   */
   async keepOnly(addresses: Iterable<BrokerAddress>): Promise<void> {
     const kept = new Set(Array.from(addresses, addressText))
     const closing: Promise<void>[] = []

@@ -3,13 +3,13 @@ import { BrokerError } from '@sluice/domain'
 import { toError } from '@sluice/foundation'
 import { RpcError } from '@sluice/rpc'
 
-/** The classification of a failed attempt, which decides whether the request is retried. */
+/** The classification of a failed attempt of a broker request, which decides whether the request is retried. */
 export interface CallFailure {
   /** `retry`: send the request again, to this broker or another. `final`: report the error to the caller. */
   readonly kind: 'retry' | 'final'
-  /** `no` means that the attempt certainly changed nothing. */
+  /** Whether the failed attempt took effect: `no` if it certainly changed nothing, and `unknown` otherwise. */
   readonly outcome: 'no' | 'unknown'
-  /** The id of the leader, if the broker that responded knows it. */
+  /** The broker id of the Raft group's leader, if the broker that responded knows it. */
   readonly leaderId: number | undefined
   readonly error: Error
 }
@@ -26,7 +26,7 @@ const RETRIED = new Set([
   'PARTITION_NOT_FOUND',
 ])
 
-/** Classifies the error of a failed attempt. */
+/** Classifies the error of a failed broker request: whether to retry, and whether the request may have taken effect. */
 export function judgeFailure(thrown: unknown): CallFailure {
   const error =
     thrown instanceof RpcError && thrown.code === 'REMOTE' ? toBrokerError(thrown.remote) : toError(thrown)

@@ -26,7 +26,10 @@ export interface ClusterClientOptions {
   readonly logger: Logger
 }
 
-/** A manager's client of the cluster. It follows the metadata, calls partition leaders, and reports client activity. */
+/**
+ * The client through which a read or write manager talks to the brokers. It keeps a local copy of the cluster metadata,
+ * sends requests to partition leaders, and reports which producers and consumers are active.
+ */
 export class ClusterClient {
   readonly metadata: MetadataFollower
   readonly partitions: PartitionClient
@@ -72,7 +75,10 @@ export class ClusterClient {
     return new NodeCalls(address, { nodeId, credentials, random, timeoutMs: NODE_TIMEOUT_MS })
   }
 
-  /** Returns whether the cluster was created by a version without credentials. Waits until a broker responds. */
+  /**
+   * Returns whether the cluster was created by a version before 0.3.0, which had no credentials. Waits until a broker
+   * responds.
+   */
   predatesCredentials(): Promise<boolean> {
     const connect = (address: BrokerAddress): NodeCalls => this.node(address)
     return (this.#predates ??= predatesCredentials(this.#options.seeds, connect, this.#closing.signal))

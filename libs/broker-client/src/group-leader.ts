@@ -13,7 +13,8 @@ import { LeaderRoute } from './leader-route.js'
  */
 const TRY_TIMEOUT_MS = 3000
 /**
- * After this long without a response, the leader may have been deposed, so other replicas are asked who the leader is.
+ * After this many milliseconds without a response, a Raft leader may have been deposed, so other replicas are asked who
+ * the leader is.
  */
 const SILENT_MS = 400
 
@@ -32,20 +33,26 @@ export interface LeaderCall {
   readonly isWanted?: (() => Promise<boolean>) | undefined
   /** Whether a retry is safe even if the first attempt took effect and its response was lost. */
   readonly repeatable: boolean
-  /** A `change` that may have taken effect fails with TIMEOUT. After NO_QUORUM it certainly did not take effect. */
+  /**
+   * Whether the request changes state (`change`) or is a query (`question`). A `change` that may have taken effect
+   * fails with TIMEOUT; after NO_QUORUM it certainly did not take effect.
+   */
   readonly kind: 'change' | 'question'
 }
 
-/** The information about a Raft group that `GroupLeader` needs. */
+/** The name and members of a Raft group, which `GroupLeader` needs to find the group's leader. */
 export interface GroupMembers {
   /** The name of the Raft group in error messages, such as `orders.1`. */
   readonly name: string
-  /** Returns the current addresses of the members, the preferred leader first. */
+  /** Returns the current addresses of the Raft group's members, the preferred leader first. */
   members(): readonly BrokerAddress[]
   addressOf(brokerId: number): BrokerAddress | undefined
   /** Returns the error to throw once the Raft group is known to be permanently deleted. */
   gone?(): BrokerError | undefined
-  /** A cheap request that only the leader serves. Other members reject it with NOT_LEADER and a leader hint. */
+  /**
+   * A cheap request that is used to find the Raft group's leader. Only the leader serves it; other members reject it
+   * with NOT_LEADER and name the leader that they know.
+   */
   readonly probe?: { readonly method: number; readonly payload: Uint8Array }
 }
 
@@ -70,7 +77,7 @@ export class GroupLeader {
     this.#random = parts.random
   }
 
-  /** The presumed leader, to which the next request goes first. */
+  /** The presumed leader of the Raft group, to which the next request goes first. */
   get likely(): BrokerAddress | undefined {
     return this.#route.pick(this.#group.members())
   }
@@ -126,8 +133,9 @@ export class GroupLeader {
   }
 
   /**
-   * Makes one attempt. A hung leader keeps its connections open without responding, so the attempt fails as soon as
-   * another member reports a new leader. Until then it keeps waiting, because a slow leader is still the leader.
+   * Sends one attempt of a request to the presumed Raft leader. A hung leader keeps its connections open without
+   * responding, so the attempt fails as soon as another member reports a new leader. Until then the attempt keeps
+   * waiting, because a slow leader is still the leader.
    */
   #try(member: BrokerAddress, call: LeaderCall, remainingMs: number): Promise<Uint8Array> {
     const tryTimeoutMs = call.tryTimeoutMs ?? (call.repeatable ? TRY_TIMEOUT_MS : remainingMs)
@@ -159,7 +167,10 @@ export class GroupLeader {
     })
   }
 
-  /** Asks one other member which broker has replaced `silent` as the leader. Never throws. */
+  /**
+   * Asks one other member of the Raft group which broker has replaced the unresponsive leader `silent`. Returns that
+   * broker's id, or undefined if no new leader is known. Never throws.
+   */
   async #askOther(silent: BrokerAddress, turn: number): Promise<number | undefined> {
     const others = this.#group.members().filter((one) => addressText(one) !== addressText(silent))
     const other = others[turn % others.length]
@@ -175,7 +186,10 @@ export class GroupLeader {
     }
   }
 
-  /** Returns the error for a final failure. A rejection does not undo an earlier attempt that may have taken effect. */
+  /**
+   * Returns the error to throw for a failure that is not retried. If an earlier attempt may have taken effect, a
+   * rejected change is reported as TIMEOUT with an unknown outcome.
+   */
   #final(call: LeaderCall, failure: CallFailure, inDoubt: boolean): Error {
     if (this.#links.closed)
       return new BrokerError('SHUTTING_DOWN', 'this process is stopping', {

@@ -8,7 +8,7 @@ export class LeaderRoute {
   #leader: string | undefined
   #turn = 0
 
-  /** Returns the broker to try next among the current members, or undefined if there are none. */
+  /** Returns the member of the Raft group to try next as its leader, or undefined if there are no members. */
   pick(members: readonly BrokerAddress[]): BrokerAddress | undefined {
     if (this.#leader !== undefined) {
       for (const member of members) if (addressText(member) === this.#leader) return member

@@ -15,19 +15,29 @@ import { VersionWaiters } from './version-waiters.js'
 
 /** How long a broker holds a long poll for metadata updates before it returns an empty response. */
 const FOLLOW_WAIT_MS = 2000
-/** The shorter long poll while a caller waits for a version, which may belong to a log entry without updates. */
+/**
+ * The duration of the long poll for metadata updates while a caller waits for a metadata version, in milliseconds. It
+ * is short because the awaited log entry may contain no update, and so would not end the poll.
+ */
 const FOLLOW_HASTE_MS = 20
 const FOLLOW_TIMEOUT_MS = FOLLOW_WAIT_MS + 1500
 const REFRESH_TIMEOUT_MS = 5000
 /**
- * How long a broker batches updates while no caller waits for a version. It bounds the rate of responses, however many
- * changes other processes make. A caller that starts waiting meanwhile is delayed by at most this long.
+ * How long a broker batches metadata updates before it responds to a long poll, in milliseconds. This bounds the rate
+ * of responses, however many changes other processes make. There is no batching while a caller waits for a metadata
+ * version; a caller that starts waiting during the poll is delayed by at most this long.
  */
 const FOLLOW_GATHER_MS = 10
-/** The follower switches to another broker when its current source lags the leader for this long. */
+/**
+ * Metadata updates are polled from another broker once the current one has lagged the metadata leader for this many
+ * milliseconds.
+ */
 const LAG_MS = 300
 
-/** Receives the changes in order, or undefined when a snapshot replaced the state and anything may have changed. */
+/**
+ * Receives the changes to the cluster metadata in order, or undefined when a snapshot replaced the metadata and
+ * anything may have changed.
+ */
 export type MetadataListener = (changes: readonly MetadataChanges[] | undefined) => void
 
 /**
@@ -48,11 +58,17 @@ export class MetadataFollower {
   #state = new MetadataState()
   // The log index up to which the state is complete. The entry at this index may not be a command.
   #version = 0
-  /** The broker addresses from the metadata, and the configured seeds, which may be more recent. */
+  /**
+   * The brokers that can be polled for metadata: the addresses in the metadata, and the configured bootstrap addresses,
+   * which may be more recent.
+   */
   #members: readonly BrokerAddress[]
-  /** The index of the member that is polled for updates. */
+  /** The index in `#members` of the broker that is polled for metadata updates. */
   #source = 0
-  /** Set while the brokers write commands that this version does not support, so the state cannot advance. */
+  /**
+   * The error that is set while the metadata log has commands that this version of Sluice does not support, so that the
+   * local copy cannot advance.
+   */
   #unsupported: BrokerError | undefined
   #polling = new AbortController()
   #following: Promise<void> | undefined
@@ -80,7 +96,10 @@ export class MetadataFollower {
     )
   }
 
-  /** The current state. Do not keep it across an `await`, because a snapshot replaces the object. */
+  /**
+   * The current local copy of the cluster metadata. Do not keep it across an `await`, because a snapshot replaces the
+   * object.
+   */
   get state(): MetadataState {
     return this.#state
   }
@@ -89,7 +108,10 @@ export class MetadataFollower {
     return this.#version
   }
 
-  /** True once the metadata of a running cluster has arrived, as long as this version supports all of its updates. */
+  /**
+   * True once the metadata of a running cluster has arrived, as long as this version of Sluice supports all metadata
+   * updates.
+   */
   get ready(): boolean {
     return this.#state.clusterId !== '' && this.#unsupported === undefined
   }
@@ -100,7 +122,7 @@ export class MetadataFollower {
     this.#following ??= this.#follow()
   }
 
-  /** Calls `listener` after every change of the state. Returns a function that removes the listener. */
+  /** Calls `listener` after every change of the local metadata copy. Returns a function that removes the listener. */
   onChange(listener: MetadataListener): () => void {
     return this.#listeners.add(listener)
   }
@@ -110,7 +132,10 @@ export class MetadataFollower {
     return broker === undefined ? undefined : { id: brokerId, host: broker.host, port: broker.port }
   }
 
-  /** Resolves once the state has reached `version`. @throws BrokerError TIMEOUT, SHUTTING_DOWN */
+  /**
+   * Resolves once the local metadata copy has applied the metadata log up to index `version`.
+   * @throws BrokerError TIMEOUT, SHUTTING_DOWN
+   */
   async awaitVersion(version: number, timeoutMs: number): Promise<void> {
     if (this.#version >= version) return
     const lagMs = Math.min(LAG_MS, timeoutMs)
@@ -126,7 +151,8 @@ export class MetadataFollower {
   }
 
   /**
-   * Updates the state with everything that was committed before this call. Concurrent calls share one request.
+   * Updates the local metadata copy with everything that was committed before this call. Concurrent calls share one
+   * request.
    * @throws BrokerError NO_QUORUM, TIMEOUT
    */
   refresh(): Promise<void> {
@@ -134,8 +160,8 @@ export class MetadataFollower {
   }
 
   /**
-   * Proposes a command to the metadata leader, and resolves once the local state has applied it. With `repeatable`, the
-   * command is proposed again when a response is lost.
+   * Proposes a command to the metadata leader, and resolves once the local metadata copy has applied it. With
+   * `repeatable`, the command is proposed again when a response is lost.
    * @throws BrokerError the leader's rejection. After TIMEOUT or CONNECTION_LOST the command may have been committed.
    */
   async propose(
@@ -276,9 +302,9 @@ export class MetadataFollower {
   }
 
   /**
-   * Updates the list of brokers. The current source is kept, because it responds, while the other addresses may be out
-   * of date. After a removal the choice is reset, because the source may be the removed broker, which receives no more
-   * updates.
+   * Updates the list of brokers that can be polled for metadata. Polling stays with the current broker, because it
+   * responds, while the other addresses may be out of date. After a broker's removal, polling restarts at the first
+   * broker, because the polled one may be the removed broker, which receives no more updates.
    */
   #learnMembers(isRemoval: boolean): void {
     const source = this.#members[this.#source % this.#members.length]!

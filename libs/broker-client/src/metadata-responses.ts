@@ -4,14 +4,17 @@ import { type MetadataCommand, parseMetadataCommand } from '@sluice/metadata'
 
 /** A broker's response to a request for metadata updates. */
 export interface FollowResponse {
-  /** A snapshot that replaces entries which the broker has already truncated. */
+  /** A snapshot of the cluster metadata, sent instead of log entries that the broker has already truncated. */
   readonly snapshot: unknown
   readonly entries: readonly (readonly [index: number, command: MetadataCommand])[]
-  /** The log index up to which this and the earlier responses are complete. */
+  /** The index in the metadata log up to which this response and the earlier ones contain every update. */
   readonly version: number
 }
 
-/** @throws BrokerError BAD_UPSTREAM_ANSWER, INVALID_REQUEST */
+/**
+ * Parses a broker's response to a request for metadata updates.
+ * @throws BrokerError BAD_UPSTREAM_ANSWER, INVALID_REQUEST
+ */
 export function parseFollowResponse(json: unknown): FollowResponse {
   const { snapshot, entries, version } = fields(json)
   if (!Array.isArray(entries)) throw broken('entries')
@@ -25,7 +28,10 @@ export function parseFollowResponse(json: unknown): FollowResponse {
   }
 }
 
-/** @throws BrokerError the rejection that the response contains; BAD_UPSTREAM_ANSWER */
+/**
+ * Parses the metadata leader's response to a proposed command.
+ * @throws BrokerError the rejection that the response contains; BAD_UPSTREAM_ANSWER
+ */
 export function parseProposeResponse(json: unknown): {
   readonly version: number
   readonly result: Record<string, unknown>

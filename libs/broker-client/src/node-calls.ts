@@ -15,16 +15,19 @@ import { unsupported } from './call-failure.js'
 
 /** The identity and state that a broker process reports. */
 export interface NodeInfo {
-  /** Empty while the broker is waiting to join a cluster. */
+  /** The id of the broker's cluster. Empty while the broker is waiting to join a cluster. */
   readonly clusterId: string
   readonly nodeUuid: string
   readonly brokerId: number | null
   readonly state: 'waiting' | 'serving'
-  /** The feature levels that the broker supports. The first version does not report them. */
+  /**
+   * The range of cluster feature levels that the broker supports. A broker that is too old to report a range gets
+   * `FIRST_FEATURES`.
+   */
   readonly features: FeatureRange
-  /** The broker's protocol version; see `CLUSTER_PROTOCOL`. */
+  /** The version of the broker-to-broker protocol that the broker uses; see `CLUSTER_PROTOCOL`. */
   readonly protocol: number
-  /** The version that created the broker's data directory. Empty for versions before 0.3.0. */
+  /** The Sluice version that created the broker's data directory. Empty for versions before 0.3.0. */
   readonly since: string
 }
 
@@ -55,7 +58,8 @@ export class NodeCalls {
   }
 
   /**
-   * @throws BrokerError BROKER_UNREACHABLE without a response; BROKER_REFUSED if it is not a broker;
+   * Asks the broker process for its identity and state.
+   * @throws BrokerError BROKER_UNREACHABLE without a response; BROKER_REFUSED if the process is not a broker;
    * UNSUPPORTED_VERSION
    */
   async info(): Promise<NodeInfo> {
@@ -89,7 +93,7 @@ export class NodeCalls {
     }
   }
 
-  /** Tells a waiting broker to join the cluster. The request is idempotent. */
+  /** Tells a broker that belongs to no cluster yet to join this one. The request is idempotent. */
   async join(join: NodeJoinCall): Promise<void> {
     await this.#ask(RpcMethod.NODE_JOIN, encodeJson(join))
   }

@@ -1,7 +1,7 @@
 import { BrokerError } from '@sluice/domain'
 import type { MetadataCommand, MetadataState } from '@sluice/metadata'
 
-/** A machine's clock skew has exceeded the limit, or has returned within it. */
+/** The event that a machine's clock skew has exceeded the limit, or has returned within the limit. */
 interface ClockChange {
   readonly isSkewed: boolean
   /** The correction to add to the machine's clock, in milliseconds. */

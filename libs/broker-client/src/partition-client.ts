@@ -74,8 +74,9 @@ export interface CallTime {
 
 export interface ProduceOptions extends CallTime {
   /**
-   * With `leader`, the response may be sent as soon as the partition's leader has the batch on disk. That requires
-   * every broker to support `LEADER_ACKS_LEVEL`. Default `quorum`.
+   * When the batch is acknowledged: with `quorum`, the default, once a majority of replicas has it on disk; with
+   * `leader`, possibly as soon as the partition's leader has. `leader` requires every broker to support the feature
+   * level `LEADER_ACKS_LEVEL`.
    */
   readonly acks?: Durability
 }
@@ -88,7 +89,7 @@ export interface FetchTime extends CallTime {
   readonly isWanted?: () => Promise<boolean>
 }
 
-/** How long after its wait time the response to a long poll may arrive, in milliseconds. */
+/** The time that is added to a long poll's wait time to get the request's timeout, in milliseconds. */
 const AWAIT_SLACK_MS = 2000
 const ANNOUNCE_MS = 1000
 
@@ -120,7 +121,8 @@ export class PartitionClient {
   }
 
   /**
-   * Appends a record batch that carries its producer id, epoch and sequence number. The batch is not modified.
+   * Appends a record batch to a partition. The batch carries its producer id, epoch and sequence number, and is not
+   * modified.
    * @throws BrokerError TIMEOUT if the batch may be stored. After NO_QUORUM and other errors it is not stored.
    */
   async produce(
@@ -139,8 +141,8 @@ export class PartitionClient {
   }
 
   /**
-   * Tells the leader, before `produce`, which messages are traced. Failures are ignored, as from a broker without
-   * tracing.
+   * Tells a partition's leader, before a batch is produced, which of the batch's messages belong to distributed traces.
+   * Failures are ignored, such as the error from a broker that does not support tracing.
    */
   announceTraces(groupId: GroupId, batch: TracedBatch): void {
     const call = { method: RpcMethod.TRACED_BATCH, payload: encodeTracedBatch(batch) }
@@ -170,7 +172,10 @@ export class PartitionClient {
     return decodeFetchResponse(response)
   }
 
-  /** Checks whether a consumer has no messages to fetch. @throws BrokerError UNSUPPORTED_VERSION from a 0.2.0 broker */
+  /**
+   * Checks whether a partition has no messages for a consumer to fetch.
+   * @throws BrokerError UNSUPPORTED_VERSION from a 0.2.0 broker
+   */
   async isEmpty(
     groupId: GroupId,
     request: IsEmptyRequest,
@@ -202,8 +207,8 @@ export class PartitionClient {
   }
 
   /**
-   * Finds out whether messages with these idempotency keys are stored, and fences the others so that they never will
-   * be.
+   * Finds out whether a partition has stored messages with these idempotency keys. The keys that it has not stored are
+   * fenced: the partition rejects them from then on.
    * @throws BrokerError TIMEOUT, NO_QUORUM and others, when the outcome remains unknown
    */
   async resolveKeys(
@@ -221,7 +226,10 @@ export class PartitionClient {
     return decodeResolveKeysResponse(response)
   }
 
-  /** Finds the messages with these hashes of dedup keys. An outcome other than `stored` means that there is none. */
+  /**
+   * Looks up messages in a partition by the hashes of their deduplication keys. For each hash, an outcome other than
+   * `stored` means that the partition has no such message.
+   */
   async findDedupKeys(
     groupId: GroupId,
     keyHashes: readonly string[],
@@ -278,7 +286,10 @@ export class PartitionClient {
     return decodeArrivalsResponse(response)
   }
 
-  /** Like `lease`, but for specific messages. Messages that another request has leased meanwhile are omitted. */
+  /**
+   * Leases specific messages of a partition, chosen by offset, to a consumer. Messages that another request has leased
+   * meanwhile are omitted.
+   */
   async leaseChosen(
     groupId: GroupId,
     request: LeaseChosenRequest,
@@ -296,8 +307,8 @@ export class PartitionClient {
   }
 
   /**
-   * Acks, nacks, releases or extends leases. Returns the unacknowledged messages whose leases the requests no longer
-   * hold.
+   * Acks, nacks, releases or extends the leases of messages in a partition. Returns the messages that could not be
+   * settled: those that are unacknowledged, but no longer leased to the consume request that received them.
    */
   async settle(
     groupId: GroupId,
@@ -315,7 +326,7 @@ export class PartitionClient {
   }
 
   /**
-   * Leases only messages whose attempts are used up, for the move to the dead-letter topic.
+   * Leases the messages that have used up their delivery attempts, so that they can be moved to the dead-letter topic.
    * @throws BrokerError UNSUPPORTED_VERSION from a broker of version 0.3.0
    */
   async leaseDead(groupId: GroupId, request: LeaseRequest, { timeoutMs }: CallTime): Promise<LeaseResponse> {
@@ -330,8 +341,8 @@ export class PartitionClient {
   }
 
   /**
-   * Asks every broker for the partitions in which `leaseDead` would return messages. Failed and older brokers are
-   * skipped.
+   * Asks every broker which partitions and consumers have messages that are waiting to be moved to a dead-letter topic.
+   * Brokers that fail, or are too old to support the request, are skipped.
    */
   async findDead({ timeoutMs }: CallTime): Promise<readonly DeadBacklog[]> {
     const responses = await Promise.allSettled(
@@ -347,7 +358,11 @@ export class PartitionClient {
     return responses.flatMap((response) => (response.status === 'fulfilled' ? response.value : []))
   }
 
-  /** Redrives or discards dead letters of one consumer. Needs `DELIVERY_STATES_LEVEL`. @returns one outcome for each offset */
+  /**
+   * Redrives or discards one consumer's dead-lettered messages in the partition that they came from. Requires the
+   * feature level `DELIVERY_STATES_LEVEL`.
+   * @returns one outcome for each offset
+   */
   async resolveDead(
     groupId: GroupId,
     request: ResolveDeadRequest,
@@ -363,7 +378,10 @@ export class PartitionClient {
     return decodeJson(response) as ResolveDeadOutcome[]
   }
 
-  /** @throws BrokerError UNSUPPORTED_VERSION from a broker of version 0.3.0 */
+  /**
+   * Counts a consumer's unacknowledged messages in a partition by state, such as leased or backing off.
+   * @throws BrokerError UNSUPPORTED_VERSION from a broker of version 0.3.0
+   */
   async leaseCounts(groupId: GroupId, consumerId: number, { timeoutMs }: CallTime): Promise<LeaseCounts> {
     const response = await this.#leader(groupId).call({
       method: RpcMethod.LEASE_COUNTS,
@@ -375,7 +393,7 @@ export class PartitionClient {
     return decodeJson(response) as LeaseCounts
   }
 
-  /** Deletes the messages before `logStart`. */
+  /** Deletes a partition's messages before the offset `logStart`. */
   async trim(groupId: GroupId, logStart: number, { timeoutMs }: CallTime): Promise<void> {
     await this.#leader(groupId).call({
       method: RpcMethod.TRIM,
@@ -405,7 +423,10 @@ export class PartitionClient {
     return decodePosition(response) === 1
   }
 
-  /** Returns the messages that the given requests still hold: neither settled nor leased to another request since. */
+  /**
+   * Returns the messages that are still leased to the given consume requests: not acked or nacked, and not leased to
+   * another request since.
+   */
   async held(
     groupId: GroupId,
     request: HeldRequest,
@@ -424,7 +445,8 @@ export class PartitionClient {
   }
 
   /**
-   * Sends a group member's heartbeat to the group coordinator, which is the leader of the topic's first partition.
+   * Sends a consumer group member's heartbeat to the group coordinator, which is the leader of the topic's first
+   * partition.
    * @returns the numbers of the partitions that are assigned to the member
    */
   async showMember(
@@ -443,8 +465,8 @@ export class PartitionClient {
   }
 
   /**
-   * Lists the members of a consumer group. `groupId` is the topic's first partition, whose leader coordinates the
-   * group.
+   * Lists the members of a consumer group.
+   * @param groupId the Raft group of the topic's first partition, whose leader coordinates the consumer group
    */
   async members(groupId: GroupId, consumerId: number, { timeoutMs }: CallTime): Promise<MembersResponse> {
     const response = await this.#leader(groupId).call({
@@ -458,8 +480,8 @@ export class PartitionClient {
   }
 
   /**
-   * Requeues the messages of a fetch or lease whose response did not reach the client. It also succeeds if there are
-   * none.
+   * Requeues the messages of a fetch or lease request whose response did not reach the client. It also succeeds if that
+   * request received no messages.
    */
   async release(groupId: GroupId, release: ReleaseRequest, { timeoutMs }: CallTime): Promise<void> {
     await this.#leader(groupId).call({
@@ -471,7 +493,10 @@ export class PartitionClient {
     })
   }
 
-  /** @param consumerId 0 to get only the partition's own offsets */
+  /**
+   * Returns a partition's start and end offsets, and a consumer's offset in it.
+   * @param consumerId 0 to get only the partition's own offsets
+   */
   async offsets(groupId: GroupId, consumerId: number, { timeoutMs }: CallTime): Promise<OffsetsResponse> {
     const response = await this.#leader(groupId).call({
       method: RpcMethod.OFFSETS,
@@ -495,7 +520,10 @@ export class PartitionClient {
     return decodePosition(response)
   }
 
-  /** Returns the broker to which the next request goes first. After a successful request, that is the leader. */
+  /**
+   * Returns the id of the broker to which a partition's next request goes first. After a successful request, that is
+   * the partition's leader.
+   */
   likelyLeader(groupId: GroupId): number | undefined {
     return this.#leader(groupId).likely?.id
   }

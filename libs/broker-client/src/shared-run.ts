@@ -1,6 +1,6 @@
 /**
- * Coalesces concurrent calls of an async function. A caller that arrives while a run is in flight shares the next run,
- * so a result is never older than the call that asked for it.
+ * Coalesces concurrent calls of an async function. Callers that arrive while the function is running share its next
+ * execution, so a result is never older than the call that asked for it.
  */
 export class SharedRun<T> {
   readonly #run: () => Promise<T>

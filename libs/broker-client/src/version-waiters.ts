@@ -3,7 +3,7 @@ interface Waiter {
   readonly resolve: () => void
 }
 
-/** The callers that are waiting for the metadata to reach a version. */
+/** The callers that are waiting for the local copy of the cluster metadata to reach a version (a log index). */
 export class VersionWaiters {
   readonly #waiters = new Set<Waiter>()
 
@@ -11,7 +11,10 @@ export class VersionWaiters {
     return this.#waiters.size > 0
   }
 
-  /** Resolves to true once `advanced` is called with `version` or later, and to false on timeout or abort. */
+  /**
+   * Waits for the local metadata copy to reach `version`, which `advanced` reports. Resolves to true when it has, and
+   * to false on timeout or abort.
+   */
   wait(version: number, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
     return new Promise((resolve) => {
       const end = (reached: boolean): void => {

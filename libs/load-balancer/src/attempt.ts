@@ -3,13 +3,16 @@ import type { Dispatcher } from 'undici'
 import { type Reply, defectOf, isRejection, passedOnHeaders } from './response.js'
 import { classify, type UpstreamFailure } from './upstream-failure.js'
 
-/** Receives the result of an attempt exactly once, unless the attempt is abandoned first. */
+/**
+ * Receives the result of one attempt to forward a request to a manager. It is called exactly once, unless the attempt
+ * is cancelled first.
+ */
 export interface AttemptListener {
   responded(response: Reply): void
   failed(failure: UpstreamFailure): void
 }
 
-/** One attempt to send a request to one manager, over either HTTP or a relay connection. */
+/** One attempt to send a request to one read or write manager, over either HTTP or a multiplexed (relay) connection. */
 export interface Try {
   /** True once the request may have reached the manager. */
   readonly sent: boolean

@@ -9,7 +9,10 @@ export class BodyBudget {
     this.#bytesMax = bytesMax
   }
 
-  /** Returns an OVERLOADED error if `sizeBytes` more bytes would exceed the limit, and `undefined` otherwise. */
+  /**
+   * Returns an OVERLOADED error if buffering `sizeBytes` more bytes of request bodies would exceed the memory limit,
+   * and `undefined` otherwise.
+   */
   rejection(sizeBytes: number): BrokerError | undefined {
     if (this.#usedBytes + sizeBytes <= this.#bytesMax) return undefined
     return new BrokerError(

@@ -11,7 +11,7 @@ export type BodyDone = (error: BrokerError | undefined, body: Buffer | null) => 
 
 export interface BodyUploadParts {
   readonly request: IncomingMessage
-  /** The request body counts against the memory budget until this response closes. */
+  /** The HTTP response to the request. The request body counts against the memory budget until this response closes. */
   readonly response: ServerResponse
   /** The stream that yields the body: the request itself, or its decompressor. */
   readonly source: Readable
@@ -21,8 +21,8 @@ export interface BodyUploadParts {
 }
 
 /**
- * Bodies up to this size do not count against the memory budget, because the limit on in-flight requests already bounds
- * their total size.
+ * Request bodies up to this size do not count against the load balancer's memory budget, because the limit on in-flight
+ * requests already bounds their total size.
  */
 export const SMALL_BODY_BYTES = 64 * 1024
 

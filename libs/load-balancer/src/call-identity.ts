@@ -8,11 +8,11 @@ const KEY_CHARACTERS_MAX = 200
 
 /** The ID by which managers recognise a retry of a request. */
 export interface CallIdentity {
-  /** 32 hex digits. */
+  /** The request ID, as 32 hex digits. */
   readonly id: string
   /**
-   * True if the client chose the ID, and so may retry the request at any time through any load balancer. If false, only
-   * this load balancer retries it.
+   * True if the client chose the request ID, and so may retry the request at any time through any load balancer. If
+   * false, only this load balancer retries the request.
    */
   readonly isClients: boolean
 }
@@ -34,7 +34,10 @@ export class CallIdentities {
     this.#options = options
   }
 
-  /** @throws BrokerError INVALID_REQUEST if the idempotency key is empty or too long */
+  /**
+   * Returns the ID by which managers recognise retries of this client request.
+   * @throws BrokerError INVALID_REQUEST if the idempotency key is empty or too long
+   */
   of(rule: RouteRule, { request: { headers }, id }: Pick<Exchange, 'request' | 'id'>): CallIdentity {
     if (!rule.takesIdempotencyKey) return { id: id, isClients: false }
     const key = idOfKey(headers['idempotency-key'])

@@ -10,15 +10,15 @@ import type { Undelivered } from './undelivered.js'
 import { FAILURES, type UpstreamFailure } from './upstream-failure.js'
 
 export interface CallOptions {
-  /** A number that is unique among the in-flight requests. */
+  /** The number that identifies this request among the load balancer's in-flight requests. */
   readonly number: number
   readonly group: ManagerGroup
   readonly request: UpstreamRequest
   /** True if a retry is safe: managers deduplicate the request by its ID, or the request changes nothing. */
   readonly repeatable: boolean
   /**
-   * True if errors must warn the client of an unknown outcome, because a retry with a different ID could apply the
-   * request twice.
+   * True if an error with an unknown outcome must warn the client that the request may have taken effect, because a
+   * retry with a different request ID could apply it twice.
    */
   readonly leavesDoubt: boolean
   /** The monotonic time at which the request times out, in milliseconds. */

@@ -12,9 +12,9 @@ const RECHECK_MS = 5000
 const AUTHENTICATE_TIMEOUT_MS = 5000
 
 /**
- * Checks access for the work that the load balancer does itself. Only managers know the access keys, so each check
- * requests a manager's `/clock` with the client's `Authorization` header: 401 means that the key is invalid, and 403
- * that it is valid but lacks the `view` permission.
+ * Checks a client's access key for the work that the load balancer does itself, such as serving metrics. Only managers
+ * know the access keys, so each check requests a manager's `/clock` with the client's `Authorization` header: 401 means
+ * that the key is invalid, and 403 that it is valid but lacks the `view` permission.
  */
 export class ClientAccess {
   readonly #managers: readonly KeyChecker[]
@@ -75,7 +75,7 @@ export class ClientAccess {
   /**
    * Checks that the client may read metrics. Metrics matter most during an outage, so an access key that had the `view`
    * permission keeps it while no manager is available.
-   * @throws BrokerError in the same cases as `checkView`
+   * @throws BrokerError UNAUTHENTICATED or FORBIDDEN; MANAGER_UNAVAILABLE if no manager can check a new access key
    */
   async checkMetrics(authorization: string | undefined): Promise<void> {
     try {

@@ -24,13 +24,14 @@ export interface LoadBalancerConfig {
   readonly publishedHost: string
   /** The port to listen on. With 0, the operating system chooses a free port. */
   readonly port: number
-  /** There is at least one write manager and one read manager. */
+  /** The addresses of the write managers. There is at least one, and also at least one read manager. */
   readonly writeManagers: readonly ManagerAddress[]
   readonly readManagers: readonly ManagerAddress[]
   /** The maximum size of a request body, in bytes. A batch of messages is one body. */
   readonly bodyBytesMax: number
   /**
-   * The maximum total size of buffered request bodies, in bytes. Requests that exceed it are rejected with OVERLOADED.
+   * The maximum total size of buffered request bodies, in bytes. A request whose body would exceed this total is
+   * rejected with OVERLOADED.
    */
   readonly bodiesBytesMax: number
   /**
@@ -63,7 +64,10 @@ const KIB = 1024
 const MIB = 1024 * KIB
 const MINUTE_MS = 60_000
 
-/** Time added to a manager's own timeout, so that the manager's response can still reach the load balancer. */
+/**
+ * The time by which the load balancer's timeouts exceed a manager's own, in milliseconds, so that the manager's
+ * response can still arrive.
+ */
 const MARGIN_MS = 5000
 
 /**

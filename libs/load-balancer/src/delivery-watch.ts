@@ -4,8 +4,8 @@ import type { Clock } from '@sluice/foundation'
 import type { Undelivered } from './undelivered.js'
 
 /**
- * The state of a client connection: the receipt of its last response with messages, kept until that response is known
- * to have arrived.
+ * The delivery state of a client connection. `receipt` identifies the messages in the last consume response, and is
+ * kept until the client is known to have read that response.
  */
 interface Watched {
   receipt: Uint8Array | undefined
@@ -40,20 +40,26 @@ export class DeliveryWatch {
     this.#clock = clock
   }
 
-  /** Records a new request on the connection, which shows that the client has read the earlier responses. */
+  /** Records a new request on a client connection, which shows that the client has read the earlier responses. */
   requested(socket: Socket): void {
     const watched = this.#watched.get(socket)
     if (watched !== undefined) watched.receipt = undefined
   }
 
-  /** Starts tracking a response that contains messages. Call this before writing the response. */
+  /**
+   * Starts tracking a consume response, so that its messages are requeued if the client does not receive it. Call this
+   * before writing the response.
+   */
   responding(socket: Socket, response: ServerResponse, receipt: Uint8Array): void {
     const watched = this.#watched.get(socket) ?? this.#watch(socket)
     watched.receipt = receipt
     watched.resetsUntilMs = response.shouldKeepAlive ? this.#clock.monotonic() + RESET_MS : 0
   }
 
-  /** Reports the response as undelivered, because the connection closed before it was completely written. */
+  /**
+   * Reports a connection's last consume response as undelivered, because the connection closed before the response was
+   * completely written.
+   */
   cutOff(socket: Socket): void {
     const watched = this.#watched.get(socket)
     if (watched !== undefined) this.#lost(watched)

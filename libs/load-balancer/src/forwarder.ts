@@ -32,8 +32,8 @@ export interface ForwarderLimits {
 }
 
 /**
- * Request headers that are copied to the manager unchanged. The list must never include a `ManagerHeader`, which
- * clients may not set.
+ * Request headers that are copied to the manager unchanged. The list must never include an internal header
+ * (`ManagerHeader`), which clients may not set.
  */
 const passedOn = ['content-type', 'accept', 'user-agent', 'traceparent'] as const
 
@@ -106,6 +106,7 @@ export class Forwarder {
   }
 
   /**
+   * Forwards a client's request to one of the managers, and the response to the client.
    * @throws BrokerError OVERLOADED if too many requests are in flight; INVALID_REQUEST if the idempotency key is
    * invalid
    */
@@ -194,12 +195,21 @@ export class Forwarder {
   }
 }
 
-/** Request numbers wrap at this value, because V8 stores smaller integers without a heap allocation. */
+/**
+ * The counter that numbers in-flight requests wraps at this value, because V8 stores smaller integers without a heap
+ * allocation.
+ */
 const CALL_NUMBERS = 2 ** 30
 const NO_RECEIPT = new Uint8Array(0)
-/** Bodies above this size use the bulk relay connection, so that they do not delay small requests. */
+/**
+ * Request bodies above this size are sent to a manager over a separate connection for bulk traffic, so that they do not
+ * delay small requests.
+ */
 const BULK_BYTES = 16 * 1024
-/** Bodies above this size are forwarded over HTTP, which streams them, instead of as one relay frame. */
+/**
+ * Request bodies above this size are forwarded to a manager over HTTP, which streams them, instead of as one frame on
+ * the multiplexed (relay) connection.
+ */
 const RELAYED_BYTES_MAX = 32 * 1024 * 1024
 
 function upstreamRequest(

@@ -133,7 +133,10 @@ function responding(parts: HttpParts): (rule: RouteRule, exchange: Omit<Exchange
     })
 }
 
-/** Bypasses Fastify for the high-volume (relayed) operations, which need only its routing. */
+/**
+ * Serves the high-volume operations, produce and consume, directly from the HTTP server. They bypass Fastify, because
+ * they need nothing from it but routing.
+ */
 function serveDirectly(
   app: FastifyInstance,
   respond: (rule: RouteRule, exchange: Omit<Exchange, 'body'>) => void,
@@ -217,8 +220,8 @@ function rejectWhileStopping(app: FastifyInstance, stopping: () => boolean): voi
 }
 
 /**
- * Returns true if a write manager and a read manager are up and messages can be published, or else the reason why not.
- * `?publish=false` skips the publish check.
+ * The load balancer's readiness check. Returns true if a write manager and a read manager are up and messages can be
+ * published, or else the reason why not. The query `?publish=false` skips the check that messages can be published.
  */
 async function readiness(
   { stopping, writeManagers, readManagers }: HttpParts,
@@ -234,7 +237,10 @@ async function readiness(
   return publishes === true || `messages cannot be published: ${publishes}`
 }
 
-/** Builds the response to `GET /`. Manager addresses are included only if `mayView` is true. */
+/**
+ * Builds the response to `GET /`. Manager addresses are included only if the client has the `view` permission
+ * (`mayView`).
+ */
 function describe({ writeManagers, readManagers }: HttpParts, mayView: boolean): object {
   const managers = [writeManagers, readManagers].flatMap(({ component, managers: all }) =>
     all.map(({ address, up, reason }) => ({

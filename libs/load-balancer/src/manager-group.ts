@@ -5,7 +5,7 @@ import type { Manager } from './manager.js'
 
 const AGE_RETRY_MS = 500
 
-/** A set of interchangeable managers, used in round-robin order. */
+/** A set of interchangeable read managers or write managers, used in round-robin order. */
 export class ManagerGroup {
   readonly component: Component
   readonly managers: readonly Manager[]

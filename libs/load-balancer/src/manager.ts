@@ -19,7 +19,10 @@ export interface UpstreamRequest {
   readonly headers: () => readonly string[]
   /** The request body. It must not be modified while the request is in flight, because a retry sends it again. */
   readonly body: Buffer | null
-  /** The same request in relay format, or `undefined` if it must be sent over HTTP. */
+  /**
+   * The request in the format of the multiplexed (relay) connection to a manager, or `undefined` if it must be sent
+   * over HTTP.
+   */
   readonly relayed: RelayedRequest | undefined
 }
 
@@ -47,7 +50,7 @@ export type StreamedResponse = Pick<Dispatcher.ResponseData, 'statusCode' | 'hea
 
 /** An in-flight request that is notified if its manager becomes unresponsive. */
 export interface Waiting {
-  /** A number that is unique among the in-flight requests. */
+  /** The number that identifies this request among the load balancer's in-flight requests. */
   readonly number: number
   stalled(reason: string): void
 }
@@ -61,14 +64,21 @@ const READY = { method: 'GET', path: '/health/ready' } as const
  * local machine.
  */
 const slowChecksMax = 2
-/** The maximum number of health checks at a shortened interval, for a manager that has never been ready. */
+/**
+ * The maximum number of health checks that run at a shortened interval while a manager has never been ready, because it
+ * may still be starting.
+ */
 const STARTING_CHECKS_MAX = 200
 /** How long to wait for the response headers of a stream from a manager. */
 const STREAM_BEGINS_MS = 15_000
-/** The idle timeout of a stream, far longer than the interval between a manager's heartbeats. */
+/**
+ * The idle timeout of a message stream from a manager, in milliseconds. It is far longer than the interval between the
+ * manager's keep-alive comments.
+ */
 const STREAM_SILENT_MS = 60_000
 /**
- * The timeout of the publish check. The write manager itself takes up to two seconds to report that it cannot publish.
+ * The timeout for asking a write manager whether it can publish, in milliseconds. The write manager itself takes up to
+ * two seconds to report that it cannot.
  */
 const PUBLISH_CHECK_MS = 4000
 /**
@@ -93,7 +103,10 @@ export class Manager {
   readonly #questions: Pool
   /** The connection pool for streams, each of which occupies a connection until it ends. */
   readonly #streams: Pool
-  /** A separate relay connection for large requests and responses, so that they do not delay small ones. */
+  /**
+   * A separate multiplexed (relay) connection to the manager for large requests and responses, so that they do not
+   * delay small ones.
+   */
   readonly #bulk: RelayLink
   readonly #single: RelayLink
   readonly #onChange: (manager: Manager, change: ManagerChange) => void
@@ -196,8 +209,8 @@ export class Manager {
   }
 
   /**
-   * Returns the relay connection for a request, or `undefined` if it is not connected. Managers of version 0.2.0 never
-   * have one.
+   * Returns the multiplexed (relay) connection to this manager that suits a request's size, or `undefined` if it is not
+   * connected. Managers of version 0.2.0 do not accept such connections.
    */
   relay({ isBulk }: Pick<RelayedRequest, 'isBulk'>): RelayLink | undefined {
     const link = isBulk ? this.#bulk : this.#single

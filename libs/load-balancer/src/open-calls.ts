@@ -1,7 +1,10 @@
 import { type Clock, TurnoverMap } from '@sluice/foundation'
 import type { Call } from './call.js'
 
-/** The interval between deadline checks, and therefore the most by which a timeout fires late. */
+/**
+ * The interval at which the deadlines of in-flight requests are checked, and therefore the most by which a timeout
+ * fires late.
+ */
 const sweepIntervalMs = 50
 
 /** Tracks in-flight requests. One shared timer checks all their deadlines, instead of one timer per request. */

@@ -8,8 +8,8 @@ export interface Reply {
   /** The response body. The response owns this buffer. */
   readonly body: Buffer
   /**
-   * Identifies the messages in this response, so that a read manager can requeue them if the client does not receive
-   * it. Absent or empty if there is nothing to requeue.
+   * An opaque token that identifies the messages in a consume response, so that a read manager can requeue them if the
+   * client does not receive the response. Absent or empty if there is nothing to requeue.
    */
   readonly receipt?: Uint8Array
 }

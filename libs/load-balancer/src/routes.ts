@@ -1,12 +1,15 @@
 import { type HttpMethod, type Operation, OPERATIONS, RETRY_RULES, type RetryRule } from '@sluice/contracts'
 
-/** How the load balancer forwards the requests of one operation. */
+/** How the load balancer forwards the requests of one HTTP API operation. */
 export interface RouteRule extends Omit<RetryRule, 'description'> {
   readonly method: HttpMethod
   /** The route in Fastify syntax, such as `/topics/:topic`. */
   readonly path: string
   readonly managers: 'write' | 'read'
-  /** True if requests are multiplexed over relay connections. Managers without relay support receive them over HTTP. */
+  /**
+   * True if requests are forwarded as frames on a multiplexed (relay) connection. Managers that do not support such
+   * connections receive the requests over HTTP.
+   */
   readonly relayed: boolean
   /** True if the response is a stream that continues until the client disconnects. */
   readonly isStream: boolean
@@ -26,10 +29,10 @@ function ruleOf({ method, route, servedBy, retry, transport, isLongPoll }: Opera
   }
 }
 
-/** The operations that managers serve. */
+/** The forwarding rules for the HTTP API operations that managers serve. */
 export const ROUTES = OPERATIONS.filter(({ servedBy }) => servedBy !== 'load-balancer').map(ruleOf)
 
-/** Groups rules by their path. */
+/** Groups forwarding rules by their URL path. */
 export function rulesByPath(rules: readonly RouteRule[]): ReadonlyMap<string, readonly RouteRule[]> {
   return new Map(rules.map(({ path }) => [path, rules.filter((rule) => rule.path === path)]))
 }

@@ -46,7 +46,9 @@ export class StreamForwarder {
     void this.#join(group, exchange, head, this.#begin(exchange.request.socket))
   }
 
-  /** Ends all streams. Their clients reconnect to another load balancer, or to this one after it restarts. */
+  /**
+   * Ends all open message streams. Their clients reconnect to another load balancer, or to this one after it restarts.
+   */
   close(): void {
     for (const ending of this.#open) ending.abort()
   }
@@ -132,8 +134,8 @@ export class StreamForwarder {
   }
 
   /**
-   * Tries each manager in turn and returns the first response. Returns `undefined` if the stream is aborted, or if no
-   * manager responds, in which case the client receives MANAGER_UNAVAILABLE.
+   * Asks each manager in turn to open a stream, and returns the first response. Returns `undefined` if the stream is
+   * aborted, or if no manager responds, in which case the client receives MANAGER_UNAVAILABLE.
    */
   async #ask<T>(
     group: ManagerGroup,

@@ -8,8 +8,9 @@ export const TRIES_PER_CALL = 64
 const CALLS_PER_MS = 16
 
 /**
- * Generates time-based attempt numbers, all below 2^53. A later attempt of the same client request has a higher number.
- * This also holds across load balancers, provided that their clock skew is smaller than the client's retry delay.
+ * Generates time-based numbers, all below 2^53, for the attempts to forward a request. A later attempt of the same
+ * client request has a higher number. This also holds across load balancers, provided that their clock skew is smaller
+ * than the client's retry delay.
  */
 export class TryNumbers {
   readonly #clock: Clock

@@ -12,8 +12,8 @@ const RETRY_MS = 100
 const GIVE_UP_MS = 60_000
 
 /**
- * Reports responses that did not reach their clients to a read manager, which requeues the messages for the next
- * consumer. Any read manager can do this. A report is retried until one accepts it or `GIVE_UP_MS` has passed.
+ * Tells a read manager about consume responses that did not reach their clients, so that it requeues their messages.
+ * Any read manager can do this. A report is retried until a read manager accepts it or `GIVE_UP_MS` has passed.
  */
 export class Undelivered {
   readonly #links: () => readonly RelayLink[]
@@ -26,7 +26,10 @@ export class Undelivered {
     this.#logger = logger
   }
 
-  /** Reports the undelivered response that `receipt` identifies. Does nothing if the receipt is empty. */
+  /**
+   * Reports that a consume response did not reach its client, so that the messages which `receipt` identifies are
+   * requeued. Does nothing if the receipt is empty.
+   */
   add(receipt: Uint8Array): void {
     if (receipt.length === 0) return
     if (this.#open.size >= OPEN_MAX) {
@@ -40,7 +43,7 @@ export class Undelivered {
     this.#open.add(telling)
   }
 
-  /** Stops retrying, and waits for the reports in flight. */
+  /** Stops retrying the reports of undelivered responses, and waits for the reports in flight. */
   async close(): Promise<void> {
     this.#closing.abort()
     await Promise.all(this.#open)

@@ -38,7 +38,7 @@ export const FAILURES = {
   unsendable: { code: 'INVALID_REQUEST', outcome: 'no' },
 } as const satisfies Record<UpstreamFailureKind, { code: ErrorCode; outcome: 'no' | 'unknown' }>
 
-/** How far an attempt had progressed when it failed. */
+/** How far an attempt to send a request to a manager had progressed when it failed. */
 export interface AttemptProgress {
   /** True if the request may have reached the manager. */
   readonly sent: boolean

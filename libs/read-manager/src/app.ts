@@ -30,7 +30,10 @@ import { SharedReads } from './stream/shared-reads.js'
 import { StreamCommands } from './stream/stream-commands.js'
 import { WebSocketStreams } from './stream/web-socket-streams.js'
 
-/** The request body limit. The largest requests acknowledge as many messages as one response can hold. */
+/**
+ * The maximum size of a request body, in bytes. It fits the largest request, which acknowledges as many messages as one
+ * consume response can hold.
+ */
 const BODY_BYTES_MAX = 1024 * 1024
 
 /** Starts a read manager, which serves consume requests. It is stateless: consumer offsets are stored in the partitions. */

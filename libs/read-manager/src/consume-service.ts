@@ -20,7 +20,7 @@ export interface Consumed extends Omit<Delivery, 'watch'> {
   /** The consumer's metadata at the time of the delivery. */
   readonly consumer: ConsumerInfo
   readonly messages: MessageJson
-  /** Messages that were deleted before the consumer read them, by partition. */
+  /** The number of messages that were deleted before the consumer read them, by partition name. */
   readonly skipped: ReadonlyMap<string, number>
 }
 
@@ -31,10 +31,16 @@ interface ConsumeParts extends ModeParts {
   readonly random: Random
 }
 
-/** The range of the random suffix that distinguishes attempts which start in the same millisecond. */
+/**
+ * The number of random values that are added to a time-based attempt number, to distinguish attempts of a request that
+ * start in the same millisecond.
+ */
 const TRIES_PER_MS = 1024
 
-/** Serves consume requests: a pass over the partitions in the consumer's mode, and a long poll between passes. */
+/**
+ * Serves consume requests. It asks the topic's partitions for messages in the way that the consumer's ack mode
+ * requires. If there are none, it long-polls and asks again.
+ */
 export class ConsumeService {
   readonly #parts: ConsumeParts
 
@@ -43,8 +49,8 @@ export class ConsumeService {
   }
 
   /**
-   * Returns the next messages. The result is empty only if every partition is empty for the consumer, or the consumer
-   * is paused. A retry still receives the messages that its earlier attempt received before the pause.
+   * Returns a consumer's next messages. The result is empty only if every partition is empty for the consumer, or the
+   * consumer is paused. A retry still receives the messages that its earlier attempt received before the pause.
    * @throws BrokerError TOPIC_NOT_FOUND, CONSUMER_NOT_FOUND, CONSUMER_TOPIC_MISMATCH, OFFSET_OUT_OF_RANGE; NO_QUORUM,
    * TIMEOUT and others if a partition was unavailable and no other had messages; MANAGER_UNAVAILABLE if the client
    * disconnected before the request started
@@ -98,7 +104,7 @@ export class ConsumeService {
     }
   }
 
-  /** Requeues a delivery whose client did not receive the response. */
+  /** Requeues the messages of a consume response that did not reach its client. */
   undelivered(receipt: DeliveryReceipt | undefined): void {
     if (receipt !== undefined) this.#parts.requeues.addDelivery(receipt)
   }

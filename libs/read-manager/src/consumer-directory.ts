@@ -2,11 +2,11 @@ import type { MetadataFollower } from '@sluice/broker-client'
 import { BrokerError, type ConsumerId, type TopicName } from '@sluice/domain'
 import type { ConsumerInfo, PartitionInfo, TopicInfo } from '@sluice/metadata'
 
-/** The consumer that a request names. */
+/** The id and topic by which a request identifies its consumer. */
 export interface ConsumerIdentity {
   readonly consumerId: ConsumerId
   readonly topic: TopicName
-  /** The name of the topic field as the client spelt it, for error responses. */
+  /** The name of the request field in which the client sent the topic, `topic` or `topic_name`, for error responses. */
   readonly topicField: string
 }
 
@@ -21,7 +21,10 @@ export class ConsumerDirectory {
     this.#metadata = metadata
   }
 
-  /** @throws BrokerError TOPIC_NOT_FOUND, CONSUMER_NOT_FOUND, CONSUMER_TOPIC_MISMATCH */
+  /**
+   * Looks up a consumer, and checks that it is registered for the request's topic.
+   * @throws BrokerError TOPIC_NOT_FOUND, CONSUMER_NOT_FOUND, CONSUMER_TOPIC_MISMATCH
+   */
   async consumer(identity: ConsumerIdentity): Promise<ConsumerInfo> {
     const known = this.#metadata.state.consumer(identity.consumerId)
     if (known?.topic === identity.topic) return known
@@ -43,9 +46,9 @@ export class ConsumerDirectory {
   }
 
   /**
-   * Like `consumer`, but refreshes the metadata if the consumer appears to be paused, because it may just have been
-   * resumed.
-   * @throws BrokerError as `consumer` does
+   * Looks up a consumer that is about to read. If it appears to be paused, the metadata is refreshed first, because the
+   * consumer may just have been resumed.
+   * @throws BrokerError TOPIC_NOT_FOUND, CONSUMER_NOT_FOUND, CONSUMER_TOPIC_MISMATCH
    */
   async reader(identity: ConsumerIdentity): Promise<ConsumerInfo> {
     const known = await this.consumer(identity)
@@ -54,7 +57,10 @@ export class ConsumerDirectory {
     return this.consumer(identity)
   }
 
-  /** @throws BrokerError TOPIC_NOT_FOUND */
+  /**
+   * Looks up a topic by name.
+   * @throws BrokerError TOPIC_NOT_FOUND
+   */
   async topic(name: TopicName): Promise<TopicInfo> {
     const known = this.#metadata.state.topic(name)
     if (known !== undefined) return known
@@ -64,7 +70,10 @@ export class ConsumerDirectory {
     return topic
   }
 
-  /** @throws BrokerError PARTITION_NOT_FOUND naming the field `partition` */
+  /**
+   * Looks up a topic's partition by its number.
+   * @throws BrokerError PARTITION_NOT_FOUND naming the field `partition`
+   */
   async partition(topic: TopicName, number: number): Promise<PartitionInfo> {
     const known = this.#metadata.state.partition(topic, number)
     if (known !== undefined) return known
@@ -85,7 +94,10 @@ export class ConsumerDirectory {
     return this.#metadata.state.partitionsOf(topic)
   }
 
-  /** Like `partitions`, but refreshes the metadata first, so that no existing partition is missing. */
+  /**
+   * Refreshes the metadata and returns a topic's partitions, sorted by number, so that no existing partition is
+   * missing.
+   */
   async partitionsOfNow(topic: TopicName): Promise<readonly PartitionInfo[]> {
     await this.#metadata.refresh()
     return this.partitions(topic)

@@ -21,11 +21,11 @@ interface GroupRegistration extends RegisterConsumerRequest {
   readonly groupName: string
 }
 
-/** A group's consumer in one topic, with its position in each partition. */
+/** A consumer group's position in each partition of one topic, with the consumer record that its members share. */
 export interface GroupPosition {
   readonly consumer: ConsumerInfo
   readonly partitions: readonly PartitionPosition[]
-  /** The members and their partitions. Only set with `order: partition`. */
+  /** The consumer group's members and their assigned partitions. Only set with `order: partition`. */
   readonly readers: MembersResponse | undefined
 }
 
@@ -59,8 +59,8 @@ export class ConsumerGroups {
   }
 
   /**
-   * Returns the id of the group's consumer. The first member registers it and sets its start position. A later member
-   * changes the settings that it specifies.
+   * Joins a consumer group, and returns the consumer id that its members share. The first member registers the consumer
+   * and sets its start position. A later member changes the settings that it specifies.
    * @param by the author of a change, for the audit trail
    * @throws BrokerError TOPIC_NOT_FOUND, GROUP_MISMATCH, INVALID_REQUEST, UNSUPPORTED_VERSION
    */
@@ -87,7 +87,8 @@ export class ConsumerGroups {
   }
 
   /**
-   * Changes settings of a group. Nothing changes unless the settings fit the group in every topic concerned.
+   * Changes the settings of a consumer group, in one topic or in all that it consumes. Nothing changes unless the new
+   * settings are valid in every one of those topics.
    * @param authorize throws when the caller may not change the group in this topic
    * @returns the group's consumers with their new settings
    * @throws BrokerError GROUP_NOT_FOUND, GROUP_MISMATCH, INVALID_REQUEST, UNSUPPORTED_VERSION
@@ -105,13 +106,16 @@ export class ConsumerGroups {
     return consumers.flatMap(({ id }) => this.#metadata.state.consumer(id) ?? [])
   }
 
-  /** The consumers of all groups. */
+  /** Returns the shared consumer of every consumer group, one for each group and topic. */
   async all(): Promise<readonly ConsumerInfo[]> {
     await this.#metadata.refresh()
     return [...this.#metadata.state.groupConsumers()]
   }
 
-  /** Returns a group's position in each topic that it consumes. @throws BrokerError GROUP_NOT_FOUND */
+  /**
+   * Returns a consumer group's position in each topic that it consumes.
+   * @throws BrokerError GROUP_NOT_FOUND
+   */
   async positions(groupName: string): Promise<readonly GroupPosition[]> {
     const consumers = await this.#consumersOf(groupName)
     return Promise.all(
@@ -143,7 +147,8 @@ export class ConsumerGroups {
   }
 
   /**
-   * Creates a group's consumer. It gets its name last, so that members find it only once it is at its start position.
+   * Creates the consumer that a new consumer group's members share. The group name is assigned last, so that other
+   * members find the consumer only once it is at its start position.
    */
   async #found(registration: GroupRegistration): Promise<ConsumerInfo> {
     const { topic, groupName } = registration
@@ -169,7 +174,10 @@ export class ConsumerGroups {
   }
 }
 
-/** The order cannot change, because the partitions track unfinished messages differently for each order. */
+/**
+ * Checks that new settings are valid for a consumer group. The `order` setting cannot change, because the partitions
+ * track unacknowledged messages differently for each order.
+ */
 function checkChange(consumer: ConsumerInfo, settings: NamedSettings): void {
   const from = consumer.leases?.order ?? 'any'
   const to = settings.order ?? from

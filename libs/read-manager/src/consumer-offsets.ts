@@ -14,7 +14,10 @@ const OTHERS_HEAR_MS = 50
 
 const LEASE_COUNT_FIELDS = ['undelivered', 'leased', 'backing_off', 'blocked', 'parked'] as const
 
-/** The unfinished messages of a consumer with `ack: each`, by state, in the field names of the API. */
+/**
+ * The number of unacknowledged messages of a consumer with `ack: each`, by state, under the field names of the HTTP
+ * API.
+ */
 type LeaseCountFields = Readonly<Partial<Record<(typeof LEASE_COUNT_FIELDS)[number], number>>>
 
 /** A consumer's position in one partition. */
@@ -29,7 +32,10 @@ export interface PartitionPosition extends LeaseCountFields {
   readonly lag: number
 }
 
-/** Sums the counts over all partitions. A count that any partition lacks is omitted. */
+/**
+ * Sums a consumer's lag and its message counts by state over all partitions. A count that any partition lacks is
+ * omitted.
+ */
 export function totalsOf(
   partitions: readonly PartitionPosition[],
 ): LeaseCountFields & { readonly lag: number } {
@@ -39,7 +45,7 @@ export function totalsOf(
   return { lag: sum('lag'), ...Object.fromEntries(known.map((field) => [field, sum(field)])) }
 }
 
-/** Registers consumers, and reads and moves their cursors. */
+/** Registers consumers, and reads and moves their offsets (cursors). */
 export class ConsumerOffsets {
   readonly #directory: ConsumerDirectory
   readonly #metadata: Pick<MetadataFollower, 'state' | 'refresh' | 'propose'>
@@ -129,8 +135,9 @@ export class ConsumerOffsets {
   }
 
   /**
-   * Moves the cursor past `offset`, never backwards, and returns the new cursor. @throws BrokerError
-   * OFFSET_OUT_OF_RANGE
+   * Acknowledges a partition's messages up to `offset`, by moving the consumer's cursor past it, never backwards.
+   * Returns the new cursor.
+   * @throws BrokerError OFFSET_OUT_OF_RANGE
    */
   async acknowledge(
     call: ConsumerIdentity & { readonly partition: number; readonly offset: number },
@@ -147,7 +154,10 @@ export class ConsumerOffsets {
     return { partition: partition.name, cursor }
   }
 
-  /** Moves the cursor in one partition, or in all when none is named. @throws BrokerError OFFSET_OUT_OF_RANGE */
+  /**
+   * Moves a consumer's offset in one partition, or in all partitions when none is named.
+   * @throws BrokerError OFFSET_OUT_OF_RANGE
+   */
   async seek(
     call: ConsumerIdentity & { readonly partition: number | undefined; readonly target: SeekTarget },
   ): Promise<readonly { readonly partition: string; readonly cursor: number }[]> {
@@ -165,14 +175,14 @@ export class ConsumerOffsets {
   }
 
   /**
-   * Returns the consumer's position in every partition. It fails unless all respond, because a partial sum would be
-   * wrong.
+   * Returns a consumer's offset and lag in every partition. It fails unless all partitions respond, because a partial
+   * total would be wrong.
    */
   async lag(call: ConsumerIdentity): Promise<readonly PartitionPosition[]> {
     return this.lagOf(await this.#consumer(call))
   }
 
-  /** Like `lag`, but does not count as activity of the consumer. */
+  /** Returns a consumer's offset and lag in every partition, without recording the consumer as active. */
   async lagOf({ id, topic, ack }: ConsumerInfo): Promise<readonly PartitionPosition[]> {
     const partitions = await this.#directory.partitionsOfNow(topic)
     return Promise.all(

@@ -5,7 +5,10 @@ import { type HttpServiceOptions, relayedCalls, strangerLog } from '@sluice/serv
 import { consumeResponse } from './consume-response.js'
 import type { ConsumeService } from './consume-service.js'
 
-/** Serves the consume requests that load balancers relay, with the same responses as over HTTP. */
+/**
+ * Serves the consume requests that load balancers forward over multiplexed (relay) connections, with the same responses
+ * as over HTTP.
+ */
 export function relayedConsume(
   parts: Pick<RelayServerOptions, 'nodeId' | 'credentials'> & {
     readonly consumeService: ConsumeService

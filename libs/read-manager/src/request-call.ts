@@ -54,7 +54,7 @@ export function streamClientOf(reply: FastifyReply): StreamClient {
   }
 }
 
-/** Wraps the HTTP client, which may disconnect before it receives its response. */
+/** Returns an object that tells whether, and when, the client of an HTTP request has disconnected. */
 export function callerOf(reply: FastifyReply): Caller {
   const { raw } = reply
   return {

@@ -92,7 +92,11 @@ function addConsumeRoutes(
     })
 }
 
-/** A consumer can name any topic for its dead letters, so its key must allow publishing there. @throws BrokerError FORBIDDEN */
+/**
+ * Checks that the caller's access key allows publishing to a custom dead-letter topic, because a consumer can name any
+ * topic for its dead letters.
+ * @throws BrokerError FORBIDDEN
+ */
 function checkDeadLetterTopic(
   topic: string,
   { deadLetterTopic }: NamedSettings,
@@ -102,7 +106,10 @@ function checkDeadLetterTopic(
     checkScope('publish', deadLetterTopic, caller)
 }
 
-/** @throws BrokerError FORBIDDEN */
+/**
+ * Checks that the caller's access key allows publishing to, or consuming from, a topic.
+ * @throws BrokerError FORBIDDEN
+ */
 function checkScope(verb: 'publish' | 'consume', topic: string, caller: Caller | undefined): void {
   if (caller?.grants.allow(`${verb}:{topic}`, [topic]) !== false) return
   const message = `${caller.name} does not allow this request, which needs the scope ${verb}:${topic}`

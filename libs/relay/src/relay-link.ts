@@ -17,13 +17,19 @@ export interface RelayLinkOptions {
   readonly random: Random
   /** The credentials with which this load balancer and the managers authenticate each other. */
   readonly credentials?: RpcCredentials | undefined
-  /** Called when the manager and this load balancer share no cluster secret. It is called once until that changes. */
+  /**
+   * Called when a connection fails because the manager and this load balancer share no cluster secret. Repeated
+   * failures for that reason are reported only once.
+   */
   readonly onUntrusted?: (error: RpcError) => void
 }
 
 const UNDELIVERED_TIMEOUT_MS = 5000
 
-/** A load balancer's connection to one manager. It reconnects automatically until it is closed. */
+/**
+ * A load balancer's multiplexed connection to one manager, over which it forwards client requests. It reconnects
+ * automatically until it is closed.
+ */
 export class RelayLink {
   readonly #link: RpcLink
 
@@ -38,12 +44,18 @@ export class RelayLink {
     })
   }
 
-  /** Always false for a manager whose version accepts requests only over HTTP. */
+  /**
+   * Whether the connection to the manager is open. Always false for a manager whose version accepts requests only over
+   * HTTP.
+   */
   get connected(): boolean {
     return this.#link.connected
   }
 
-  /** @throws RpcError if the manager did not respond. Its outcome says whether the request may have taken effect. */
+  /**
+   * Forwards a client's request to the manager, and returns the manager's response.
+   * @throws RpcError if the manager did not respond. Its outcome says whether the request may have taken effect.
+   */
   async call(call: RelayedCall, timeoutMs: number): Promise<RelayedResponse> {
     return decodeRelayedResponse(
       await this.#link.request(RelayMethod.CALL, encodeRelayedCall(call), { timeoutMs }),
@@ -57,14 +69,21 @@ export class RelayLink {
     this.#link.send(RelayMethod.CALLER_LEFT, payload)
   }
 
-  /** Tells the manager among how many managers this load balancer distributes the same kind of requests. */
+  /**
+   * Tells the manager how many managers of its kind share this load balancer's requests, so that it can enforce its
+   * share of each rate limit.
+   */
   tellManagerCount(count: number): void {
     const payload = new Uint8Array(4)
     new DataView(payload.buffer).setUint32(0, count, true)
     this.#link.send(RelayMethod.MANAGER_COUNT, payload)
   }
 
-  /** Reports that the response with this receipt did not reach the client. @throws RpcError if the report failed */
+  /**
+   * Tells the read manager that a consume response did not reach its client, so that the messages which `receipt`
+   * identifies are requeued.
+   * @throws RpcError if the report failed
+   */
   async undelivered(receipt: Uint8Array): Promise<void> {
     await this.#link.request(RelayMethod.UNDELIVERED, receipt, { timeoutMs: UNDELIVERED_TIMEOUT_MS })
   }

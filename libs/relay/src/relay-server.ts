@@ -11,14 +11,20 @@ import { arrivalsSeen, endedWithin, messageOf, TurnoverMap } from '@sluice/found
 import { FRAME_LIMITS } from './frame-limits.js'
 import { RelayMethod } from './relay-method.js'
 
-/** The client that waits for the response to a relayed request, and may disconnect before it arrives. */
+/**
+ * The client that waits for the response to a request that a load balancer has forwarded. It may disconnect before the
+ * response arrives.
+ */
 export interface RelayedCaller {
   readonly gone: boolean
   /** Calls `listener` once when the client disconnects. */
   onGone(listener: () => void): void
 }
 
-/** Returns a response for every request, including failures. An exception is a bug. */
+/**
+ * Serves a client request that a load balancer has forwarded. It returns a response even for a failure; an exception is
+ * a bug.
+ */
 export type RelayHandler = (call: RelayedCall, caller: RelayedCaller) => Promise<RelayedResponse>
 
 export interface RelayServerOptions {
@@ -27,7 +33,7 @@ export interface RelayServerOptions {
   /** The credentials with which this manager and the load balancers authenticate each other. */
   readonly credentials?: RpcCredentials | undefined
   readonly handle: RelayHandler
-  /** Called when the response with this receipt did not reach its client. */
+  /** Called when a consume response did not reach its client. `receipt` identifies the messages to requeue. */
   readonly undelivered: (receipt: Uint8Array) => void
   /** Called with the number of managers, including this one, among which a load balancer distributes requests. */
   readonly onManagerCount?: (count: number) => void

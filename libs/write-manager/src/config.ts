@@ -22,7 +22,10 @@ export interface WriteManagerConfig extends ManagerConfig {
   /** The maximum size of the records in one batch, in bytes. */
   readonly batchBytesMax: number
   readonly batchRecordsMax: number
-  /** The maximum bytes queued for one partition, and for the whole process. More is rejected with OVERLOADED. */
+  /**
+   * The maximum bytes of messages queued for one partition; `queueBytesMax` is the limit for the whole process. Produce
+   * requests beyond either limit are rejected with OVERLOADED.
+   */
   readonly partitionQueueBytesMax: number
   readonly queueBytesMax: number
 }

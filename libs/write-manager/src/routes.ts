@@ -31,7 +31,7 @@ const DESCRIPTION = {
   calls: OPERATIONS.map(({ method, path }) => `${method} ${path}`),
 } as const
 
-/** Paths that describe this process, and so do not need the cluster metadata. */
+/** The URL paths whose responses describe only this process, and so do not need the cluster metadata. */
 const OWN_PATHS: ReadonlySet<string | undefined> = new Set(['/', '/clock', '/health/live', '/health/ready'])
 
 export function addRoutes(app: FastifyInstance, parts: RouteParts): void {

@@ -13,7 +13,7 @@ import {
 /** The settings that read and write managers have in common. */
 export interface ManagerConfig {
   readonly host: string
-  /** With 0, the operating system chooses a free port. */
+  /** The port to listen on. With 0, the operating system chooses a free port. */
   readonly port: number
   /** The name by which this process identifies itself to the brokers. */
   readonly id: string
@@ -26,10 +26,13 @@ export interface ManagerConfig {
   readonly publicAccess: PublicAccess
 }
 
-/** What differs between the two kinds of manager in their common settings. */
+/**
+ * What distinguishes a read manager from a write manager when their common settings are read: the component name, the
+ * environment variable names and the default port.
+ */
 export interface ManagerKind {
   readonly component: 'read-manager' | 'write-manager'
-  /** The names of the environment variables. */
+  /** The names of the environment variables that set the manager's host, port and id. */
   readonly settings: { readonly host: string; readonly port: string; readonly id: string }
   readonly defaultPort: number
 }

@@ -28,13 +28,13 @@ export interface ManagerDependencies {
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
-  /** If absent, requests are not traced. */
+  /** The distributed tracing of requests. If absent, requests are not traced. */
   readonly tracing?: Tracing | undefined
 }
 
-/** The components that every manager has. `clock` is the NTP-corrected clock. */
+/** The components that both read and write managers have. `clock` is the NTP-corrected clock. */
 export interface ManagerParts extends ManagerDependencies {
-  /** Closes in reverse order of registration, when the manager stops or fails to start. */
+  /** The cleanup functions, which run in reverse order of registration when the manager stops or fails to start. */
   readonly closers: Closers
   readonly time: ClockSync
   readonly metrics: Metrics
@@ -42,14 +42,17 @@ export interface ManagerParts extends ManagerDependencies {
   readonly access: AccessControl
 }
 
-/** The behaviour that is specific to one kind of manager. */
+/** The behaviour that is specific to either the read manager or the write manager. */
 export interface ManagerRole {
   readonly bodyLimitBytes: number
-  /** An additional readiness check, which runs once the metadata has arrived. */
+  /** An additional readiness check, which runs only after the manager has received the cluster metadata. */
   readonly ready?: HttpServiceOptions['ready']
-  /** Adds routes and protocols to the server. Closers that it registers run before the server closes. */
+  /**
+   * Adds routes and protocols to the manager's HTTP server. Cleanup functions that this method registers run before the
+   * server closes.
+   */
   serve(server: ManagerServer): void
-  /** Starts background work, just before the server listens. */
+  /** Starts the manager's background work, just before its HTTP server listens. */
   start(): void
 }
 
@@ -62,7 +65,9 @@ interface ManagerServer {
 export interface RunningManager {
   readonly app: FastifyInstance
   readonly port: number
-  /** Resolves with the error if the manager must not keep running. */
+  /**
+   * Resolves with an error if the manager has to exit, because it would serve a public address without access control.
+   */
   readonly failed: Promise<Error>
   stop(): Promise<void>
 }
@@ -70,7 +75,10 @@ export interface RunningManager {
 interface ManagerPlan {
   readonly kind: ManagerKind
   readonly config: ManagerConfig
-  /** Builds the manager's own components. Closers that it registers run after the server has closed. */
+  /**
+   * Builds the components that are specific to a read or write manager. Cleanup functions that it registers run after
+   * the HTTP server has closed.
+   */
   readonly createRole: (parts: ManagerParts) => ManagerRole
 }
 

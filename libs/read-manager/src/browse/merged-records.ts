@@ -31,13 +31,19 @@ export function mergeRecords(
   return keep === 'first' ? placed.slice(0, max) : placed.slice(-max)
 }
 
-/** Returns the running maximum of the timestamps, so that a prefix of the merged list is a prefix of each partition. */
+/**
+ * Returns the running maximum of one partition's timestamps. Sorting by these times keeps the offset order, so the
+ * first messages of a merged list are the first of each partition.
+ */
 function risingTimes(records: readonly StoredRecord[]): readonly number[] {
   let latest = -Infinity
   return records.map(({ timestamp }) => (latest = Math.max(latest, timestamp)))
 }
 
-/** Returns the running minimum from the end, so that a suffix of the merged list is a suffix of each partition. */
+/**
+ * Returns the running minimum of one partition's timestamps, computed from the last record backwards. Sorting by these
+ * times keeps the offset order, so the last messages of a merged list are the last of each partition.
+ */
 function timesBeforeLater(records: readonly StoredRecord[]): readonly number[] {
   let earliest = Infinity
   return records

@@ -16,7 +16,7 @@ interface BrowserParts {
   readonly timeoutMs: number
 }
 
-/** The range [from, to) of a partition that was scanned. */
+/** The offsets [from, to) of a partition that a browse request scanned, and the partition's start and end offsets. */
 interface LookedAt {
   readonly partition: string
   readonly start: number
@@ -37,11 +37,13 @@ export interface PartitionPlace {
   readonly end: number | null
 }
 
-/** A search for a key stops after this long, and reports the range that it scanned. */
+/**
+ * A search for messages with a given key stops after this many milliseconds, and reports the offsets that it scanned.
+ */
 const SEARCH_MS = 5000
-/** The approximate maximum size of a response, for all partitions together. */
+/** The approximate maximum size of a browse response, for all partitions together. */
 const RESPONSE_BYTES = 8 * 1024 * 1024
-/** The number of messages that one step of a search reads. */
+/** The number of messages that are read at a time while a partition is searched for a key. */
 const SEARCHED_AT_ONCE = 1000
 const SEARCHED_BYTES_AT_ONCE = 1024 * 1024
 
@@ -53,13 +55,17 @@ export class TopicBrowser {
     this.#parts = parts
   }
 
-  /** @throws BrokerError TOPIC_NOT_FOUND */
+  /**
+   * Returns the replicas, the leader, and the start and end offsets of each partition of a topic.
+   * @throws BrokerError TOPIC_NOT_FOUND
+   */
   async places(topic: TopicName): Promise<readonly PartitionPlace[]> {
     return Promise.all((await this.#all(topic)).map((partition) => this.#placeOf(partition)))
   }
 
   /**
-   * @returns the messages as comma-separated JSON objects, and the scanned range of each partition
+   * Reads one page of a topic's messages, without a consumer.
+   * @returns the messages as comma-separated JSON objects, and the scanned offset range of each partition
    * @throws BrokerError TOPIC_NOT_FOUND, PARTITION_NOT_FOUND; OFFSET_OUT_OF_RANGE for an offset past the end
    */
   async browse(
@@ -152,8 +158,8 @@ export class TopicBrowser {
   }
 
   /**
-   * Reads part of the range [first, last). Going forwards it reads a prefix. Going backwards it halves the range until
-   * the suffix fits into one response.
+   * Reads as many messages at offsets [first, last) of a partition as fit into one broker response. Going forwards, it
+   * reads from `first`. Going backwards, it halves the range until the messages up to `last` fit.
    */
   async #read(
     groupId: PartitionInfo['groupId'],
@@ -186,8 +192,8 @@ export class TopicBrowser {
 }
 
 /**
- * Returns the range from which the next page continues. It excludes messages that were found but did not fit the
- * response.
+ * Returns the scanned offset range of a partition, from which the client requests the next page. The range excludes
+ * messages that were found but did not fit into the response.
  */
 function lookedAt(
   { partition, start, from, to, end, records }: Found,

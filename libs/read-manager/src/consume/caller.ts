@@ -7,10 +7,16 @@ export interface Caller {
   onGone(listener: () => void): void
 }
 
-/** After a longer gap this process may have been paused, so it first processes pending disconnects. */
+/**
+ * If a client's connection was last checked more than this many milliseconds ago, this process may have been paused
+ * since. The next check then handles pending socket events first, so that it sees a disconnect.
+ */
 const HELD_UP_MS = 500
 
-/** Detects that a caller has disconnected, even if this process was paused and has not processed the disconnect yet. */
+/**
+ * Detects that the client of a consume request has disconnected, even if this process was paused and has not handled
+ * the socket event yet.
+ */
 export class CallerWatch {
   readonly #caller: Caller
   readonly #clock: Clock
@@ -21,12 +27,18 @@ export class CallerWatch {
     this.#clock = clock
   }
 
-  /** Whether a disconnect has been processed. It may be stale; see `isThere`. */
+  /**
+   * Whether the client is known to have disconnected. A recent disconnect may not be known yet; `isThere` checks for
+   * one.
+   */
   get gone(): boolean {
     return this.#caller.gone
   }
 
-  /** Returns whether the caller is still connected, after processing any I/O that arrived during a pause. */
+  /**
+   * Returns whether the client is still connected, after handling any socket events that arrived while this process was
+   * paused.
+   */
   async isThere(): Promise<boolean> {
     const now = this.#clock.monotonic()
     if (this.#lookedMs === undefined || now - this.#lookedMs > HELD_UP_MS) {

@@ -6,11 +6,16 @@ export interface ConsumeCall extends ConsumerIdentity {
   readonly messagesMax: number
   /** How long to wait for a message when there is none, in milliseconds. */
   readonly waitMs: number
-  /** The worker holds other messages, so it must not receive a last attempt. */
+  /**
+   * True if the worker is processing other messages. It then must not receive a message on its last delivery attempt,
+   * because those are processed alone.
+   */
   readonly hasOthers?: true | undefined
-  /** A last attempt is held back, and later messages are delivered ahead of it. */
+  /**
+   * True if a message on its last delivery attempt, which waits for an idle worker, may be overtaken by later messages.
+   */
   readonly defersLast?: true | undefined
-  /** The name of the group member, with `order: partition`. */
+  /** The name of the consumer group member that sends the request. Only used with `order: partition`. */
   readonly member: string | undefined
   /** 32 hex digits that are the same for all attempts of a request. A broker uses them to recognise a retry. */
   readonly requestId: string
@@ -24,7 +29,7 @@ export interface ConsumeCall extends ConsumerIdentity {
   readonly caller: Caller
 }
 
-/** A consume request as one pass over the partitions sees it. */
+/** The parameters of a consume request for one round of reads (a pass) over the topic's partitions. */
 export interface PassRequest extends Pick<
   ConsumeCall,
   'messagesMax' | 'hasOthers' | 'defersLast' | 'member' | 'requestId' | 'isRetry'

@@ -1,13 +1,15 @@
 import type { Settlement } from '@sluice/contracts'
 import type { Metrics } from '@sluice/service'
 
-/** The counters of this process for delivered, settled and dead-lettered messages. */
+/** The metric counters of this process for messages that were delivered, acked, nacked or dead-lettered. */
 export class DeliveryCounts {
-  /** Redeliveries are included. */
+  /** The number of messages delivered to consumers, including redeliveries. */
   deliveredMessages = 0
-  /** The size of the delivered messages as JSON. */
+  /** The total size of the delivered messages as JSON, in bytes. */
   deliveredBytes = 0
-  /** Leased messages by kind of settlement. */
+  /**
+   * The number of leased messages that workers have settled, by action, such as acknowledge, return (nack) or extend.
+   */
   readonly settled: Record<Settlement['kind'], number> = {
     acknowledge: 0,
     return: 0,
@@ -16,11 +18,11 @@ export class DeliveryCounts {
     reject: 0,
     park: 0,
   }
-  /** Messages that a timestamp-ordered consumer received after messages with later timestamps. */
+  /** The number of messages that a timestamp-ordered consumer received after messages with later timestamps. */
   lateMessages = 0
-  /** Messages that were moved to a dead-letter topic. */
+  /** The number of messages that were moved to a dead-letter topic. */
   deadLetters = 0
-  /** Failed attempts to move a message to a dead-letter topic. They are retried. */
+  /** The number of failed attempts to move a message to a dead-letter topic. Failed moves are retried. */
   deadLetterFailures = 0
 
   delivered(messages: number, bytes: number): void {

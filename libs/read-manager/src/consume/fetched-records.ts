@@ -15,7 +15,8 @@ interface MessageRange {
 }
 
 /**
- * Decodes the records of a fetch response, in order: all of [from, to) that compaction has not removed.
+ * Decodes the records of a fetch response, in order: those at the response's offsets [from, to) that compaction has not
+ * removed.
  * @throws BrokerError CORRUPT_BATCH when a batch does not match its checksum or a record is missing
  */
 export function recordsOf(response: FetchResponse): readonly StoredRecord[] {
@@ -23,7 +24,7 @@ export function recordsOf(response: FetchResponse): readonly StoredRecord[] {
 }
 
 /**
- * Decodes the records of each range from a list of batches.
+ * Decodes record batches, and returns the records in each of the given offset ranges.
  * @param ranges in offset order, like the batches
  * @throws BrokerError CORRUPT_BATCH when a batch does not match its checksum or a record is missing
  */
@@ -44,7 +45,10 @@ function checkedRecords(
   ranges: readonly MessageRange[],
 ): readonly (readonly StoredRecord[])[] {
   const found = ranges.map((): StoredRecord[] => [])
-  /** The index of the first incomplete range, and the next offset that it needs. */
+  /**
+   * The index of the first offset range whose records are not all decoded yet. `next` is the next offset that this
+   * range needs.
+   */
   let at = 0
   let next = ranges[0]?.from ?? 0
   const skipFull = (): void => {

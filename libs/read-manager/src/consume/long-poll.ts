@@ -3,10 +3,13 @@ import { TurnoverList } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
 import type { CallerWatch } from './caller.js'
 
-/** Calls `wake` when another pass may find messages. Returns the functions that stop watching. */
+/**
+ * Starts watching for messages for a waiting consumer, and calls `wake` when there may be some. Returns the functions
+ * that stop watching.
+ */
 export type Watch = (wake: () => void) => readonly (() => void)[]
 
-/** Lets consume requests and streams of every mode wait for messages. */
+/** Lets consume requests and message streams wait for new messages, whatever the consumer's ack mode. */
 export class LongPoll {
   readonly #metadata: Pick<MetadataFollower, 'onChange' | 'state'>
   readonly #waiting = new TurnoverList<() => void>()
@@ -16,21 +19,21 @@ export class LongPoll {
     this.#metadata = metadata
   }
 
-  /** True when this process is stopping: requests no longer wait. */
+  /** True when this process is stopping, so that consume requests no longer wait for messages. */
   get isStopped(): boolean {
     return this.#isStopped
   }
 
-  /** Ends every wait. */
+  /** Ends all long polls, and keeps later requests from waiting. */
   stop(): void {
     this.#isStopped = true
     for (const wake of this.#waiting) wake()
   }
 
   /**
-   * Resolves when there may be messages, when the consumer or the number of partitions has changed, when the caller has
-   * disconnected, or after the timeout.
-   * @param consumer the consumer's metadata during the last pass
+   * Waits until there may be messages for a consumer, the consumer is paused, resumed or removed, the number of
+   * partitions changes, the client disconnects, or the timeout expires.
+   * @param consumer the consumer's metadata when its partitions were last read
    */
   wait(
     { id, topic, isPaused }: ConsumerInfo,

@@ -5,22 +5,35 @@ import type { PartitionInfo } from '@sluice/metadata'
  */
 type AskEmpty = (partition: PartitionInfo, timeoutMs: number) => Promise<boolean>
 
-/** With fewer partitions left, fetching from each of them is just as fast. */
+/**
+ * The minimum number of remaining partitions for which a consume request checks in parallel which are empty. With
+ * fewer, fetching from each in turn is just as fast.
+ */
 const PARTITIONS_MIN = 3
-/** The number of partitions in the first look-ahead, and the factor by which each further one grows. */
+/**
+ * The number of partitions in a consume request's first parallel check for empty partitions, and the factor by which
+ * each further check grows.
+ */
 const GROWTH = 4
 const PARTITIONS_MAX = 64
-/** A partition that takes longer to respond is treated as non-empty. In milliseconds. */
+/**
+ * The timeout for asking a partition whether it is empty, in milliseconds. A partition that takes longer is treated as
+ * non-empty.
+ */
 const TIMEOUT_MS = 500
 
 /**
- * Finds the empty partitions of one pass concurrently. A pass fetches from one partition at a time, so that it takes no
- * more messages than its response can hold. Without look-ahead, each empty partition would add a quorum round trip.
+ * Checks in parallel which partitions are empty, so that a consume request can skip them. The request fetches from one
+ * partition at a time, so that it takes no more messages than its response can hold. Without this check, each empty
+ * partition would add a quorum round trip.
  */
 export class LookAhead {
   readonly #askEmpty: AskEmpty
   readonly #timeoutMs: number
-  /** The results by Raft group. Created on first use, because most passes need no look-ahead. */
+  /**
+   * Whether each checked partition is empty, by Raft group id. Created on first use, because most consume requests
+   * check none.
+   */
   #responses: Map<number, Promise<boolean>> | undefined
   #count = GROWTH
 
@@ -36,7 +49,10 @@ export class LookAhead {
     return this.#responses?.get(groupId)
   }
 
-  /** Checks the partitions after index `place`. That partition was empty, so the following ones probably are too. */
+  /**
+   * Starts checking whether the partitions after index `place` are empty. The partition at that index was empty, so the
+   * following ones probably are too.
+   */
   lookBehind(partitions: readonly PartitionInfo[], place: number): void {
     const next = place + 1
     if (partitions.length - next < PARTITIONS_MIN || this.isEmpty(partitions[next]!) !== undefined) return

@@ -11,17 +11,17 @@ const ESCAPES: readonly (Uint8Array | undefined)[] = Array.from({ length: 256 },
     ? Buffer.from(JSON.stringify(String.fromCharCode(byte)).slice(1, -1), 'latin1')
     : undefined,
 )
-/** 1 for each byte that needs an escape sequence. */
+/** A lookup table by byte value: 1 if the byte needs an escape sequence in a JSON string. */
 const IS_ESCAPED = Uint8Array.from(ESCAPES, (escape) => (escape === undefined ? 0 : 1))
 const ESCAPE_BYTES_MAX = 6
 const FIRST_BYTES = 1024
-/** The space reserved before the first message, for the start of the response. */
+/** The bytes reserved in the buffer before the first message, for the start of the JSON response. */
 const HEAD_BYTES = 64
-/** The space expected after the last message, for the end of the response. */
+/** The bytes expected in the buffer after the last message, for the end of the JSON response. */
 const TAIL_BYTES = 256
 const ZERO = 0x30
 const INT32_MAX = 0x7fff_ffff
-/** 1 for the bytes that are not ASCII, or need an escape. */
+/** A lookup table by byte value: 1 if the byte is not ASCII, or needs an escape sequence in a JSON string. */
 const IS_SPECIAL = IS_ESCAPED.map((isEscaped, byte) => (byte < 0x80 ? isEscaped : 1))
 const MESSAGE_HEAD = Buffer.from(',"message":"')
 const KEY_HEAD = Buffer.from(',"key":"')
@@ -38,7 +38,7 @@ export class MessageJson {
   /** The end position of each message in the buffer. */
   readonly #ends: number[] = []
   #partition = ''
-  /** The cached JSON prefix of the messages of `#partition`. */
+  /** The cached start of a message's JSON object, which is the same for all messages of the partition `#partition`. */
   #head = NOTHING
   #timestamp = Number.NaN
   /** The cached JSON field for `#timestamp`, which the messages of one produce request share. */
@@ -52,12 +52,12 @@ export class MessageJson {
     return this.#length - HEAD_BYTES
   }
 
-  /** The messages as comma-separated JSON objects. The view is valid until the next `add`. */
+  /** The messages as comma-separated JSON objects. The buffer is valid only until the next message is added. */
   get bytes(): Buffer {
     return this.#bytes.subarray(HEAD_BYTES, this.#length)
   }
 
-  /** The JSON of each message. The views are valid until the next `add`. */
+  /** The JSON of each message. The buffers are valid only until the next message is added. */
   get each(): readonly Buffer[] {
     // Skips the comma between two messages.
     return this.#ends.map((end, i) =>
@@ -65,24 +65,31 @@ export class MessageJson {
     )
   }
 
-  /** Wraps the messages in a prefix and a suffix without copying them. The object must not be used afterwards. */
+  /**
+   * Returns a response body that has the serialised messages between `head` and `tail`, without copying the messages.
+   * This serialiser must not be used afterwards.
+   */
   finishList(head: string, tail: string): Buffer {
     return this.#enclose(head, HEAD_BYTES, tail)
   }
 
-  /** Like `finishList`, but wraps the fields of a single message, without its braces. */
+  /**
+   * Returns a response body that has the JSON fields of the only message, without its braces, between `head` and
+   * `tail`. This serialiser must not be used afterwards.
+   */
   finishFields(head: string, tail: string): Buffer {
-    invariant(this.count === 1, 'there is one message')
+    invariant(this.count === 1, 'a single-message response has exactly one message')
     this.#length--
     return this.#enclose(head, HEAD_BYTES + 1, tail)
   }
 
-  /** Reserves space for records of this total size. */
+  /** Reserves buffer space for records of this total size, in bytes. */
   expect(sizeBytes: number): void {
     this.#reserve(sizeBytes + TAIL_BYTES)
   }
 
   /**
+   * Appends a message's JSON object to the buffer.
    * @param partition the partition's name, such as `orders.1`
    * @param more additional JSON fields, each preceded by a comma
    */
@@ -147,8 +154,8 @@ export class MessageJson {
   }
 
   /**
-   * Writes UTF-8 bytes from index `from` as the content of a JSON string. Space for the unescaped bytes is already
-   * reserved.
+   * Writes the UTF-8 bytes of `value` from index `from` as the content of a JSON string, with escape sequences. The
+   * caller has already reserved buffer space for the unescaped bytes.
    */
   #escape(value: Uint8Array, from: number): void {
     let bytes = this.#bytes

@@ -5,8 +5,8 @@ import { delay, TurnoverList } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
 
 /**
- * Long-polls a partition's leader for a number that only grows. It returns once the number exceeds `mark`, or after
- * `waitMs`.
+ * Long-polls a partition's leader for a number that only grows, such as the partition's end offset. Returns that number
+ * once it exceeds `mark`, or after `waitMs`.
  */
 type Poll = (
   mark: number,
@@ -24,7 +24,10 @@ interface Watch {
   reached: number
 }
 
-/** One request to a broker waits at most this long. It is sent again while there are waiters. */
+/**
+ * The duration of one long poll to a partition's leader, in milliseconds. The poll is repeated while consume requests
+ * are waiting.
+ */
 const POLL_MS = 5000
 const RETRY_MS = 200
 
@@ -44,7 +47,7 @@ export class PartitionWatch {
     setMaxListeners(0, this.#closing.signal)
   }
 
-  /** Calls `wake` once there is a message at `offset` or after it. */
+  /** Calls `wake` once the partition has a message at `offset` or after it. */
   onMessage(groupId: number, offset: number, wake: () => void): () => void {
     return this.#wait(groupId, offset, wake, (mark, options) =>
       this.#partitions.awaitEnd(toGroupId(groupId), mark, options),

@@ -10,51 +10,70 @@ import { MessageJson } from './message-json.js'
 import type { ServedPartitions } from './served-partitions.js'
 import type { SuspectPartitions } from './suspect-partitions.js'
 
-/** The components that all passes of a process share. */
+/** The components and limits that all consume requests of this process share when they read a topic's partitions. */
 export interface PassParts {
   readonly directory: Pick<ConsumerDirectory, 'partitions' | 'partitionsOfNow'>
   readonly served: ServedPartitions
   readonly suspects: SuspectPartitions
   readonly clock: Clock
   readonly limits: {
-    /** The timeout for all partitions together, in milliseconds. */
+    /** The timeout for reading all partitions of a topic together, in milliseconds. */
     readonly timeoutMs: number
-    /** How long one partition may keep the others waiting, in milliseconds. */
+    /** How long a consume request waits for one partition before it reads the others, in milliseconds. */
     readonly partitionTimeoutMs: number
-    /** Approximate size of one response. */
+    /** The approximate maximum size of the messages in one consume response, in bytes. */
     readonly responseBytesMax: number
   }
 }
 
-/** The operations through which a consume mode reads from a partition. */
+/**
+ * The operations with which a consume request reads from a partition. Their implementation depends on the consumer's
+ * ack mode.
+ */
 export interface PartitionSource {
-  /** Adds the partition's next messages to the pass. @returns true when the broker stopped early, and may have more */
+  /**
+   * Adds the partition's next messages to the consume response.
+   * @returns true when the broker stopped early, and may have more messages
+   */
   take(partition: PartitionInfo, timeoutMs: number): Promise<boolean>
   /** Checks whether the partition is empty, without consuming anything. */
   isEmpty(partition: PartitionInfo, timeoutMs: number): Promise<boolean>
-  /** A partition is not read while messages are being requeued in it, because those messages come first. */
+  /**
+   * Tells whether undelivered messages are being requeued in a partition. The partition is not read meanwhile, because
+   * those messages must be delivered first.
+   */
   readonly requeues?: {
     isPending(partition: PartitionInfo): boolean
-    /** Resolves when the requeues that are pending now have ended, or after the timeout. */
+    /**
+     * Resolves when the partition's currently pending requeues of undelivered messages have ended, or after the
+     * timeout.
+     */
     ended(partition: PartitionInfo, timeoutMs: number): Promise<void>
   }
 }
 
-/** The shortest timeout of a second request to a partition, in milliseconds. */
+/** The minimum timeout when a consume request retries a partition that failed, in milliseconds. */
 export const RETRY_MS_MIN = 500
 
 /**
- * One pass over a topic's partitions, for any consume mode. It owns the response, the deadline and the set of failed
- * partitions. It ends with messages, with proof that every partition is empty, or with a failure.
+ * One round of reads (a pass) over a topic's partitions for a consume request, in any ack mode. It holds the response,
+ * the deadline and the set of failed partitions. It ends with messages, with proof that every partition is empty, or
+ * with a failure.
  */
 export class Pass {
   readonly request: PassRequest
   readonly messages = new MessageJson()
-  /** Messages that were deleted before the consumer read them, by partition name. */
+  /** The number of messages that were deleted before the consumer read them, by partition name. */
   readonly skipped = new Map<string, number>()
-  /** Raft groups that may have delivered messages in responses that were lost. */
+  /**
+   * The Raft group ids of the partitions whose responses were lost, and which may therefore have marked messages as
+   * delivered.
+   */
   readonly inDoubt = new Set<number>()
-  /** Raft groups that did not report which messages an earlier attempt of the request received. */
+  /**
+   * The Raft group ids of the partitions that failed to report which messages they delivered to an earlier attempt of
+   * this consume request.
+   */
   readonly notLookedUp = new Set<number>()
   readonly #parts: PassParts
   readonly #deadline: number
@@ -73,8 +92,8 @@ export class Pass {
   }
 
   /**
-   * The error that keeps the pass from reporting the topic as empty. Undefined if every queried partition has
-   * responded.
+   * The error that keeps the consume request from reporting the topic as empty. Undefined if every queried partition
+   * has responded.
    */
   get failure(): Error | undefined {
     return this.#fatal ?? this.#unfinished.values().next().value?.error
@@ -93,7 +112,10 @@ export class Pass {
     return this.#deadline - this.#parts.clock.monotonic()
   }
 
-  /** True when no further partition should be queried. */
+  /**
+   * True when the consume request should query no further partition: it was stopped, its client has disconnected, or
+   * its deadline has passed.
+   */
   get isOver(): boolean {
     return this.#isStopped || this.request.caller.gone || this.timeLeftMs <= 0
   }
@@ -109,14 +131,17 @@ export class Pass {
     }
   }
 
-  /** Returns the options for a fetch or lease request, which is not retried once the caller has disconnected. */
+  /**
+   * Returns the options for a fetch or lease request to a partition: the timeout, and a check that prevents retries
+   * once the client has disconnected.
+   */
   within(timeoutMs: number): { readonly timeoutMs: number; readonly isWanted: () => Promise<boolean> } {
     return { timeoutMs: Math.max(timeoutMs, 1), isWanted: () => this.request.caller.isThere() }
   }
 
   /**
-   * Identifies the deliveries from some partitions, by default those in the response, so that any read manager can
-   * requeue them.
+   * Returns a receipt that identifies the messages which some partitions delivered to this consume request, so that any
+   * read manager can requeue them. By default it covers the partitions whose messages are in the response.
    */
   receipt(groupIds: ReadonlySet<number> = this.#delivered): DeliveryReceipt | undefined {
     const { consumer, requestId, tryNumber } = this.request
@@ -124,20 +149,27 @@ export class Pass {
     return { consumerId: consumer.id, requestId, tryNumber, groupIds: [...groupIds] }
   }
 
-  /** Adds a message to the response. @param fields further JSON fields, each with a comma before it */
+  /**
+   * Adds a message to the consume response.
+   * @param fields further JSON fields, each with a comma before it
+   */
   add(partition: PartitionInfo, record: StoredRecord, fields?: string): void {
     this.messages.add(partition.name, record, fields)
     this.#bytesLeft -= sizeOfRecord(record)
   }
 
-  /** Records that a partition has delivered messages: the consumer's next pass starts after it. */
+  /**
+   * Records that a partition has delivered messages, so that the consumer's next request starts at the following
+   * partition.
+   */
   delivered({ groupId, number }: PartitionInfo): void {
     this.#delivered.add(groupId)
     this.#parts.served.served(this.request.consumer.id, number)
   }
 
   /**
-   * Ends the pass without querying further partitions. @param fatal an error that takes precedence over other failures
+   * Stops the consume request from querying further partitions.
+   * @param fatal an error that takes precedence over other failures
    */
   stop(fatal?: Error): void {
     this.#isStopped = true
@@ -145,8 +177,8 @@ export class Pass {
   }
 
   /**
-   * Queries all partitions concurrently about an earlier attempt of the request. Returns the responses in partition
-   * order.
+   * Queries all partitions concurrently about the messages that an earlier attempt of this consume request received.
+   * Returns the successful responses in partition order.
    */
   async lookUp<T>(
     ask: (partition: PartitionInfo) => Promise<T>,
@@ -163,8 +195,8 @@ export class Pass {
   }
 
   /**
-   * Visits the topic's partitions, and then any newly added ones if the others are empty. It does nothing for a paused
-   * consumer.
+   * Calls `visit` with the topic's partitions. If they are all empty, refreshes the metadata and calls `visit` with any
+   * newly added partitions. Does nothing for a paused consumer.
    */
   async visitAll(visit: (partitions: readonly PartitionInfo[]) => Promise<void>): Promise<void> {
     const { directory } = this.#parts
@@ -182,8 +214,8 @@ export class Pass {
   }
 
   /**
-   * Takes messages from one partition at a time until the response is full. If none has any, failed partitions are
-   * retried.
+   * Takes messages from one partition at a time until the consume response is full. If no partition has messages, the
+   * partitions that failed are retried.
    */
   async takeInTurn(partitions: readonly PartitionInfo[], source: PartitionSource): Promise<void> {
     const { served, suspects } = this.#parts
@@ -200,8 +232,8 @@ export class Pass {
   }
 
   /**
-   * Sends a request to a partition, and records its failure instead of throwing it.
-   * @param delivers the request takes messages, so the partition is in doubt when the response is lost
+   * Sends a request to a partition, and records a failure instead of throwing it.
+   * @param delivers true if the request consumes messages, which may then have to be requeued if its response is lost
    */
   async ask<T>(
     partition: PartitionInfo,
@@ -252,7 +284,7 @@ export class Pass {
     }
   }
 
-  /** Retries the failed partitions, which share the remaining time. */
+  /** Retries reading the partitions that failed, and divides the consume request's remaining time among them. */
   async #retryFailed(source: PartitionSource): Promise<void> {
     const { requeues } = source
     const failed = [...this.#unfinished.keys()]
@@ -295,7 +327,7 @@ export function isGone(error: unknown): boolean {
   )
 }
 
-/** True when the failed request may have taken messages. */
+/** True when a failed fetch or lease request may nevertheless have marked messages as delivered. */
 export function isInDoubt(error: unknown): boolean {
   return error instanceof BrokerError ? error.outcome === 'unknown' : true
 }

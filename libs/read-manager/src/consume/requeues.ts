@@ -13,9 +13,12 @@ interface Pending {
 const PENDING_MAX = 10_000
 const TRY_MS = 5000
 const RETRY_MS = 200
-/** A partition that is unavailable for this long is lost permanently, or needs an operator. */
+/**
+ * How long a requeue of undelivered messages is retried, in milliseconds. A partition that is unavailable for this long
+ * is lost permanently, or needs an operator.
+ */
 const GIVE_UP_MS = 10 * 60_000
-/** How long `close` waits for pending requeues. */
+/** How long a shutdown waits for pending requeues of undelivered messages, in milliseconds. */
 const CLOSE_MS = 2000
 
 /**
@@ -28,7 +31,7 @@ export class Requeues {
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #closing = new AbortController()
-  /** The pending requeues, by consumer id. */
+  /** The pending requeues of undelivered messages, by consumer id. */
   readonly #pending = new Map<number, Set<Pending>>()
   #count = 0
   #closed = false
@@ -56,13 +59,16 @@ export class Requeues {
     pending.done = this.#carryOut(pending)
   }
 
-  /** Requeues a whole delivery, whichever read manager made it. */
+  /** Requeues all messages of an undelivered consume response, whichever read manager sent it. */
   addDelivery({ groupIds, consumerId, requestId, tryNumber }: DeliveryReceipt): void {
     for (const groupId of groupIds)
       this.add({ consumerId, groupId, requestId, from: 0, attempt: tryNumber, orEarlier: false })
   }
 
-  /** Returns whether this consumer has a pending requeue in this partition. Later messages have to wait for it. */
+  /**
+   * Returns whether undelivered messages of this consumer are being requeued in this partition. Later messages must not
+   * be delivered until that has finished.
+   */
   isPending(consumerId: number, groupId: number): boolean {
     for (const { call } of this.#pending.get(consumerId) ?? []) if (call.groupId === groupId) return true
     return false
@@ -77,7 +83,10 @@ export class Requeues {
     )
   }
 
-  /** Waits for the consumer's pending requeues, until the newest of them is `ageMs` milliseconds old. */
+  /**
+   * Waits until the consumer's undelivered messages have been requeued, but at most until the newest pending requeue is
+   * `ageMs` milliseconds old.
+   */
   async settled(consumerId: number, ageMs: number): Promise<void> {
     const pending = this.#pending.get(consumerId)
     if (pending === undefined) return
@@ -127,7 +136,10 @@ export class Requeues {
     }
   }
 
-  /** Logs a failed requeue. Only a retry with the same request id can still receive the messages. */
+  /**
+   * Logs that undelivered messages could not be requeued. Only a retry of the consume request with the same request id
+   * can still receive them.
+   */
   #lost({ consumerId, groupId, requestId }: ReleaseCall, reason: string): void {
     this.#logger.warn({ consumerId, groupId, requestId, reason }, 'messages could not be requeued')
   }

@@ -1,4 +1,7 @@
-/** The maximum number of consumers to remember. An evicted consumer starts its next pass at the first partition. */
+/**
+ * The maximum number of consumers whose round-robin position among the partitions is remembered. An evicted consumer's
+ * next request starts at the first partition.
+ */
 const CONSUMERS_MAX = 50_000
 
 /** Remembers the partition that last served each consumer, so that its partitions are read in round-robin order. */
@@ -12,10 +15,10 @@ export class ServedPartitions {
   }
 
   /**
-   * Returns the partitions in the order for the consumer's next pass. It starts after the last served partition, and
-   * moves those for which `isLast` is true to the end, because they have failed recently.
-   *
+   * Returns the partitions in the order in which the consumer's next request reads them, starting after the partition
+   * that served it last.
    * @param partitions sorted by number
+   * @param isLast true for a partition that has failed recently, which is moved to the end
    */
   order<T extends { readonly number: number }>(
     consumerId: number,

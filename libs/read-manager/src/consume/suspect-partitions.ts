@@ -1,6 +1,9 @@
 import type { Clock } from '@sluice/foundation'
 
-/** How long a failed partition is queried after all others, in milliseconds. */
+/**
+ * For this many milliseconds after a partition has failed to respond, consume requests query it after all other
+ * partitions.
+ */
 const SUSPECT_MS = 2000
 
 /** The partitions whose leaders have recently failed to respond. */

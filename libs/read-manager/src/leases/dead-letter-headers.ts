@@ -8,8 +8,8 @@ import {
 } from '@sluice/domain'
 
 /**
- * Headers that describe a dead letter to its consumers. Producers can set them too, so a redrive does not trust them
- * alone.
+ * The names of the headers that tell consumers where a dead letter came from and why it failed. Producers can set these
+ * headers too, so a redrive does not trust them alone.
  */
 export const DEAD_LETTER_HEADERS = {
   topic: 'dead-letter-topic',
@@ -25,17 +25,23 @@ export const DEAD_LETTER_HEADERS = {
 
 const NAMES: ReadonlySet<string> = new Set([...Object.values(DEAD_LETTER_HEADERS), ORIGIN_HEADER])
 
-/** Returns the message's own headers, without those of its batch and those of a dead letter. */
+/**
+ * Returns the headers that the producer set on a message, without Sluice's internal batch headers and the dead-letter
+ * headers.
+ */
 export function messageHeaders({ headers }: RecordData): readonly RecordHeader[] {
   return headers.filter((header) => !isBatchHeader(header) && !NAMES.has(header.key))
 }
 
-/** @param partition the name of the partition that the message came from; empty when it is not a dead letter */
+/**
+ * Returns the internal header that proves that Sluice wrote a dead letter, and names its source partition.
+ * @param partition the name of the partition that the message came from; empty when the message is not a dead letter
+ */
 export function originHeader(partition: string): RecordHeader {
   return { key: ORIGIN_HEADER, value: Buffer.from(partition) }
 }
 
-/** The message that a dead letter is a copy of, and the consumer that failed on it. */
+/** The position of the original message that a dead letter is a copy of, and the consumer that failed to process it. */
 export interface Origin {
   readonly topic: TopicName
   /** The number of the partition. */
@@ -45,9 +51,10 @@ export interface Origin {
 }
 
 /**
- * Returns the origin of a dead letter, or undefined unless a read manager wrote it. A read manager replaces every
- * public dead-letter header of the message, so those headers can then be trusted. Version 0.3.0 wrote no origin header;
- * for its dead letters, the batch proves who wrote them.
+ * Returns the partition, offset and consumer that a dead letter came from, or undefined unless a read manager wrote the
+ * dead letter. A read manager replaces every public dead-letter header of the message, so those headers can then be
+ * trusted. Version 0.3.0 wrote no internal origin header, so for its dead letters `isInMovedBatch` says whether a read
+ * manager wrote the record batch.
  */
 export function originOf({ headers }: RecordData, isInMovedBatch: boolean): Origin | undefined {
   const textOf = (name: string): string | undefined => {

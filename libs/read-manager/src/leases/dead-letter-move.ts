@@ -7,7 +7,8 @@ const NO_ERROR =
   'No error was reported: the lease expired, or the worker nacked the message without an error.'
 
 /**
- * Builds the move of a message to the dead-letter topic, with headers that say where it came from and how it failed.
+ * Builds the copy of a failed message for the dead-letter topic, with headers that say where it came from and how it
+ * failed, and chooses its partition there.
  */
 export function deadLetterMove(
   consumer: ConsumerInfo,

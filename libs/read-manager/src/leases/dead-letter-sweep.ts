@@ -17,30 +17,46 @@ interface SweepParts {
   readonly logger: Logger
 }
 
-/** Mean time between two sweeps, and the timeout for the brokers' responses, in milliseconds. */
+/**
+ * The mean time between two searches for messages to dead-letter, and the timeout for the brokers' responses, in
+ * milliseconds.
+ */
 const SWEEP_MS = 1000
-/** The maximum number of backlogs that are moved concurrently. A later sweep finds the others. */
+/**
+ * The maximum number of backlogs (one consumer's failed messages in one partition) that are moved to dead-letter topics
+ * concurrently. A later search finds the others.
+ */
 const BACKLOGS_MAX = 32
-/** The maximum number and size of the messages in one lease request. */
+/**
+ * The maximum number of messages that one request leases for the move to the dead-letter topic. `BYTES_MAX` limits
+ * their size.
+ */
 const MESSAGES_MAX = 100
 const BYTES_MAX = 1024 * 1024
-/** The maximum number of consecutive lease requests for one backlog, so that other backlogs are not starved. */
+/**
+ * The maximum number of consecutive batches that are dead-lettered for one consumer and partition, so that other
+ * consumers and partitions are not starved.
+ */
 const LEASES_MAX = 100
-/** A move may take longer than a group's own short lease. If this process dies, another one takes over after this time. */
+/**
+ * The lease on a message while it is moved to the dead-letter topic, in milliseconds. The consumer group's own lease
+ * may be too short for the move. If this process dies, another read manager takes over after this time.
+ */
 const LEASE_MS = 10_000
-/** How long `close` waits for the moves in flight, in milliseconds. */
+/** How long a shutdown waits for the moves to dead-letter topics that are in flight, in milliseconds. */
 const CLOSE_MS = 2000
 
 /**
- * Finds messages whose attempts are used up and moves them to the dead-letter topic, whether or not a consumer polls. Every
- * read manager sweeps; the lease on a message keeps the others from moving it too.
+ * Periodically finds messages that have used up their delivery attempts, and moves them to the dead-letter topic,
+ * whether or not a consumer polls. Every read manager does this; the lease on a message keeps the others from moving it
+ * too.
  */
 export class DeadLetterSweep {
   readonly #parts: SweepParts
   readonly #closing = new AbortController()
   /**
-   * The moves in flight, by partition and consumer. `isStale`: more messages may have used up their attempts since the
-   * lease.
+   * The moves to dead-letter topics that are in flight, by partition and consumer. `isStale` means that more messages
+   * may have used up their delivery attempts since the last batch was leased.
    */
   readonly #moves = new Map<string, { isStale: boolean; done: Promise<void> }>()
 
@@ -53,7 +69,9 @@ export class DeadLetterSweep {
     this.#sweep().catch(() => undefined)
   }
 
-  /** Starts to move the dead messages of one consumer in one partition, and returns at once. */
+  /**
+   * Starts to move one consumer's failed messages from one partition to the dead-letter topic, and returns immediately.
+   */
   collect(backlog: DeadBacklog): void {
     const key = `${backlog.groupId}/${backlog.consumerId}`
     const running = this.#moves.get(key)
@@ -94,7 +112,10 @@ export class DeadLetterSweep {
     }
   }
 
-  /** @returns false when the partition had no dead messages */
+  /**
+   * Leases one batch of messages that have used up their delivery attempts, and moves it to the dead-letter topic.
+   * @returns false when the partition had no such messages
+   */
   async #moveNext({ groupId, consumerId }: DeadBacklog): Promise<boolean> {
     const { metadata, partitions, deadLetters, timeoutMs } = this.#parts
     const consumer = metadata.state.consumer(consumerId)

@@ -18,14 +18,15 @@ interface DeadLettersParts {
   readonly logger: Logger
 }
 
-/** The delay before a failed move is retried, in milliseconds. */
+/** The delay before a failed move of a message to the dead-letter topic is retried, in milliseconds. */
 const RETRY_MS = 5000
-/** How long `close` waits for the moves in flight, in milliseconds. */
+/** How long a shutdown waits for the moves to dead-letter topics that are in flight, in milliseconds. */
 const CLOSE_MS = 2000
 
 /**
- * Moves messages to their consumer's dead-letter topic. A message is stored there before it is settled in its source
- * partition. Each move has an idempotency key, so a retry after a failure does not store the message twice.
+ * Moves failed messages to their consumer's dead-letter topic. A message is stored there before it is marked as
+ * finished in its source partition. Each move has an idempotency key, so a retry after a failure does not store the
+ * message twice.
  */
 export class DeadLetters {
   readonly #parts: DeadLettersParts
@@ -36,7 +37,8 @@ export class DeadLetters {
   }
 
   /**
-   * Moves messages of one partition, in order. Moves of different partitions run concurrently. Never rejects.
+   * Moves leased messages of one partition to the dead-letter topic, in order. Moves from different partitions run
+   * concurrently. Never rejects.
    * @param requestId the id of the request that holds the leases
    */
   async move(consumer: ConsumerInfo, requestId: string, letters: readonly LeasedMessage[]): Promise<void> {
@@ -50,7 +52,10 @@ export class DeadLetters {
     await endedWithin(this.#moving, CLOSE_MS)
   }
 
-  /** Each message is settled while the next one is stored. */
+  /**
+   * Stores messages in the dead-letter topic one at a time. Each is marked as finished in its source partition while
+   * the next one is stored.
+   */
   async #moveInOrder(
     consumer: ConsumerInfo,
     requestId: string,

@@ -10,7 +10,10 @@ export interface LeasedMessage {
   readonly record: StoredRecord
 }
 
-/** @throws BrokerError CORRUPT_BATCH */
+/**
+ * Decodes the messages in a partition's response to a lease request.
+ * @throws BrokerError CORRUPT_BATCH
+ */
 export function messagesOf(
   partition: PartitionInfo,
   { parts, batches }: LeaseResponse,

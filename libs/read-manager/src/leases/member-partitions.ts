@@ -4,19 +4,23 @@ import { type Clock, delay } from '@sluice/foundation'
 import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
 import { type ConsumerDirectory, hasNoMembers } from '../consumer-directory.js'
 
-/** How long a member's partition assignment is cached, in milliseconds. */
+/** How long a consumer group member's partition assignment is cached, in milliseconds. */
 const FRESH_MS = 1000
-/** The maximum number of cached assignments. An evicted one is fetched again. */
+/**
+ * The maximum number of consumer group members whose partition assignment is cached. An evicted assignment is fetched
+ * again.
+ */
 const MEMBERS_MAX = 50_000
 
 interface Share {
   readonly numbers: ReadonlySet<number>
-  /** The monotonic time at which the assignment was requested, in milliseconds. */
+  /** The monotonic time at which the member's partition assignment was requested, in milliseconds. */
   readonly askedAt: number
 }
 
 /**
- * Tracks the partitions that are assigned to the members of groups with `order: partition`, and sends their heartbeats.
+ * Tracks the partitions that are assigned to the members of consumer groups with `order: partition`, and sends the
+ * members' heartbeats.
  */
 export class MemberPartitions {
   readonly #directory: Pick<ConsumerDirectory, 'partitions'>
@@ -40,7 +44,7 @@ export class MemberPartitions {
   }
 
   /**
-   * Sends the member's heartbeat if one is due.
+   * Looks up a consumer group member's partition assignment, and sends the member's heartbeat if one is due.
    * @returns a function that says whether a partition is assigned to the member
    * @throws BrokerError INVALID_REQUEST unless the consumer has `order: partition`
    */
@@ -50,13 +54,18 @@ export class MemberPartitions {
     return ({ number }) => numbers.has(number)
   }
 
-  /** Like `readBy`, but uses only the cached assignment. */
+  /**
+   * Returns a function that says whether a partition is assigned to a consumer group member. It uses only the cached
+   * assignment, and sends no heartbeat.
+   */
   lastReadBy(consumer: ConsumerInfo, member: string): (partition: PartitionInfo) => boolean {
     const numbers = this.#shares.get(keyOf(consumer, member))?.numbers
     return ({ number }) => numbers?.has(number) === true
   }
 
-  /** Calls `wake` when the member's assignment changes. Returns a function that stops watching. */
+  /**
+   * Calls `wake` when a consumer group member's partition assignment changes. Returns a function that stops watching.
+   */
   watch(consumer: ConsumerInfo, member: string, wake: () => void): () => void {
     const stop = new AbortController()
     const before = this.#shares.get(keyOf(consumer, member))?.numbers
@@ -74,13 +83,13 @@ export class MemberPartitions {
     return () => stop.abort()
   }
 
-  /** Removes a member from its group, so that its partitions are reassigned at once. */
+  /** Removes a member from its consumer group, so that its partitions are reassigned immediately. */
   async leave(consumer: ConsumerInfo, member: string): Promise<void> {
     this.#shares.delete(keyOf(consumer, member))
     await this.#ask(consumer, member, { had: [], silenceMs: 0 })
   }
 
-  /** Returns the group's members, their assignments, and the reasons for recent rebalances. */
+  /** Returns a consumer group's members, their assigned partitions, and the reasons for recent rebalances. */
   view(consumer: ConsumerInfo): Promise<MembersResponse> {
     const [first] = this.#directory.partitions(consumer.topic)
     const timeoutMs = this.#timeoutMs

@@ -21,9 +21,12 @@ export interface MoverParts {
 }
 
 export interface Move {
-  /** The Raft group and the offset at which the message is now. */
+  /** The partition (by Raft group id) and the offset from which the message is moved. */
   readonly source: { readonly groupId: GroupId; readonly offset: number }
-  /** Distinguishes several moves of one message, such as those of two consumers. */
+  /**
+   * A part of the move's idempotency key that distinguishes several moves of one message, such as when two consumers
+   * dead-letter it.
+   */
   readonly mover: string
   readonly target: GroupId
   readonly record: RecordData
@@ -50,15 +53,17 @@ export async function storeMoved(parts: MoverParts, move: Move): Promise<void> {
 }
 
 /**
- * True for a batch that `storeMoved` wrote, in this version or in 0.3.0. The batches of write managers have a producer id,
- * and those that a broker has sliced or compacted have no append time.
+ * True for a record batch that a read manager, of this version or 0.3.0, wrote to dead-letter or redrive a message.
+ * Such a batch has an append time but no producer id. The batches of write managers have a producer id, and those that
+ * a broker has split or compacted have no append time.
  */
 export function isMovedBatch(batch: Uint8Array): boolean {
   return readBatchHeader(batch).producerId === NO_PRODUCER && appendTimeOf(batch) !== undefined
 }
 
 /**
- * Appends the moved message. Returns the earlier use of the idempotency key, or undefined if the message was appended.
+ * Appends a dead-lettered or redriven message to its target partition under an idempotency key. Returns undefined if
+ * the message was appended, or else the outcome of the key's earlier use.
  */
 async function append(
   parts: MoverParts,

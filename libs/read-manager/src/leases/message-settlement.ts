@@ -46,7 +46,10 @@ export class MessageSettlement {
     await this.#settle(consumer, call.messages, () => ({ kind: 'acknowledge' }))
   }
 
-  /** Nacks messages. The final attempt has no backoff: its message goes to the dead-letter topic at once. */
+  /**
+   * Nacks messages, so that they are redelivered after a backoff. A message on its last delivery attempt goes to the
+   * dead-letter topic immediately instead.
+   */
   async nack(call: NackRequest): Promise<void> {
     const { consumer, terms } = await this.#leased(call)
     const { delayMs, error, stack, isDeadLetter } = call
@@ -83,7 +86,11 @@ export class MessageSettlement {
     return this.#parts.metadata.state.settings.featureLevel
   }
 
-  /** @throws BrokerError UNSUPPORTED_VERSION */
+  /**
+   * Checks that the cluster's feature level supports releasing a message, and dead-lettering it with a nack.
+   * @param subject the start of the error message, such as "A release"
+   * @throws BrokerError UNSUPPORTED_VERSION
+   */
   async #checkLevel(subject: string): Promise<void> {
     // The level may have been raised a moment ago.
     if (this.#featureLevel < DELIVERY_STATES_LEVEL) await this.#parts.metadata.refresh()
@@ -109,7 +116,10 @@ export class MessageSettlement {
     return { consumer, terms: consumer.leases }
   }
 
-  /** @param settlementOf returns the settlement for messages with this delivery count */
+  /**
+   * Acks, nacks, releases or extends leased messages, with one request for each partition and delivery count.
+   * @param settlementOf returns the action for messages with this delivery count
+   */
   async #settle(
     consumer: ConsumerInfo,
     messages: readonly DeliveredMessage[],
@@ -141,7 +151,10 @@ export class MessageSettlement {
     )
   }
 
-  /** @returns the messages whose settlement the partition rejected */
+  /**
+   * Acks, nacks, releases or extends leased messages of one partition.
+   * @returns the messages for which the partition rejected the action, because the worker no longer holds their leases
+   */
   async #settleShare(
     { id }: ConsumerInfo,
     { partition, settlement, messages }: Share,
@@ -164,7 +177,7 @@ export class MessageSettlement {
   }
 }
 
-/** Messages of one partition that get the same settlement. */
+/** Leased messages of one partition to which the same action applies, such as an ack or a nack. */
 interface Share {
   readonly partition: PartitionInfo
   readonly settlement: Settlement

@@ -3,8 +3,8 @@ import { CursorSource } from './cursor-source.js'
 import type { Mode } from './mode.js'
 
 /**
- * `ack: auto`: the cursor moves with each delivery. These steps keep the messages in order, whichever read managers the
- * consumer's requests reach:
+ * Serves a consumer with `ack: auto`, whose offset advances with each delivery. These steps keep the messages in order,
+ * whichever read managers the consumer's requests reach:
  *
  * 1. Wait for the messages that earlier requests are requeuing, because they come before all others.
  * 2. For a retry, look up the messages that the earlier attempt received.

@@ -11,19 +11,25 @@ interface Fetched {
   readonly skipped: number
 }
 
-/** How long a partition that may have delivered messages may keep the others waiting, in milliseconds. */
+/**
+ * The maximum timeout for retrying a fetch whose response was lost, in milliseconds. The other partitions are not read
+ * meanwhile, because the fetch may have consumed messages.
+ */
 const IN_DOUBT_MS = 5000
-/** Timeout of a look-up in a partition that has failed recently, in milliseconds. */
+/**
+ * The timeout for asking a recently failed partition which messages an earlier attempt of a consume request received,
+ * in milliseconds.
+ */
 const SUSPECT_LOOKUP_MS = 200
 
-/** Reads the messages after a consumer's cursor. With `ack: auto` that moves the cursor. */
+/** Reads the messages after a consumer's offset (cursor). With `ack: auto`, reading also advances the offset. */
 export class CursorSource implements PartitionSource {
   readonly #parts: ModeParts
   readonly #pass: Pass
   readonly #autoAck: boolean
-  /** The cursor in each partition that was empty, by Raft group. */
+  /** The consumer's offset in each partition that was empty, by Raft group id. */
   readonly #cursors = new Map<number, number>()
-  /** Deliveries for which the response had no room. */
+  /** The requests that requeue fetched messages which did not fit into the consume response. */
   readonly #surplus: ReleaseCall[] = []
 
   constructor(parts: ModeParts, pass: Pass) {
@@ -32,7 +38,10 @@ export class CursorSource implements PartitionSource {
     this.#autoAck = pass.request.consumer.ack === 'auto'
   }
 
-  /** The releases for messages that partitions delivered, or may have delivered, but that are not in the response. */
+  /**
+   * The requests that requeue messages which partitions delivered, or may have delivered, but which are not in the
+   * consume response.
+   */
   get undelivered(): readonly ReleaseCall[] {
     const lost = new Set([...this.#pass.inDoubt, ...this.#pass.notLookedUp])
     return [...this.#surplus, ...Array.from(lost, (groupId) => this.#releaseOf(groupId))]
@@ -126,7 +135,10 @@ export class CursorSource implements PartitionSource {
       this.#surplus.push(this.#releaseOf(partition.groupId, kept === 0 ? 0 : records[kept]!.offset))
   }
 
-  /** @param from the messages before this offset are in the response */
+  /**
+   * Builds the request that requeues the messages which a partition delivered to this consume request.
+   * @param from the first offset to requeue; the messages before it are in the response
+   */
   #releaseOf(groupId: number, from = 0): ReleaseCall {
     const { consumerId, requestId, attempt } = this.#pass.identity
     return { consumerId, groupId, requestId, from, attempt, orEarlier: this.#pass.notLookedUp.has(groupId) }

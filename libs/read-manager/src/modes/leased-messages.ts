@@ -5,13 +5,20 @@ import type { Pass } from '../consume/pass.js'
 import { type LeasedMessage, messagesOf } from '../leases/leased-message.js'
 import type { Delivery, ModeParts } from './mode.js'
 
-/** The messages that one pass has leased, for any ordering mode. */
+/**
+ * Collects the messages that a consume request with `ack: each` has leased, whatever the consumer's `order` setting.
+ */
 export class LeasedMessages {
-  /** The number of messages in the response, by Raft group. */
+  /** The number of messages in the consume response, by their partition's Raft group id. */
   readonly counts = new Map<number, number>()
-  /** True when a message is on its last attempt, so its worker must not receive other messages. */
+  /**
+   * True when a message in the response is on its last delivery attempt, so its worker must not receive other messages.
+   */
   hasLast = false
-  /** True when a last attempt was left out, because the worker has other messages. */
+  /**
+   * True when a message on its last delivery attempt was left out of the response, because the worker is processing
+   * other messages.
+   */
   lastWaits = false
   readonly #parts: ModeParts
   readonly #pass: Pass
@@ -26,8 +33,9 @@ export class LeasedMessages {
   }
 
   /**
-   * Splits a partition's response, and starts to dead-letter the messages whose attempts are used up.
-   * @returns the other messages, and the promise of the move
+   * Decodes a partition's response to a lease request, and starts to dead-letter the messages that have used up their
+   * delivery attempts.
+   * @returns the other messages, and a promise that resolves when the move to the dead-letter topic has ended
    */
   receive(
     partition: PartitionInfo,
@@ -46,7 +54,10 @@ export class LeasedMessages {
     }
   }
 
-  /** Adds a message to the response. @param fields further JSON fields, each with a comma before it */
+  /**
+   * Adds a leased message to the consume response, with its ack id and delivery count.
+   * @param fields further JSON fields, each with a comma before it
+   */
   add({ partition, part: { deliveries }, record }: LeasedMessage, fields = ''): void {
     const ackId = `${partition.number}.${record.offset}.${deliveries}.${this.#ackIdSuffix}`
     const isLast = isLastDelivery(deliveries, this.#deliveriesMax)
@@ -56,7 +67,10 @@ export class LeasedMessages {
     this.hasLast ||= isLast
   }
 
-  /** Releases messages that partitions may have leased in responses that were lost, and returns the delivery. */
+  /**
+   * Requeues messages that partitions may have leased in responses that were lost, and returns the description of what
+   * the consume request delivers.
+   */
   finish(): Delivery {
     const { requeues, directory, members, watch } = this.#parts
     const { consumer, member } = this.#pass.request

@@ -5,13 +5,18 @@ import type { PartitionSource } from '../consume/pass.js'
 import { LeasedMessages } from './leased-messages.js'
 import type { Mode } from './mode.js'
 
-/** `ack: each`: every message is leased to one worker at a time. */
+/**
+ * Serves a consumer with per-message acknowledgement (`ack: each`): every message is leased to one worker at a time.
+ */
 export const leased: Mode = async (parts, pass) => {
   const { partitions, members, limits } = parts
   const { consumer, member, isRetry, hasOthers = false, defersLast = false } = pass.request
   const { leaseMs, deliveriesMax, order = 'any', parksDead = false } = consumer.leases!
   const messages = new LeasedMessages(parts, pass)
-  /** The dead-letter moves in flight in partitions that have to be queried again, by Raft group. */
+  /**
+   * The moves to the dead-letter topic that are in flight, by Raft group id, for partitions that this request has to
+   * query again.
+   */
   const moves = new Map<number, Promise<void>>()
 
   const lease = (

@@ -1,7 +1,10 @@
 import { CursorSource } from './cursor-source.js'
 import type { Mode } from './mode.js'
 
-/** `ack: manual`: the cursor moves only with an acknowledgement, so a lost response needs no repair. */
+/**
+ * Serves a consumer with `ack: manual`. Its offset advances only with an acknowledgement, so nothing has to be requeued
+ * when a response is lost.
+ */
 export const manualAck: Mode = async (parts, pass) => {
   const source = new CursorSource(parts, pass)
   await pass.visitAll((partitions) => pass.takeInTurn(partitions, source))

@@ -17,7 +17,7 @@ export interface ModeParts extends PassParts {
   readonly counts: DeliveryCounts
 }
 
-/** A mode's description of the messages that it has added to a pass. */
+/** What a consume request has to know about the messages that it has read, in addition to the messages themselves. */
 export interface Delivery {
   /**
    * Identifies the messages to requeue if the client does not receive the response. Undefined if there is nothing to
@@ -26,15 +26,21 @@ export interface Delivery {
   readonly receipt?: DeliveryReceipt | undefined
   /** In timestamp order: how long the next message is held in case earlier ones arrive, in milliseconds. */
   readonly heldMs?: number | undefined
-  /** With `ack: each`: the number of messages by Raft group, whether one of them is on its last attempt, and whether a last attempt was left out. */
+  /**
+   * Only with `ack: each`: the number of leased messages by their partition's Raft group id (`counts`), whether one of
+   * them is on its last delivery attempt (`hasLast`), and whether such a message was left out (`lastWaits`).
+   */
   readonly leased?: {
     readonly counts: ReadonlyMap<number, number>
     readonly hasLast: boolean
     readonly lastWaits: boolean
   }
-  /** The condition for the long poll if there were no messages. */
+  /** Starts watching for new messages. A long poll uses it if the partitions had no messages. */
   readonly watch: Watch
 }
 
-/** A consume mode. It decides which requests a pass sends to the partitions, and which messages it keeps. */
+/**
+ * The way of consuming that a consumer's `ack` and `order` settings select. It decides which requests a consume request
+ * sends to the partitions, and which messages it keeps.
+ */
 export type Mode = (parts: ModeParts, pass: Pass) => Promise<Delivery>

@@ -7,9 +7,9 @@ interface Timed {
 }
 
 /**
- * Sorts messages by timestamp if they arrived within one window of each other. A message is held until the window after
- * its arrival has passed, and is then released after all messages with earlier timestamps that arrived by then. The
- * order depends only on stored data, so it is the same whenever and by whichever process the messages are read.
+ * Sorts messages by timestamp if they arrived within `windowMs` of each other. A message is held until `windowMs` after
+ * its arrival, and is then released after all messages with earlier timestamps that arrived by then. The order depends
+ * only on stored data, so it is the same whenever and by whichever process the messages are read.
  */
 export class ReorderingWindow<T extends Timed> {
   readonly #windowMs: number
@@ -19,7 +19,10 @@ export class ReorderingWindow<T extends Timed> {
   readonly #completeTo: number
   readonly #heap = new PriorityQueue<T>((a, b) => a.time - b.time || a.appendedAt - b.appendedAt)
   readonly #taken = new Set<T>()
-  /** The indexes of the oldest message that may still be held, and of the first message that is not in the heap yet. */
+  /**
+   * The index in `#arrived` of the oldest message that may not have been released yet. `#entered` is the index of the
+   * first message that is not in the heap yet.
+   */
   #oldest = 0
   #entered = 0
 
@@ -33,7 +36,10 @@ export class ReorderingWindow<T extends Timed> {
     this.#completeTo = parts.completeTo
   }
 
-  /** Returns the next message, or undefined if all remaining messages have to wait. */
+  /**
+   * Returns the next message in timestamp order, or undefined if all remaining messages are still held in case earlier
+   * ones arrive.
+   */
   next(): T | undefined {
     const waitMs = this.waitMs
     if (waitMs === undefined || waitMs > 0) return undefined
@@ -46,8 +52,8 @@ export class ReorderingWindow<T extends Timed> {
   }
 
   /**
-   * How long the next message has to wait, in milliseconds. It is 0 if the message is ready, and undefined if there is
-   * none.
+   * How long the next message is still held in case earlier ones arrive, in milliseconds. It is 0 if the message is
+   * ready, and undefined if no message is left.
    */
   get waitMs(): number | undefined {
     while (this.#oldest < this.#arrived.length && this.#taken.has(this.#arrived[this.#oldest]!))

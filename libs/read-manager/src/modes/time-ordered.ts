@@ -12,21 +12,30 @@ interface Candidate extends Arrival {
   readonly partition: PartitionInfo
 }
 
-/** Timeout for a partition that has failed recently, in milliseconds. */
+/** The timeout for listing the available messages of a partition that has failed recently, in milliseconds. */
 const SUSPECT_MS = 200
-/** Leaders whose clocks differ by less need no correction, in milliseconds. */
+/**
+ * The largest difference between a partition leader's clock and this process's clock for which arrival times are not
+ * corrected, in milliseconds.
+ */
 const SKEW_MS = 100
-/** The approximate size of a message in a response, without its own bytes. */
+/** The approximate bytes that a message's JSON fields add to a consume response, in addition to its content. */
 const OVERHEAD_BYTES = 100
-/** The maximum number of dead letters that one pass leases. */
+/**
+ * The maximum number of messages that one round of a consume request leases in order to move them to the dead-letter
+ * topic.
+ */
 const DEAD_MAX = 100
-/** While messages are held, the partitions are asked again after this time, because a redelivery may be due. In milliseconds. */
+/**
+ * While messages are held for timestamp ordering, the partitions are queried again after at most this many
+ * milliseconds, because a redelivery may be due.
+ */
 const HELD_MS_MAX = 1000
 
 /**
- * `ack: each` with `order: time`: lists the available messages of every partition, chooses among them in timestamp
- * order, and leases the chosen ones. A partition that does not respond in time is skipped, and its messages are
- * delivered late.
+ * Serves a consumer with `ack: each` and `order: time`. It lists the available messages of every partition, chooses
+ * among them in timestamp order, and leases the chosen ones. A partition that does not respond in time is skipped, and
+ * its messages are delivered late.
  */
 export const timeOrdered: Mode = async (parts, pass) => {
   const messages = new LeasedMessages(parts, pass)
@@ -47,8 +56,8 @@ export const timeOrdered: Mode = async (parts, pass) => {
 
 class Merge {
   /**
-   * How long the next message is held in case earlier ones arrive. It is 0 if it is ready, and undefined if there is
-   * none.
+   * How long the next message is held in case earlier ones arrive, in milliseconds. It is 0 if the message is ready,
+   * and undefined if there is no message.
    */
   waitMs: number | undefined
   readonly #parts: ModeParts
@@ -142,9 +151,10 @@ class Merge {
   }
 
   /**
+   * Leases the chosen messages from their partitions.
    * @param skipping partitions that have deleted messages to report, even if none of their messages was chosen
-   * @returns the messages for the worker by Raft group and offset, and the number of leased ranges, including dead
-   * letters
+   * @returns the messages for the worker by Raft group id and offset, and the number of leased offset ranges, including
+   * those to be dead-lettered
    */
   async #lease(
     chosen: readonly Candidate[],
@@ -182,8 +192,8 @@ class Merge {
 }
 
 /**
- * Converts a response to this process's clock. Otherwise a leader with a slow clock would hold back all other
- * partitions.
+ * Converts the arrival times in a partition leader's response to this process's clock. Otherwise a leader with a slow
+ * clock would hold back the messages of all other partitions.
  */
 function shifted(response: ArrivalsResponse, skewMs: number): ArrivalsResponse {
   const arrivals = response.arrivals.map((one) => ({ ...one, appendedAt: one.appendedAt - skewMs }))

@@ -22,18 +22,27 @@ import type { RedriveParts } from './redrive-parts.js'
 
 /** A message of a dead-letter topic. */
 export interface Letter {
-  /** The partition of the dead-letter topic that holds it. */
+  /** The partition of the dead-letter topic that holds the message. */
   readonly partition: PartitionInfo
   readonly record: StoredRecord
-  /** Absent when it is not a dead letter that Sluice wrote. */
+  /**
+   * The partition, offset and consumer that the dead letter came from. Undefined if the message is not a dead letter
+   * that Sluice wrote.
+   */
   readonly origin: Origin | undefined
 }
 
 const BYTES_AT_ONCE = 1024 * 1024
-/** How often a removal checks whether the partition's leader has learned of it, in milliseconds. */
+/**
+ * The interval at which the removal of a single dead letter checks whether the partition's leader has stopped serving
+ * it, in milliseconds.
+ */
 const ERASED_POLL_MS = 10
 
-/** One partition of a dead-letter topic, with the offsets [from, to) that it had when it was opened. */
+/**
+ * Reads and removes the messages in one partition of a dead-letter topic. It covers the offsets [from, to) that the
+ * partition had when this object was created.
+ */
 export class DeadLetterLog {
   readonly from: number
   readonly to: number
@@ -58,7 +67,10 @@ export class DeadLetterLog {
     return this.to - this.from - this.#erased.length
   }
 
-  /** @returns `next`: the offset at which the next read starts */
+  /**
+   * Reads up to `messagesMax` messages of the dead-letter partition from `offset`.
+   * @returns the messages, and in `next` the offset at which the next read starts
+   */
   async read(
     offset: number,
     messagesMax: number,
@@ -75,12 +87,15 @@ export class DeadLetterLog {
     return { letters, next: Math.min(Math.max(response.to, offset + 1), this.to) }
   }
 
-  /** Deletes the messages before the offset. */
+  /** Deletes the messages of the dead-letter partition before `offset`. */
   async trim(offset: number): Promise<void> {
     await this.#parts.partitions.trim(this.#partition.groupId, offset, this.#parts)
   }
 
-  /** Appends a message to the dead-letter topic again, so that it survives a trim. */
+  /**
+   * Appends a copy of a message to the end of the dead-letter topic, so that it is kept when the start of the partition
+   * is deleted.
+   */
   async requeue({ partition, record, origin }: Letter): Promise<void> {
     const { timestamp, key, value, offset } = record
     // The copy is written in a read manager's batch. The origin header prevents that from making a forged message
@@ -99,7 +114,7 @@ export class DeadLetterLog {
   }
 
   /**
-   * Finds one message, and checks that it can be removed without changing the offsets of the others.
+   * Finds the dead letter at an offset, and checks that it can be removed without changing the offsets of the others.
    * @throws BrokerError OFFSET_OUT_OF_RANGE, UNSUPPORTED_VERSION, INVALID_REQUEST
    */
   async find(offset: number): Promise<{ readonly letter: Letter; readonly remove: () => Promise<void> }> {
@@ -143,7 +158,7 @@ export class DeadLetterLog {
   }
 }
 
-/** Returns the partition with this number, or a substitute if it no longer accepts messages. */
+/** Returns the topic's partition with this number, or another partition if that one no longer accepts messages. */
 export function openPartition(topic: TopicInfo, number: number): PartitionInfo {
   const open = openPartitions(topic)
   return open.find((partition) => partition.number === number) ?? open[(number - 1) % open.length]!

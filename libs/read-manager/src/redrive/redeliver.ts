@@ -5,9 +5,11 @@ import type { RedriveParts } from './redrive-parts.js'
 import { type Original, type RedriveRouter, type Route, skip } from './redrive-router.js'
 
 /**
- * Reopens or republishes dead letters. Afterwards, the dead letters that were not skipped may be removed from their
- * topic.
- * @returns the routes that were taken, which differ from the plan where a partition could not reopen a message
+ * Redelivers dead letters: either the original message is made available to its consumer again (reopened), or a copy is
+ * republished to the original topic. Afterwards, the dead letters that were not skipped may be removed from the
+ * dead-letter topic.
+ * @returns the action taken for each dead letter, which differs from the planned one where a partition could not reopen
+ * a message
  */
 export async function redeliver(
   parts: RedriveParts,
@@ -45,7 +47,10 @@ export async function redeliver(
   return routes
 }
 
-/** Redrives or discards the originals of dead letters, with one request for each consumer and partition. */
+/**
+ * Redrives or discards the original messages of dead letters in their source partitions, with one request for each
+ * consumer and partition.
+ */
 export async function resolveOriginals(
   parts: RedriveParts,
   action: ResolveDeadRequest['action'],

@@ -8,5 +8,8 @@ export interface RedriveParts extends MoverParts {
   readonly partitions: Pick<PartitionClient, 'read' | 'produce' | 'trim' | 'offsets' | 'resolveDead'>
 }
 
-/** @throws BrokerError FORBIDDEN when the caller may not publish to the topic that a dead letter came from */
+/**
+ * Checks that the caller may publish to the topic that a dead letter came from.
+ * @throws BrokerError FORBIDDEN
+ */
 export type CheckOrigin = (topic: string) => void

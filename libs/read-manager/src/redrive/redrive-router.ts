@@ -6,32 +6,47 @@ import type { Origin } from '../leases/dead-letter-headers.js'
 import { type Letter, openPartition } from './dead-letter-log.js'
 import type { CheckOrigin, RedriveParts } from './redrive-parts.js'
 
-/** The original of a dead letter, for a consumer that still exists. */
+/** The position of a dead letter's original message in its source partition, for a consumer that still exists. */
 export interface Original extends Origin {
   readonly groupId: GroupId
 }
 
-/** The action that a redrive takes for a dead letter. */
+/**
+ * The action that a redrive takes for a dead letter: make the original message available to its consumer again
+ * (`reopen`), publish a copy to the original topic (`republish`), or leave it (`skip`).
+ */
 export type Route = { readonly letter: Letter } & (
   | { readonly kind: 'reopen'; readonly original: Original }
   | { readonly kind: 'republish'; readonly target: PartitionInfo }
-  /** The reason is lazy, because only the first is reported and an error with its stack is costly. */
+  /**
+   * The dead letter is not redriven. Its error is built on demand, because only the first is reported and capturing a
+   * stack is costly.
+   */
   | { readonly kind: 'skip'; readonly reason: () => BrokerError }
 )
 
 const REPUBLISH_HINT = 'Discard it, or redrive it to the whole topic with "to": "topic".'
 
-/** Decides where the dead letters of one request go. It changes nothing. */
+/**
+ * Decides for each dead letter of a redrive request whether it goes back to its consumer, is republished or is skipped.
+ * This class changes no data.
+ */
 export class RedriveRouter {
   readonly #parts: RedriveParts
   readonly #checkOrigin: CheckOrigin
-  /** The feature level allows requests to the partition that a dead letter came from. */
+  /**
+   * True if the cluster's feature level allows redriving or discarding the original message in the partition that a
+   * dead letter came from.
+   */
   readonly #canResolve: boolean
   readonly #isToTopic: boolean
   readonly #denials = new Map<string, BrokerError | undefined>()
   readonly #logStarts = new Map<GroupId, number>()
 
-  /** @throws BrokerError UNSUPPORTED_VERSION */
+  /**
+   * @param to whether dead letters go back to the consumer group that failed, or are republished to the whole topic
+   * @throws BrokerError UNSUPPORTED_VERSION if the cluster's feature level is too low for a redrive to one group
+   */
   constructor(parts: RedriveParts, checkOrigin: CheckOrigin, to?: RedriveRequest['to']) {
     this.#parts = parts
     this.#checkOrigin = checkOrigin
@@ -56,7 +71,10 @@ export class RedriveRouter {
     return this.routeWithoutOriginal(letter)
   }
 
-  /** Returns the reason why the caller may neither redrive nor discard the message, if there is one. */
+  /**
+   * Returns a function that builds the error if the caller may neither redrive nor discard this dead letter, and
+   * undefined otherwise.
+   */
   rejectionOf(letter: Letter): (() => BrokerError) | undefined {
     const { origin, partition } = letter
     if (origin === undefined)
@@ -74,9 +92,9 @@ export class RedriveRouter {
   }
 
   /**
-   * Returns the original of a dead letter if its consumer still exists. Consumer ids are never reused, and consumers
-   * are deleted with their topic, so this proves that the offset belongs to this topic and not to an earlier one of the
-   * same name.
+   * Returns the position of a dead letter's original message, if the consumer that failed still exists. Consumer ids
+   * are never reused, and consumers are deleted with their topic, so this proves that the offset belongs to this topic
+   * and not to an earlier one of the same name.
    */
   originalOf({ origin }: Letter): Original | undefined {
     const { state } = this.#parts.metadata
@@ -90,7 +108,10 @@ export class RedriveRouter {
     return partition === undefined ? undefined : { ...origin, groupId: partition.groupId }
   }
 
-  /** A message whose original or consumer is deleted is republished only when no other consumer would receive it. */
+  /**
+   * Decides how to redrive a dead letter whose original message or consumer has been deleted. It is republished only if
+   * no other consumer would receive the copy, and is skipped otherwise.
+   */
   routeWithoutOriginal(letter: Letter): Route {
     const origin = letter.origin!
     const route = this.#republish(letter, origin)
@@ -98,7 +119,7 @@ export class RedriveRouter {
     const hasConsumer = consumers.has(origin.consumerId)
     if (route.kind === 'skip' || consumers.size === (hasConsumer ? 1 : 0)) return route
     const deleted = hasConsumer ? 'original message' : `consumer ${origin.consumerId}`
-    const text = `has lost its ${deleted}, and a copy would reach other consumers of ${origin.topic}. ${REPUBLISH_HINT}`
+    const text = `cannot go back to its group: its ${deleted} was deleted, and a copy would reach other consumers of ${origin.topic}. ${REPUBLISH_HINT}`
     return skip(letter, hasConsumer ? 'OFFSET_OUT_OF_RANGE' : 'CONSUMER_NOT_FOUND', text)
   }
 
@@ -140,13 +161,16 @@ export class RedriveRouter {
   }
 }
 
-/** @param text continues a sentence whose subject is the message */
+/**
+ * Returns the decision to leave a dead letter in the dead-letter topic, with the error that says why.
+ * @param text the rest of the error message after "The message at offset 3 of orders.dead.1"
+ */
 export function skip(letter: Letter, code: ErrorCode, text: string): Route {
   return { letter, kind: 'skip', reason: () => problem(letter, code, text) }
 }
 
 function problem({ record, partition }: Letter, code: ErrorCode, text: string): BrokerError {
-  return new BrokerError(code, `The message ${record.offset} of ${partition.name} ${text}`, {
+  return new BrokerError(code, `The message at offset ${record.offset} of ${partition.name} ${text}`, {
     field: 'topic',
     outcome: 'no',
   })

@@ -8,22 +8,28 @@ import type { RedriveRouter, Route } from './redrive-router.js'
 
 export interface RedriveCounts {
   moved: number
-  /** Moved messages that were appended to their topic again. */
+  /**
+   * The number of redriven dead letters that were republished to their original topic, rather than returned to one
+   * consumer group.
+   */
   republished: number
-  /** Messages that cannot be moved, and stay in the dead-letter topic. */
+  /** The number of messages that cannot be redriven, and stay in the dead-letter topic. */
   skipped: number
-  /** Why the first skipped message cannot be moved. */
+  /** The reason why the first skipped dead letter cannot be redriven. */
   skipReason: BrokerError | undefined
 }
 
-/** A redrive request stops after this long, and reports how many messages remain. */
+/** A redrive request stops after this many milliseconds, and reports how many dead letters remain. */
 const REQUEST_MS = 10_000
-/** The number of messages that are moved between two deletions from the dead-letter topic. */
+/** The number of dead letters that are redriven as one batch, and then deleted from the dead-letter topic together. */
 const MOVED_AT_ONCE = 100
-/** The number of messages in one read when nothing is moved. */
+/** The number of dead letters that are read at a time when they are only inspected, as in a dry run. */
 const SCANNED_AT_ONCE = 10_000
 
-/** One redrive request. A message is removed from the dead-letter topic only after it is reopened or stored elsewhere. */
+/**
+ * Executes one redrive request. A dead letter is removed from the dead-letter topic only after its original message is
+ * available to the consumer again, or a copy is stored elsewhere.
+ */
 export class RedriveRun {
   readonly counts: RedriveCounts = { moved: 0, republished: 0, skipped: 0, skipReason: undefined }
   readonly #parts: RedriveParts
@@ -38,7 +44,10 @@ export class RedriveRun {
     this.#deadline = parts.clock.monotonic() + REQUEST_MS
   }
 
-  /** @throws BrokerError with the reason when the message cannot be moved */
+  /**
+   * Redrives the single dead letter at `offset`.
+   * @throws BrokerError with the reason when it cannot be redriven
+   */
   async moveOne(log: DeadLetterLog, offset: number): Promise<void> {
     const { isDryRun } = this.#request
     const { letter, remove } = await log.find(offset)
@@ -56,9 +65,9 @@ export class RedriveRun {
   }
 
   /**
-   * Redrives each partition from its start, and appends the messages that cannot be moved to it again. A partition in
-   * which no message can be moved is not changed.
-   * @throws BrokerError with the reason for the first message, if no partition has a message that can be moved
+   * Redrives each partition of the dead-letter topic from its start. Messages that cannot be redriven are appended to
+   * the dead-letter topic again. A partition in which no message can be redriven is not changed.
+   * @throws BrokerError with the reason for the first message, if no partition has a message that can be redriven
    */
   async moveAll(logs: readonly DeadLetterLog[]): Promise<void> {
     let hasDrained = false
@@ -74,7 +83,9 @@ export class RedriveRun {
     return this.#request.messagesMax - this.counts.moved
   }
 
-  /** Returns whether any message can be moved. If none can, it counts them all as skipped. */
+  /**
+   * Returns whether any message of a dead-letter partition can be redriven. If none can, it counts them all as skipped.
+   */
   async #hasMovable(log: DeadLetterLog): Promise<boolean> {
     let first: Route | undefined
     let count = 0
@@ -113,7 +124,10 @@ export class RedriveRun {
     if (route.kind === 'republish') this.counts.republished += count
   }
 
-  /** Reads the log until the request reaches its message limit or its deadline. */
+  /**
+   * Reads a dead-letter partition in batches, and yields the redrive action for each message, until the request reaches
+   * its message limit or its deadline.
+   */
   async *#pages(
     log: DeadLetterLog,
     size: () => number,

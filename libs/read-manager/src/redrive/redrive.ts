@@ -9,7 +9,7 @@ import { RedriveRouter } from './redrive-router.js'
 import { type RedriveCounts, RedriveRun } from './redrive-run.js'
 
 interface Left {
-  /** Messages that are still in the dead-letter topic. */
+  /** The number of messages that are still in the dead-letter topic. */
   readonly left: number
 }
 
@@ -22,8 +22,9 @@ export class Redrive {
   }
 
   /**
-   * @throws BrokerError TOPIC_NOT_FOUND. When there are messages and none can be moved, nothing changes and the error is the
-   * reason of the first message.
+   * Redrives the messages of a dead-letter topic, or only counts them in a dry run.
+   * @throws BrokerError TOPIC_NOT_FOUND. When there are messages and none can be redriven, nothing changes and the
+   * error says why the first cannot.
    */
   async redrive(request: RedriveRequest, checkOrigin: CheckOrigin): Promise<RedriveCounts & Left> {
     const { topic, to, only, isDryRun } = request
@@ -35,7 +36,10 @@ export class Redrive {
     return { ...run.counts, left: await this.#count(topic) }
   }
 
-  /** Unblocks the key or partition that a dead letter blocks, and then removes the dead letter. */
+  /**
+   * Discards one dead letter: unblocks the message key or partition that its original message blocks, and then removes
+   * it from the dead-letter topic.
+   */
   async discard(request: DiscardRequest, checkOrigin: CheckOrigin): Promise<Left> {
     const log = await this.#logAt(await this.#currentPartitions(request.topic), request)
     const { letter, remove } = await log.find(request.offset)
@@ -48,7 +52,10 @@ export class Redrive {
     return { left: await this.#count(request.topic) }
   }
 
-  /** Returns a topic's partitions. It also refreshes the metadata, which the router relies on. */
+  /**
+   * Returns a topic's partitions. It also refreshes the metadata, on which the choice of each dead letter's destination
+   * relies.
+   */
   async #currentPartitions(topic: TopicName): Promise<readonly PartitionInfo[]> {
     const partitions = await this.#parts.directory.partitionsOfNow(topic)
     if (partitions.length === 0) throw topicNotFound(topic, 'topic')

@@ -27,19 +27,22 @@ export interface LeasedStreamParts {
 
 export interface LeasedStreamRequest {
   readonly identity: ConsumerIdentity
-  /** The maximum number of unsettled messages that the client may hold. */
+  /** The maximum number of messages that the stream's client may hold without having acked or nacked them. */
   readonly messagesMax: number
-  /** The name of the group member, with `order: partition`. */
+  /** The name of the consumer group member that opened the stream. Only used with `order: partition`. */
   readonly member: string | undefined
 }
 
-/** The heartbeat interval of a member whose client has no room for more messages, in milliseconds. */
+/**
+ * The heartbeat interval of a consumer group member whose stream is at its limit of unacknowledged messages, in
+ * milliseconds.
+ */
 const SHOW_MS = 1000
 
 /**
- * Streams leased messages to a client for as long as it has room for more. When the client disconnects, messages that
- * were not sent yet are requeued at once. After a clean close its unsettled messages are released too. Otherwise it may
- * still be processing them, so they are redelivered when their leases expire.
+ * Streams leased messages to a client, up to its limit of unacknowledged messages. When the client disconnects,
+ * messages that were not sent yet are requeued immediately. After a clean close, its unacknowledged messages are
+ * released too. Otherwise the client may still be processing them, so they are redelivered when their leases expire.
  */
 export class LeasedStream {
   readonly #parts: LeasedStreamParts
@@ -47,7 +50,10 @@ export class LeasedStream {
   readonly #client: StreamClient
   readonly #caller: StreamCaller
   readonly #unsettled: UnsettledMessages
-  /** The client holds a last attempt, or is about to receive one, so it receives no other messages. */
+  /**
+   * True while the client holds, or is about to receive, a message on its last delivery attempt. It then receives no
+   * other messages.
+   */
   #isAlone = false
   #lastWriteMs: number
 
@@ -65,7 +71,10 @@ export class LeasedStream {
     return (this.#isAlone ? 1 : this.#request.messagesMax) - this.#unsettled.count
   }
 
-  /** @throws BrokerError when the consumer can no longer receive messages */
+  /**
+   * Sends messages until the client disconnects, one of its leases expires, or this process stops.
+   * @throws BrokerError when the consumer can no longer receive messages
+   */
   async run(): Promise<void> {
     const { longPoll, metadata } = this.#parts
     try {

@@ -15,7 +15,7 @@ import { StreamCaller } from './stream-caller.js'
 import { checkPasses, RETRY_MS, SILENCE_MS, type StreamClient } from './stream-client.js'
 import { formatPosition, parsePosition } from './stream-position.js'
 
-/** A validated stream that has not started yet. */
+/** A message stream whose request has been validated, but which has not started sending yet. */
 export interface Stream {
   /** Sends messages until the client disconnects, this process stops, or the consumer is deleted. Never throws. */
   run(client: StreamClient): Promise<void>
@@ -32,7 +32,7 @@ export interface MessageStreamsParts extends LeasedStreamParts {
 export interface StreamCall extends StreamRequest {
   /** The id of the last event that the client received on an earlier stream. */
   readonly lastEventId: string | undefined
-  /** The id of the request in the logs. */
+  /** The id of the stream's HTTP request, for log lines. */
   readonly requestId: string
 }
 
@@ -42,12 +42,12 @@ export interface StreamCall extends StreamRequest {
  */
 const GATHER_MS_MAX = 100
 const GATHER_MS_PER_STREAM = 0.2
-/** The delay before a partition is read again that unexpectedly returned no messages. */
+/** The delay before a stream reads a partition again that unexpectedly returned no messages, in milliseconds. */
 const EMPTY_MS = 10
 
 /**
- * Pushes messages to consumers as Server-Sent Events. With `ack: manual`, a stream moves no cursor: it starts at the
- * consumer's acknowledged position, or after the event that Last-Event-ID names.
+ * Pushes messages to consumers as Server-Sent Events. With `ack: manual`, a stream does not advance the consumer's
+ * offset: it starts at the acknowledged offset, or after the event that Last-Event-ID names.
  */
 export class MessageStreams {
   readonly #parts: MessageStreamsParts
@@ -58,8 +58,9 @@ export class MessageStreams {
   }
 
   /**
+   * Validates a request for a message stream, and returns the stream without starting it.
    * @throws BrokerError CONSUMER_NOT_FOUND and the other errors of a consume request; INVALID_REQUEST for a consumer
-   * with `ack: auto`, and for fields that do not apply to the consumer's mode
+   * with `ack: auto`, and for fields that do not apply to the consumer's ack mode
    */
   async open(call: StreamCall): Promise<Stream> {
     const { featureLevel } = this.#parts.metadata.state.settings
@@ -186,7 +187,10 @@ export class MessageStreams {
     }
   }
 
-  /** Reads the next messages of these partitions as events, and removes exhausted partitions from `due`. */
+  /**
+   * Reads the next messages of these partitions as Server-Sent Events, and advances `position`. Partitions that were
+   * read to their end are removed from `due`, the set of partitions that may have more messages.
+   */
   async #read(
     wanted: readonly PartitionInfo[],
     position: Map<number, number>,
@@ -239,8 +243,8 @@ interface OpenStream {
 }
 
 /**
- * Returns the events for some messages, after a `skipped` event if retention deleted any. The last event has the
- * position as its id.
+ * Returns the Server-Sent Events for consecutive messages of one partition, after a `skipped` event if earlier messages
+ * were deleted. The id of the last event is the stream's offset in every partition.
  */
 function eventsOf(
   name: string,

@@ -8,15 +8,18 @@ export function openEvents(messages: readonly Buffer[]): Buffer {
   return Buffer.concat(messages.flatMap((message, i) => [DATA, message, i === last ? LINE_END : EVENT_END]))
 }
 
-/** Concatenates results of `openEvents`. Only the very last event remains unterminated. */
+/**
+ * Concatenates sequences of Server-Sent Events whose last events are not terminated. Only the very last event remains
+ * unterminated.
+ */
 export function joinOpenEvents(runs: readonly Buffer[]): Buffer {
   return Buffer.concat(runs.flatMap((run, i) => (i === 0 ? [run] : [LINE_END, run])))
 }
 
-/** Formats an event with a type other than `message`. */
+/** Formats a Server-Sent Event with a type other than `message`. */
 export function namedEvent(name: string, data: object): string {
   return `event: ${name}\ndata: ${JSON.stringify(data)}\n\n`
 }
 
-/** A keep-alive comment for clients and proxies. */
+/** A Server-Sent Events comment that keeps clients and proxies from closing an idle stream. */
 export const SILENCE = ': nothing new\n\n'

@@ -5,31 +5,42 @@ import { recordsOf } from '../consume/fetched-records.js'
 import { MessageJson } from '../consume/message-json.js'
 import { joinOpenEvents, openEvents } from './server-events.js'
 
-/** Consecutive messages of one partition, formatted as events. */
+/** Consecutive messages of one partition, formatted as Server-Sent Events. */
 export interface Piece {
-  /** The last event is not terminated, because each stream appends its own id. Empty if there are no messages. */
+  /**
+   * The messages as Server-Sent Events, or an empty buffer if there are none. The last event is not terminated, because
+   * each stream appends its own event id.
+   */
   readonly events: Buffer
   readonly count: number
   /** The offset after the last message. */
   readonly to: number
   /** The end offset of the partition. */
   readonly end: number
-  /** The number of messages that were deleted before these. */
+  /**
+   * The number of messages between the requested offset and the first returned message that had already been deleted.
+   */
   readonly skipped: number
 }
 
 interface KeptPiece extends Piece {
-  /** The monotonic time at which the piece was loaded. */
+  /** The monotonic time at which these messages were read from the broker, in milliseconds. */
   readonly loadedMs: number
 }
 
 const MESSAGES_MAX = 1000
 const BYTES_MAX = 256 * 1024
-/** The size limit of the cache of pieces, which serves streams that are slightly behind. */
+/**
+ * The size limit of the cache of formatted messages, in bytes. The cache serves streams that lag slightly behind
+ * others.
+ */
 const KEPT_BYTES_MAX = 32 * 1024 * 1024
-/** The approximate memory of a cached piece in addition to its events. */
+/** The approximate memory that a cached range of messages takes in addition to its formatted events, in bytes. */
 const PIECE_OVERHEAD_BYTES = 1024
-/** If a cached piece is older than this, the messages that have arrived since are read too. */
+/**
+ * If a cached range of messages is older than this many milliseconds, a stream that reads it also reads the messages
+ * that have arrived since.
+ */
 const FRESH_MS = 20
 
 /**
@@ -40,7 +51,7 @@ export class SharedReads {
   readonly #partitions: Pick<PartitionClient, 'read'>
   readonly #timeoutMs: number
   readonly #clock: Clock
-  /** The cached pieces by partition and offset, oldest first. */
+  /** The cached ranges of formatted messages, by partition and first offset, oldest first. */
   readonly #pieces = new Map<string, Promise<KeptPiece>>()
   readonly #sizes = new Map<string, number>()
   #keptBytes = 0
@@ -56,8 +67,9 @@ export class SharedReads {
   }
 
   /**
-   * Returns the next messages from `offset`, or none at the end of the partition. A lagging stream gets several cached
-   * pieces at once. With one at a time, it would move at the pace of the streams ahead of it and never catch up.
+   * Returns a partition's next messages from `offset`, or none at the end of the partition. A lagging stream gets
+   * several cached ranges at once. With one range at a time, it would move at the pace of the streams ahead of it and
+   * never catch up.
    */
   async read(partition: PartitionInfo, offset: number): Promise<Piece> {
     const freshFromMs = this.#clock.monotonic() - FRESH_MS

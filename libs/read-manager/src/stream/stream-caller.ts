@@ -1,6 +1,9 @@
 import type { Caller } from '../consume/caller.js'
 
-/** Wraps the client of a stream, so that its many consecutive waits share one listener on the connection. */
+/**
+ * Notifies a stream's consecutive long polls when its client disconnects, with only one listener on the connection for
+ * all of them.
+ */
 export class StreamCaller implements Caller {
   readonly #client: Caller
   #listeners: (() => void)[] = []
@@ -20,7 +23,7 @@ export class StreamCaller implements Caller {
     this.#listeners.push(listener)
   }
 
-  /** Drops the listeners of the waits that have ended. */
+  /** Drops the disconnect listeners of the long polls that have ended. */
   forget(): void {
     this.#listeners = []
   }

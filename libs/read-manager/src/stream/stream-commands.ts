@@ -12,7 +12,10 @@ interface StreamCommandsParts {
   readonly logger: Logger
 }
 
-/** The fields that each command accepts in addition to the one that names its messages. */
+/**
+ * The optional fields of each WebSocket stream command (ack, nack, release, extend), in addition to the field that
+ * lists its messages.
+ */
 const COMMANDS: Readonly<Record<string, readonly string[]>> = {
   ack: [],
   nack: ['delay_ms', 'error', 'stack', 'dead_letter'],
@@ -31,6 +34,7 @@ export class StreamCommands {
   }
 
   /**
+   * Executes one command that a client sent on its WebSocket stream.
    * @param requestId the id of the stream in the logs
    * @param text a command, such as `{"ack":["…"]}`
    * @returns the response, which names the same messages. After a partial failure it names only those that failed.
@@ -76,20 +80,26 @@ export class StreamCommands {
   }
 }
 
-/** @throws BrokerError MALFORMED_JSON, INVALID_REQUEST */
+/**
+ * Parses and validates the JSON of a command that a client sent on its WebSocket stream.
+ * @throws BrokerError MALFORMED_JSON, INVALID_REQUEST
+ */
 function parseCommand(text: string): Fields {
   checkJsonStructure(text)
   let command: unknown
   try {
     command = JSON.parse(text)
   } catch (cause) {
-    throw new BrokerError('MALFORMED_JSON', 'a command must be valid JSON', { cause })
+    throw new BrokerError('MALFORMED_JSON', 'a WebSocket command must be valid JSON', { cause })
   }
   const fields = typeof command === 'object' && command !== null && !Array.isArray(command) ? command : {}
   const names = Object.keys(fields)
   const name = Object.keys(COMMANDS).find((known) => names.includes(known))
   if (name === undefined)
-    throw new BrokerError('INVALID_REQUEST', 'a command must be an object with ack, nack, release or extend')
+    throw new BrokerError(
+      'INVALID_REQUEST',
+      'a WebSocket command must be an object with ack, nack, release or extend',
+    )
   const unknown = names.find((one) => one !== name && !COMMANDS[name]!.includes(one))
   if (unknown !== undefined)
     throw new BrokerError('INVALID_REQUEST', `${unknown} is not a field of the ${name} command`, {
@@ -98,7 +108,7 @@ function parseCommand(text: string): Fields {
   return fields as Fields
 }
 
-/** The part of a command that names its messages. */
+/** Returns the field of a WebSocket command that lists its messages, such as `{ ack: [ids] }`. */
 function subjectOf(command: Fields): Fields {
   const name = Object.keys(COMMANDS).find((known) => command[known] !== undefined)
   return name === undefined ? {} : { [name]: command[name] }
@@ -109,7 +119,7 @@ function positionOf(ack: unknown): Fields {
   if (names.length === 2 && names.includes('partition') && names.includes('offset')) return ack as Fields
   throw new BrokerError(
     'INVALID_REQUEST',
-    'ack must be a list of ids, or an object with partition and offset',
+    'ack must be a list of ack ids, or an object with partition and offset',
     {
       field: 'ack',
     },

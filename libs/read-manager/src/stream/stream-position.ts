@@ -5,12 +5,18 @@ export type StreamPosition = ReadonlyMap<number, number>
 
 const FORM = /^\d{1,10}\.\d{1,16}(,\d{1,10}\.\d{1,16})*$/
 
-/** Formats a position as an event id, such as `1.42,2.17`, from which a stream can resume. */
+/**
+ * Formats a stream's offset in each partition as an event id from which the stream can resume. `1.42,2.17` means offset
+ * 42 in partition 1 and offset 17 in partition 2.
+ */
 export function formatPosition(position: StreamPosition): string {
   return Array.from(position, ([number, offset]) => `${number}.${offset}`).join(',')
 }
 
-/** @throws BrokerError INVALID_REQUEST */
+/**
+ * Parses a `Last-Event-ID` header into the stream's offset in each partition.
+ * @throws BrokerError INVALID_REQUEST
+ */
 export function parsePosition(text: string): Map<number, number> {
   const pairs = FORM.test(text) ? text.split(',').map((pair) => pair.split('.').map(Number)) : []
   if (pairs.length === 0 || !pairs.flat().every(Number.isSafeInteger))

@@ -4,23 +4,26 @@ import { toGroupId } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
 import { isGone } from '../consume/pass.js'
 
-/** The unsettled messages that a stream's client holds in one partition. */
+/** The messages of one partition that a stream's client has received, but not yet acked, nacked or released. */
 interface Held {
-  /** The number of messages, by the id of the request that leased them. */
+  /** The number of unacknowledged messages, by the id of the consume request that leased them. */
   readonly calls: Map<string, number>
-  /** Aborts the long poll in flight. */
+  /** Aborts the long poll that waits for the client's messages in this partition to be acked or nacked. */
   asking: AbortController
 }
 
 /** The duration of one long poll to a broker, after which it is repeated. */
 const QUESTION_MS = 5000
 const RETRY_MS = 200
-/** The error that is recorded when the messages are nacked. */
-const LEFT = 'the reader closed its stream'
+/**
+ * The error that is recorded when a closed stream's unacknowledged messages are nacked, on a cluster whose feature
+ * level cannot release them.
+ */
+const LEFT = 'the consumer closed its stream before it acknowledged the message'
 
 /**
- * Tracks the messages that the client of one stream holds and has not settled. Clients may settle them through any read
- * manager, so this polls the partition leaders.
+ * Tracks the messages that the client of one stream has received, but not yet acked, nacked or released. Clients may do
+ * so through any read manager, so this class polls the partition leaders.
  */
 export class UnsettledMessages {
   readonly #partitions: Pick<PartitionClient, 'held' | 'settle'>
@@ -42,7 +45,10 @@ export class UnsettledMessages {
     this.#timeoutMs = parts.timeoutMs
   }
 
-  /** An upper bound: messages that were settled a moment ago may still be counted. */
+  /**
+   * The number of messages that the stream's client holds. It is an upper bound: messages that were acked or nacked a
+   * moment ago may still be counted.
+   */
   get count(): number {
     let count = 0
     for (const held of this.#groups.values()) count += countOf(held)
@@ -54,7 +60,10 @@ export class UnsettledMessages {
     return this.#hasExpired
   }
 
-  /** @param counts the number of messages that the client receives, by Raft group */
+  /**
+   * Starts tracking the messages that one consume request has leased for the stream's client.
+   * @param counts the number of messages, by their partition's Raft group id
+   */
   add(requestId: string, counts: ReadonlyMap<number, number>): void {
     for (const [groupId, count] of counts) {
       const held = this.#groups.get(groupId) ?? {
@@ -73,16 +82,20 @@ export class UnsettledMessages {
     }
   }
 
-  /** Calls `wake` when the count may have decreased. Returns a function that stops watching. */
+  /**
+   * Calls `wake` when the number of messages that the stream's client holds may have decreased. Returns a function that
+   * stops watching.
+   */
   watch(wake: () => void): () => void {
     this.#listeners.add(wake)
     return () => this.#listeners.delete(wake)
   }
 
   /**
-   * Makes the messages available to other workers at once. Messages that the client has settled meanwhile are not
-   * affected.
-   * @param canRelease false below the feature level for releases, where the messages are nacked instead
+   * Makes the messages that the stream's client holds available to other workers immediately. Messages that the client
+   * has acked or nacked meanwhile are not affected.
+   * @param canRelease false if the cluster's feature level does not support releases; the messages are then nacked
+   * instead
    */
   async release(canRelease: boolean): Promise<void> {
     const releasing = Array.from(this.#groups, async ([id, { calls }]) => {

@@ -4,7 +4,10 @@ import type { StreamClient } from './stream-client.js'
 
 /** The ping interval in milliseconds. A client that has not sent a pong by the next ping is disconnected. */
 const PING_MS = 15_000
-/** The maximum number of concurrent commands per client. At this limit the socket is paused. */
+/**
+ * The maximum number of commands, such as acks, that run concurrently for one WebSocket client. At this limit the
+ * socket is paused.
+ */
 const COMMANDS_MAX = 100
 /** How long a client may take to complete the closing handshake, in milliseconds. */
 const CLOSE_MS = 1000
@@ -13,7 +16,7 @@ const GOODBYES: ReadonlySet<number> = new Set([1000, 1001, 1005])
 const GOING_AWAY = 1001
 const REJECTED = 1008
 
-/** Returns the response to a client's text frame. Never throws. */
+/** Executes the command in a WebSocket client's text frame, such as an ack, and returns the response. Never throws. */
 export type CommandHandler = (text: string) => Promise<string>
 
 /** The client of a WebSocket stream. It receives each event as a text frame, and sends commands. */
@@ -98,8 +101,8 @@ export class WebSocketClient implements StreamClient {
 }
 
 /**
- * Converts Server-Sent Events to text frames. Messages stay unchanged, other events get their type, and comments are
- * dropped.
+ * Converts Server-Sent Events to WebSocket text frames. A message event becomes its data, any other event is wrapped as
+ * `{"event":type,"data":data}`, and comments are dropped.
  */
 function textsOf(events: string): readonly string[] {
   const texts: string[] = []

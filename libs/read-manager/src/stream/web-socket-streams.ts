@@ -22,10 +22,13 @@ interface WebSocketStreamsParts {
 }
 
 const PATH = API.stream.path
-/** The size limit of a command. It fits more ack ids than a client can have unsettled messages. */
+/**
+ * The size limit of a WebSocket command, in bytes. It fits the ack ids of more messages than a client can hold
+ * unacknowledged.
+ */
 const COMMAND_BYTES_MAX = 256 * 1024
 
-/** Serves streams over WebSocket, on which clients also settle their messages. */
+/** Serves message streams over WebSocket. Clients also ack and nack their messages on the same connection. */
 export class WebSocketStreams {
   readonly #parts: WebSocketStreamsParts
   readonly #server = new WebSocketServer({
@@ -67,7 +70,10 @@ export class WebSocketStreams {
     })
   }
 
-  /** Resolves when all streams have ended. They end once the long polls have been stopped. */
+  /**
+   * Rejects new WebSocket streams, and resolves when all open ones have ended. They end once this process has stopped
+   * its long polls.
+   */
   async close(): Promise<void> {
     this.#isClosing = true
     await Promise.all(this.#open)

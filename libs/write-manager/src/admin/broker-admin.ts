@@ -22,7 +22,7 @@ import { brokerStatuses } from './broker-statuses.js'
 export interface ProposedPlan {
   readonly moves: readonly MoveOrder[]
   readonly movesAtOnce: number
-  /** Absent for a dry run. */
+  /** The id of the rebalance that was started. Absent for a dry run. */
   readonly planId?: number
 }
 
@@ -53,7 +53,7 @@ export class BrokerAdministration {
     if (!request.dryRun && isRunning(state.plan))
       throw new BrokerError(
         'PLAN_RUNNING',
-        `plan ${state.plan.id} is running; wait for it to finish, or cancel it`,
+        `rebalance ${state.plan.id} is running; wait for it to finish, or cancel it`,
       )
     const moves = ordersFor(state, 'even', partitionSizes(statuses.values()))
     const movesAtOnce = request.movesAtOnce ?? MOVES_AT_ONCE
@@ -82,11 +82,12 @@ export class BrokerAdministration {
   }
 
   /**
-   * Cancels the running plan. A broker that it was removing becomes active again. @throws BrokerError PLAN_NOT_FOUND
+   * Cancels the running rebalance. If it was removing a broker, that broker becomes active again.
+   * @throws BrokerError PLAN_NOT_FOUND
    */
   async cancel(by: string): Promise<BalancePlan> {
     const plan = await this.plan()
-    if (!isRunning(plan)) throw new BrokerError('PLAN_NOT_FOUND', 'no plan is running')
+    if (!isRunning(plan)) throw new BrokerError('PLAN_NOT_FOUND', 'no rebalance is running')
     if (plan.reason === 'broker-removed' && plan.brokerId !== undefined)
       await this.#setState(plan.brokerId, 'active', by)
     await this.#metadata.propose(
@@ -101,7 +102,11 @@ export class BrokerAdministration {
     await this.#setState(brokerId, force ? 'evicted' : 'removing', by)
   }
 
-  /** @throws BrokerError BROKER_NOT_FOUND, INVALID_REQUEST */
+  /**
+   * Turns a broker's maintenance mode on or off. In maintenance mode, a broker transfers its leaderships to other
+   * brokers.
+   * @throws BrokerError BROKER_NOT_FOUND, INVALID_REQUEST
+   */
   async setMaintenance({ brokerId, enabled }: MaintenanceRequest, by: string): Promise<void> {
     await this.#metadata.refresh()
     const broker = this.#metadata.state.broker(brokerId)

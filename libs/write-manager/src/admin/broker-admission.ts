@@ -24,7 +24,8 @@ export class BrokerAdmission {
   }
 
   /**
-   * Adds the broker process that is waiting at an address. A retry after a partial failure resumes where it stopped.
+   * Adds the broker process at an address to the cluster. A retry after a partial failure resumes where the first
+   * attempt stopped.
    * @throws BrokerError BROKER_UNREACHABLE, BROKER_REFUSED or BROKER_EXISTS if nothing was changed
    */
   async add(address: { readonly host: string; readonly port: number }, by: string): Promise<BrokerId> {
@@ -127,7 +128,10 @@ export class BrokerAdmission {
     }
   }
 
-  /** Finds a bootstrap member that has not registered the id of its data directory yet. */
+  /**
+   * Returns the broker with this id if it is one of the cluster's initial brokers, and has not yet registered the UUID
+   * of its data directory in the metadata.
+   */
   #bootstrapMember(brokerId: number | null, clusterId: string): BrokerInfo | undefined {
     const broker =
       brokerId === null || clusterId === '' ? undefined : this.#cluster.metadata.state.broker(brokerId)

@@ -19,7 +19,10 @@ export interface BrokerView extends FlushStallView {
   readonly leads: number | null
   /** The total number of messages ever appended to the partitions that the broker leads. */
   readonly appended: number | null
-  /** The replication lag: committed log entries that the broker does not have yet. */
+  /**
+   * The broker's replication lag: the number of committed Raft log entries that it does not have yet, over all its
+   * replicas.
+   */
   readonly lag: number
   readonly version: string | null
   readonly disk: { readonly free_bytes: number; readonly total_bytes: number } | null

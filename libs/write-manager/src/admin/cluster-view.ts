@@ -11,22 +11,28 @@ export interface TopicView {
   readonly closing: readonly string[]
   /** The number of partitions, counted from the first, to which keys are hashed. */
   readonly key_partitions: number
-  /** If absent, the cluster's growth rule applies. */
+  /**
+   * The rule by which partitions are added to the topic automatically: `messages`, `bytes`, `rate` or `off`. If absent,
+   * the cluster's default rule applies.
+   */
   readonly growth?: string
   readonly growth_limit?: number
   readonly partitions_max?: number
   readonly replication_factor: number
-  /** An absent retention limit means no limit. */
+  /** How long messages are retained, in milliseconds. Each retention field is absent if the topic has no such limit. */
   readonly retention_ms?: number
   readonly retention_bytes?: number
   readonly retention_messages?: number
-  /** If absent, the topic is not compacted. */
+  /** True if the topic is compacted by key, and absent otherwise. */
   readonly retention_by_key?: true
-  /** If absent, the cluster's limit applies. */
+  /** The maximum size of a message in this topic, in bytes. If absent, the cluster's limit applies. */
   readonly message_bytes_max?: number
-  /** If absent, the window is ten minutes. */
+  /** How long the topic remembers a deduplication key, in milliseconds. If absent, the window is ten minutes. */
   readonly dedup_window_ms?: number
-  /** If absent, `quorum` applies. */
+  /**
+   * The topic's default for when a publish is acknowledged: by a `quorum` of replicas, or by the `leader` alone. If
+   * absent, `quorum` applies.
+   */
   readonly acks?: Durability
   readonly created_at: string
 }

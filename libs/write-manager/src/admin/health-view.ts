@@ -2,7 +2,10 @@ import type { AuditQuery, BrokerStatus, HealthQuery } from '@sluice/contracts'
 import type { ActorType, AuditEvent, HealthCheck, MetadataState } from '@sluice/metadata'
 import { type FlushStallView, flushStallView } from './flush-stall-view.js'
 
-/** A row of the health table in API responses. It matches the `health_checks` table in PostgreSQL. */
+/**
+ * The liveness of a broker, producer or consumer in API responses. It matches a row of the `health_checks` table in
+ * PostgreSQL.
+ */
 
 export interface HealthCheckView extends FlushStallView {
   readonly type: ActorType
@@ -42,7 +45,10 @@ export function healthPage(state: MetadataState, query: HealthQuery): Page<Healt
   return { rows, next: null }
 }
 
-/** Adds stalled flushes to the rows of brokers. The brokers are queried only if the page includes a live broker. */
+/**
+ * Adds `flush_stall` to the health checks of brokers that cannot write to their database. The brokers are queried only
+ * if `rows` includes a live broker.
+ */
 export async function withFlushStalls(
   rows: readonly HealthCheckView[],
   askBrokers: () => Promise<ReadonlyMap<number, BrokerStatus>>,

@@ -2,11 +2,14 @@ import type { ResponseOf } from '@sluice/contracts'
 import type { BalancePlan, MetadataState, MoveOrder, PlannedMove } from '@sluice/metadata'
 import type { ProposedPlan } from './broker-admin.js'
 
-/** The approximate copy throughput of one broker, measured on two cores with the whole cluster on one machine. */
+/**
+ * The approximate rate at which one broker copies replicas, in bytes per second. It was measured on two cores, with the
+ * whole cluster on one machine.
+ */
 const BYTES_PER_SECOND = 20_000_000
-/** The duration of a move in addition to copying. */
+/** The estimated time that moving a replica takes in addition to copying its data, in milliseconds. */
 const MOVE_MS = 2000
-/** The maximum number of moves that a response lists. */
+/** The maximum number of replica moves that a rebalance response lists. */
 const MOVES_SHOWN_MAX = 1000
 
 interface MoveView {
@@ -16,7 +19,7 @@ interface MoveView {
   readonly bytes: number
 }
 
-/** Describes a plan that was just started, or would be started without the dry run. */
+/** Builds the API response for a rebalance that was just started, or that a dry run has only planned. */
 export function proposedView(
   { moves, movesAtOnce, planId }: ProposedPlan,
   state: MetadataState,
@@ -31,7 +34,7 @@ export function proposedView(
   }
 }
 
-/** Describes the progress of a plan. */
+/** Builds the API response that shows the progress of a rebalance. */
 export function planView(
   plan: BalancePlan,
   state: MetadataState,
@@ -76,7 +79,10 @@ function bytesOf(moves: readonly MoveOrder[]): number {
   return moves.reduce((sum, { bytes }) => sum + bytes, 0)
 }
 
-/** Estimates the duration of some moves. A move that only changes the preferred leader counts as instant. */
+/**
+ * Estimates how long the replica moves of a rebalance take, in milliseconds. A move that only changes the preferred
+ * leader counts as instant.
+ */
 function expectedMs(moves: readonly MoveOrder[], movesAtOnce: number): number {
   const copying = moves.filter(({ from, to }) => to.some((id) => !from.includes(id)))
   const copyMs = (bytesOf(copying) / BYTES_PER_SECOND) * 1000

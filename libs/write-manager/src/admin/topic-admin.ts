@@ -39,8 +39,8 @@ export class Administration {
   }
 
   /**
-   * Creates a topic. A lost response is retried only if the audit trail can show whether this request created the
-   * topic.
+   * Creates a topic. If the metadata leader's response is lost, the command is retried only if the cluster's audit
+   * trail is detailed enough to show whether this request created the topic.
    * @throws BrokerError TOPIC_EXISTS, NOT_ENOUGH_BROKERS, PARTITION_LIMIT
    */
   async createTopic(request: CreateTopicRequest, by: string): Promise<TopicInfo> {
@@ -75,8 +75,8 @@ export class Administration {
   }
 
   /**
-   * Returns whether this request created the topic. @throws BrokerError TIMEOUT if the audit trail no longer has the
-   * event
+   * Returns whether this request created the topic, according to the audit trail.
+   * @throws BrokerError TIMEOUT if the audit trail no longer has the event
    */
   async #wasMadeBy(topic: TopicName, at: number, by: string): Promise<boolean> {
     await this.#metadata.refresh()
@@ -93,7 +93,10 @@ export class Administration {
     )
   }
 
-  /** @throws BrokerError TOPIC_NOT_FOUND */
+  /**
+   * Looks up a topic, and refreshes the metadata first if the topic is not in the local copy.
+   * @throws BrokerError TOPIC_NOT_FOUND
+   */
   async topic(request: TopicRequest): Promise<TopicInfo> {
     const known = this.#metadata.state.topic(request.topic)
     if (known !== undefined) return known
@@ -107,7 +110,7 @@ export class Administration {
   }
 
   /**
-   * Changes a topic: first its settings, then its number of open partitions.
+   * Changes a topic: first its settings, then the number of partitions that accept messages.
    * @throws BrokerError TOPIC_NOT_FOUND; PARTITION_LIMIT if the number of partitions is too high or too low
    */
   async alterTopic({ topic, change, partitions }: AlterTopicRequest, by: string): Promise<TopicInfo> {
@@ -124,8 +127,8 @@ export class Administration {
   }
 
   /**
-   * Adds or closes one partition at a time. Each step names the expected count, so concurrent managers cannot
-   * overshoot.
+   * Adds or closes one partition at a time until `wanted` partitions of the topic accept messages. Each command carries
+   * the partition count that it expects, so concurrent write managers cannot overshoot.
    */
   async #bringTo(topic: TopicName, wanted: number, by: string): Promise<void> {
     for (;;) {
@@ -166,9 +169,9 @@ export class Administration {
   }
 
   /**
-   * Deletes a topic with its messages, producers and consumers. A lost response is retried, because the command
-   * identifies the topic by its Raft group. Below the feature level for that, there is no retry, because it could
-   * delete a new topic of the same name.
+   * Deletes a topic with its messages, producers and consumers. If the response is lost, the command is retried,
+   * because it identifies the topic by the Raft group id of its first partition. A cluster whose feature level is too
+   * low for that gets no retry, which could delete a new topic of the same name.
    * @throws BrokerError TOPIC_NOT_FOUND
    */
   async deleteTopic(request: TopicRequest, by: string): Promise<void> {
@@ -190,7 +193,10 @@ export class Administration {
     )
   }
 
-  /** @throws BrokerError UNSUPPORTED_VERSION if a broker does not support the requested feature level */
+  /**
+   * Changes the cluster's settings: its feature level, and the timeouts for dead processes and for rebuilding replicas.
+   * @throws BrokerError UNSUPPORTED_VERSION if a broker does not support the requested feature level
+   */
   async changeSettings(
     { deadAfterMs, rebuildAfterMs, featureLevel }: SettingsChange,
     by: string,
@@ -261,7 +267,10 @@ export class Administration {
   }
 }
 
-/** Rewrites the `field` of an error about the topic name to the spelling that the client used. */
+/**
+ * Calls `run`. If it throws an error about the field `topic_name`, the error names `topicField` instead, which is the
+ * field in which the client sent the topic.
+ */
 async function spelt<T>(topicField: string, run: () => Promise<T>): Promise<T> {
   try {
     return await run()

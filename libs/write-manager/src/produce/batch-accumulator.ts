@@ -23,8 +23,9 @@ export interface AccumulatorLimits {
 }
 
 /**
- * Sends one batch to the partition's leader. It resolves when the batch is stored as `acks` requires. If the batch
- * contains known idempotency keys, nothing is stored, and `repeated` gives their outcomes by their index in the batch.
+ * Sends one record batch to the partition's leader, and resolves when the batch is stored as `acks` requires. If the
+ * partition already knows some of the batch's idempotency keys, nothing is stored, and `repeated` gives the earlier
+ * outcome of each such key, by its index among the batch's keys.
  */
 export type SendBatch = (
   batch: Uint8Array,
@@ -34,13 +35,16 @@ export type SendBatch = (
   | { readonly repeated: ReadonlyMap<number, KeyOutcome> }
 >
 
-/** The identity by which a partition recognises records that are sent again. */
+/** The idempotency key and related data by which a partition recognises records that a retry sends again. */
 export interface PartIdentity {
   /** The idempotency key: 16 bytes as 32 hex digits. */
   readonly id: string
   /** The timestamp for records that have none, in milliseconds since the epoch. */
   readonly at: number
-  /** The hash of the only record's dedup key. `DedupKeyGuard` keeps two parts with the same one out of a batch. */
+  /**
+   * The hash of the record's `dedup_key`; a record that has one is always sent under an idempotency key of its own.
+   * `DedupKeyGuard` keeps two records with the same hash out of one batch.
+   */
   readonly keyHash?: string | undefined
 }
 
@@ -48,11 +52,14 @@ export interface PartIdentity {
 export interface Stored {
   readonly baseOffset: number
   readonly durability: Durability
-  /** Set if an earlier request stored the records. It is the timestamp that records without their own received then. */
+  /**
+   * Set if the records are duplicates that an earlier request stored. It is the timestamp that the earlier request gave
+   * to records without a timestamp of their own.
+   */
   readonly earlierAt?: number
 }
 
-/** One request's records for this partition. They stay in one batch and in order. */
+/** The records that one produce request sends to one partition. They stay in one batch and in order. */
 interface Part {
   readonly records: readonly RecordData[]
   readonly sizeBytes: number
@@ -71,11 +78,14 @@ interface Flight {
   readonly since: number
 }
 
-/** A partition gets no new unkeyed messages if its batch has been in flight for this long, or failed this recently. */
+/**
+ * A partition counts as stalled, and gets no new unkeyed messages, if its batch has been in flight for this many
+ * milliseconds, or a batch failed within that time.
+ */
 const STALL_MS = 1000
 /** A partition counts as failing when it has stored none of its batches for this long, in milliseconds. */
 const FAILING_AFTER_MS = 3000
-/** A failure older than this no longer says anything about the partition, in milliseconds. */
+/** How long a failed batch counts as evidence that its partition is failing, in milliseconds. */
 const FAILURE_COUNTS_MS = 5000
 
 /**
@@ -104,7 +114,7 @@ export class BatchAccumulator {
     /** The name of the partition, such as `orders.1`. */
     readonly name: string
     readonly send: SendBatch
-    /** Returns true if every broker records the append time of a batch. */
+    /** Returns true if the cluster's feature level allows a batch to carry the time at which it was appended. */
     readonly datesAppends: () => boolean
     /** The producer id of this process, by which brokers deduplicate its batches. */
     readonly producerId: bigint
@@ -129,7 +139,7 @@ export class BatchAccumulator {
     )
   }
 
-  /** True while records are queued or in flight. */
+  /** True while records for the partition are queued or in flight. */
   get isBusy(): boolean {
     return this.#flight !== undefined || this.#queue.length > 0
   }
@@ -142,9 +152,10 @@ export class BatchAccumulator {
   }
 
   /**
-   * Queues records, and resolves with the offset of the first one once all are stored in one batch.
+   * Queues records for the partition, and resolves with the offset of the first one once all are stored in one batch.
    * @param records must fit into one batch, and must not be modified afterwards
-   * @param identity if records with this id were already stored, nothing is stored and the earlier offset is returned
+   * @param identity if records with this idempotency key were already stored, nothing is stored and the earlier offset
+   * is returned
    * @param acks the minimum durability; a batch waits for the strictest setting among its records
    * @throws BrokerError OVERLOADED; TIMEOUT, whose `outcome` says whether the records may be stored; or the leader's
    * rejection
@@ -175,7 +186,10 @@ export class BatchAccumulator {
     })
   }
 
-  /** Fails the requests that have timed out. The batch in flight continues for the requests that are still waiting. */
+  /**
+   * Fails the produce requests that have timed out. The batch in flight continues for the requests that are still
+   * waiting.
+   */
   expire(): void {
     const now = this.#clock.monotonic()
     let expired = 0
@@ -206,7 +220,10 @@ export class BatchAccumulator {
     }
   }
 
-  /** Rejects the queued records. The callers of the batch in flight have already stopped waiting. */
+  /**
+   * Rejects the queued records with SHUTTING_DOWN. The batch in flight is left alone, because its requests have already
+   * stopped waiting.
+   */
   close(): void {
     this.#rejectAll(new BrokerError('SHUTTING_DOWN', 'this process is stopping', { outcome: 'no' }))
   }
@@ -261,7 +278,8 @@ export class BatchAccumulator {
   }
 
   /**
-   * Sends the parts until all are stored or known as duplicates, and settles each part as soon as its outcome is known.
+   * Sends the records of several produce requests as one batch. If the partition reports some as duplicates, the rest
+   * are sent again. Each request completes as soon as its outcome is known.
    */
   async #deliver(parts: readonly Part[], deadline: number): Promise<void> {
     let open = parts
@@ -323,7 +341,7 @@ export class BatchAccumulator {
       part.reject(
         new BrokerError(
           'TIMEOUT',
-          `a later attempt of this request has fenced ${this.#name}, and may have stored the messages in another partition`,
+          `a later attempt of this request has blocked this attempt from writing to ${this.#name}, and may have stored the messages in another partition`,
           { outcome: 'unknown' },
         ),
       )
@@ -360,7 +378,7 @@ export class BatchAccumulator {
   }
 }
 
-/** Settles a part, unless it has already timed out. */
+/** Completes a produce request's wait for one partition by calling `respond`, unless the wait has already timed out. */
 function settle(part: Part, respond: () => void): void {
   if (part.responded) return
   part.responded = true

@@ -15,7 +15,10 @@ export interface AccumulatorsLimits extends AccumulatorLimits {
 
 const EXPIRE_MS = 100
 
-/** The accumulators of this process. Each partition gets one with its first message. */
+/**
+ * Holds one `BatchAccumulator`, the queue that batches produced records, for each partition. A partition gets its queue
+ * with its first message.
+ */
 export class BatchAccumulators implements PartitionLoad {
   readonly #accumulators = new Map<number, BatchAccumulator>()
   readonly #client: Pick<PartitionClient, 'produce'>
@@ -33,7 +36,7 @@ export class BatchAccumulators implements PartitionLoad {
     readonly client: Pick<PartitionClient, 'produce'>
     readonly clock: Clock
     readonly limits: AccumulatorsLimits
-    /** Returns true if every broker records the append time of a batch. */
+    /** Returns true if the cluster's feature level allows a batch to carry the time at which it was appended. */
     readonly datesAppends: () => boolean
     /** Called whenever a batch has been stored in a partition. */
     readonly onStored: (partition: PartitionInfo, note: StoredNote) => void
@@ -49,12 +52,12 @@ export class BatchAccumulators implements PartitionLoad {
     this.#onFailed = parts.onFailed
   }
 
-  /** The bytes queued in this process, and their limit. */
+  /** The bytes of produced messages that are queued in this process, and their limit. */
   get queue(): Pick<ByteBudget, 'usedBytes' | 'bytesMax'> {
     return this.#budget
   }
 
-  /** Starts the timer that fails requests when they time out. */
+  /** Starts the timer that fails produce requests when they time out. */
   start(): void {
     this.#timer ??= setInterval(() => {
       for (const accumulator of this.#accumulators.values()) accumulator.expire()
@@ -104,7 +107,7 @@ export class BatchAccumulators implements PartitionLoad {
     return accumulator
   }
 
-  /** Drops the accumulators of deleted partitions, for which `exists` is false, and rejects their queued records. */
+  /** Drops the batching queues of deleted partitions, for which `exists` is false, and rejects their queued records. */
   retain(exists: (groupId: number) => boolean): void {
     for (const [groupId, accumulator] of this.#accumulators) {
       if (exists(groupId)) continue

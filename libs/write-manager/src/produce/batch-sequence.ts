@@ -10,8 +10,9 @@ export interface BatchNumber {
 }
 
 /**
- * Numbers the batches of one partition. The sequence grows with every record that is sent, whether or not it is stored,
- * so a batch is never stored after a later one. When the 32-bit sequence is exhausted, the next epoch starts at 0.
+ * Assigns the producer epoch and sequence number to the batches for one partition. The sequence grows with every record
+ * that is sent, whether or not it is stored, so a batch is never stored after a later one. When the 32-bit sequence is
+ * exhausted, the next epoch starts at sequence 0.
  */
 export class BatchSequence {
   #epoch = 0
@@ -24,7 +25,7 @@ export class BatchSequence {
   take(recordCount: number): BatchNumber {
     invariant(recordCount > 0, 'a batch has records')
     if (this.#next + recordCount - 1 > SEQUENCE_MAX) {
-      invariant(this.#epoch < EPOCH_MAX, 'epochs of a batch producer are used up')
+      invariant(this.#epoch < EPOCH_MAX, 'the producer epoch is below its maximum')
       this.#epoch++
       this.#next = 0
     }

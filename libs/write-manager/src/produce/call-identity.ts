@@ -3,16 +3,22 @@ import { type MessageInput, readCallFacts } from '@sluice/contracts'
 import type { ProducerId, RecordData } from '@sluice/domain'
 import type { FastifyRequest } from 'fastify'
 
-/** The bytes per message in the input of a shared id: its position, and the lengths of its key, value and headers. */
+/**
+ * The bytes that describe each message in the data that is hashed to an idempotency key for several messages: its index
+ * in the request, and the lengths of its key, value and headers.
+ */
 const LAYOUT_BYTES = 16
 
 /** The identity by which a retry of a produce request is recognised. */
 export interface CallIdentity {
-  /** 32 hex digits. */
+  /** The request id, as 32 hex digits. */
   readonly requestId: string
-  /** The id is the client's idempotency key, so a retry may arrive at any time and at any write manager. */
+  /**
+   * True if the request id is the client's idempotency key, so that a retry may arrive at any time and at any write
+   * manager.
+   */
   readonly isClients: boolean
-  /** The load balancer has already sent this request to another write manager. */
+  /** True if the load balancer has already sent this request to another write manager. */
   readonly isRetry: boolean
 }
 
@@ -23,29 +29,31 @@ export function callIdentityOf({ headers }: Pick<FastifyRequest, 'headers'>): Ca
   return { requestId, isClients: isClientsId, isRetry: isRetry && !isClientsId }
 }
 
-/** Returns the idempotency key of a message with a `message_id`. It is scoped to the producer, not to the request. */
+/**
+ * Returns the idempotency key of a message with a `message_id`. The key is scoped to the producer, not to the request.
+ */
 export function ownIdempotencyKey(producerId: ProducerId, messageId: string): string {
   return digest(`m/${producerId}/`, messageId)
 }
 
 /**
- * Returns the idempotency key of one message in a request that the client may retry. It covers the content, so a client
- * that reuses a request id for different messages has all of them stored.
+ * Returns the idempotency key of one message in a request that the client may retry. The key covers the message's
+ * content, so if a client reuses a request id for different messages, all of them are stored.
  */
 export function messageIdempotencyKey(requestId: string, place: number, message: MessageInput): string {
   const { value, key, headers, dedupKey = '' } = message
   return digest(`c/${requestId}/${place}/`, key ?? '', '/', value, JSON.stringify(headers ?? {}), dedupKey)
 }
 
-/** Returns the hash of a dedup key, which is what partitions store. */
+/** Returns the hash of a message's `dedup_key`. Partitions deduplicate by this hash. */
 export function dedupKeyHash(dedupKey: string): string {
   return digest('d/', dedupKey)
 }
 
 /**
- * Returns the idempotency key that messages of a retriable request share. It covers their positions and content, so a
- * client that reuses its key for other messages has them stored. Timestamps are omitted, because a retry may have new
- * ones.
+ * Returns one idempotency key for several messages of a request that the client may retry. The key covers the messages'
+ * content and their indexes in the request, so if a client reuses its own key for other messages, they are stored.
+ * Timestamps are omitted, because a retry may have new ones.
  */
 export function sharedIdempotencyKey(
   requestId: string,
@@ -68,7 +76,8 @@ export function sharedIdempotencyKey(
 }
 
 /**
- * Returns the idempotency key of the messages at these positions in a request. @param places ascending, at least one
+ * Returns one idempotency key for some of the messages in a produce request.
+ * @param places the indexes of those messages in the request: ascending, and at least one
  */
 export function partIdempotencyKey(requestId: string, places: readonly number[]): string {
   return digest(`p/${requestId}/${places[0]!}/${places.at(-1)!}/${places.length}`)

@@ -12,13 +12,16 @@ export interface DedupKeyGuardParts {
 }
 
 /**
- * Enforces dedup keys across a whole topic. A partition rejects the dedup keys that it has, but a duplicate with
- * another message key goes to another partition. So the other partitions are searched first, and requests that share a
- * dedup key are serialised.
+ * Deduplicates messages by `dedup_key` across a whole topic. A partition rejects a `dedup_key` that it has already
+ * stored, but a duplicate with another message key goes to another partition. So the other partitions are searched
+ * first, and requests that share a `dedup_key` are serialised.
  */
 export class DedupKeyGuard {
   readonly #parts: DedupKeyGuardParts
-  /** By topic and key hash: resolves when the request that holds the key has finished. */
+  /**
+   * The locks on dedup keys, by topic and key hash. Each promise resolves when the request that holds the lock has
+   * finished.
+   */
   readonly #locks = new Map<string, Promise<void>>()
 
   constructor(parts: DedupKeyGuardParts) {
@@ -26,9 +29,10 @@ export class DedupKeyGuard {
   }
 
   /**
-   * Calls `send` for every part that is not a duplicate, in order and in one turn of the event loop.
+   * Stores a produce request's messages, except those whose `dedup_key` the topic already has. `send` is called for
+   * each remaining part (messages for one partition), in order and in one turn of the event loop.
    * @returns once every part is stored or has failed
-   * @throws BrokerError if the search fails, in which case nothing was sent
+   * @throws BrokerError if the search for duplicates fails, in which case nothing was sent
    */
   async store(
     placing: Placing,
@@ -58,7 +62,10 @@ export class DedupKeyGuard {
     }
   }
 
-  /** Takes all locks at once, so requests cannot deadlock. @returns a function that releases them */
+  /**
+   * Locks all dedup keys of a request at once, so that requests cannot deadlock.
+   * @returns a function that releases the locks
+   */
   async #lock(names: readonly string[]): Promise<() => void> {
     const { clock, timeoutMs } = this.#parts
     const deadline = clock.monotonic() + timeoutMs
@@ -80,7 +87,10 @@ export class DedupKeyGuard {
     }
   }
 
-  /** Finds dedup keys that are stored in a partition other than their message's. Returns the originals by key hash. */
+  /**
+   * Searches for each dedup key in the partitions other than the one that its message would go to. Returns the
+   * positions of the messages that are already stored, by key hash.
+   */
   async #findElsewhere(
     { topic, call }: Placing,
     firstOfKey: ReadonlyMap<string, PlacedPart>,

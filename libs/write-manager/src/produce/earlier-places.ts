@@ -1,25 +1,32 @@
 import type { ClusterSettings, PartitionInfo } from '@sluice/metadata'
 
-/** The deduplication window: how long partitions remember an idempotency key, and how long it is looked up. */
+/**
+ * The deduplication window, in milliseconds: how long partitions remember an idempotency key, and so how far back a
+ * retry looks for an earlier attempt.
+ */
 const WINDOW_MS = 10 * 60_000
 /**
- * A new partition receives messages that are placed by id only after this delay. It exceeds any write manager's
- * metadata lag plus clock skew, so that all write managers place an id among the same partitions.
+ * The delay, in milliseconds, before a new partition receives messages whose partition is chosen by hashing a request
+ * or message id. It exceeds any write manager's metadata lag plus clock skew, so that all write managers hash an id
+ * over the same partitions.
  */
 const SETTLING_MS = 30_000
 
-/** A topic's partitions at some point in time, among which a message was placed. */
+/** The partitions that a topic had at some point in time, which were the candidates for a message published then. */
 type PartitionsThen = readonly PartitionInfo[]
 
 /**
- * Returns the sets of partitions among which messages are placed by id: the current set, and the earlier ones within
- * the deduplication window, newest first.
+ * Returns the sets of partitions over which request and message ids are hashed to choose a partition: the current set,
+ * and the earlier sets within the deduplication window, newest first.
  */
 export function placedById(partitions: PartitionsThen, now: number): readonly PartitionsThen[] {
   return history(partitions, now - SETTLING_MS)
 }
 
-/** True while a request may be the retry of one that was first sent before the feature level was raised. */
+/**
+ * True while a produce request may be the retry of one that was first sent before the cluster's feature level was last
+ * raised.
+ */
 export function wasLevelJustRaised({ featureLevelRaisedAt }: ClusterSettings, now: number): boolean {
   return featureLevelRaisedAt !== undefined && now < featureLevelRaisedAt + SETTLING_MS + WINDOW_MS
 }
@@ -33,7 +40,7 @@ function history(partitions: PartitionsThen, now: number): readonly PartitionsTh
   return then
 }
 
-/** Returns how many partitions existed at a time. The topic's initial partitions always count. */
+/** Returns how many of a topic's partitions existed at `time`. The topic's initial partitions always count. */
 function countAt(partitions: PartitionsThen, time: number): number {
   const start = partitions[0]!.createdAt
   let count = partitions.length

@@ -10,7 +10,10 @@ type Outcomes = ReadonlyMap<string, KeyOutcome>
  * those partitions is queried once for all messages of the request.
  */
 export class EarlierTries {
-  /** Undefined if no other partition is a candidate, as for most requests. */
+  /**
+   * The pending lookups of idempotency keys, by the partition's Raft group id. Undefined if no earlier attempt can have
+   * used another partition, as for most requests.
+   */
   readonly #outcomes: ReadonlyMap<number, Promise<Outcomes>> | undefined
 
   constructor(
@@ -36,8 +39,9 @@ export class EarlierTries {
   }
 
   /**
-   * Returns where an earlier attempt stored the messages. After a result of undefined, no earlier attempt can store
-   * them there.
+   * Returns the partition and offset at which an earlier attempt of the request stored these messages. A result of
+   * undefined means that none did in the other candidate partitions, which will also reject such an attempt from now
+   * on.
    * @throws BrokerError with outcome `unknown` if one of the partitions cannot be queried
    */
   async find({ earlier, identity }: PlacedPart): Promise<StoredPart | undefined> {

@@ -1,7 +1,7 @@
 /**
- * Jump consistent hash (Lamping and Veach 2014). Adding a bucket moves only the values that go into the new bucket.
- *
- * @param seed 32 bits
+ * Maps a value to one of `buckets` buckets with jump consistent hashing (Lamping and Veach 2014). Adding a bucket moves
+ * only the values that go into the new bucket.
+ * @param seed the 32-bit value to map
  */
 export function jumpHash(seed: number, buckets: number): number {
   let state = seed >>> 0 || 1

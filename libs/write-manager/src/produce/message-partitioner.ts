@@ -18,7 +18,7 @@ import { indexOfId, PartitionChooser, type PartitionLoad, type Wish } from './pa
 export interface PlacedPart {
   readonly partition: PartitionInfo
   readonly records: readonly RecordData[]
-  /** The positions of the messages in the request. */
+  /** The indexes of these messages in the produce request. */
   readonly places: readonly number[]
   readonly sizeBytes: number
   readonly identity: PartIdentity
@@ -38,36 +38,41 @@ interface Gathered {
   sizeBytes: number
 }
 
-/** A request, and the time at which its messages are assigned to partitions. */
+/** A produce request with its topic, and the time at which its messages are assigned to partitions. */
 export interface Placing {
   readonly request: ProduceRequest
   readonly call: CallIdentity
   readonly topic: TopicInfo
-  /** The timestamp of messages that have none. */
+  /** The current time in milliseconds since the epoch, which becomes the timestamp of messages that have none. */
   readonly now: number
 }
 
-/** Messages that will share an id. */
+/** Consecutive messages of one request for one partition, which will share an idempotency key. */
 interface Run extends Gathered {
   readonly earlier: readonly PartitionInfo[]
   contentBytes: number
 }
 
 /**
- * Messages share an id up to this many bytes of keys, values and headers. It is not configurable, because every write
- * manager must split a retried request at the same positions. Changing it requires a feature level.
+ * The maximum bytes of keys, values and headers among messages that share an idempotency key. It is not configurable,
+ * because every write manager must split a retried request at the same messages. Changing it requires a new cluster
+ * feature level.
  */
 const RUN_CONTENT_BYTES_MAX = 256 * 1024
-/** Stands for the partition of messages that have neither a key nor a partition number. */
+/** A placeholder partition number for messages that have neither a key nor an explicit partition. */
 const ANY_PARTITION = 0
 
-/** A retried request that spans partitions is placed again only if its topic has not grown within this time. */
+/**
+ * The load balancer's retry of a request that spans several partitions is rejected if the topic got a partition within
+ * this many milliseconds, because the first attempt may have split the messages differently.
+ */
 const GROWN_MS = 60_000
 
 /**
- * Assigns messages to partitions and gives them idempotency keys. A request that the client may retry through another
- * write manager is placed by its id alone, so that the retry reaches the same partition. A request that only the load
- * balancer retries is placed freely, and a retry looks for it in every partition.
+ * Assigns messages to partitions and gives them idempotency keys. If the client may retry a request through another
+ * write manager, the partition of its unkeyed messages is chosen by hashing the request id, so that the retry reaches
+ * the same partition. If only the load balancer can retry it, the partition is chosen round-robin, and a retry looks
+ * for the first attempt in every partition.
  */
 export class MessagePartitioner {
   readonly chooser = new PartitionChooser()
@@ -79,22 +84,29 @@ export class MessagePartitioner {
     this.#load = load
   }
 
-  /** Returns whether a message of the request is placed by its id, which requires fresh metadata. */
+  /**
+   * Returns whether a message's partition may be chosen by hashing its request id, `message_id` or `dedup_key`, which
+   * requires fresh metadata.
+   */
   placesById(request: ProduceRequest, call: CallIdentity): boolean {
     return call.isClients || request.messages.some(hasOwnEntry)
   }
 
-  /** Gives each message an id of its own, in request order. */
+  /**
+   * Assigns each message of a request to a partition, with an idempotency key of its own. The result is in request
+   * order.
+   */
   placeEach(placing: Placing): readonly PlacedPart[] {
     return placing.request.messages.map((_message, place) => this.#placeOne(placing, place))
   }
 
   /**
-   * Gives consecutive messages of a partition one id, so that a request takes little of the deduplication window
-   * however many messages it has. A message with a `message_id` or a `dedup_key` keeps its own. The runs depend only on
-   * the request, never on the topic's current number of partitions, so a retry forms the same runs.
-   * @param stored the positions of messages to omit
-   * @returns the parts, in request order for each partition
+   * Assigns a request's messages to partitions, and gives consecutive messages for a partition one idempotency key, so
+   * that the partition has few keys to remember however many messages the request has. A message with a `message_id` or
+   * a `dedup_key` keeps a key of its own. The grouping depends only on the request, never on the topic's current number
+   * of partitions, so a retry forms the same groups.
+   * @param stored the indexes in the request of the messages to omit
+   * @returns the groups of messages, in request order for each partition
    */
   placeInRuns(placing: Placing, stored: ReadonlySet<number>): readonly PlacedPart[] {
     const { request, call, topic, now } = placing
@@ -168,22 +180,29 @@ export class MessagePartitioner {
     return { partition, records: [record], places: [place], sizeBytes, identity: { id, at: now }, earlier }
   }
 
-  /** Returns the partition that an id maps to now, and the others that it mapped to within the deduplication window. */
+  /**
+   * Returns the partition that a request or message id hashes to now, and the other partitions that it hashed to within
+   * the deduplication window.
+   */
   #chooseById(topic: TopicInfo, wish: Wish): Pick<PlacedPart, 'partition' | 'earlier'> {
     const [partition, ...before] = placesOf(topic, wish.now).map((some) => this.#choose(topic, wish, some))
     return { partition: partition!, earlier: [...new Set(before)].filter((one) => one !== partition) }
   }
 
   /**
-   * Chooses a partition that does not depend on the topic's growth. Unkeyed messages that share a request with keyed
-   * ones go to one of the topic's original partitions, so that they can share a run with them and keep their order.
+   * Chooses a message's partition in a way that adding partitions to the topic does not change. Unkeyed messages that
+   * share a request with keyed ones go to one of the topic's original partitions, so that they can share an idempotency
+   * key with the keyed ones and keep their order.
    */
   #choosePermanently(topic: TopicInfo, wish: Wish): PartitionInfo {
     if (wish.partition !== undefined || wish.key !== null) return this.#choose(topic, wish)
     return topic.partitions[indexOfId(wish.id!, topic.keyPartitions)]!
   }
 
-  /** Only a topic's original partitions hold dedup keys: they are never removed, and a key never moves between them. */
+  /**
+   * Chooses the partition for a message with a `dedup_key`. It must be one of the topic's original partitions, because
+   * those are never removed, and a key never moves between them.
+   */
   #chooseForDedupKey(topic: TopicInfo, wish: Wish): PartitionInfo {
     const partition = this.#choosePermanently(topic, wish)
     if (topic.partitions.indexOf(partition) < topic.keyPartitions) return partition
@@ -194,7 +213,10 @@ export class MessagePartitioner {
     )
   }
 
-  /** Places a request that only the load balancer can retry. The parts of a partition are in request order. */
+  /**
+   * Assigns messages to partitions for a request that only the load balancer can retry, so that unkeyed messages may go
+   * to any partition. The results for each partition are in request order.
+   */
   placeFreely({ request, call, topic, now }: Placing): readonly PlacedPart[] {
     const gathered = this.#gather(request, topic, now)
     if (call.isRetry && gathered.length > 1 && hasChanged(topic, now))
@@ -216,7 +238,7 @@ export class MessagePartitioner {
     }))
   }
 
-  /** Groups the messages by partition, in request order, and splits a group at the batch limits. */
+  /** Groups a request's messages by partition, in request order, and splits a group that exceeds the batch limits. */
   #gather(request: ProduceRequest, topic: TopicInfo, now: number): readonly Gathered[] {
     const parts: Gathered[] = []
     const open = new Map<number, Gathered>()
@@ -254,7 +276,10 @@ export class MessagePartitioner {
   }
 }
 
-/** True when the message is deduplicated individually, whichever request it arrives in. */
+/**
+ * True when the message has a `message_id` or a `dedup_key`, and so is deduplicated individually, whichever request it
+ * arrives in.
+ */
 export function hasOwnEntry({ messageId, dedupKey }: MessageInput): boolean {
   return messageId !== undefined || dedupKey !== undefined
 }
@@ -271,8 +296,8 @@ function contentBytesOf({ headers }: MessageInput, { key, value }: RecordData): 
 }
 
 /**
- * Returns the current set of open partitions and the earlier sets: before partitions were added, and before some were
- * closed.
+ * Returns the sets of partitions that accept or recently accepted a topic's messages: the current set first, then the
+ * sets from before partitions were added, and from before some were closed.
  */
 function placesOf(topic: TopicInfo, now: number): readonly (readonly PartitionInfo[])[] {
   const open = openPartitions(topic)
@@ -280,7 +305,10 @@ function placesOf(topic: TopicInfo, now: number): readonly (readonly PartitionIn
   return [...placedById(open, now), ...before]
 }
 
-/** Returns the open partitions as they were before each closing. The newest partition was closed first. */
+/**
+ * Returns, for each closing partition of a topic, the partitions that accepted messages just before it was closed. The
+ * newest partition was closed first.
+ */
 function closedOneByOne(topic: TopicInfo): readonly (readonly PartitionInfo[])[] {
   return topic.closing.map((_number, i) => openPartitions({ ...topic, closing: topic.closing.slice(0, i) }))
 }

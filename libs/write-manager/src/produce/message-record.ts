@@ -1,7 +1,7 @@
 import type { MessageInput } from '@sluice/contracts'
 import { clockOffsetHeader, dedupKeyHeader, type RecordData, type RecordHeader } from '@sluice/domain'
 
-/** The maximum size of a record in a batch in addition to its key, value and headers. */
+/** The maximum bytes that a record takes in a batch in addition to its key, value and headers. */
 const RECORD_OVERHEAD_BYTES = 32
 const HEADER_OVERHEAD_BYTES = 6
 

@@ -52,7 +52,10 @@ export function partialFailure(outcomes: readonly PartOutcome[], messageCount: n
   )
 }
 
-/** A message that only the leader has may still be lost. */
+/**
+ * Returns whether messages are certainly stored, which means on a quorum of replicas. Messages that only the leader has
+ * may still be lost.
+ */
 function isCertain(outcome: PartOutcome): boolean {
   return outcome.kind === 'stored' && outcome.durability === 'quorum'
 }
@@ -61,7 +64,7 @@ function isOpen(error: unknown): boolean {
   return !(error instanceof BrokerError) || error.outcome === 'unknown'
 }
 
-/** Formats positions as ranges, such as `0-4,7`, and truncates a long list. */
+/** Formats the indexes of messages in a request as ranges, such as `0-4,7`, and truncates a long list. */
 function placesText(places: readonly number[]): string {
   const runs: string[] = []
   for (let i = 0; i < places.length;) {

@@ -5,11 +5,12 @@ import { partitionIndexOfKey } from './murmur2.js'
 
 /** The properties of a message that decide its partition. */
 export interface Wish {
-  /** Number of the partition, from 1. */
+  /** The number of the partition that the client asked for, counted from 1. */
   readonly partition: number | undefined
   readonly key: Uint8Array | null
   /**
-   * 32 hex digits that place an unkeyed message which may be retried. Without an id, partitions are used round-robin.
+   * The request or message id (32 hex digits) that is hashed to choose the partition of an unkeyed message which may be
+   * retried. Without an id, partitions are used round-robin.
    */
   readonly id?: string | undefined
   readonly sizeBytes: number
@@ -17,7 +18,7 @@ export interface Wish {
   readonly now: number
 }
 
-/** The state of this process's queues for the partitions. */
+/** The state of this write manager's queues of produced messages, one for each partition. */
 export interface PartitionLoad {
   /** Whether the partition seems unable to store messages, so that others are a better choice. */
   isStalled(partition: PartitionInfo): boolean
@@ -25,34 +26,39 @@ export interface PartitionLoad {
   isBusy(partition: PartitionInfo): boolean
 }
 
-/** The partition that the last message of a topic went to. */
+/**
+ * The round-robin state of a topic: the partition that its last unkeyed message went to, since when, and how many
+ * bytes.
+ */
 interface Turn {
   readonly partition: PartitionInfo
-  /** The index of the next open partition in the rotation. */
+  /** The index, among the partitions that accept messages, of the next partition in round-robin order. */
   readonly next: number
   readonly since: number
   sizeBytes: number
 }
 
 /**
- * Unkeyed messages stick to a partition while it is busy, so that they form a few large batches however many partitions
- * there are. These are the limits in time and bytes after which the next partition is used.
+ * The longest time for which unkeyed messages stick to one partition, in milliseconds; `TURN_BYTES` limits their size.
+ * They stick to a partition while it has messages queued or in flight, so that they form a few large batches however
+ * many partitions there are.
  */
 const TURN_MS = 20
 const TURN_BYTES = 64 * 1024
 
 /**
- * Chooses a message's partition: the one that it names, else by key, else round-robin, where concurrent messages stay
- * together. Keys are hashed only to the topic's original partitions, so adding partitions does not reorder their
- * messages.
+ * Chooses a message's partition: the one that the client specified, else by key, else round-robin, where concurrent
+ * messages stay together. Keys are hashed only to the topic's original partitions, so adding partitions does not
+ * reorder the messages of a key.
  */
 export class PartitionChooser {
   readonly #turns = new Map<string, Turn>()
-  /** The topics that have received messages which could go to any partition. */
+  /** The topics that have received messages without a key or an explicit partition, which could go to any partition. */
   readonly #spreading = new Set<string>()
 
   /**
-   * @param partitions the candidates for a message without a key; by default, the open partitions
+   * Returns the partition for a message.
+   * @param partitions the candidates for a message without a key; by default, all partitions that accept messages
    * @throws BrokerError PARTITION_NOT_FOUND, PARTITION_CLOSED
    */
   choose(
@@ -92,7 +98,7 @@ export class PartitionChooser {
     return this.#spreading.has(topic)
   }
 
-  /** Forgets the deleted topics, for which `exists` is false. */
+  /** Drops the round-robin state of deleted topics, for which `exists` is false. */
   retain(exists: (topic: string) => boolean): void {
     for (const topic of this.#turns.keys()) if (!exists(topic)) this.#turns.delete(topic)
     for (const topic of this.#spreading) if (!exists(topic)) this.#spreading.delete(topic)

@@ -3,7 +3,10 @@ import { openPartitions, type TopicGrowth, type TopicInfo } from '@sluice/metada
 import type { Logger } from 'pino'
 
 interface GrowthLimits {
-  /** A topic without its own growth rule grows when it holds this many messages per partition. */
+  /**
+   * The default threshold for adding a partition: a topic without a rule of its own gets another partition when it
+   * holds this many messages per partition.
+   */
   readonly partitionMessagesMax: number
   readonly topicPartitionsMax: number
 }
@@ -14,7 +17,10 @@ interface GrowthParts {
   readonly add: (topic: string, expectedCount: number) => Promise<unknown>
   /** Asks the partition leaders how many messages the topic holds. */
   readonly countHeld: (topic: TopicInfo) => Promise<number>
-  /** True when messages of the topic may go to a partition that is added. */
+  /**
+   * Returns true if the topic has received messages without a key or an explicit partition, so that a new partition
+   * would be used.
+   */
   readonly spreads: (topic: string) => boolean
   readonly clock: Clock
   readonly logger: Logger
@@ -31,15 +37,25 @@ export interface StoredNote {
 interface TopicLoad {
   readonly ends: Map<number, number>
   sum: number
-  /** The records and bytes that this process has stored, for the average message size. */
+  /**
+   * The number of records that this process has stored in the topic. With `bytes`, it gives the average message size.
+   */
   records: number
   bytes: number
-  /** The messages that all write managers have stored since `windowFrom`, estimated from the end offsets. */
+  /**
+   * The number of messages that all write managers have stored in the topic since the time `windowFrom`, estimated from
+   * the end offsets.
+   */
   stored: number
   windowFrom: number
-  /** The partition count at the last growth request, so that each partition is requested only once. */
+  /**
+   * The topic's partition count when this process last added a partition, so that each new partition is requested only
+   * once.
+   */
   askedAtCount: number
-  /** The monotonic time before which growth is not attempted again, in milliseconds. */
+  /**
+   * The monotonic time before which this process does not try again to add a partition to the topic, in milliseconds.
+   */
   notBefore: number
 }
 
@@ -47,14 +63,15 @@ const RETRY_MS = 1000
 /** How long `close` waits for partitions that are being added. */
 const CLOSE_MS = 2000
 /**
- * The delay before a topic is checked again that held fewer messages than estimated, for example because of retention.
+ * The delay before a topic's size is checked again after it was too small for another partition, in milliseconds. The
+ * estimate can exceed the real size, for example because of retention.
  */
 const RECHECK_MS = 10_000
 const RATE_WINDOW_MS = 5000
 
 /**
- * Adds a partition to a topic that exceeds its growth limit. It runs in the background and never delays produce
- * requests.
+ * Adds a partition to a topic that exceeds its limit of messages, bytes or throughput per partition. This runs in the
+ * background and never delays produce requests.
  */
 export class PartitionGrowth {
   readonly #topics = new Map<string, TopicLoad>()
@@ -66,9 +83,9 @@ export class PartitionGrowth {
   }
 
   /**
-   * Records a stored batch, and starts growth if the topic exceeds its limit. Partitions that this process has not
-   * written to count as empty, so a topic may grow late. The leaders confirm the size first, so that it never grows
-   * early.
+   * Records a stored batch, and starts adding a partition if the topic exceeds its limit per partition. Partitions that
+   * this process has not written to count as empty, so a partition may be added late. The leaders confirm the topic's
+   * size first, so that none is added early.
    */
   note(topic: TopicInfo, { groupId, end, records, bytes }: StoredNote): void {
     const { clock, limits, spreads } = this.#parts
@@ -89,7 +106,10 @@ export class PartitionGrowth {
     this.#running.set(topic.name, this.#grow(topic, growth, load, count))
   }
 
-  /** Forgets the deleted topics, for which `exists` is false. A new topic of the same name starts afresh. */
+  /**
+   * Drops the size estimates of deleted topics, for which `exists` is false. A new topic of the same name starts
+   * afresh.
+   */
   retain(exists: (topic: string) => boolean): void {
     for (const topic of this.#topics.keys()) if (!exists(topic)) this.#topics.delete(topic)
   }
@@ -112,7 +132,10 @@ export class PartitionGrowth {
     }
   }
 
-  /** Returns the messages per second in the window that ends now, or 0 while the window is too short. */
+  /**
+   * Returns a topic's messages per second since the last measurement, and starts a new one. Returns 0 while the
+   * measurement is shorter than `RATE_WINDOW_MS`.
+   */
   #rate(load: TopicLoad): number {
     const now = this.#parts.clock.monotonic()
     const lengthMs = now - load.windowFrom

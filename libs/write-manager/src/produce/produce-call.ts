@@ -26,7 +26,10 @@ export async function produce(
   return { status: 'success', count: messages.length, durability, messages, message }
 }
 
-/** Serves the produce requests that load balancers relay, with the same responses as over HTTP. */
+/**
+ * Serves the produce requests that load balancers forward over multiplexed (relay) connections, with the same responses
+ * as over HTTP.
+ */
 export function relayedProduce(
   parts: ProduceParts &
     Pick<RelayServerOptions, 'nodeId' | 'credentials'> & {

@@ -38,9 +38,12 @@ interface Published {
 
 /** The result of a produce request. */
 export interface PublishedCall {
-  /** The positions of the messages, in request order. */
+  /** The partition and offset of each message, in request order. */
   readonly messages: readonly Published[]
-  /** The weakest durability among the messages. */
+  /**
+   * The weakest durability among the request's messages: `leader` if any is confirmed only by its partition's leader,
+   * and `quorum` otherwise.
+   */
   readonly durability: Durability
 }
 
@@ -53,9 +56,15 @@ interface StoreOptions {
   readonly acks: Durability
 }
 
-/** The maximum age of the metadata for messages that are placed by id, in milliseconds; see `placedById`. */
+/**
+ * The maximum age of the local metadata copy, in milliseconds, when a message's partition is chosen by hashing an id.
+ * Older metadata is refreshed first, so that all write managers choose the same partition.
+ */
 const OLD_MS = 20_000
-/** Metadata older than this is refreshed in the background, in milliseconds. */
+/**
+ * When a message's partition is chosen by hashing an id, metadata that is older than this many milliseconds is
+ * refreshed in the background.
+ */
 const FRESH_MS = 5000
 
 /** Validates produce requests, assigns their messages to partitions, and waits until they are stored. */
@@ -79,7 +88,7 @@ export class Publishing {
     readonly client: Pick<PartitionClient, 'resolveKeys' | 'findDedupKeys'>
     readonly clock: Clock
     readonly limits: PublishingLimits
-    /** If absent, requests are not traced. */
+    /** Tells partition leaders which messages belong to distributed traces. If absent, requests are not traced. */
     readonly traced?: Pick<TracedBatches, 'note'> | undefined
   }) {
     const { accumulators, limits } = parts
@@ -99,8 +108,9 @@ export class Publishing {
   }
 
   /**
-   * Resolves once every message is stored, by this request or by an earlier attempt of it. That means on a quorum of
-   * its partition's replicas, or on the leader if the request or the topic has `acks: leader`.
+   * Publishes a request's messages, and resolves once every message is stored, by this request or by an earlier attempt
+   * of it. A message is stored when a quorum of its partition's replicas has it, or when the leader has it if the
+   * request or the topic has `acks: leader`.
    * @throws BrokerError TOPIC_NOT_FOUND, PRODUCER_NOT_FOUND, PRODUCER_TOPIC_MISMATCH, PARTITION_NOT_FOUND,
    * MESSAGE_TOO_LARGE, UNSUPPORTED_VERSION, OVERLOADED or NO_QUORUM if nothing is stored; TIMEOUT with outcome
    * `unknown` if messages may be stored. If only some messages are stored, the error says which.
@@ -126,7 +136,7 @@ export class Publishing {
     return this.#partitioner.chooser.spreads(topic)
   }
 
-  /** Forgets the deleted topics, for which `exists` is false. */
+  /** Drops the partitioning state of deleted topics, for which `exists` is false. */
   retain(exists: (topic: string) => boolean): void {
     this.#partitioner.chooser.retain(exists)
   }
@@ -154,8 +164,8 @@ export class Publishing {
   }
 
   /**
-   * Whether messages may share an id. Below the feature level, a retry may reach a write manager with one id per
-   * message.
+   * Returns whether several messages of a request may share an idempotency key. They may not below the feature level
+   * `SHARED_DEDUP_IDS_LEVEL`, where a retry may reach an older write manager that uses one key per message.
    */
   #sharesIds({ request, call }: Placing): boolean {
     return (
@@ -172,8 +182,9 @@ export class Publishing {
   }
 
   /**
-   * Finds the messages that an attempt from before the level was raised has stored, each under an id of its own. The ids
-   * of the others are fenced, so an attempt that is still in flight can no longer store them.
+   * Finds the messages that an earlier attempt of the request stored with one idempotency key per message, as write
+   * managers did before the cluster's feature level was raised. The keys of the other messages are fenced, so an
+   * attempt that is still in flight can no longer store them.
    */
   async #findUnderOwnIds(placing: Placing): Promise<readonly Storing[]> {
     const { messages } = placing.request
@@ -209,8 +220,8 @@ export class Publishing {
   }
 
   /**
-   * Returns the `acks` to use. Below the feature level it is always `quorum`, because older brokers support nothing
-   * else.
+   * Returns the durability to wait for: the request's `acks`, else the topic's, else `quorum`. Below the feature level
+   * `LEADER_ACKS_LEVEL` it is always `quorum`, because older brokers support nothing else.
    */
   #acksOf({ acks }: ProduceRequest, { settings }: TopicInfo): Durability {
     const isKnown = this.#metadata.state.settings.featureLevel >= LEADER_ACKS_LEVEL
@@ -218,8 +229,8 @@ export class Publishing {
   }
 
   /**
-   * Sends a part synchronously unless earlier attempts have to be looked up, so that each partition keeps the request
-   * order.
+   * Stores a request's messages for one partition. They are queued synchronously, so that each partition keeps the
+   * request's order, unless an earlier attempt has to be looked up in other partitions first.
    */
   #store(part: PlacedPart, { tries, acks }: StoreOptions): Promise<StoredPart> {
     if (part.earlier.length === 0) return this.#send(part, acks)
@@ -234,8 +245,8 @@ export class Publishing {
   }
 
   /**
-   * Returns the topic, after a metadata refresh if the named partitions, the message sizes or placement by id require
-   * one.
+   * Returns the request's topic. The metadata is refreshed first if the request names an unknown partition, has a
+   * message that seems too large, is a retry, or hashes an id over partitions that may be out of date.
    */
   async #topicFor(request: ProduceRequest, call: CallIdentity): Promise<TopicInfo> {
     const isUnknown = (number: number | undefined): boolean =>
@@ -274,7 +285,10 @@ export class Publishing {
       await this.#findProducer(request)
   }
 
-  /** @throws BrokerError UNSUPPORTED_VERSION when the cluster is below the feature level that a field needs */
+  /**
+   * Checks that the cluster's feature level supports a field of the produce request.
+   * @throws BrokerError UNSUPPORTED_VERSION
+   */
   async #checkLevel(field: string, level: number): Promise<void> {
     const isTooLow = (): boolean => this.#metadata.state.settings.featureLevel < level
     if (isTooLow()) await this.#metadata.refresh()

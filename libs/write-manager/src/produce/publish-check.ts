@@ -3,13 +3,23 @@ import { BrokerError } from '@sluice/domain'
 import type { Clock, Random } from '@sluice/foundation'
 import { openPartitions, type PartitionInfo } from '@sluice/metadata'
 
-/** A message that was stored this recently proves that publishing works. In milliseconds. */
+/**
+ * If a message was stored within this many milliseconds, the readiness check takes that as proof that publishing works.
+ */
 const FRESH_MS = 3000
-/** The timeout for the leaders' responses in one round, in milliseconds. */
+/**
+ * The timeout for the partition leaders' responses in one round of the check that publishing works, in milliseconds.
+ */
 const ROUND_MS = 1000
-/** A single failed round may only be a brief slowdown. */
+/**
+ * The number of rounds in which partitions are queried before publishing is reported as unavailable. A single failed
+ * round may only be a brief slowdown.
+ */
 const ROUNDS = 2
-/** The number of partitions that are queried in one round, so that no single partition decides. */
+/**
+ * The number of partitions that are queried in one round of the check that publishing works, so that no single
+ * partition decides the result.
+ */
 const PARTITIONS_PER_ROUND = 4
 
 export interface PublishCheckParts {
@@ -40,12 +50,12 @@ export class PublishCheck {
     this.#storedAt = this.#parts.clock.monotonic()
   }
 
-  /** Records that a message could not be stored, so earlier successes no longer count. */
+  /** Records that a message could not be stored, so that earlier successes no longer prove that publishing works. */
   failed(): void {
     this.#storedAt = Number.NEGATIVE_INFINITY
   }
 
-  /** Runs the check. Concurrent calls share one run. */
+  /** Returns whether at least one partition accepts messages. Concurrent calls share one check. */
   run(): Promise<boolean> {
     this.#running ??= this.#check().finally(() => {
       this.#running = undefined

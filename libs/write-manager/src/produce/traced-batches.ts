@@ -3,11 +3,15 @@ import { type GroupId, readDedupEntries } from '@sluice/domain'
 import type { Tracing } from '@sluice/service'
 
 /**
- * The maximum number of traced messages in flight. Above it the oldest are evicted, such as those of failed requests.
+ * The maximum number of trace contexts that are kept for messages which have not been sent to their partition yet.
+ * Above this number the oldest are evicted, such as those of failed requests.
  */
 const MESSAGES_MAX = 10_000
 
-/** Tells partition leaders which of the messages that they receive are traced. */
+/**
+ * Tells partition leaders which of the produced messages belong to distributed traces, so that the leaders can add
+ * their own spans.
+ */
 export class TracedBatches {
   readonly #tracing: Tracing
   readonly #client: Pick<PartitionClient, 'produce' | 'announceTraces'>
@@ -17,7 +21,7 @@ export class TracedBatches {
   constructor(parts: {
     readonly tracing: Tracing
     readonly client: Pick<PartitionClient, 'produce' | 'announceTraces'>
-    /** Returns the name of a Raft group's partition. */
+    /** Returns the name of the partition that a Raft group replicates. */
     readonly partitionOf: (groupId: GroupId) => string | undefined
   }) {
     this.#tracing = parts.tracing
@@ -25,7 +29,10 @@ export class TracedBatches {
     this.#partitionOf = parts.partitionOf
   }
 
-  /** Associates the current span with messages. @param id the idempotency key by which their partition knows them */
+  /**
+   * Associates the current tracing span with messages that are about to be sent.
+   * @param id the idempotency key by which their partition knows the messages
+   */
   note(id: string): void {
     const step = this.#tracing.current
     if (step === undefined) return

@@ -30,15 +30,18 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
   const { config, clock, placement, metadata, upkeep, forced } = parts
   const { replica, source, activity, balancer } = metadata
   const { replicas, mover, closer } = placement
-  /** Skips a run until this broker has loaded the cluster metadata. */
+  /** Wraps a background task so that it does nothing until this broker has loaded the cluster metadata. */
   const whenReady = (run: () => Promise<void>) => async (): Promise<void> => {
     if (source.ready) await run()
   }
-  /** Skips a run while the metadata of a new cluster is still empty. */
+  /** Wraps a background task so that it does nothing while the metadata of a new cluster is still empty. */
   const whenBootstrapped = (run: () => Promise<void>) => async (): Promise<void> => {
     if (replica.state.clusterId !== '') await run()
   }
-  /** Passes each run the active replicas, plus a rotating share of the idle ones. */
+  /**
+   * Wraps a background task so that each run receives the active partition replicas, plus a rotating share of the idle
+   * ones.
+   */
   const sweeping = (
     run: (some: readonly PartitionReplica[], signal: AbortSignal) => Promise<void> | void,
   ): BackgroundTask['run'] => {
@@ -62,7 +65,8 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       everyMs: 2000,
       beginsAtOnce: true,
       run: whenReady(async () => {
-        // A new broker's first heartbeat starts the plan that assigns it replicas, and that plan needs its rack.
+        // A new broker's first heartbeat starts the rebalance plan that assigns it replicas, and that plan needs its
+        // rack.
         const known = source.state.broker(parts.brokerId)
         if (known?.state !== 'joining' || known.rack === config.rack) await source.reportAlive()
       }),

@@ -47,7 +47,7 @@ export class BrokerPeers implements RaftTransport {
     }
   }
 
-  /** Closes the connection to a broker and never reconnects to it. */
+  /** Permanently disconnects from a broker that a forced recovery has removed (fenced) from the cluster. */
   fence(brokerId: number): void {
     if (this.#fenced.has(brokerId)) return
     this.#fenced.add(brokerId)
@@ -59,7 +59,10 @@ export class BrokerPeers implements RaftTransport {
     return this.#links.get(peer)?.link.send(RpcMethod.RAFT, frame) ?? false
   }
 
-  /** Sends the buffered Raft frames and RPC requests. Called at the end of each Raft turn. */
+  /**
+   * Sends the buffered Raft frames and RPC requests to all peer brokers. The Raft host calls it after each round of
+   * processing.
+   */
   flush(): void {
     for (const { link } of this.#links.values()) link.flush()
   }

@@ -3,7 +3,10 @@ import type { BrokerStatus, FlushStall } from '@sluice/contracts'
 import { BUILD_VERSION } from '@sluice/foundation'
 import type { PartitionReplica } from './replica/partition-replica.js'
 
-/** Builds the response to BROKER_STATUS: disk space, partition sizes, replication lag and flush stalls. */
+/**
+ * Builds the response to the BROKER_STATUS RPC: disk space, partition sizes, replication lag and stalled database
+ * flushes.
+ */
 export async function brokerStatus(parts: {
   readonly dataDirectory: string
   readonly replicas: Iterable<PartitionReplica>

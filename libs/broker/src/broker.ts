@@ -34,6 +34,7 @@ export class Broker implements Service {
   #port = 0
 
   /**
+   * Starts a broker.
    * @param signal aborts a start that is waiting for other brokers
    * @throws the reason of `signal`, after closing everything that was opened
    */

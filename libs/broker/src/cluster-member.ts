@@ -30,8 +30,8 @@ import { BackgroundTasks } from './upkeep/background-tasks.js'
 import { openUpkeep, type Upkeep } from './upkeep/open-upkeep.js'
 
 /**
- * The parts of a broker that exist only while it is a cluster member. Each folder opens its own parts; this class wires
- * them together, and starts and stops them in order.
+ * The components of a broker that exist only while it is a cluster member, such as its Raft groups and background
+ * tasks. This class wires the components together, and starts and stops them in order.
  */
 export class ClusterMember {
   readonly calls: BrokerCalls
@@ -137,7 +137,10 @@ export class ClusterMember {
     return member
   }
 
-  /** The applied and truncated indexes of the local metadata replica, and the voters of the metadata group. */
+  /**
+   * The state of this broker's replica of the metadata Raft group: the last applied log index, the index up to which
+   * the log is truncated, and the voters' broker ids.
+   */
   get metadataProgress(): {
     readonly applied: number
     readonly compacted: number
@@ -147,7 +150,10 @@ export class ClusterMember {
     return { applied: appliedIndex, compacted: group.log.compactedIndex, voters: group.configuration.voters }
   }
 
-  /** The flush of messages or metadata that has been stalled longest; `undefined` while all succeed. */
+  /**
+   * The database flush (of messages or of metadata) that has been failing or hanging the longest, or `undefined` while
+   * all flushes succeed.
+   */
   get flushStall(): FlushStall | undefined {
     const stall = longestStall([this.partitions.flusher.stall, this.#metadata.flusher.stall])
     return stall && { ...stall, partitions: this.partitions.flusher.stall?.partitions ?? [] }
@@ -165,7 +171,10 @@ export class ClusterMember {
     return this.#metadata.source
   }
 
-  /** Returns the error message for a broker that a forced recovery fenced, or `undefined` if it is not fenced. */
+  /**
+   * Returns the error message for a broker that a forced recovery has permanently removed (fenced) from the cluster, or
+   * `undefined` for any other broker.
+   */
   fenceAgainst(brokerId: number): string | undefined {
     const { replica, source } = this.#metadata
     const recovery = replica.state.lostBy(brokerId) ?? source.state.lostBy(brokerId)
@@ -243,7 +252,9 @@ export class ClusterMember {
     this.#closers.add('background tasks', () => this.#tasks.stop())
   }
 
-  /** Registers the closers, which run in reverse order, so Raft groups stop before their dependencies. */
+  /**
+   * Registers the shutdown steps. They run in reverse order, so Raft groups stop before the components that they use.
+   */
   #closeInOrder({ exchange, arrivals }: OpenedRaftHost): void {
     const { replicas, removal } = this.placement
     const closers = this.#closers
@@ -262,7 +273,10 @@ export class ClusterMember {
   }
 }
 
-/** Opens the connections to other brokers. If a peer reports that this broker is fenced, the process exits. */
+/**
+ * Opens the connections to other brokers. The process exits if a peer reports that a forced recovery has removed
+ * (fenced) this broker.
+ */
 function openPeers(parts: MemberParts): BrokerPeers {
   const { brokerId, random, logger, onFatal } = parts
   return new BrokerPeers({

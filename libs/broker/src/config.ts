@@ -28,7 +28,10 @@ export interface BrokerConfig {
   readonly databasePoolMax: number
   /** PostgreSQL durability settings that are allowed to be off, although a crash can then lose messages. */
   readonly databaseMayBeOff: readonly CrashSafetySetting[]
-  /** Set together with `brokerId` and `bootstrap` on a bootstrap member. Without them, the broker waits to be added. */
+  /**
+   * The id of the cluster to create. It is set together with `brokerId` and `bootstrap` on the brokers that form a new
+   * cluster. A broker without these three settings waits to be added to an existing cluster.
+   */
   readonly clusterId: string
   readonly brokerId: number
   readonly bootstrap: readonly BrokerAddress[]
@@ -37,17 +40,20 @@ export interface BrokerConfig {
   /** Size of a write-ahead log segment in bytes. Larger segments mean fewer files; smaller ones free space sooner. */
   readonly segmentBytes: number
   /**
-   * Log size in bytes above which the log is truncated even if an offline replica needs it. That replica gets a
-   * snapshot.
+   * Size of the write-ahead log in bytes above which it is truncated even if an offline replica still needs the
+   * entries. That replica later catches up from a snapshot.
    */
   readonly logBytesMax: number
-  /** Size in bytes of the cache of log entries for followers, shared by all partitions. */
+  /** Size in bytes of the cache of Raft log entries that leaders send to followers, shared by all partitions. */
   readonly logCacheBytesMax: number
   /** Size in bytes of the cache of recent batches for consumers, shared by all partitions. */
   readonly recentBytesMax: number
   /** Size in bytes of the cache of older batches that were read from storage for lagging consumers. */
   readonly readCacheBytesMax: number
-  /** Maximum bytes of unflushed batches to keep in memory. Any more are kept only in the write-ahead log. */
+  /**
+   * Maximum bytes of record batches to keep in memory while they wait to be flushed to the database. Any more are kept
+   * only in the write-ahead log.
+   */
   readonly heldBytesMax: number
   /** Maximum bytes waiting to be flushed to the database before produce requests fail with OVERLOADED. */
   readonly unflushedBytesMax: number

@@ -1,7 +1,9 @@
 import type { FlushStall } from '@sluice/contracts'
 import { type Clock, messageOf } from '@sluice/foundation'
 
-/** A transaction that has neither failed nor finished counts as stalled after this time. */
+/**
+ * A database flush whose transaction has neither failed nor finished counts as stalled after this many milliseconds.
+ */
 const SLOW_MS = 10_000
 
 /** Tracks one flush through its retries, to tell operators for how long and why it has not reached the database. */
@@ -19,7 +21,10 @@ export class FlushProgress {
     return this.#failure !== undefined
   }
 
-  /** The stall, or `undefined` while the first attempt has neither failed nor become slow. */
+  /**
+   * How long and why this database flush has been stalled, or `undefined` while its first attempt has neither failed
+   * nor become slow.
+   */
   get stall(): FlushStall | undefined {
     const durationMs = Math.round(this.#clock.monotonic() - this.#startedMs)
     if (this.#failure === undefined && durationMs < SLOW_MS) return undefined
@@ -36,7 +41,7 @@ export class FlushProgress {
   }
 }
 
-/** Returns the stall that has lasted longest. */
+/** Returns the stalled database flush that has lasted longest, or `undefined` if none is stalled. */
 export function longestStall(stalls: readonly (FlushStall | undefined)[]): FlushStall | undefined {
   let longest: FlushStall | undefined
   for (const stall of stalls)

@@ -15,7 +15,9 @@ export interface MemberParts {
   readonly brokers: readonly BrokerAddress[]
   /** Ids of the brokers whose address comes from the configuration, and overrides the one in the metadata. */
   readonly addressesGiven: ReadonlySet<number>
-  /** Addresses of the bootstrap members. Empty on a broker that was added later. */
+  /**
+   * Addresses of the brokers that formed the cluster (its bootstrap members). Empty on a broker that was added later.
+   */
   readonly founders: readonly BrokerAddress[]
   readonly address: { readonly host: string; readonly port: number }
   readonly database: Database
@@ -35,7 +37,10 @@ export interface MemberParts {
   /** Aborted if the broker is stopped during startup. */
   readonly signal: AbortSignal
   readonly onFatal: (error: Error) => void
-  /** Called with the cluster's feature level, which must be saved to disk before `featureLevel` returns it. */
+  /**
+   * Called with the cluster's feature level. The level must be saved to disk before this broker writes formats that
+   * need it.
+   */
   readonly onFeatureLevel: (level: number) => void
   /** Returns the highest feature level whose formats this broker may write. It never decreases. */
   readonly featureLevel: () => number

@@ -28,7 +28,7 @@ interface MembershipParts {
   readonly onFatal: (error: Error) => void
 }
 
-/** Makes a broker a cluster member: as a bootstrap member, after a restart, or when a write manager adds it. */
+/** Makes a broker a cluster member: when it forms a new cluster, after a restart, or when a write manager adds it. */
 export class Membership {
   readonly #parts: MembershipParts
   #member: ClusterMember | undefined
@@ -38,7 +38,7 @@ export class Membership {
     this.#parts = parts
   }
 
-  /** `undefined` until the broker has joined a cluster. */
+  /** The broker's components that exist only in a cluster, or `undefined` until the broker has joined one. */
   get member(): ClusterMember | undefined {
     return this.#member
   }
@@ -51,7 +51,7 @@ export class Membership {
       : 'this broker is waiting for every bootstrap member to respond'
   }
 
-  /** The response to NODE_INFO. */
+  /** This broker's identity, state and supported feature levels, as the response to the NODE_INFO RPC. */
   get info(): NodeInfoResponse {
     const { current, savedLevel } = this.#parts.identity
     const { clusterId, nodeUuid, brokerId, isPlaced, founders: bootstrapMembers, since } = current
@@ -71,7 +71,10 @@ export class Membership {
     }
   }
 
-  /** Joins the cluster named in node.json or the configuration. Without one, the broker waits for `join`. */
+  /**
+   * Joins the cluster named in node.json or the configuration. If neither names a cluster, the broker waits to be added
+   * to one.
+   */
   async start(): Promise<void> {
     const { identity, port, logger } = this.#parts
     if (identity.current.clusterId === '') {
@@ -82,7 +85,10 @@ export class Membership {
     await this.#startMember()
   }
 
-  /** Handles NODE_JOIN, which is idempotent. @throws BrokerError INVALID_REQUEST, BROKER_REFUSED */
+  /**
+   * Handles the NODE_JOIN RPC, which adds this broker to a cluster. The request is idempotent.
+   * @throws BrokerError INVALID_REQUEST, BROKER_REFUSED
+   */
   async join(json: unknown): Promise<void> {
     const { clusterId, brokerId, brokers } = (json ?? {}) as Partial<Record<keyof NodeJoinCall, unknown>>
     if (typeof clusterId !== 'string' || clusterId === '' || !Array.isArray(brokers))
@@ -157,7 +163,9 @@ export class Membership {
     logger.info({ clusterId, brokerId }, 'joined the cluster')
   }
 
-  /** Broker addresses from the configuration. They override those stored in node.json and in the metadata. */
+  /**
+   * Returns the broker addresses from the configuration. They override those stored in node.json and in the metadata.
+   */
   #configuredAddresses(): readonly BrokerAddress[] {
     const { bootstrap, peers } = this.#parts.config
     return [...bootstrap, ...peers]

@@ -39,7 +39,10 @@ interface Needs extends Pick<DiskWatchParts, 'freeElsewhere'> {
   readonly config: BrokerConfig
   readonly identity: NodeIdentity
   readonly metrics: Metrics
-  /** Receives everything that is opened, so that the caller can also close it after a failure. */
+  /**
+   * Collects a close function for each resource that is opened, so that the caller can also close the resources after a
+   * failure.
+   */
   readonly closers: Closers
   readonly logger: Logger
   readonly onFatal: (error: Error) => void
@@ -85,7 +88,10 @@ async function connect(needs: Needs): Promise<Pick<Storage, 'database' | 'batche
   return { database, batches }
 }
 
-/** Rejects a used database beside an empty data directory: the directory was lost, or the database is another broker's. */
+/**
+ * Rejects the start of a broker whose data directory is empty but whose database has data: either the directory was
+ * lost, or the database is another broker's.
+ */
 async function checkUnused(database: Database, { dataDirectory }: BrokerConfig): Promise<void> {
   if (await isUnused(database)) return
   throw new BrokerError(
@@ -95,7 +101,10 @@ async function checkUnused(database: Database, { dataDirectory }: BrokerConfig):
   )
 }
 
-/** The disk watch starts first, because the log reserves space only while the disk has enough. */
+/**
+ * Opens the write-ahead log and starts monitoring its disk. The monitor starts first, because the log reserves spare
+ * disk space only while the disk has enough.
+ */
 async function openLog(needs: Needs): Promise<Pick<Storage, 'log' | 'disk'>> {
   const { config, identity, metrics, closers, logger, onFatal } = needs
   const opened: { wal?: Wal } = {}

@@ -7,7 +7,10 @@ import { BatchRows } from './batch-rows.js'
 import { inOneSnapshot, inSlices, newestSlice, rangeAt, slicesOf } from './batch-slices.js'
 import type { Database } from './database.js'
 
-/** Maximum number of offsets, batches and bytes in one range. A range always has at least one batch. */
+/**
+ * Maximum number of offsets, batches and bytes in one range that is compared between replicas. A range always has at
+ * least one batch.
+ */
 const RANGE_OFFSETS_MAX = 50_000
 const RANGE_BATCHES_MAX = 10_000
 const RANGE_BYTES_MAX = 8 * 1024 * 1024
@@ -19,7 +22,10 @@ export interface BatchRange {
   readonly to: number
 }
 
-/** The digest of a range in one database, and the partition's state there. */
+/**
+ * The hash of an offset range of a partition's batches in one broker's database, and the partition's offsets and Raft
+ * indexes there.
+ */
 export interface RangeDigest {
   /** SHA-256 over the ordered batches with their offsets, terms and log indexes, in hex. */
   readonly digest: string
@@ -29,15 +35,17 @@ export interface RangeDigest {
   /** The end offset of the flushed messages. */
   readonly nextOffset: number
   /**
-   * The partition's applied index in this database. Version 0.2.0 has no compaction, and omits this and the next field.
+   * The partition's applied Raft index in this database. Brokers of version 0.2.0, which has no compaction, omit this
+   * field and `newestIndex`.
    */
   readonly appliedIndex?: number
-  /** The highest log index of any batch in the range. */
+  /** The highest Raft log index of any batch in the hashed offset range. */
   readonly newestIndex?: number
 }
 
 /**
- * Returns false if one database has a compaction that the other has not applied yet, so that they differ temporarily.
+ * Returns true if two replicas' hashes of an offset range can be compared. They cannot if one database has a compaction
+ * that the other has not applied yet, because the two then differ temporarily.
  */
 export function isComparable(a: RangeDigest, b: RangeDigest): boolean {
   const has = (one: RangeDigest, other: RangeDigest): boolean =>
@@ -55,7 +63,9 @@ export interface DigestRow {
 
 /** Hashes and replaces ranges of stored batches, for comparing and repairing replicas. */
 export class BatchRanges {
-  /** Returns the end offset at which a range starting at `from` reaches the size limits. */
+  /**
+   * Returns the end offset of the largest range starting at `from` that is small enough to hash and compare at once.
+   */
   endOf(db: Database, range: BatchRange): Promise<number> {
     return inOneSnapshot(db, (snapshot) => endOf(snapshot, range))
   }
@@ -65,7 +75,10 @@ export class BatchRanges {
     return inOneSnapshot(db, (snapshot) => baseOffsetAt(snapshot, groupId, offset))
   }
 
-  /** Returns the digest of a range, or `undefined` if the partition is not in the database. */
+  /**
+   * Returns the hash of an offset range of a partition's batches, or `undefined` if the partition is not in the
+   * database.
+   */
   async digest(db: Database, range: BatchRange): Promise<RangeDigest | undefined> {
     // Reads the state and the batches from one database snapshot, regardless of concurrent writes.
     return db
@@ -111,7 +124,9 @@ export class BatchRanges {
     const { batches, digest } = content
     const found = digestOf(batches.map(digestRow))
     if (found !== digest)
-      throw new Error(`the batches for ${from} to ${to} have digest ${found}, not ${digest}`)
+      throw new Error(
+        `cannot repair offsets ${from} to ${to}: the new batches have digest ${found}, not ${digest}`,
+      )
     await db.transaction().execute(async (transaction) => {
       const state = await transaction
         .selectFrom('partition_state')
@@ -123,7 +138,9 @@ export class BatchRanges {
       const slices = await slicesOf(transaction, groupId, { from, to })
       const begun = await baseOffsetAt(transaction, groupId, from)
       if (begun !== undefined && begun < from)
-        throw new Error(`a batch begins at ${begun}, before ${from}: the range was compacted in the meantime`)
+        throw new Error(
+          `cannot repair offsets ${from} to ${to}: compaction has since merged them into a batch that begins at offset ${begun}`,
+        )
       await sql`DELETE FROM record_batches
         WHERE group_id = ${groupId} AND ${inSlices(slices)} AND base_offset >= ${from} AND base_offset < ${to}`.execute(
         transaction,

@@ -28,9 +28,9 @@ export class BatchReader {
   }
 
   /**
-   * Returns consecutive batches, starting with the one that contains `fromOffset`, or with the first retained batch if
-   * that one was deleted. It returns at least one batch if any exists, and more only within `bytesMax`, 8,192 batches
-   * and one slice. The batches share one buffer.
+   * Returns consecutive record batches, starting with the one that contains `fromOffset`, or with the first retained
+   * batch if that one was deleted. It returns at least one batch if any exists, and more only within `bytesMax`, 8,192
+   * batches and one table partition (slice). The batches share one buffer.
    */
   async read(groupId: number, fromOffset: number, bytesMax: number): Promise<readonly Uint8Array[]> {
     for (const value of [groupId, fromOffset, bytesMax])
@@ -83,8 +83,9 @@ export class BatchReader {
 }
 
 /**
- * Builds the COPY statement for one page. It returns no rows if the range has moved to another slice, or if the offset
- * was deleted, even though its batch may still exist in a shared slice.
+ * Builds the COPY statement that reads a partition's batches from an offset, up to `bytesMax`. It returns no rows if
+ * the batches have moved to another table partition (slice), or if the offset was deleted, even though its batch may
+ * still exist in a shared slice.
  * It scans the index only up to the first batch that does not fit, since a value's size is known without reading it.
  * COPY takes no parameters, so the numbers are inlined.
  */

@@ -7,7 +7,7 @@ import { type CopyField, writeBinaryCopy } from './binary-copy.js'
 import { CopyInput } from './copy-input.js'
 import type { Database } from './database.js'
 
-/** A partition's running totals, which are stored with each batch. */
+/** A partition's newest timestamp and total bytes up to and including a batch. They are stored with each batch. */
 export interface RunningTotals {
   readonly latestTimestamp: number
   readonly endBytes: number
@@ -23,14 +23,14 @@ const COPY = `
 export class BatchRows {
   readonly #rows: (readonly CopyField[])[] = []
   readonly #slice: number
-  /** The Raft groups that have compacted batches, with offset gaps, among these rows. */
+  /** The Raft group ids of the partitions that have compacted batches, with offset gaps, among the collected rows. */
   readonly sparseGroupIds = new Set<number>()
 
   constructor(slice: number) {
     this.#slice = slice
   }
 
-  /** @param upTo the partition's totals up to and including this batch */
+  /** Adds the row of one record batch. @param upTo the partition's totals up to and including this batch */
   add(groupId: number, batch: StoredBatch, upTo: RunningTotals): void {
     const header = readBatchHeader(batch.bytes)
     invariant(header.baseOffset === batch.baseOffset, 'a batch is stored under the offset it carries')

@@ -2,16 +2,22 @@ import { type RawBuilder, sql, type SqlBool } from 'kysely'
 import type { Database } from './database.js'
 import { moveKept } from './slice-moves.js'
 
-/** A new slice is created when the newest one reaches this size. */
+/** A new slice (a table partition of `record_batches`) is created when the newest one reaches this many bytes. */
 const SLICE_BYTES = 256 * 1024 * 1024
 /**
- * When less than this fraction of a slice is retained, that part moves to the newest slice so that the old one can be
- * dropped.
+ * When less than this fraction of a slice (a table partition of `record_batches`) is still retained, the retained
+ * batches move to the newest slice so that the old one can be dropped.
  */
 const MOVE_BELOW = 0.25
-/** Lock timeout for dropping a slice. It limits how long the drop blocks reads; a longer read postpones the drop. */
+/**
+ * Lock timeout for dropping a slice (a table partition of `record_batches`). It limits how long the drop blocks reads;
+ * a longer read postpones the drop.
+ */
 const LOCK_TIMEOUT_MS = 250
-/** Maximum number of slice ranges in one condition of `partsOf`. */
+/**
+ * Maximum number of rows of `batch_ranges` that one SQL condition from `partsOf` covers, which limits how many tables
+ * one query locks.
+ */
 const PART_RANGES = 64
 const LOCK_NOT_AVAILABLE = '55P03'
 
@@ -26,8 +32,9 @@ export class BatchSlices {
   }
 
   /**
-   * Creates a new slice if the newest is full, moves the retained batches out of mostly deleted slices, and drops the
-   * empty ones. It must not be called concurrently.
+   * Reclaims disk space in the slices (table partitions) of `record_batches`. Creates a new slice if the newest is
+   * full, moves the retained batches out of mostly deleted slices, and drops the empty ones. It must not be called
+   * concurrently.
    */
   async tidy(db: Database): Promise<{ readonly dropped: number }> {
     await this.#openNext(db)
@@ -52,7 +59,10 @@ export class BatchSlices {
   }
 }
 
-/** Creates a slice's table. It is created separately and then attached, which does not wait for readers. */
+/**
+ * Creates a slice (a table partition of `record_batches`). The table is created separately and then attached, which
+ * does not wait for readers.
+ */
 export async function makeSlice(db: Database, slice: number): Promise<void> {
   const table = sql.table(tableOf(slice))
   await sql`CREATE TABLE ${table} (LIKE record_batches INCLUDING STORAGE INCLUDING CONSTRAINTS)`.execute(db)
@@ -66,13 +76,16 @@ export async function makeSlice(db: Database, slice: number): Promise<void> {
   )
 }
 
-/** Parses the slice number from a table name, or returns `undefined` if the table is not a slice. */
+/**
+ * Parses the number from the name of a table partition (slice) of `record_batches`, or returns `undefined` for any
+ * other table.
+ */
 export function sliceOf(table: string): number | undefined {
   const number = /^record_batches_([0-9]+)$/.exec(table)?.[1]
   return number === undefined ? undefined : Number(number)
 }
 
-/** Returns the slice to which new batches are written. */
+/** Returns the number of the table partition (slice) of `record_batches` to which new batches are written. */
 export async function newestSlice(db: Database): Promise<number> {
   const { slice } = await db
     .selectFrom('batch_slices')
@@ -81,7 +94,10 @@ export async function newestSlice(db: Database): Promise<number> {
   return slice
 }
 
-/** A run of consecutive batches of one partition in one slice. The slice may hold other runs of the same partition. */
+/**
+ * Consecutive batches of one topic partition that are stored in the same slice (table partition of `record_batches`).
+ * The slice may hold other ranges of the same topic partition.
+ */
 export interface SliceRange {
   readonly slice: number
   readonly firstOffset: number
@@ -90,8 +106,9 @@ export interface SliceRange {
 }
 
 /**
- * Returns the slice range that contains an offset, or else the first range after it, or `undefined` if there is none. A
- * query that names its slice is planned for that table alone, however many slices exist.
+ * Finds the slice (table partition of `record_batches`) that stores an offset. Returns the range of batches that
+ * contains the offset, or else the first range after it, or `undefined` if there is none. A query that names its slice
+ * is planned for that table alone, however many slices exist.
  */
 export async function rangeAt(
   db: Database,
@@ -110,15 +127,19 @@ export async function rangeAt(
   return { slice, firstOffset, end: following?.first_offset ?? Number.MAX_SAFE_INTEGER }
 }
 
-/** Runs reads in one database snapshot, because batches can move to another slice between a lookup and a read. */
+/**
+ * Runs reads in one database snapshot, because batches can move to another table partition (slice) between a lookup and
+ * a read.
+ */
 export function inOneSnapshot<T>(db: Database, read: (snapshot: Database) => Promise<T>): Promise<T> {
   if (db.isTransaction) return read(db)
   return db.transaction().setIsolationLevel('repeatable read').execute(read)
 }
 
 /**
- * Returns the slices that hold a partition's batches in [from, to), in offset order. PostgreSQL locks every slice that
- * a query does not exclude, and there may be thousands, so queries name the slices that they need.
+ * Returns the slices (table partitions of `record_batches`) that hold a topic partition's batches at offsets [from,
+ * to), in offset order. PostgreSQL locks every slice that a query does not exclude, and there may be thousands, so
+ * queries name the slices that they need.
  */
 export async function slicesOf(
   db: Database,
@@ -137,8 +158,9 @@ export async function slicesOf(
 }
 
 /**
- * Splits a partition's batches into parts, in offset order, for a search that may scan all of them. Each part is a SQL
- * condition on the table alias `batch`, and locks only a few slices.
+ * Splits a topic partition's batches into parts, in offset order, for a search that may scan all of them. Each part is
+ * a SQL condition on the table alias `batch`, and locks only a few of the table partitions (slices) of
+ * `record_batches`.
  */
 export async function partsOf(db: Database, groupId: number): Promise<readonly RawBuilder<SqlBool>[]> {
   const ranges = await db
@@ -160,7 +182,10 @@ export async function partsOf(db: Database, groupId: number): Promise<readonly R
   return parts
 }
 
-/** Returns a condition that restricts a query of `record_batches`, and its locks, to these slices. */
+/**
+ * Returns a condition that restricts a query of `record_batches`, and its locks, to the given table partitions
+ * (slices).
+ */
 export function inSlices(slices: readonly number[]): RawBuilder<SqlBool> {
   return sql<SqlBool>`slice = ANY(${[...slices]}::integer[])`
 }
@@ -169,7 +194,10 @@ function tableOf(slice: number): string {
   return `record_batches_${slice}`
 }
 
-/** A subquery for each range's slice, message count and number of retained messages. */
+/**
+ * A subquery that returns, for each offset range in `batch_ranges`, its table partition (slice), its message count and
+ * how many of its messages are retained.
+ */
 const RANGES = sql`
   SELECT slice, following - first_offset AS size,
     least(following - first_offset, greatest(following - log_start, 0)) AS kept
@@ -192,7 +220,7 @@ async function mostlyDeleted(db: Database, newest: number): Promise<readonly num
   return rows.map(({ slice }) => slice)
 }
 
-/** Returns the slices that compaction has mostly emptied. */
+/** Returns the slices (table partitions of `record_batches`) that key compaction has mostly emptied. */
 async function mostlyCompacted(db: Database, newest: number): Promise<readonly number[]> {
   const { rows } = await sql<{ slice: number; size: number }>`
     SELECT slice, size
@@ -220,7 +248,8 @@ async function deleted(db: Database, newest: number): Promise<readonly number[]>
 }
 
 /**
- * Drops a slice. Returns false if a reader holds a lock or the slice still has retained batches; a later round retries.
+ * Drops a slice (a table partition of `record_batches`). Returns false if a reader holds a lock or the slice still has
+ * retained batches; a later cleanup retries.
  */
 async function drop(db: Database, slice: number): Promise<boolean> {
   try {

@@ -4,7 +4,9 @@ import { BatchRows } from './batch-rows.js'
 import { inSlices, rangeAt, slicesOf } from './batch-slices.js'
 import type { Tables } from './tables.js'
 
-/** A summary of the batches in one slice that a compacted batch replaces. */
+/**
+ * A summary of the stored batches that a compacted batch replaces, for one table partition (slice) of `record_batches`.
+ */
 interface Replaced {
   readonly slice: number
   readonly count: number
@@ -17,10 +19,10 @@ interface Replaced {
 }
 
 /**
- * Replaces all batches in a compacted batch's offset range, and stores it in the slice of the first of them. The caller
- * must have locked the partition's state row.
+ * Replaces all stored batches in a compacted batch's offset range with that batch, which goes into the table partition
+ * (slice) of the first replaced batch. The caller must have locked the partition's state row.
  * If the stored batch was copied from a broker that had already compacted further, it is kept.
- * @returns false if a stored batch only partly overlaps the range, which no valid log can cause
+ * @returns false if a stored batch only partly overlaps the range, which no valid Raft log can cause
  */
 export async function replaceBatches(
   transaction: Transaction<Tables>,
@@ -63,7 +65,8 @@ export async function replaceBatches(
 }
 
 /**
- * Marks partitions as compacted, so that retention counts their stored messages instead of using offsets and totals.
+ * Marks partitions as compacted, so that retention counts their stored messages and bytes instead of deriving both from
+ * offsets and cumulative sizes.
  */
 export async function markCompacted(
   transaction: Transaction<Tables>,
@@ -74,7 +77,10 @@ export async function markCompacted(
     WHERE group_id = ANY(${[...groupIds]}::integer[]) AND NOT compacted`.execute(transaction)
 }
 
-/** Updates the slice ranges so that none begins inside the compacted batch. */
+/**
+ * Updates `batch_ranges`, which maps offset ranges to table partitions (slices), so that no range begins inside a newly
+ * compacted batch.
+ */
 async function joinRanges(
   transaction: Transaction<Tables>,
   batch: {

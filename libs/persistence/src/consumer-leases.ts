@@ -8,7 +8,10 @@ import type { Tables } from './tables.js'
 /** Maximum number of leases in one INSERT. */
 const WRITTEN_AT_ONCE = 5000
 
-/** Writes the changed leases and deletes the removed ones. A blank cursor row deletes all of its consumer's leases. */
+/**
+ * Writes consumers' changed leases to the database, and deletes the removed ones. A cursor row with no state, as for a
+ * deregistered consumer, deletes all of that consumer's leases.
+ */
 export async function writeLeases(
   transaction: Transaction<Tables>,
   rows: readonly (CursorRow & { readonly groupId: number })[],
@@ -57,8 +60,8 @@ export async function writeLeases(
 }
 
 /**
- * Loads the leases of partitions. Returns a function that looks up one consumer's leases, or `undefined` if it has
- * none.
+ * Loads the message leases of the given partitions. Returns a lookup function that gives one consumer's leases in one
+ * partition, or `undefined` if the consumer has none.
  */
 export async function readLeases(
   db: Database,

@@ -21,13 +21,13 @@ export interface DatabaseShape {
 }
 
 const CONNECT_TIMEOUT_MS = 15_000
-/** A short lock timeout, because a frozen broker may hold a lock indefinitely. */
+/** The lock timeout of a backup. It is short, because a frozen broker may hold a lock indefinitely. */
 const LOCK_TIMEOUT_MS = 500
 const APPLICATION = 'sluice backup'
 
 /**
- * A consistent point-in-time view of one broker's database, while the broker continues to write. No slice can be
- * dropped until the view is closed.
+ * A consistent point-in-time view of one broker's database for a backup, while the broker continues to write. No table
+ * of record batches can be dropped until the view is closed.
  */
 export class DatabaseView {
   readonly #client: pg.Client
@@ -36,7 +36,7 @@ export class DatabaseView {
     this.#client = client
   }
 
-  /** Connects to the database. `hold` then takes the snapshot. */
+  /** Connects to the database. The point-in-time snapshot is taken later, by `hold`. */
   static async open(url: string): Promise<DatabaseView> {
     const client = await connect(url)
     await client.query('SET idle_in_transaction_session_timeout = 0; SET statement_timeout = 0')
@@ -44,7 +44,8 @@ export class DatabaseView {
   }
 
   /**
-   * Takes the snapshot and returns the schema. It can be retried after a failure.
+   * Starts the transaction that fixes the backup's point in time, locks the tables against being dropped, and returns
+   * the schema. It can be retried after a failure.
    * @throws Error if another session holds a conflicting lock
    */
   async hold(): Promise<DatabaseShape> {
@@ -84,8 +85,8 @@ export class DatabaseView {
 }
 
 /**
- * Restores the tables that a `DatabaseView` has read into an empty database.
- * @throws DatabaseError if the database is not empty, or a later version created the copy
+ * Restores a backup of a broker's tables into an empty database.
+ * @throws DatabaseError if the database is not empty, or a later version created the backup
  */
 export async function fillDatabase(
   url: string,

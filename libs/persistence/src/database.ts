@@ -113,7 +113,10 @@ export async function ensureDatabase(url: string): Promise<void> {
 }
 
 async function tryConnect(url: string): Promise<unknown> {
-  if (!URL.canParse(url)) throw new DatabaseError('the address of the database is not a URL')
+  if (!URL.canParse(url))
+    throw new DatabaseError(
+      'the address of the database is not a URL: use the form postgres://user:password@host:port/database',
+    )
   const client = new VerifyingClient(clientConfig(url))
   client.on('error', () => undefined)
   try {

@@ -13,20 +13,24 @@ import { encodeDeliveries } from './stored-deliveries.js'
 import type { Tables } from './tables.js'
 
 /**
- * Maximum batch bytes per statement, which always has at least one batch. Larger statements are no faster, and their
- * variably sized buffers fragment memory so that it is not returned to the operating system.
+ * Maximum bytes of record batches per COPY statement, although a statement always has at least one batch. Larger
+ * statements are no faster, and their variably sized buffers fragment memory so that it is not returned to the
+ * operating system.
  */
 const INSERT_BYTES_MAX = 512 * 1024
 
-/** Thrown when a delta does not continue from the stored state: another process wrote to it, or a delta is missing. */
+/**
+ * Thrown when a partition's changes to flush (its delta) do not continue from the state in the database: another
+ * process wrote to the database, or an earlier flush is missing.
+ */
 export class StaleDeltaError extends Error {
   override readonly name = 'StaleDeltaError'
   readonly groupId: number
 
   constructor(delta: PartitionDelta, stored: string) {
     super(
-      `Raft group ${delta.groupId} is stored ${stored}, ` +
-        `but the delta continues from ${delta.previousIndex} to ${delta.appliedIndex}`,
+      `cannot flush Raft group ${delta.groupId}: the database has it ${stored}, ` +
+        `but the flush continues from index ${delta.previousIndex} to ${delta.appliedIndex}`,
     )
     this.groupId = delta.groupId
   }
@@ -42,11 +46,11 @@ interface StoredState {
   readonly slice: number | null
 }
 
-/** A partition's running totals after a delta. The timestamp is null before the first batch. */
+/** A partition's newest timestamp and total bytes after a flush. The timestamp is null before the first batch. */
 interface Totals {
   readonly latestTimestamp: number | null
   readonly endBytes: number
-  /** The slice of the newest batch. */
+  /** The table partition (slice) of `record_batches` that holds the newest batch. */
   readonly slice: number | null
 }
 
@@ -56,14 +60,16 @@ export type LoadBatches = (
   batches: readonly AppliedBatch[],
 ) => Promise<readonly StoredBatch[]>
 
-/** A batch that is assigned to a statement, and whose bytes may still need to be loaded. */
+/**
+ * A record batch that is assigned to a COPY statement, and whose bytes may still need to be loaded from the Raft log.
+ */
 interface PlannedRow {
   readonly groupId: number
   readonly batch: AppliedBatch
   readonly upTo: RunningTotals
 }
 
-/** A `LoadBatches` for batches that are all in memory. */
+/** Returns the bytes of record batches that are all in memory, so that no Raft log is needed to load them. */
 export const inMemory: LoadBatches = (_groupId, batches) =>
   Promise.resolve(
     batches.map((batch) => {
@@ -73,8 +79,8 @@ export const inMemory: LoadBatches = (_groupId, batches) =>
   )
 
 /**
- * Writes deltas within a transaction, skipping those that are already stored.
- * @param load called for one statement at a time, which limits the memory used
+ * Writes the unflushed changes (deltas) of partitions within a transaction, skipping deltas that are already stored.
+ * @param load returns the bytes of record batches; called for one statement at a time, which limits the memory used
  * @throws StaleDeltaError, after which the transaction must be rolled back
  */
 export async function writeDeltas(
@@ -113,7 +119,10 @@ async function lockStates(
   deltas: readonly PartitionDelta[],
 ): Promise<Map<number, StoredState>> {
   const groupIds = deltas.map((delta) => delta.groupId)
-  invariant(new Set(groupIds).size === groupIds.length, 'there is one delta per partition')
+  invariant(
+    new Set(groupIds).size === groupIds.length,
+    'a flush has at most one set of changes per partition',
+  )
   // The timestamp is capped, so that one batch from a fast clock does not affect all later batches.
   const { rows } = await sql<StoredState>`
     SELECT group_id, applied_index, applied_term, log_start, end_bytes, slice,
@@ -128,14 +137,17 @@ async function lockStates(
 }
 
 function isStored(delta: PartitionDelta, stored: StoredState | undefined): boolean {
-  invariant(delta.appliedIndex > delta.previousIndex, 'a delta moves its partition forward')
+  invariant(delta.appliedIndex > delta.previousIndex, "a flush advances its partition's applied index")
   const storedIndex = stored?.applied_index ?? 0
   if (storedIndex === delta.appliedIndex && stored?.applied_term === delta.appliedTerm) return true
   if (storedIndex !== delta.previousIndex) throw new StaleDeltaError(delta, `up to index ${storedIndex}`)
   return false
 }
 
-/** Groups the batches into statements, and computes each partition's totals after them. */
+/**
+ * Groups the record batches of a flush into COPY statements, and computes each partition's newest timestamp and total
+ * bytes after the flush.
+ */
 function gatherBatches(
   deltas: readonly PartitionDelta[],
   stored: ReadonlyMap<number, StoredState>,
@@ -190,7 +202,10 @@ async function loadRows(
   return rows
 }
 
-/** Writes the compacted batches. It must run after the inserts, because it may replace batches from the same delta. */
+/**
+ * Writes the batches that key compaction has produced. It must run after the new batches are inserted, because it may
+ * replace batches from the same flush.
+ */
 async function writeCompacted(
   transaction: Transaction<Tables>,
   deltas: readonly PartitionDelta[],
@@ -317,7 +332,10 @@ async function writeSequences(
   )
 }
 
-/** Starts a new slice range for each partition that writes its first batches to this slice. */
+/**
+ * Adds a row to `batch_ranges` for each topic partition that starts writing its batches to this table partition
+ * (slice).
+ */
 async function writeRanges(
   transaction: Transaction<Tables>,
   deltas: readonly PartitionDelta[],

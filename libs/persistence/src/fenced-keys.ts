@@ -4,13 +4,22 @@ import { byteaArray, int4Array } from './binary-array.js'
 import type { Database } from './database.js'
 import type { Tables } from './tables.js'
 
-/** A stored key is its 16 bytes, followed by the partition's end offset as a big-endian u64. */
+/**
+ * Size of an idempotency key. A blocked (fenced) key is stored as these 16 bytes, followed by the partition's end
+ * offset as a big-endian u64.
+ */
 const ID_BYTES = 16
 const KEY_BYTES = ID_BYTES + 8
-/** Matches the time for which a partition remembers idempotency keys in memory. */
+/**
+ * How long blocked (fenced) idempotency keys are stored. It matches the time for which a partition remembers
+ * idempotency keys in memory.
+ */
 const AGE_MAX = sql`interval '10 minutes'`
 
-/** Stores newly fenced idempotency keys, and deletes the expired ones of the same partitions. */
+/**
+ * Stores the idempotency keys that partitions have newly blocked (fenced) against delayed produce requests, and deletes
+ * the expired keys of the same partitions.
+ */
 export async function writeFencedKeys(
   transaction: Transaction<Tables>,
   deltas: readonly PartitionDelta[],
@@ -33,7 +42,8 @@ export async function writeFencedKeys(
 }
 
 /**
- * Returns each partition's recently fenced keys, oldest first, by Raft group id. Partitions without any are omitted.
+ * Returns the idempotency keys that each partition has recently blocked (fenced) against delayed produce requests,
+ * oldest first, by Raft group id. Partitions without any are omitted.
  */
 export async function readFencedKeys(
   db: Database,

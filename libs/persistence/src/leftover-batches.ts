@@ -4,10 +4,14 @@ import type { Database } from './database.js'
 import type { Tables } from './tables.js'
 
 /**
- * Deletes, in chunks, the batches of partitions that were deleted or moved away. They are already invisible to reads.
+ * Deletes, in chunks, the record batches of partitions that were deleted or moved to other brokers. These batches are
+ * already invisible to reads.
  */
 export class LeftoverBatches {
-  /** Deletes leftover batches until none remain or the signal is aborted. Progress is kept. */
+  /**
+   * Deletes the batches of removed partitions until none remain or the signal is aborted. Completed chunks stay
+   * deleted.
+   */
   async delete(db: Database, signal: AbortSignal): Promise<void> {
     // Starts with the newest slice, because older slices that hold nothing else are dropped as a whole in the meantime.
     for (;;) {
@@ -23,7 +27,8 @@ export class LeftoverBatches {
   }
 
   /**
-   * Deletes the leftover batches of partitions that return to this broker. Await it before storing anything for them.
+   * Deletes the old batches of partitions that were moved away and now return to this broker. Await it before storing
+   * anything for those partitions.
    */
   async deleteOf(db: Database, groupIds: readonly number[]): Promise<void> {
     const { rows } = await sql<Tables['leftover_batches']>`

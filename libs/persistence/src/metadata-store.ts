@@ -15,13 +15,13 @@ export interface StoredMetadata {
 export interface MetadataDelta {
   readonly appliedIndex: number
   readonly appliedTerm: number
-  /** The complete state at the applied index, as JSON. If absent, the stored snapshot is kept. */
+  /** The complete cluster metadata at the applied Raft index, as JSON. If absent, the stored snapshot is kept. */
   readonly snapshot?: unknown
   /** The changed rows. If a row occurs several times, the last version wins. */
   readonly changes: MetadataChanges
-  /** The applied index of the previous flush, which the tables must have reached. Defaults to 0. */
+  /** The applied Raft index of the previous metadata flush, which the database must have reached. Defaults to 0. */
   readonly previousIndex?: number
-  /** If true, the changes and the snapshot are complete, and replace everything that is stored. */
+  /** If true, the changes and the snapshot hold the complete metadata, and replace all stored metadata. */
   readonly whole?: boolean
 }
 
@@ -49,15 +49,15 @@ export class MetadataStore {
     }
   }
 
-  /** Returns the log index that the tables reflect, or 0 if they are empty. */
+  /** Returns the Raft log index up to which the metadata tables are written, or 0 if they are empty. */
   async appliedIndex(db: Database): Promise<number> {
     const row = await db.selectFrom('metadata_state').select('applied_index').executeTakeFirst()
     return row?.applied_index ?? 0
   }
 
   /**
-   * Writes a delta in one transaction. Returns false, and skips the changes, if the tables are already at or past its
-   * index, as after a restart from an older snapshot.
+   * Writes a set of metadata changes in one transaction. Returns false, and skips the changes, if the tables are
+   * already at or past the changes' Raft index, as after a restart from an older snapshot.
    * @throws MetadataLostError if the tables are older than the previous flush
    */
   flush(db: Database, delta: MetadataDelta): Promise<boolean> {
@@ -96,7 +96,10 @@ async function checkNothingLost(transaction: Transaction<Tables>, previousIndex:
     )
 }
 
-/** Writes the snapshot. A new row has applied index 0 until the tables are updated. */
+/**
+ * Writes the metadata snapshot to `metadata_state`. A newly inserted row has applied index 0 until the metadata tables
+ * are updated.
+ */
 async function writeSnapshot(transaction: Transaction<Tables>, delta: MetadataDelta): Promise<void> {
   await sql`
     INSERT INTO metadata_state AS state (applied_index, applied_term, snapshot, snapshot_index, snapshot_term)

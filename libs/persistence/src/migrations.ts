@@ -5,7 +5,7 @@ import { BrokerError } from '@sluice/domain'
 import { BUILD_VERSION, toError } from '@sluice/foundation'
 import { type Database, type DatabaseOptions, openDatabase } from './database.js'
 
-/** The relative path is the same from `src` and from `dist`. */
+/** The folder with the SQL migration files. Its relative path is the same from `src` and from `dist`. */
 const FOLDER = new URL('../../../migrations/', import.meta.url)
 /** The table in which Kysely records the completed migrations. */
 const DONE = 'kysely_migration'
@@ -14,11 +14,11 @@ export const MIGRATOR_TABLES: readonly string[] = [DONE, `${DONE}_lock`]
 /** The table in which a migration declares that older versions cannot run on the migrated schema. */
 const INCOMPATIBLE = 'incompatible_migrations'
 
-/** A long timeout, because a migration may build an index over all stored data. */
+/** The statement timeout for migrations. It is long, because a migration may build an index over all stored data. */
 const STATEMENT_TIMEOUT_MS = 24 * 60 * 60_000
 
 /**
- * Runs `migrate` on its own connection, with a statement timeout that is long enough for large tables.
+ * Runs the pending migrations on a separate connection, with a statement timeout that is long enough for large tables.
  * @param only the migrations to run, in order to recreate an earlier version's schema; defaults to all
  */
 export async function migrateDatabase(
@@ -113,7 +113,7 @@ async function rejectIncompatible(db: Database, unknown: readonly string[]): Pro
   )
 }
 
-/** Returns the names in a table, or an empty list if the table does not exist yet. */
+/** Returns the migration names that a table lists, or an empty list if the table does not exist yet. */
 async function namesIn(db: Database, table: string): Promise<readonly string[]> {
   const found = await sql<{ there: boolean }>`SELECT to_regclass(${table}) IS NOT NULL AS there`.execute(db)
   if (found.rows[0]?.there !== true) return []

@@ -17,7 +17,7 @@ export async function offsetAtTime(
   groupId: number,
   { ms, now = TIME_MAX_MS }: { readonly ms: number; readonly now?: number | undefined },
 ): Promise<number | undefined> {
-  invariant(!Number.isNaN(ms), 'a time is a number')
+  invariant(!Number.isNaN(ms), 'the timestamp to search for is not NaN')
   const from = Math.max(-TIME_MAX_MS, Math.min(TIME_MAX_MS, Math.ceil(ms)))
   const to = Math.min(TIME_MAX_MS, now + CLOCK_AHEAD_MAX_MS)
   return inOneSnapshot(db, async (snapshot) => {
@@ -60,8 +60,8 @@ interface Found {
 }
 
 /**
- * Builds a query for the first matching batch. It yields the first message at or after the time, or else the batch's
- * first.
+ * Builds a query for the first record batch that matches a SQL condition. The query returns the offset of that batch's
+ * first message with a timestamp at or after `from`, or else the batch's base offset.
  */
 function first(
   groupId: number,

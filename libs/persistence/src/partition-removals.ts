@@ -26,7 +26,10 @@ export class PartitionRemovals {
     return new Set(rows.map((row) => row.group_id))
   }
 
-  /** Deletes tombstones, once this broker's stored metadata no longer lists their partitions. */
+  /**
+   * Deletes the tombstones of deleted partitions. Call it once this broker's stored metadata no longer lists those
+   * partitions.
+   */
   async forget(db: Database, groupIds: readonly number[]): Promise<void> {
     if (groupIds.length === 0) return
     await sql`DELETE FROM removed_groups WHERE group_id = ANY(${groupIds}::integer[])`.execute(db)

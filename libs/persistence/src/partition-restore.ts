@@ -19,15 +19,19 @@ export interface RestoredPartition {
 }
 
 export interface RestoredContent {
-  /** The stored batches before this offset match the snapshot and are kept. If `undefined`, none are kept. */
+  /**
+   * The record batches in the database before this offset match the snapshot and are kept. If `undefined`, no batches
+   * are kept.
+   */
   readonly keepTo: number | undefined
-  /** The remaining batches, in chunks. */
+  /** The snapshot's record batches that the database does not have yet, in chunks. */
   readonly batches: AsyncIterable<readonly StoredBatch[]>
 }
 
 /**
- * A partition that is being restored has an applied index of at least this value. No log can continue from it, so a
- * broker of any version that finds it at startup copies the partition from a peer.
+ * A marker for an incomplete snapshot restore: a partition that is being restored has an applied Raft index of at least
+ * this value. No Raft log can continue from that index, so a broker of any version that finds it at startup copies the
+ * partition from another broker.
  */
 const RESTORING_INDEX = 2 ** 52
 
@@ -43,9 +47,9 @@ export function isRestoring(appliedIndex: number): boolean {
 }
 
 /**
- * Replaces a stored partition with a snapshot. A single chunk of batches is written in one transaction with the state.
- * Several chunks each get their own transaction and survive a crash, and the partition is complete only when this
- * resolves.
+ * Replaces a stored partition with a snapshot. If the snapshot's batches come in one chunk, they are written in one
+ * transaction with the state. Otherwise each chunk gets its own transaction and survives a crash, and the partition is
+ * complete only when the returned promise resolves.
  */
 export async function restorePartition(
   db: Database,
@@ -72,7 +76,7 @@ export async function restorePartition(
 /** Runs one step of a restore, either in its own transaction or in one that all steps share. */
 type RunStep = <T>(step: (transaction: Transaction<Tables>) => Promise<T>) => Promise<T>
 
-/** The steps that restore one partition. */
+/** The steps that restore one partition in the database from a snapshot. */
 class Restore {
   readonly #db: Database
   readonly #step: RunStep
@@ -109,13 +113,13 @@ class Restore {
     this.#end = keepTo
   }
 
-  /** Adds the next batches. */
+  /** Writes the next record batches of the snapshot that is being restored. */
   async add(batches: readonly StoredBatch[]): Promise<void> {
     const last = batches.at(-1)
     if (last === undefined) return
     const { groupId, state } = this.#partition
     const nextOffset = last.lastOffset + 1
-    invariant(nextOffset <= state.nextOffset, 'a snapshot ends with its state')
+    invariant(nextOffset <= state.nextOffset, "a snapshot has no batch after its state's end offset")
     const appliedIndex = this.#index + 1
     await this.#step(async (transaction) => {
       const delta = { ...this.#delta(), appliedIndex, appliedTerm: last.term, nextOffset }
@@ -126,7 +130,10 @@ class Restore {
     this.#end = nextOffset
   }
 
-  /** Writes the state, which completes the restore. */
+  /**
+   * Writes the partition's state from the snapshot, such as its cursors and applied Raft index, which completes the
+   * restore.
+   */
   async finish(): Promise<void> {
     const { groupId, state, configuration } = this.#partition
     const {
@@ -140,7 +147,9 @@ class Restore {
       fenced = [],
     } = state
     if (this.#end !== undefined && this.#end !== nextOffset)
-      throw new Error(`the batches of Raft group ${groupId} end at offset ${this.#end}, not at ${nextOffset}`)
+      throw new Error(
+        `cannot restore Raft group ${groupId}: the snapshot's batches end at offset ${this.#end}, not at ${nextOffset}`,
+      )
     await this.#step(async (transaction) => {
       this.#index = appliedIndex - 1
       await transaction
@@ -208,7 +217,7 @@ async function markRestoring(
   const { last_offset } = await lastBefore(transaction, groupId, keepTo)
   if (last_offset !== keepTo - 1)
     throw new Error(
-      `Raft group ${groupId} has a batch that ends at offset ${last_offset}, not before ${keepTo}`,
+      `cannot restore Raft group ${groupId}: the stored batches to keep end at offset ${last_offset}, not at ${keepTo - 1}`,
     )
   for (const table of [
     'consumer_cursors',
@@ -261,7 +270,10 @@ async function cutPiece(transaction: Transaction<Tables>, groupId: number, keepT
   return true
 }
 
-/** Returns the running totals of the last batch before an offset. */
+/**
+ * Returns the last stored batch before an offset, with the partition's newest timestamp and total bytes up to that
+ * batch.
+ */
 async function lastBefore(transaction: Transaction<Tables>, groupId: number, offset: number) {
   const batch = await batchAt(transaction, groupId, offset - 1)
   if (batch === undefined) throw new Error(`Raft group ${groupId} has no batch before offset ${offset}`)

@@ -43,7 +43,8 @@ export class PartitionSnapshots {
   }
 
   /**
-   * Returns the next batches before `nextOffset`, starting with the one that contains `fromOffset`. Empty at the end.
+   * Returns a chunk of a partition's batches before `nextOffset`, starting with the batch that contains `fromOffset`.
+   * Returns an empty array when no batches are left.
    */
   read(
     db: Database,

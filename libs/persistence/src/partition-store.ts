@@ -26,7 +26,7 @@ export interface StoredPartition extends PartitionSnapshot {
 
 /** Reads and writes partitions in PostgreSQL. It keeps nothing in memory. */
 export class PartitionStore {
-  /** Returns each partition's flushed log index, by Raft group id. */
+  /** Returns the last Raft log index that each partition has flushed to the database, by Raft group id. */
   async appliedIndexes(db: Database): Promise<ReadonlyMap<number, number>> {
     const rows = await db.selectFrom('partition_state').select(['group_id', 'applied_index']).execute()
     return new Map(rows.map((row) => [row.group_id, row.applied_index]))
@@ -107,8 +107,8 @@ export class PartitionStore {
   }
 
   /**
-   * Writes applied changes in one transaction, with at most one delta per partition. A delta that is already stored is
-   * skipped, so a flush can be retried after a lost response.
+   * Writes the applied changes (deltas) of partitions in one transaction, with at most one delta per partition. A delta
+   * that is already stored is skipped, so a flush can be retried after a lost response.
    * @param load returns the bytes of batches that are not in memory
    * @throws StaleDeltaError if a delta does not continue from the stored index; any error from `load`
    */
@@ -118,8 +118,8 @@ export class PartitionStore {
   }
 
   /**
-   * Deletes a replica and records the id of the move that removed it, so that stale metadata cannot reopen it.
-   * `LeftoverBatches` deletes its batches later.
+   * Deletes a replica that was moved to another broker, and records the id of that replica move, so that stale metadata
+   * cannot reopen the replica. `LeftoverBatches` deletes its batches later.
    */
   async drop(db: Database, groupId: number, moveId: number): Promise<void> {
     await copied.remove(db, groupId)
@@ -141,7 +141,7 @@ export class PartitionStore {
     return rows[0]!.bytes
   }
 
-  /** Returns, for each Raft group, the id of the move in which this broker dropped its replica. */
+  /** Returns, for each Raft group, the id of the replica move in which this broker dropped its replica. */
   async dropped(db: Database): Promise<Map<number, number>> {
     const rows = await db.selectFrom('dropped_replicas').select(['group_id', 'move_id']).execute()
     return new Map(rows.map((row) => [row.group_id, row.move_id]))
@@ -149,7 +149,7 @@ export class PartitionStore {
 
   /**
    * Returns the offset of the first message with a timestamp at or after `ms`, or `undefined` if there is none.
-   * @param now the caller's current time; see `offsetAtTime`
+   * @param now the current time; batches dated well after it came from a server with a wrong clock, and are skipped
    */
   offsetAtTime(db: Database, groupId: number, ms: number, now?: number): Promise<number | undefined> {
     return offsetAtTime(db, groupId, { ms, now })
@@ -193,7 +193,10 @@ function readSequences(db: Database, groupIds: readonly number[]) {
     .execute()
 }
 
-/** Passes the ids as one array parameter, so that the statement is the same for any number of Raft groups. */
+/**
+ * Returns a SQL condition that matches the given Raft group ids. The ids are passed as one array parameter, so that the
+ * statement is the same for any number of ids.
+ */
 function isOneOf(groupIds: readonly number[]): RawBuilder<SqlBool> {
   return sql<SqlBool>`group_id = ANY(${groupIds}::integer[])`
 }

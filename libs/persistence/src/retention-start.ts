@@ -11,7 +11,10 @@ export interface RetentionLimits {
   readonly oldestTimestamp?: number
   /** The current time. Batches with a later arrival time were stamped by a server whose clock was ahead. */
   readonly now?: number
-  /** Age bounds measured on the monotonic clock, which take precedence over timestamps. */
+  /**
+   * The offsets before which messages are known to have expired, and from which they are known not to have, measured on
+   * the broker's monotonic clock. They take precedence over timestamps.
+   */
   readonly arrivals?: ArrivalBounds
   /** At least this many bytes of the newest record batches are kept. */
   readonly bytes?: number
@@ -27,8 +30,9 @@ interface State {
 }
 
 /**
- * Returns the highest log start offset that deletes nothing the limits keep. It is a batch's base offset or the
- * partition's end. Only a few rows are read, unless the partition is compacted.
+ * Returns a partition's new log start offset: the highest one that deletes no message that the retention limits keep.
+ * It is a batch's base offset or the partition's end offset. Only a few rows are read, unless the partition is
+ * compacted.
  */
 export async function retentionStart(
   db: Database,
@@ -52,7 +56,8 @@ export async function retentionStart(
 }
 
 /**
- * Applies the size and count limits by scanning the stored batches, from the newest back to the first that exceeds one.
+ * Returns the log start offset that the retention limits on bytes and messages require for a compacted partition. It
+ * scans the stored batches from the newest back to the first that reaches either limit.
  */
 async function startByContent(
   db: Database,
@@ -84,8 +89,9 @@ async function startByContent(
 }
 
 /**
- * Scans from the oldest batch to the first one that must be kept. The earlier ones are then deleted, so each batch is
- * scanned about once. A batch dated after `now` has an unknown age, and is deleted once an expired batch follows it.
+ * Returns the log start offset that the retention limit on age requires. It scans from the oldest batch to the first
+ * one that must be kept. The earlier batches are then deleted, so each batch is scanned about once. A batch dated after
+ * `now` has an unknown age, and is deleted once an expired batch follows it.
  */
 async function startByAge(
   db: Database,
@@ -111,7 +117,10 @@ async function startByAge(
 }
 
 const ANY_AGE: ArrivalBounds = { olderBefore: 0, youngerFrom: Number.POSITIVE_INFINITY }
-/** Batches per query. The first page is small, because there is usually nothing to delete. */
+/**
+ * Number of batches that the first query of a retention scan by age reads. It is small, because there is usually
+ * nothing to delete.
+ */
 const PAGE_BATCHES_MIN = 4
 const PAGE_BATCHES_MAX = 4096
 
@@ -121,7 +130,10 @@ interface Arrival {
   readonly arrivedAt: number
 }
 
-/** Returns the arrival times of the batches starting at `from`, within one slice. Empty if there are no more. */
+/**
+ * Returns the arrival times of a partition's batches starting at offset `from`, within one table partition (slice).
+ * Returns an empty array if there are no more batches.
+ */
 async function readArrivals(
   db: Database,
   groupId: number,
@@ -151,7 +163,10 @@ async function startByCount(
   return (await batchAt(db, groupId, first))?.base_offset ?? 0
 }
 
-/** Finds the first batch to keep by binary search, because the running byte total grows with the offset. */
+/**
+ * Returns the log start offset that the retention limit on bytes requires. It uses binary search, because the
+ * cumulative byte count of the batches grows with the offset.
+ */
 async function startBySize(
   db: Database,
   by: { readonly groupId: number; readonly state: State; readonly bytes: number },

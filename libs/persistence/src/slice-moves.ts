@@ -7,8 +7,8 @@ const PIECE_BATCHES = 5_000
 const PIECE_BYTES = 32 * 1024 * 1024
 
 /**
- * Moves a slice's retained batches to the newest slice, in chunks. A flush waits for at most one chunk, and completed
- * chunks stay moved if a later one fails.
+ * Moves the retained batches of an old slice (a table partition of `record_batches`) to the newest slice, in chunks. A
+ * flush waits for at most one chunk, and completed chunks stay moved if a later one fails.
  */
 export async function moveKept(db: Database, slice: number, newest: number): Promise<void> {
   const movePiece = (transaction: Transaction<Tables>): Promise<boolean> =>
@@ -16,7 +16,10 @@ export async function moveKept(db: Database, slice: number, newest: number): Pro
   while (await db.transaction().execute(movePiece));
 }
 
-/** Moves one chunk, and returns false if nothing is left. Flushes of the slice's partitions wait for its row locks. */
+/**
+ * Moves one chunk of retained batches from an old table partition (slice) to the newest, and returns false if none are
+ * left. Flushes of the topic partitions with batches in the old slice wait for this transaction's row locks.
+ */
 async function moveSome(transaction: Transaction<Tables>, slice: number, newest: number): Promise<boolean> {
   await sql`
     SELECT group_id FROM partition_state

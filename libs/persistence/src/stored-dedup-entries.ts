@@ -2,10 +2,16 @@ import { decodeDedupEntries } from '@sluice/domain'
 import { DUPLICATE_WINDOW_CALLS, type StoredDedupEntries } from '@sluice/partition'
 import type { Database } from './database.js'
 
-/** Rows in the first page, which is small because most partitions have few recent batches. */
+/**
+ * Number of batches that the first query for a partition's idempotency keys reads. It is small, because most partitions
+ * have few recent batches.
+ */
 const FIRST_PAGE = 64
 const PAGE_MAX = 8192
-/** Keys that are this much older than the newest are skipped. A replica that kept running has evicted them too. */
+/**
+ * Idempotency keys that are this many milliseconds older than the partition's newest are not loaded. A replica that
+ * kept running has evicted them too.
+ */
 const AGE_MAX_MS = 10 * 60_000
 
 /** Returns the idempotency keys of a partition's newest batches, oldest first. */
@@ -47,7 +53,10 @@ export async function readStoredDedupEntries(
   return found.reverse()
 }
 
-/** Returns the slice range that holds the partition's newest batches before an offset. */
+/**
+ * Returns the row of `batch_ranges` (first offset and table partition) that covers a topic partition's newest batches
+ * before an offset.
+ */
 function rangeBefore(db: Database, groupId: number, before: number) {
   return db
     .selectFrom('batch_ranges')

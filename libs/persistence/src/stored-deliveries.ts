@@ -3,22 +3,24 @@ import type { Database } from './database.js'
 import { isPlainJson, storableTextOf, type ToStorable, toAsciiJson } from './storable-text.js'
 
 /**
- * A delivery in `consumer_cursors.grants`. A handler's error is the only client text in it. When the database cannot
- * store that text, `lease.error` holds a readable substitute, and `exactError` holds the original, so that a replica has
- * the same state after a restart as one that kept running.
+ * A delivery of messages to a consume request, as stored in the column `consumer_cursors.grants`. The error from a
+ * worker's nack is the only client text in it. When the database cannot store that text, `lease.error` holds a readable
+ * substitute and `exactError` holds the original, so that a replica has the same state after a restart as one that kept
+ * running.
  */
 interface StoredDelivery extends CursorDelivery {
   readonly exactError?: {
     /** The original error, as an ASCII-only JSON string. */
     readonly json: string
     /**
-     * The substitute in `lease.error`. If they differ, an earlier version has replaced the error and kept this field.
+     * A copy of the substitute text that was written to `lease.error`. If `lease.error` now differs from it, an earlier
+     * Sluice version has replaced the error and left `exactError` outdated.
      */
     readonly substitute: string
   }
 }
 
-/** Returns the JSON of each row's deliveries. */
+/** Returns, for each consumer cursor, the JSON of its recent deliveries for the column `consumer_cursors.grants`. */
 export async function encodeDeliveries(db: Database, rows: readonly CursorRow[]): Promise<readonly string[]> {
   const encoded = rows.map(({ grants: deliveries }) => JSON.stringify(deliveries))
   if (encoded.every(isPlainJson)) return encoded

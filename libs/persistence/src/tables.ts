@@ -70,7 +70,7 @@ export interface Tables {
   }
   producer_sequences: {
     group_id: number
-    /** A full 64-bit value, which must be selected as text. */
+    /** The producer id. It uses all 64 bits, so it must be selected as text. */
     producer_id: string
     epoch: number
     last_sequence: number

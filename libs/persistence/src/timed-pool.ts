@@ -3,7 +3,10 @@ import type { PostgresPool, PostgresPoolClient, PostgresQueryResult } from 'kyse
 import type pg from 'pg'
 import { CopyInput } from './copy-input.js'
 
-/** Time after the statement timeout before the server counts as unreachable. */
+/**
+ * How much longer than the statement timeout the client waits for a response before the PostgreSQL server counts as
+ * unreachable.
+ */
 const GRACE_MS = 2_000
 /** How long closing the pool waits for its connections to close. */
 const END_MS = 5_000

@@ -3,8 +3,9 @@ import pg from 'pg'
 type Connected = (error: Error) => void
 
 /**
- * A client that never falls back to the public root certificates. The driver rereads the `sslrootcert` file for each
- * connection, and Node treats an empty CA as unset, so a check at startup would miss a file that is emptied later.
+ * A PostgreSQL client that fails to connect if the `sslrootcert` file is empty, instead of falling back to the public
+ * root certificates. The driver rereads that file for each connection, and Node treats an empty CA as unset, so a check
+ * at startup would miss a file that is emptied later.
  */
 export class VerifyingClient extends pg.Client {
   override connect(): Promise<pg.Client>

@@ -309,7 +309,9 @@ describe('the offset at a time', () => {
     expect(await store.offsetAtTime(database.db, 2, BASE_TIME + 30_001)).toBeUndefined()
     expect(await store.offsetAtTime(database.db, 2, Infinity)).toBeUndefined()
     expect(await store.offsetAtTime(database.db, 2, -Infinity)).toBe(0)
-    await expect(store.offsetAtTime(database.db, 2, NaN)).rejects.toThrow('a time is a number')
+    await expect(store.offsetAtTime(database.db, 2, NaN)).rejects.toThrow(
+      'the timestamp to search for is not NaN',
+    )
   })
 
   test('is not that of a message dated ahead by a version that kept such times', async () => {

@@ -6,7 +6,10 @@ import type { SnapshotSource } from '@sluice/raft'
 import type { RpcLink } from '@sluice/rpc'
 import { RpcMethod } from '@sluice/contracts'
 
-/** Maximum number of open copies. The least recently read one is closed to make room for a new one. */
+/**
+ * Maximum number of partition snapshots that are open for other brokers to read. The least recently read snapshot is
+ * closed to make room for a new one.
+ */
 const COPIES_MAX = 16
 const IDLE_MS_MAX = 60_000
 const READ_BYTES_MAX = 1024 * 1024
@@ -29,11 +32,14 @@ export class DatabaseCopies {
     this.#clock = clock
   }
 
-  /** Handles COPY_OPEN. */
+  /**
+   * Handles the COPY_OPEN RPC: opens a snapshot of a partition for another broker, and returns the snapshot's id and
+   * size.
+   */
   async open(payload: Uint8Array): Promise<Uint8Array> {
     const { groupId } = decodeJson(payload) as { groupId?: unknown }
     if (typeof groupId !== 'number')
-      throw new BrokerError('INVALID_REQUEST', 'a copy request needs a Raft group id')
+      throw new BrokerError('INVALID_REQUEST', 'a request to copy a partition needs a Raft group id')
     const source = await this.#open(groupId)
     await this.#makeRoom()
     const id = randomBytes(8).toString('hex')
@@ -48,14 +54,18 @@ export class DatabaseCopies {
     })
   }
 
-  /** Handles COPY_READ. */
+  /** Handles the COPY_READ RPC: returns a byte range of a partition snapshot that another broker has opened. */
   async read(payload: Uint8Array): Promise<Uint8Array> {
     const { id, offset, length } = decodeJson(payload) as { id?: unknown; offset?: unknown; length?: unknown }
     const copy = typeof id === 'string' ? this.#copies.get(id) : undefined
     if (copy === undefined || typeof offset !== 'number' || typeof length !== 'number')
-      throw new BrokerError('INVALID_REQUEST', 'the partition copy is not open or has expired', {
-        outcome: 'no',
-      })
+      throw new BrokerError(
+        'INVALID_REQUEST',
+        'cannot read the partition snapshot: it is not open or has expired; open a new one',
+        {
+          outcome: 'no',
+        },
+      )
     copy.usedAt = this.#clock.monotonic()
     return copy.source.read(offset, Math.min(length, READ_BYTES_MAX))
   }

@@ -10,13 +10,13 @@ import type { PartitionCatchUp } from './partition-catch-up.js'
 
 export interface Recovery {
   readonly partition: string
-  /** The last log index that the database has for the partition, or 0 if it has no data. */
+  /** The last Raft log index that the database has for the partition, or 0 if it has no data. */
   readonly storedIndex: number
   /** The Raft log is truncated up to and including this index. */
   readonly compactedIndex: number
   /** When the recovery started, in milliseconds since the epoch. */
   readonly since: number
-  /** Why the last attempt to copy from a peer failed. */
+  /** Why the last attempt to copy the partition from another broker failed. */
   readonly failure: string | undefined
 }
 
@@ -45,15 +45,15 @@ const RETRY_MS = 500
 
 /**
  * Rebuilds partitions that the database has lost. A database that was emptied or restored from a backup can lack
- * entries that it had confirmed and that were then truncated from the log.
- * Such a partition is copied from a peer before its replica is reopened. The replica keeps its log and votes, so no
- * acknowledged message is at risk in the meantime.
+ * entries that it had committed and that were then truncated from the Raft log.
+ * A lost partition is copied from another broker before its replica is reopened. The replica keeps its Raft log and
+ * votes, so no acknowledged message is at risk in the meantime.
  */
 export class DatabaseRecovery {
   readonly #parts: DatabaseRecoveryParts
   readonly #stopped = new AbortController()
   readonly #recoveries = new Map<number, Recovery>()
-  /** The index and term of each partition's latest copy since this process started. */
+  /** The Raft index and term of the last snapshot that this process copied from another broker, by Raft group id. */
   readonly #copied = new Map<number, { readonly index: number; readonly term: number }>()
   readonly #running = new Map<
     number,
@@ -64,18 +64,18 @@ export class DatabaseRecovery {
     this.#parts = parts
   }
 
-  /** The recoveries in progress. */
+  /** The partitions that are being copied from other brokers because the database has lost them. */
   get recoveries(): readonly Recovery[] {
     return [...this.#recoveries.values()]
   }
 
   /**
-   * Returns true if the Raft log continues from the state in the database. Otherwise there is a gap between the two, or
-   * the database is from another broker or another history.
+   * Returns true if a partition's Raft log continues from the state that the database has stored. False means that
+   * there is a gap between the two, or that the database is from another broker or another history.
    *
-   * A database that a snapshot moved past the end of the log is accepted, and the log follows it. If the log has a
-   * different entry at the stored index, the database is trusted only if this process made the copy: a crash before the
-   * log was updated looks the same as a backup of another history.
+   * A database that was restored from a snapshot newer than the end of the log is accepted, and the log restarts from
+   * that snapshot. If the log has a different entry at the stored index, the database is trusted only if this process
+   * restored the snapshot: a crash before the log was updated looks the same as a backup of another history.
    */
   fitsLog(groupId: number, stored: StoredPartition | undefined): boolean {
     if (stored?.isRestoring === true) return false

@@ -14,7 +14,8 @@ import { PreparedSnapshot } from './partition-catch-up.js'
 import { PartitionHeadSource, PartitionSnapshotSource, readPartitionSnapshot } from './partition-snapshot.js'
 
 /**
- * Creates and restores partition snapshots in the database. Unflushed entries are not included: they are in the log.
+ * Creates partition snapshots from the database, and restores them into it. A snapshot omits the entries that are not
+ * flushed to the database yet, because the Raft log still has those.
  */
 export class DatabaseSnapshots implements ReplicaSnapshots {
   readonly #database: Database
@@ -23,7 +24,10 @@ export class DatabaseSnapshots implements ReplicaSnapshots {
   readonly #snapshots = new PartitionSnapshots()
   readonly #copied = new CopiedBatches()
 
-  /** @param mayOmitBatches returns true if every broker in the cluster can fetch missing batches separately */
+  /**
+   * @param mayOmitBatches returns true if snapshots may omit the record batches, because every broker in the cluster
+   * can fetch its missing batches separately
+   */
   constructor(database: Database, store: PartitionStore, mayOmitBatches: () => boolean) {
     this.#database = database
     this.#store = store

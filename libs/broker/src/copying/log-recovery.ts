@@ -10,9 +10,9 @@ export interface LogRecoveryParts {
 }
 
 /**
- * Tracks the recovery from a damaged or missing write-ahead log. The broker has forgotten its votes and
- * acknowledgements, so each Raft group participates again only after its peers have reported the state that it may have
- * lost.
+ * Tracks the recovery from a damaged or missing write-ahead log. The broker has forgotten its Raft votes and the
+ * entries that it acknowledged, so it takes part in a Raft group again only after the other members have reported the
+ * state that it may have lost.
  * Until all Raft groups have recovered, every one of them is opened in recovery mode, even after a restart. Raft groups
  * created since this process started are exempt.
  */
@@ -20,7 +20,8 @@ export class LogRecovery {
   readonly #parts: LogRecoveryParts
   #isRunning: boolean
   /**
-   * Raft groups with this id or a higher one were created after this process started, so they were not in the lost log.
+   * Raft groups with this id or a higher one were created after this process started, so they were not in the lost
+   * write-ahead log.
    */
   #newFrom: number | undefined
   #waitingCount = -1
@@ -39,12 +40,15 @@ export class LogRecovery {
     return this.#isRunning
   }
 
-  /** Returns true if the lost log may have contained entries of this Raft group. */
+  /** Returns true if the lost write-ahead log may have contained entries of this Raft group. */
   concerns(groupId: number): boolean {
     return this.#isRunning && (this.#newFrom === undefined || groupId < this.#newFrom)
   }
 
-  /** The loss and the number of Raft groups still recovering at the last check, or `undefined` if the log is intact. */
+  /**
+   * A description of what the write-ahead log has lost, and the number of Raft groups that were still recovering at the
+   * last check. `undefined` if the log is intact.
+   */
   get status(): { readonly lost: string; readonly groups: number } | undefined {
     const { lost } = this.#parts
     return this.#isRunning && lost !== undefined
@@ -52,7 +56,10 @@ export class LogRecovery {
       : undefined
   }
 
-  /** @param newFrom the lowest id that a Raft group created since this process started can have */
+  /**
+   * Records which Raft groups are too new to have been in the lost write-ahead log.
+   * @param newFrom the lowest id that a Raft group created since this process started can have
+   */
   tellNew(newFrom: number): void {
     this.#newFrom ??= newFrom
   }
@@ -61,7 +68,10 @@ export class LogRecovery {
     return this.#newFrom !== undefined
   }
 
-  /** Checks whether the recovery is complete. Call it periodically once all pre-existing Raft groups are open. */
+  /**
+   * Ends the recovery from a lost write-ahead log if no Raft group is still recovering. Call it periodically, once all
+   * Raft groups that existed before the loss are open.
+   */
   async look(groups: Iterable<Pick<RaftGroup, 'isRecovering'>>): Promise<void> {
     if (!this.#isRunning || !this.knowsNew) return
     let count = 0

@@ -9,18 +9,29 @@ import type { CopyRate } from './copy-rate.js'
 import { readPartitionHead } from './partition-snapshot.js'
 import type { RangeCalls } from './range-calls.js'
 
-/** Maximum number of 1 MiB pieces in flight to this broker, across all partitions. */
+/**
+ * Maximum number of 1 MiB chunks of record batches that this broker fetches from other brokers at once, across all
+ * partitions.
+ */
 const PIECES_MAX = 2
-/** How many times each broker is tried before the catch-up fails and waits for a newer snapshot. */
+/**
+ * How many times each source broker is asked for a partition's missing batches before this broker gives up and waits
+ * for a newer snapshot.
+ */
 const ROUNDS_MAX = 3
 const RETRY_MS = 500
 
 /** A partition snapshot whose batches are all in this broker's database, ready to be restored. */
 export class PreparedSnapshot implements SnapshotSource {
   readonly state: PartitionSnapshot
-  /** The stored batches before this offset match the snapshot and are kept. If `undefined`, none are kept. */
+  /**
+   * The record batches in this broker's database before this offset match the snapshot and are kept. If `undefined`, no
+   * batches are kept.
+   */
   readonly keepTo: number | undefined
-  /** The range of batches after `keepTo` that was copied from other brokers. */
+  /**
+   * The offset range of the batches that this broker lacked and has copied from other brokers into the staging table.
+   */
   readonly copied: BatchRange
   readonly #source: SnapshotSource
 
@@ -55,7 +66,10 @@ export class PreparedSnapshot implements SnapshotSource {
   }
 }
 
-/** Totals of the data copied since this broker started. */
+/**
+ * Totals of the record batches that this broker has copied from other brokers, since it started, to catch up its
+ * replicas.
+ */
 export interface CatchUpCounters {
   readonly batches: number
   readonly bytes: number
@@ -64,9 +78,9 @@ export interface CatchUpCounters {
 }
 
 /**
- * Fetches a partition's missing batches from other brokers, piece by piece. Batches that are already stored, or that an
- * earlier attempt copied, are compared by digest and not transferred again. Pieces are staged in a separate table until
- * all have arrived.
+ * Fetches a partition's missing record batches from other brokers, in chunks. Batches that are already stored, or that
+ * an earlier attempt copied, are compared by digest and not transferred again. The chunks are kept in a staging table
+ * until all have arrived.
  */
 export class PartitionCatchUp {
   readonly #database: Database
@@ -92,7 +106,10 @@ export class PartitionCatchUp {
     this.#logger = parts.logger
   }
 
-  /** Deletes staged batches that are no longer needed. Call it before the first `prepare`. */
+  /**
+   * Deletes the batches in the staging table that have since arrived through the Raft log. Call it before the first
+   * `prepare`.
+   */
   open(): Promise<void> {
     return this.#copied.removeStored(this.#database)
   }
@@ -174,7 +191,10 @@ export class PartitionCatchUp {
     return { keepTo, from: first ?? from }
   }
 
-  /** Returns the offset up to which the stored batches match the other broker's, or `undefined` if none match. */
+  /**
+   * Returns the offset up to which a partition's batches in this broker's database match those of another broker, or
+   * `undefined` if none match.
+   */
   async #comparedTo(
     broker: number,
     groupId: number,
@@ -199,8 +219,8 @@ export class PartitionCatchUp {
   }
 
   /**
-   * Returns the offset up to which the staged batches match the other broker's, and deletes the staged batches after
-   * it.
+   * Returns the offset up to which the batches that an earlier attempt copied into the staging table match those of
+   * another broker. Deletes the staged batches after that offset.
    */
   async #copiedTo(broker: number, range: BatchRange, signal: AbortSignal): Promise<number> {
     const { groupId, from, to } = range
@@ -237,7 +257,11 @@ function sizeOf(batches: readonly StoredBatch[]): number {
   return batches.reduce((sum, { bytes }) => sum + bytes.length, 0)
 }
 
-/** @throws BrokerError CORRUPT_BATCH unless the piece is contiguous and starts at the expected offset */
+/**
+ * Validates a chunk of record batches that was fetched from another broker.
+ * @throws BrokerError CORRUPT_BATCH unless the batches are contiguous, start at the expected offset and end within the
+ * snapshot
+ */
 function checkPiece(
   piece: readonly StoredBatch[],
   expected: { readonly at: number; readonly mayBeginBefore: boolean; readonly state: PartitionSnapshot },

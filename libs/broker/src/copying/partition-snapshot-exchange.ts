@@ -6,7 +6,7 @@ import type { BrokerPeers } from '../broker-peers.js'
 export interface ExchangeParts {
   readonly snapshots: SnapshotStore
   readonly peers: BrokerPeers
-  /** A getter, because the Raft host is created after the exchange. */
+  /** Returns the Raft host. It is a function because the host is created after the snapshot exchange. */
   readonly host: () => RaftHost
   /** Called when a snapshot has been received. The callee must close `source`. */
   readonly arrived: (groupId: number, from: number, source: SnapshotSource) => void

@@ -23,11 +23,14 @@ const WHOLE = 1
 const HEAD_ONLY = 2
 const HEAD_BYTES = 5
 const BATCH_HEAD_BYTES = 20
-/** Upper bound on the encoded state. Cursors and producer sequences are limited, so a valid state is smaller. */
+/**
+ * Maximum size of the JSON-encoded partition state in a snapshot. The numbers of consumer cursors and producer
+ * sequences are limited, so a valid state is smaller.
+ */
 const STATE_BYTES_MAX = 256 * 1024 * 1024
 const BATCH_BYTES_MAX = 64 * 1024 * 1024
 const READ_BYTES = 256 * 1024
-/** Batches are yielded in groups of about this size. */
+/** A snapshot's record batches are read in chunks of about this many bytes. */
 const GATHER_BYTES = 1024 * 1024
 
 interface SnapshotRow {
@@ -54,7 +57,7 @@ export class PartitionSnapshotSource implements SnapshotSource {
   readonly #head: Uint8Array
   readonly #readBatches: ReadBatches
   readonly #logStart: number
-  /** Buffered bytes, starting at `#position`. */
+  /** The buffered bytes of the snapshot, starting at byte offset `#position`. */
   #ready: Buffer
   #position = 0
   #nextOffset: number
@@ -164,7 +167,7 @@ export async function readPartitionHead(
   return { state, isWhole: version === WHOLE }
 }
 
-/** Reads a complete snapshot. Its batches are read lazily. */
+/** Reads a partition snapshot that contains both the state and the record batches. The batches are read lazily. */
 export async function readPartitionSnapshot(
   source: SnapshotSource,
 ): Promise<{ readonly state: PartitionSnapshot; readonly batches: AsyncIterable<readonly StoredBatch[]> }> {
@@ -240,7 +243,7 @@ function encodeHead(version: number, state: PartitionSnapshot): Uint8Array {
       dedupKeys: state.dedupKeys === undefined ? undefined : asBuffer(state.dedupKeys).toString('base64'),
     }),
   )
-  invariant(json.length <= STATE_BYTES_MAX, 'the state of a partition is bounded')
+  invariant(json.length <= STATE_BYTES_MAX, "a partition's state fits the size limit of a snapshot")
   const head = Buffer.alloc(HEAD_BYTES)
   head.writeUInt8(version, 0)
   head.writeUInt32LE(json.length, 1)

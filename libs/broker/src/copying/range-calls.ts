@@ -14,9 +14,9 @@ import type { RpcLink } from '@sluice/rpc'
 const CALL_TIMEOUT_MS = 10_000
 const HEAD_BYTES = 4 + 8 + 8
 
-/** A request to replace a range of batches with the copy on another broker. */
+/** A request to replace an offset range of a partition's record batches with the batches that another broker has. */
 export interface RangeRepair extends BatchRange {
-  /** The digest of the range on the source broker. */
+  /** The hash of the offset range's record batches on the source broker. */
   readonly digest: string
   readonly source: number
 }
@@ -33,7 +33,10 @@ export class RangeCalls {
     this.#linkTo = linkTo
   }
 
-  /** Handles a range request from another broker. @throws BrokerError */
+  /**
+   * Handles another broker's request to hash, read or repair an offset range of a partition's batches. @throws
+   * BrokerError
+   */
   async respond(method: number, payload: Uint8Array): Promise<Uint8Array> {
     const call = parseCall(payload)
     switch (method) {
@@ -56,12 +59,15 @@ export class RangeCalls {
     return this.#ranges.endOf(this.#database, range)
   }
 
-  /** Returns the digest of a range in this broker's database. */
+  /** Returns the hash of an offset range of a partition's record batches in this broker's database. */
   digest(range: BatchRange): Promise<RangeDigest | undefined> {
     return this.#ranges.digest(this.#database, range)
   }
 
-  /** Returns the digest of a range in another broker's database. @throws BrokerError, RpcError if the request fails */
+  /**
+   * Returns the hash of an offset range of a partition's record batches in another broker's database.
+   * @throws BrokerError, RpcError if the request fails
+   */
   async digestOf(brokerId: number, range: BatchRange): Promise<RangeDigest | undefined> {
     const response = await this.#call(brokerId, RpcMethod.RANGE_DIGEST, range)
     const { found } = decodeJson(response) as { readonly found: RangeDigest | null }
@@ -77,7 +83,10 @@ export class RangeCalls {
     return decodeBatches(await this.#call(brokerId, RpcMethod.RANGE_READ, range))
   }
 
-  /** Replaces a range in this broker's database with the source broker's batches. */
+  /**
+   * Replaces an offset range of a partition's record batches in this broker's database with the source broker's
+   * batches.
+   */
   async repair({ groupId, from, to, digest, source }: RangeRepair): Promise<void> {
     const batches: StoredBatch[] = []
     for (let at = from; at < to;) {
@@ -90,7 +99,7 @@ export class RangeCalls {
     await this.#ranges.replace(this.#database, { groupId, from, to }, { batches, digest })
   }
 
-  /** Tells another broker to replace a range with the batches of `repair.source`. */
+  /** Tells another broker to replace an offset range of its record batches with those of broker `repair.source`. */
   async repairAt(brokerId: number, repair: RangeRepair): Promise<void> {
     await this.#call(brokerId, RpcMethod.RANGE_REPAIR, repair)
   }
@@ -121,7 +130,7 @@ function parseCall(payload: Uint8Array): BatchRange {
   if (!isNatural(groupId) || !isNatural(from) || !isNatural(to))
     throw new BrokerError(
       'INVALID_REQUEST',
-      'a range request needs a Raft group id, a start offset and an end offset',
+      'a request for a range of record batches needs a Raft group id, a start offset and an end offset',
     )
   return { groupId, from, to }
 }
@@ -129,7 +138,10 @@ function parseCall(payload: Uint8Array): BatchRange {
 function parseRepair(payload: Uint8Array, range: BatchRange): RangeRepair {
   const { digest, source } = decodeJson(payload) as Record<string, unknown>
   if (typeof digest !== 'string' || !isNatural(source))
-    throw new BrokerError('INVALID_REQUEST', 'a repair request needs a digest and a source broker')
+    throw new BrokerError(
+      'INVALID_REQUEST',
+      'a request to repair a replica needs the expected digest and the id of the broker to copy from',
+    )
   return { ...range, digest, source }
 }
 

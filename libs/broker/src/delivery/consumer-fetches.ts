@@ -21,7 +21,7 @@ import type { PartitionReplica } from '../replica/partition-replica.js'
 
 type RequestAttempt = Pick<ReleaseRequest, 'consumerId' | 'requestId' | 'attempt'>
 
-/** The delivery state that all partitions led by this broker share. */
+/** The in-memory state for serving consume requests that all partitions led by this broker share. */
 export class ConsumerFetches {
   readonly reader: PartitionReader
   readonly fences: FetchFences
@@ -71,7 +71,10 @@ export class PartitionFetches {
     return this.#deliver(request)
   }
 
-  /** Checks whether a fetch would return neither messages nor an error about deleted messages. */
+  /**
+   * Checks whether a consumer's fetch from this partition would return neither messages nor an error about deleted
+   * messages.
+   */
   async isEmpty({ consumerId, skipDeleted }: Omit<IsEmptyRequest, 'isLeased'>): Promise<IsEmptyResponse> {
     const { from, skipped } = this.#replica.projection().unread(consumerId)
     const mayBeEmpty = from >= this.#replica.nextOffset && (skipped === 0 || skipDeleted)
@@ -103,8 +106,8 @@ export class PartitionFetches {
   }
 
   /**
-   * Requeues the messages of a delivery that never reached its client. Does nothing if a later attempt of the same
-   * request has taken the delivery over.
+   * Requeues the messages of a consume response that never reached its client. Does nothing if a retry of the same
+   * request has since received those messages.
    */
   async release(request: ReleaseRequest): Promise<void> {
     this.#fences.released(this.#groupId, request)
@@ -114,7 +117,7 @@ export class PartitionFetches {
     if (earlier === undefined && !leases.hasReceived(request.requestId)) {
       const forgotten = this.#forgottenOf(request, request)
       if (forgotten !== undefined) return this.#release(request, forgotten, request.from)
-      // An earlier try of this release may be in flight, so success is reported only after that one commits.
+      // An earlier attempt of this release may be in flight, so success is reported only after that one commits.
       const onItsWay = projection.cursorIndex(request.consumerId)
       await this.#replica.barrier()
       await this.#replica.appliedTo(onItsWay)
@@ -153,15 +156,19 @@ export class PartitionFetches {
     }
   }
 
-  /** Looks up this request's earlier delivery. Synchronous, so that a concurrent duplicate cannot slip in between. */
+  /**
+   * Returns the offset range that the partition has already delivered to this consume request, if any. It is
+   * synchronous, so that a concurrent duplicate of the request cannot get a delivery between this check and the
+   * caller's next step.
+   */
   #earlierDelivery(request: FetchRequest): EarlierDelivery | undefined {
     return this.#replica.projection().earlierDelivery(request.consumerId, request.requestId)
   }
 
   /**
-   * Repeats an earlier delivery for a retried request, omitting messages that have since been deleted. If none remain,
-   * or if the consumer does not allow skipping, the delivery is requeued instead, so that the next fetch reports the
-   * deleted messages.
+   * Responds to a retried consume request with the messages that its earlier attempt received, omitting any that have
+   * since been deleted. If none remain, or if the consumer does not allow skipping deleted messages, the earlier
+   * delivery is requeued instead, so that the next fetch reports the deletion.
    */
   async #giveAgain(request: FetchRequest, earlier: EarlierDelivery): Promise<FetchResponse> {
     const { holder: attempt } = earlier
@@ -188,7 +195,10 @@ export class PartitionFetches {
     }
   }
 
-  /** Removes and returns this request's delivery if the partition no longer tracks it. The caller must requeue it. */
+  /**
+   * Removes and returns a consume request's delivery if newer deliveries have evicted it from the replicated partition
+   * state. The caller must requeue its messages.
+   */
   #forgottenOf(
     { consumerId, requestId, attempt }: RequestAttempt,
     { orEarlier }: { readonly orEarlier: boolean },
@@ -198,7 +208,7 @@ export class PartitionFetches {
   }
 
   /**
-   * Requeues a delivery that the partition no longer tracks.
+   * Requeues the messages of a delivery that newer deliveries have evicted from the replicated partition state.
    * @param start messages before this offset reached the client and are not requeued
    */
   async #release(
@@ -212,7 +222,10 @@ export class PartitionFetches {
     if (from < to) await this.#replica.moveCursor({ kind: 'return', consumerId, requestId, from, to })
   }
 
-  /** Requeues this request's delivery. Returns false if that is impossible because the consumer has seeked since. */
+  /**
+   * Requeues the messages that were delivered to a consume request. Returns false if that is impossible because the
+   * consumer has seeked since.
+   */
   async #takeBack(request: FetchRequest): Promise<boolean> {
     const { consumerId, requestId, attempt } = request
     await this.#replica.moveCursor({
@@ -261,7 +274,7 @@ export class PartitionFetches {
     }
   }
 
-  /** Delivers the next messages and moves the cursor past them. */
+  /** Returns the next messages to a consumer that acknowledges automatically, and moves its cursor past them. */
   async #deliver(request: FetchRequest): Promise<FetchResponse> {
     for (let loads = 0; ;) {
       // The caller may have timed out in the meantime, and been told that nothing was delivered.
@@ -303,9 +316,13 @@ export class PartitionFetches {
       })
       if (isCompacted) continue
       if (given.to !== range.to || given.from !== range.from)
-        throw new BrokerError('INTERNAL', 'the committed delivery differs from the proposed one', {
-          component: 'broker',
-        })
+        throw new BrokerError(
+          'INTERNAL',
+          `offsets ${range.from} to ${range.to} were proposed for delivery, but ${given.from} to ${given.to} were committed`,
+          {
+            component: 'broker',
+          },
+        )
       const { skipped, forgotten } = given
       if (forgotten !== undefined) this.#forgotten.add(this.#groupId, request.consumerId, forgotten)
       return this.#respond(request.consumerId, range, { delivered: true, skipped })
@@ -357,7 +374,10 @@ export class PartitionFetches {
     }
   }
 
-  /** Returns the offset of the next message to deliver, from committed state and skipping deleted messages. */
+  /**
+   * Returns the offset of the next message to deliver to a consumer. It uses only committed state, and skips deleted
+   * messages.
+   */
   #committedStart(consumerId: number): number {
     return this.#replica.consumers.unread(consumerId).from
   }

@@ -1,7 +1,13 @@
-/** Maximum number of cached consumer and partition pairs. An evicted entry is recomputed from stored messages. */
+/**
+ * Maximum number of consumer and partition pairs whose newest delivered timestamp is cached. An evicted timestamp is
+ * recomputed from the stored messages.
+ */
 const KNOWN_MAX = 10_000
 
-/** Caches the newest message timestamp delivered to each consumer in each partition, to detect late messages. */
+/**
+ * Caches the newest message timestamp delivered to each consumer in each partition. A consumer that reads in timestamp
+ * order uses it to detect messages that arrive late.
+ */
 export class DeliveredTimes {
   readonly #newest = new Map<string, number>()
 
@@ -9,7 +15,9 @@ export class DeliveredTimes {
     return this.#newest.get(`${groupId}/${consumerId}`)
   }
 
-  /** Records a delivery. The cached timestamp never decreases. */
+  /**
+   * Records that a consumer has received a message with this timestamp. The cached newest timestamp never decreases.
+   */
   delivered(groupId: number, consumerId: number, time: number): void {
     const key = `${groupId}/${consumerId}`
     const known = this.#newest.get(key) ?? 0
@@ -18,7 +26,10 @@ export class DeliveredTimes {
     if (this.#newest.size > KNOWN_MAX) this.#newest.delete(this.#newest.keys().next().value!)
   }
 
-  /** Resets the timestamp after a seek, so that earlier deliveries no longer make messages count as late. */
+  /**
+   * Resets a consumer's newest delivered timestamp after a seek, so that earlier deliveries no longer make messages
+   * count as late.
+   */
   moved(groupId: number, consumerId: number): void {
     this.#newest.set(`${groupId}/${consumerId}`, 0)
   }

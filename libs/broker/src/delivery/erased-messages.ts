@@ -9,7 +9,10 @@ import {
 import type { PartitionInfo } from '@sluice/metadata'
 import type { HeldBatch } from '../replica/page-cache.js'
 
-/** Removes erased messages from batches before they are read. They leave offset gaps, as compaction does. */
+/**
+ * Returns the record batches without the dead letters that were deleted individually (erased). Erased messages leave
+ * gaps in the offsets, as compaction does.
+ */
 export function withoutErased(
   batches: readonly HeldBatch[],
   { erased }: PartitionInfo,

@@ -6,22 +6,25 @@ interface RequestName {
 }
 
 /**
- * Maximum number of remembered fences. A fence only needs to outlast a fetch delayed by a paused process or full
- * socket.
+ * Maximum number of consume requests whose latest attempt number is remembered. A record only needs to outlast a stale
+ * fetch that a paused process or a full socket has delayed.
  */
 const FENCES_MAX = 10_000
 
 /**
- * Fences off stale attempts of a consume request. It records which attempt last looked up or released the request's
- * delivery. An earlier attempt that arrives late must receive nothing, because the client has already been told the
- * result.
+ * Rejects (fences) stale attempts of a retried consume request. It records which attempt last looked up or requeued the
+ * request's messages. An earlier attempt that arrives late must receive nothing, because the client has already been
+ * told the result.
  * A deregistered consumer also receives nothing: its cursor is deleted, so it would get every message again.
  *
- * Fences are kept in memory only. If a new leader delivers to a stale attempt, the read manager releases that delivery,
- * because its client is gone.
+ * The attempt numbers are kept in memory only. If a new leader delivers messages to a stale attempt, the read manager
+ * requeues them, because that attempt's client is gone.
  */
 export class FetchFences {
-  /** Attempt numbers by request. A negative number means that the attempt has released its delivery. */
+  /**
+   * The latest attempt number of each recent consume request. A negative number means that the attempt has requeued its
+   * messages.
+   */
   #newer = new Map<string, number>()
   #older = new Map<string, number>()
   readonly #wasDeregistered: (consumerId: number) => boolean
@@ -30,7 +33,11 @@ export class FetchFences {
     this.#wasDeregistered = wasDeregistered
   }
 
-  /** @throws BrokerError CONSUMER_NOT_FOUND; MANAGER_UNAVAILABLE if a later attempt has superseded this one */
+  /**
+   * Checks that an attempt of a consume request may receive messages. An attempt that only looks up an earlier delivery
+   * is recorded as the latest one.
+   * @throws BrokerError CONSUMER_NOT_FOUND; MANAGER_UNAVAILABLE if a later attempt has superseded this one
+   */
   pass(
     groupId: number,
     fetch: RequestName & { readonly attempt: number; readonly lookupOnly: boolean },
@@ -59,7 +66,10 @@ export class FetchFences {
       )
   }
 
-  /** Records that an attempt has released its delivery, so that any delayed fetch from it is rejected. */
+  /**
+   * Records that an attempt of a consume request has requeued its messages, so that a delayed fetch from that attempt
+   * is rejected.
+   */
   released(groupId: number, release: RequestName & { readonly attempt: number }): void {
     const known = this.#get(keyOf(groupId, release))
     if (known === undefined || Math.abs(known) <= release.attempt)

@@ -1,23 +1,26 @@
 import type { CursorDelivery } from '@sluice/partition'
 
-/** Limit across all partitions. It is far more than the number of requests in flight at any time. */
+/**
+ * Maximum number of evicted deliveries to remember, across all partitions. It is far more than the number of consume
+ * requests in flight at any time.
+ */
 const DELIVERIES_MAX = 20_000
 
-/** Deliveries by partition and consumer, then by request id. */
+/** The offset ranges that were delivered to consume requests, by partition and consumer, then by request id. */
 type Deliveries = Map<string, Map<string, CursorDelivery>>
 
 interface Attempt {
   readonly consumerId: number
   readonly requestId: string
   readonly attempt: number
-  /** If true, a delivery made to an earlier attempt also matches. */
+  /** If true, messages delivered to an earlier attempt of the same consume request also match. */
   readonly orEarlier: boolean
 }
 
 /**
- * Remembers deliveries that newer ones have evicted from the replicated partition state, so that they can still be
- * requeued. When many workers share a consumer, a disconnected client may be noticed only after its delivery was
- * evicted.
+ * Remembers deliveries (the offset ranges given to consume requests) that newer ones have evicted from the replicated
+ * partition state, so that their messages can still be requeued. When many workers share a consumer, a disconnected
+ * client may be noticed only after its delivery was evicted.
  *
  * This record is kept in memory only, and is lost when the leader changes.
  */
@@ -40,7 +43,7 @@ export class ForgottenDeliveries {
     this.#newerCount = 0
   }
 
-  /** Removes and returns a request's delivery, unless it belongs to a later attempt. */
+  /** Removes and returns the delivery of a consume request, unless a later attempt of the request has received it. */
   take(groupId: number, { consumerId, requestId, attempt, orEarlier }: Attempt): CursorDelivery | undefined {
     const key = keyOf(groupId, consumerId)
     for (const deliveries of [this.#newer, this.#older]) {
@@ -54,7 +57,7 @@ export class ForgottenDeliveries {
     return undefined
   }
 
-  /** Drops a consumer's deliveries after a seek, so that they cannot be requeued. */
+  /** Drops a consumer's remembered deliveries after a seek, so that their messages cannot be requeued. */
   moved(groupId: number, consumerId: number): void {
     const key = keyOf(groupId, consumerId)
     this.#newer.delete(key)

@@ -3,7 +3,9 @@ import { GroupMembers } from '@sluice/partition'
 /** Maximum number of tracked consumer groups. Groups without members are evicted first. */
 const GROUPS_MAX = 10_000
 
-/** Tracks the members of consumer groups. A group is coordinated by the leader of its topic's first partition. */
+/**
+ * Tracks the members of consumer groups. A consumer group is coordinated by the leader of its topic's first partition.
+ */
 export class GroupMemberships {
   readonly #groups = new Map<string, GroupMembers>()
 

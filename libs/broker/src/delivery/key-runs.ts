@@ -33,7 +33,10 @@ export class KeyRuns {
   readonly #from: number
   readonly #to: number
   readonly #batches: readonly BatchKeys[]
-  /** Index of the batch used by the last lookup. Callers mostly move forwards. */
+  /**
+   * Position in `#batches` of the batch used by the last key lookup. The next lookup starts there, because callers
+   * mostly move forwards.
+   */
   #place = 0
 
   constructor({ from, to, batches }: MessageRange) {
@@ -46,7 +49,10 @@ export class KeyRuns {
     return this.#from <= offset && offset < this.#to
   }
 
-  /** Returns the run that starts at `from`, up to `end` at most. */
+  /**
+   * Returns the key hash of the message at offset `from`, and the end of the consecutive messages with that key, capped
+   * at `end`.
+   */
   runAt(from: number, end: number): KeyRun {
     const key = this.keyAt(from)
     let to = from + 1
@@ -54,7 +60,10 @@ export class KeyRuns {
     return { key, to }
   }
 
-  /** Groups messages by key, starting at `from` and stopping at `end` or at the first message that is not blocked. */
+  /**
+   * Collects the offsets of messages that must wait for an earlier message with the same key, grouped by key. Starts at
+   * offset `from`, and stops at `end` or at the first message that need not wait.
+   */
   blockedAt(
     from: number,
     end: number,

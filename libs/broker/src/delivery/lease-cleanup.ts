@@ -4,8 +4,8 @@ import type { Gap } from './partition-reader.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
 /**
- * Acknowledges leased offsets whose messages were removed by compaction, since they cannot be delivered. If this fails,
- * the offsets are found again when the lease expires.
+ * Acknowledges leased offsets whose messages were removed by compaction, since they cannot be delivered. If the
+ * acknowledgement fails, the offsets are found again when the lease expires.
  */
 export function settleGaps(
   replica: Pick<PartitionReplica, 'moveCursor'>,
@@ -17,7 +17,10 @@ export function settleGaps(
   replica.moveCursor({ kind: 'acknowledge', consumerId, messages }).catch(() => undefined)
 }
 
-/** Moves the consumer past offset gaps, by leasing and immediately acknowledging them. */
+/**
+ * Moves a consumer past offsets whose messages were removed by compaction, by leasing and immediately acknowledging
+ * those offsets.
+ */
 export async function passGaps(
   replica: Pick<PartitionReplica, 'moveCursor'>,
   { consumerId, now }: { readonly consumerId: number; readonly now: number },

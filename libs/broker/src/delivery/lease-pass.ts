@@ -10,26 +10,35 @@ import { LeasedMessages } from './leased-messages.js'
 import { gapsIn, PAGES_PER_READ, type PartitionReader } from './partition-reader.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
-/** Maximum number of messages, and approximate bytes, that are read at once to look up keys. */
+/**
+ * Maximum number of messages, and approximate bytes, that are read at once to find their keys for a consumer with
+ * per-key ordering.
+ */
 const KEYS_AT_ONCE = 1000
 const KEYS_BYTES = 1024 * 1024
 /**
- * Maximum number of blocked messages that a request skips without finding one to lease. It yields to other work after
- * every `KEYS_AT_ONCE`.
+ * Maximum number of blocked messages (each waiting for an earlier one with the same key) that a lease request skips
+ * without finding a message to lease. The request yields to other work after every `KEYS_AT_ONCE` messages.
  */
 const BLOCKED_MAX = 50_000
 /** Maximum number of messages for the dead-letter topic in one response. */
 const DEAD_MAX = 100
-/** Maximum number of messages waiting for their last attempt that one request skips. */
+/**
+ * Maximum number of times that one lease request skips messages on their last delivery attempt. Those messages wait for
+ * a worker that holds no other messages.
+ */
 const DEFERRED_MAX = 1000
 
-/** What a pass does next: continue, return its response, or continue once the promise resolves. */
+/**
+ * What the loop that serves a lease request does next: continue, return the response, or wait for a promise that
+ * decides.
+ */
 type Step = Next | Promise<Next>
 type Next = 'continue' | 'done'
 
 /**
- * Builds the response to one lease request. Each step plans and proposes without awaiting, so no two requests get the
- * same message.
+ * Builds the response to one lease request on a partition's leader. Each step chooses messages and proposes their lease
+ * to Raft without awaiting in between, so no two requests get the same message.
  */
 export class LeasePass {
   readonly #replica: PartitionReplica
@@ -40,7 +49,10 @@ export class LeasePass {
   #keys: KeyRuns | undefined
   #loads = 0
   #deferred = 0
-  /** All available messages before this offset were skipped because they are waiting for their last attempt. */
+  /**
+   * This request has skipped all available messages before this offset, because they are on their last delivery attempt
+   * and must wait for a worker that holds no other messages.
+   */
   #deferredTo = 0
   #blocked = 0
   #blockedAtLastYield = 0
@@ -61,7 +73,9 @@ export class LeasePass {
     return this.#run((leases, now) => this.#step(leases, now))
   }
 
-  /** Leases only messages whose attempts are used up. */
+  /**
+   * Leases only messages that have used up their delivery attempts, so that they can be moved to the dead-letter topic.
+   */
   leaseDead(): Promise<LeaseResponse> {
     return this.#run((leases, now) => {
       const dead = leases.nextDead(this.#request.deliveriesMax)
@@ -119,7 +133,10 @@ export class LeasePass {
     )
   }
 
-  /** @param run for a consumer with key order, the run of same-key messages at the cursor */
+  /**
+   * Leases the first messages of an available offset range, within the request's limits.
+   * @param run for a consumer with per-key ordering, the consecutive same-key messages at the cursor
+   */
   #lease({ from, to, earlier }: Available, leases: ConsumerLeases, now: number, run?: KeyRun): Step {
     const { consumerId, requestId, attempt, deliveriesMax, messagesMax, hasOthers, leaseMs } = this.#request
     const leased = this.#leased
@@ -220,7 +237,8 @@ export class LeasePass {
   }
 
   /**
-   * Reports deleted messages once the deletion is confirmed, and otherwise continues.
+   * Fails the lease request if committed state confirms that messages were deleted before the consumer read them.
+   * Otherwise the request continues.
    * @throws BrokerError OFFSET_OUT_OF_RANGE
    */
   async #confirmSkipped(): Promise<Next> {
@@ -230,16 +248,23 @@ export class LeasePass {
     return 'continue'
   }
 
-  /** @throws BrokerError MANAGER_UNAVAILABLE if a retry of the request has released this attempt's leases */
+  /**
+   * Checks that this attempt of the lease request is still the latest one.
+   * @throws BrokerError MANAGER_UNAVAILABLE if a retry of the request has released this attempt's leases
+   */
   #checkNotOvertaken(): void {
     const { consumerId, requestId } = this.#request
     this.#fences.pass(this.#replica.info.groupId, this.#request)
     const leases = this.#replica.projection().leases(consumerId, this.#replica.appendTime)
     if (leases.countHeldBy(requestId) !== this.#leased.count)
-      throw new BrokerError('MANAGER_UNAVAILABLE', 'A retry of this consume request has taken over.', {
-        component: 'read-manager',
-        outcome: 'no',
-      })
+      throw new BrokerError(
+        'MANAGER_UNAVAILABLE',
+        'this consume request was superseded by a retry, which released its leases',
+        {
+          component: 'read-manager',
+          outcome: 'no',
+        },
+      )
   }
 }
 

@@ -3,15 +3,21 @@ import { invariant } from '@sluice/foundation'
 import type { DeliveryHistory, MoveOutcome } from '@sluice/partition'
 import type { MessageRange } from './partition-reader.js'
 
-/** Maximum number of offset ranges in one response. The next request gets the rest. */
+/** Maximum number of offset ranges in one lease response. The next request gets the remaining messages. */
 const PARTS_MAX = 256
 
 interface Delivery {
   readonly earlier: DeliveryHistory | undefined
   readonly now: number
-  /** The messages belong in the dead-letter topic. */
+  /**
+   * True if the messages have used up their delivery attempts or were rejected, and belong in the dead-letter topic.
+   */
   readonly isDead: boolean
-  /** Set when the lease is not counted as a delivery. Read managers recognise dead messages by a count above this limit. */
+  /**
+   * The consumer's limit on delivery attempts. Set only for messages that are leased in order to move them to the
+   * dead-letter topic, which does not count as a delivery. Read managers recognise those messages by a delivery count
+   * above this limit.
+   */
   readonly deliveriesMax?: number
 }
 
@@ -20,9 +26,14 @@ export class LeasedMessages {
   liveCount = 0
   deadCount = 0
   bytes = 0
-  /** True if the next message is on its last attempt, and must wait for a worker that holds no other messages. */
+  /**
+   * True if the next message is on its last delivery attempt, and must wait for a worker that holds no other messages.
+   */
   lastWaits = false
-  /** The request reached its work limit before it found a message. */
+  /**
+   * True if the lease request stopped searching at its work limit before it found a message, so another request may
+   * find one.
+   */
   hasMore = false
   readonly #parts: LeasedPart[] = []
   readonly #batches = new Set<Uint8Array>()
@@ -41,7 +52,7 @@ export class LeasedMessages {
     return this.#parts.length >= PARTS_MAX
   }
 
-  /** Registers an operation that must be committed before the response is sent. */
+  /** Registers an operation that was proposed to Raft and must be committed before the lease response is sent. */
   proposed(
     { from, to }: { readonly from: number; readonly to: number },
     { skipped, decided }: { readonly skipped: number; readonly decided: Promise<MoveOutcome> },
@@ -68,7 +79,10 @@ export class LeasedMessages {
     }
   }
 
-  /** Waits for all proposed operations. @throws BrokerError if one of them may not have been committed */
+  /**
+   * Waits until all lease operations that this request proposed to Raft are committed.
+   * @throws BrokerError if one of them may not have been committed
+   */
   async committed(): Promise<void> {
     const planned = this.#planned.splice(0)
     const outcomes = await Promise.allSettled(planned.map(({ decided }) => decided))

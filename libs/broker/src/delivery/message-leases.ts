@@ -39,8 +39,8 @@ const UNPARKED_AT_ONCE = 10_000
 const NOTHING: LeaseResponse = { parts: [], skipped: 0, lastWaits: false, batches: [] }
 
 /**
- * Serves consumers with per-message acknowledgement on a partition's leader. Leases are timed by the append clock,
- * which never runs backwards.
+ * Serves consumers with per-message acknowledgement on a partition's leader. Lease expiry uses the clock that
+ * timestamps the partition's appends, which never runs backwards.
  */
 export class MessageLeases {
   readonly #replica: PartitionReplica
@@ -64,14 +64,20 @@ export class MessageLeases {
     return NOTHING
   }
 
-  /** Leases the messages whose attempts are used up. Below feature level 5 only `lease` returns them. */
+  /**
+   * Leases the messages that have used up their delivery attempts, so that they can be moved to the dead-letter topic.
+   * Returns nothing below cluster feature level 5, where only ordinary lease requests return those messages.
+   */
   async leaseDead(request: LeaseRequest): Promise<LeaseResponse> {
     if (!this.#replica.hasLeaseTable) return NOTHING
     await takeBack(this.#replica, request)
     return new LeasePass(this.#replica, this.#parts, request).leaseDead()
   }
 
-  /** Acknowledges the parked messages of a consumer whose dead letters no longer block later messages. */
+  /**
+   * Acknowledges a consumer's parked messages: dead letters that were kept unacknowledged in order to block later
+   * messages. Call it once the consumer's settings no longer ask for that blocking.
+   */
   async unpark(consumerId: number): Promise<void> {
     const messages = this.#replica
       .projection()
@@ -81,7 +87,7 @@ export class MessageLeases {
     if (messages.length > 0) await this.#replica.moveCursor({ kind: 'acknowledge', consumerId, messages })
   }
 
-  /** Checks whether `lease` would neither return messages nor report deleted ones. */
+  /** Checks whether a lease request of this consumer would neither return messages nor report deleted ones. */
   async isEmpty({ consumerId }: Pick<IsEmptyRequest, 'consumerId'>): Promise<IsEmptyResponse> {
     const replica = this.#replica
     const leases = replica.projection().leases(consumerId, replica.appendTime)
@@ -116,7 +122,7 @@ export class MessageLeases {
     if (!replica.hasLeaseTable)
       throw new BrokerError(
         'UNSUPPORTED_VERSION',
-        `A ${action} for one group needs feature level ${LEASE_TABLE_LEVEL}.`,
+        `Cannot ${action} dead letters for a single consumer group: raise the cluster's feature level to ${LEASE_TABLE_LEVEL} first.`,
         { outcome: 'no' },
       )
     await confirmedLeases(replica, consumerId)
@@ -179,8 +185,8 @@ export class MessageLeases {
   }
 
   /**
-   * Returns the messages leased to the given requests. Waits up to `waitMs` for their number to drop below
-   * `whileCount`, or for one of the leases to expire.
+   * Returns the messages that are still leased to the given consume requests. Waits up to `waitMs` for the number of
+   * those messages to drop below `whileCount`, or for one of the leases to expire.
    */
   async held({ consumerId, requestIds, whileCount, waitMs }: HeldRequest): Promise<readonly HeldRange[]> {
     const { clock } = this.#parts

@@ -11,7 +11,10 @@ interface BatchTimes {
   readonly offsets: readonly number[]
 }
 
-/** Caches the timestamps while the batch is in memory, because every request scans the newest batches. */
+/**
+ * Caches each record batch's decoded timestamps while the batch is in memory, because every timestamp-ordered consume
+ * request scans the newest batches.
+ */
 const known = new WeakMap<Uint8Array, BatchTimes>()
 
 export function timesOfBatch(batch: Uint8Array): BatchTimes {
@@ -29,7 +32,8 @@ export function timesOfBatch(batch: Uint8Array): BatchTimes {
 }
 
 /**
- * Caps a timestamp at the append time plus the window. Otherwise one future-dated message would make all others late.
+ * Caps a message's timestamp at its append time plus the consumer's reordering window. Otherwise one future-dated
+ * message would make all later messages count as late.
  */
 export function boundedTime(time: number, appendedAt: number, windowMs: number): number {
   return appendedAt === 0 ? time : Math.min(time, appendedAt + windowMs)

@@ -8,7 +8,10 @@ interface Needs extends Pick<MemberParts, 'database' | 'batches' | 'clock'> {
   readonly wasDeregistered: (consumerId: number) => boolean
 }
 
-/** Creates the delivery state that a broker's partitions share, with a reader for the messages in its database. */
+/**
+ * Creates the state for serving consume requests that a broker's partitions share, including a reader for the messages
+ * in its database.
+ */
 export function openDelivery({ database, batches, store, clock, wasDeregistered }: Needs): ConsumerFetches {
   const reader = new PartitionReader({
     readBatches: (groupId, offset, bytesMax) => batches.read(groupId, offset, bytesMax),

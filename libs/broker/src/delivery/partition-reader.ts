@@ -19,7 +19,7 @@ import type { PartitionReplica } from '../replica/partition-replica.js'
 export interface MessageStore {
   /** Returns consecutive batches up to `bytesMax`, but at least one, starting with the batch that contains `offset`. */
   readBatches(groupId: number, offset: number, bytesMax: number): Promise<readonly Uint8Array[]>
-  /** Returns the offset of the first message at or after `ms`, or `undefined` if there is none. */
+  /** Returns the offset of the first message with a timestamp at or after `ms`, or `undefined` if there is none. */
   offsetAtTime(groupId: number, ms: number): Promise<number | undefined>
 }
 
@@ -50,23 +50,30 @@ export interface Gap {
 export interface Found {
   /** The messages found, or `undefined` if the first one is not in memory. */
   readonly range: MessageRange | undefined
-  /** The next requested offset that must be loaded with `load`, or `undefined` if the range is complete. */
+  /**
+   * The first requested offset that is not in memory and must be loaded from storage, or `undefined` if nothing is
+   * missing.
+   */
   readonly missing: number | undefined
 }
 
 /**
- * A batch is sliced down to the requested messages when they are less than this fraction of it. Re-encoding one message
- * costs about as much as sending ten unwanted ones.
+ * A record batch is re-encoded with only the requested messages when they are less than this fraction of the batch.
+ * Re-encoding one message costs about as much as sending ten unwanted ones.
  */
 const SLICE_BELOW = 0.1
-/** `readExactly` reads its range in parts of this size. */
+/** `readExactly` reads an offset range in chunks of this many bytes. */
 const PART_BYTES = 2 * 1024 * 1024
-/** Maximum number of page loads that one read waits for before it returns fewer messages than requested. */
+/**
+ * Maximum number of times that one read waits for batches to be loaded from storage into the cache, before it returns
+ * fewer messages than requested.
+ */
 export const PAGES_PER_READ = 16
 
 /**
- * Reads a replica's messages. Recent messages come from memory. Older ones are loaded in pages from the database, or
- * from the Raft log if they are not flushed yet. Sequential reads prefetch the next page.
+ * Reads a partition replica's messages. Recent messages come from memory. Older ones are loaded into a cache in pages
+ * (runs of consecutive batches) from the database, or from the Raft log if they are not flushed yet. Sequential reads
+ * prefetch the next page.
  */
 export class PartitionReader {
   readonly #store: MessageStore
@@ -76,8 +83,8 @@ export class PartitionReader {
   }
 
   /**
-   * Returns the committed messages from `from` that are in memory, within the bounds. A returned range has at least one
-   * message, unless compaction removed every message up to the end of the bounds.
+   * Returns the committed messages that are already in memory, starting at offset `from` and within the read limits. A
+   * returned range has at least one message, unless compaction removed every message up to the end offset of the read.
    */
   peek(replica: PartitionReplica, from: number, bounds: BoundsTo): Found {
     const batches: HeldBatch[] = []
@@ -110,13 +117,17 @@ export class PartitionReader {
     return { range: isFound ? rangeOf(batches, from, { ...bounds, end }) : undefined, missing }
   }
 
-  /** Loads the page that contains `offset`. By the time this resolves, the page may already be evicted or deleted. */
+  /**
+   * Loads the batches that start at `offset` from storage into the read cache. By the time this resolves, they may
+   * already be evicted or deleted.
+   */
   async load(replica: PartitionReplica, offset: number): Promise<void> {
     await replica.pages.load(offset, (from) => this.#loadPage(replica, from))
   }
 
   /**
-   * Like `peek`, but loads messages that are not in memory. Returns `undefined` if they were deleted in the meantime.
+   * Returns the committed messages starting at offset `from`, within the read limits, and loads from storage any that
+   * are not in memory. Returns `undefined` if the messages were deleted in the meantime.
    */
   async read(replica: PartitionReplica, from: number, bounds: BoundsTo): Promise<MessageRange | undefined> {
     for (let loads = 0; from >= replica.logStart; loads++) {
@@ -159,7 +170,8 @@ export class PartitionReader {
   }
 
   /**
-   * Returns the offset of the first message at or after `ms`. Searches the database first, then the unflushed batches.
+   * Returns the offset of the first message with a timestamp at or after `ms`. Searches the database first, then the
+   * batches that are not flushed to it yet.
    */
   async offsetAtTime(replica: PartitionReplica, ms: number): Promise<number> {
     // Memory is checked before the query, because a flush could move the batch to the database in between.
@@ -179,7 +191,7 @@ export class PartitionReader {
     return end
   }
 
-  /** Prefetches the next page of a sequential read. */
+  /** Prefetches the next batches from storage into the read cache when a consumer is reading sequentially. */
   #readAhead(replica: PartitionReplica, offset: number): void {
     const next = replica.pages.nextPageAt(offset)
     if (next === undefined || next >= replica.nextOffset) return
@@ -223,7 +235,8 @@ export class PartitionReader {
 }
 
 /**
- * Reads unflushed batches that were evicted from memory from the Raft log. Returns `undefined` if none contains `from`.
+ * Reads, from the Raft log, batches that were evicted from memory before they were flushed to the database. Returns
+ * `undefined` if no such batch contains offset `from`.
  */
 async function readLogged(
   replica: PartitionReplica,
@@ -235,13 +248,19 @@ async function readLogged(
   return found.length === 0 ? undefined : found
 }
 
-/** Treats a truncated log as an empty result: only entries that are in the database are truncated. */
+/**
+ * Turns the error for a read from a truncated Raft log into an empty result. The caller can then read from the
+ * database, because only entries that are in the database are truncated.
+ */
 function onFreed(error: unknown): readonly StoredBatch[] {
   if (error instanceof WalRangeError) return []
   throw error
 }
 
-/** @param batches consecutive batches, the first of which contains `from` */
+/**
+ * Cuts record batches down to the requested messages, starting at offset `from`.
+ * @param batches consecutive batches, the first of which contains `from`
+ */
 function rangeOf(
   batches: readonly HeldBatch[],
   from: number,
@@ -269,7 +288,7 @@ function rangeOf(
   return { from, to, batches: cut, count }
 }
 
-/** Returns the sub-range [from, to) of a range. */
+/** Returns the messages at offsets [from, to) of a larger message range. */
 export function partOf(range: MessageRange, from: number, to: number): MessageRange {
   const isDense = range.count === range.to - range.from
   const count = isDense
@@ -284,7 +303,10 @@ function countIn({ lastOffset, bytes, isSparse }: HeldBatch, from: number, to: n
   return isSparse === true ? offsetsIn(bytes, from, end).length : end - from
 }
 
-/** Returns the parts of a range that no longer have messages, in offset order. */
+/**
+ * Returns the offset ranges within a message range whose messages were removed, for example by compaction, in offset
+ * order.
+ */
 export function gapsIn({ from, to, batches, count }: MessageRange): readonly Gap[] {
   if (count === to - from) return []
   const gaps: Gap[] = []

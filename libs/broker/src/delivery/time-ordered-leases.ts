@@ -17,14 +17,21 @@ import { type Gap, gapsIn, type MessageRange, partOf } from './partition-reader.
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
 /**
- * Maximum number of messages in one scan of a partition. If more arrived within the window, the window is shortened.
+ * Maximum number of messages that a timestamp-ordered consume request scans in one partition. If more arrived within
+ * the consumer's reordering window, the window is shortened.
  */
 const ARRIVALS_MAX = 10_000
 const LOOK_BYTES_MAX = 32 * 1024 * 1024
 const READ_BYTES = 1024 * 1024
-/** Number of messages before the cursor that a new leader scans to find the newest delivered timestamp. */
+/**
+ * Number of messages before a consumer's cursor that a new partition leader scans to find the newest timestamp
+ * delivered to that consumer.
+ */
 const BEFORE_MAX = 1000
-/** A time after every message, which tells the read manager not to wait for this partition. */
+/**
+ * A timestamp later than that of any message. It tells the read manager not to wait for older messages from this
+ * partition.
+ */
 const FOR_EVER = Number.MAX_SAFE_INTEGER
 
 /**
@@ -77,7 +84,7 @@ export class TimeOrderedLeases {
   }
 
   /**
-   * Leases the messages that the read manager has chosen.
+   * Leases the messages that the read manager has chosen as the oldest across the topic's partitions.
    * @throws BrokerError MANAGER_UNAVAILABLE if a later attempt has superseded this one
    */
   async lease(request: LeaseChosenRequest): Promise<LeaseResponse> {
@@ -141,8 +148,8 @@ export class TimeOrderedLeases {
   }
 
   /**
-   * Yields the ranges that can be leased, in offset order starting at `offset`. Each reflects the state when it is
-   * yielded.
+   * Yields the offset ranges that a consumer can lease, in order, starting at `offset`. Each range reflects the leases
+   * at the moment when it is yielded.
    */
   *#available(consumerId: number, offset: number): Generator<Available> {
     for (
@@ -157,7 +164,7 @@ export class TimeOrderedLeases {
   }
 
   /**
-   * Scans the available messages and collects their timestamps.
+   * Scans the messages that a consumer can lease, and collects their timestamps.
    * @param gaps receives the offset gaps left by compaction that the consumer can skip now
    * @returns `undefined` if messages were deleted in the meantime
    */
@@ -225,7 +232,7 @@ export class TimeOrderedLeases {
   }
 }
 
-/** Returns the index of the first message at or after an offset. */
+/** Returns the position in a sorted array of offsets of the first one at or after `offset`. */
 function placeOf(offsets: readonly number[], offset: number): number {
   const place = offset - (offsets[0] ?? offset)
   if (offsets[place] === offset) return place

@@ -16,7 +16,10 @@ export class FailureDetector {
     return [...this.#leaderless.keys()]
   }
 
-  /** Records the current state. Call it periodically. A Raft group that is omitted counts as having a leader. */
+  /**
+   * Records which Raft groups have no leader and which brokers are unreachable. Call it periodically. A Raft group that
+   * is omitted counts as having a leader.
+   */
   observe(view: {
     readonly groups: Iterable<RaftGroup>
     readonly brokers: Iterable<number>

@@ -43,7 +43,10 @@ export interface ForcedRecoveryParts {
   readonly newestTimestamps: () => Promise<ReadonlyMap<number, number>>
   /** Returns the names of the partitions that this broker's database has lost. */
   readonly recovering: () => readonly { readonly partition: string }[]
-  /** How long a Raft group must be leaderless, and the lost brokers unreachable, before a recovery is accepted. */
+  /**
+   * How long a Raft group must be leaderless, and the lost brokers unreachable, before this broker accepts a forced
+   * recovery.
+   */
   readonly quietMs: number
   readonly clock: Clock
   readonly logger: Logger
@@ -56,9 +59,10 @@ export interface Verdict {
 
 /**
  * This broker's side of a forced recovery, which an operator runs after a quorum is permanently lost. The broker never
- * starts a recovery.
- * It reports its state, and executes an order only if the order is still current and the Raft group has been leaderless
- * for `quietMs` and has no quorum without the lost brokers.
+ * starts a recovery itself.
+ * It reports the state of its Raft groups. It executes the operator's order to replace a Raft group's voters only if
+ * the order is still current, and the Raft group has been leaderless for `quietMs` and has no quorum without the lost
+ * brokers.
  */
 export class ForcedRecovery {
   readonly #parts: ForcedRecoveryParts
@@ -71,7 +75,7 @@ export class ForcedRecovery {
     this.#sweep = new GroupSweep(parts.host)
   }
 
-  /** Updates the failure detector. Call it periodically. */
+  /** Records which Raft groups have no leader and which brokers are unreachable. Call it periodically. */
   observe(): void {
     const { host, metadata, peers, brokerId } = this.#parts
     const isConnected = (id: number): boolean => peers.link(id)?.connected === true
@@ -115,7 +119,10 @@ export class ForcedRecovery {
     }
   }
 
-  /** Handles `POST /recovery/groups`. @throws BrokerError INVALID_REQUEST, RECOVERY_REFUSED, before any change */
+  /**
+   * Handles `POST /recovery/groups`: forces new voters on the Raft groups that an operator's recovery plan lists.
+   * @throws BrokerError INVALID_REQUEST, RECOVERY_REFUSED, before any change
+   */
   force(body: unknown): ForceResponse {
     const request = parseForceRequest(body)
     const { plan_id: planId, cluster_id: clusterId, lost } = request
@@ -134,7 +141,10 @@ export class ForcedRecovery {
     return { groups }
   }
 
-  /** Handles `POST /recovery/record`. @throws BrokerError INVALID_REQUEST, NOT_LEADER, RECOVERY_REFUSED, LAST_BROKER */
+  /**
+   * Handles `POST /recovery/record`: commits one step of a forced recovery to the cluster metadata.
+   * @throws BrokerError INVALID_REQUEST, NOT_LEADER, RECOVERY_REFUSED, LAST_BROKER
+   */
   async record(body: unknown): Promise<Record<string, unknown>> {
     const request = parseRecordRequest(body)
     const { metadata, clock } = this.#parts
@@ -245,7 +255,9 @@ export class ForcedRecovery {
       )
   }
 
-  /** Rejects the list of lost brokers if it is empty, or if any of them was recently reachable. */
+  /**
+   * Rejects a forced recovery if its list of lost brokers is empty, or if any of those brokers was recently reachable.
+   */
   #checkLost(lost: readonly number[]): void {
     const { brokerId, quietMs, metadata } = this.#parts
     if (lost.length === 0) throw rejection('the plan lists no lost brokers', 'lost')
@@ -268,10 +280,10 @@ const NOT_YET: Verdict = {
 }
 
 /**
- * Returns the reason why a partition's Raft group cannot be forced yet, or `undefined` if it can. The metadata must
- * first list the same replicas as the order.
- * A move that adds replicas may have been ordered since then. It cannot have started without a leader, and the
- * recovered Raft group will carry it out.
+ * Returns the reason why a forced recovery cannot replace the voters of a partition's Raft group yet, or `undefined` if
+ * it can. The metadata must first list the same replicas as the operator's order.
+ * A replica move that adds replicas may have been planned since then. That move cannot have started without a leader,
+ * and the recovered Raft group will carry it out.
  */
 export function obstacleInMetadata(
   state: Pick<MetadataState, 'recoveries' | 'partitionByGroup'>,

@@ -7,7 +7,7 @@ interface LoggedGroups {
   group(id: number): { readonly name: string } | undefined
 }
 
-/** The partitions that are open or opening. */
+/** The partition replicas that this broker has open or is opening, by Raft group id. */
 interface OpenGroups {
   get(groupId: number): object | undefined
   isOpening(groupId: number): boolean

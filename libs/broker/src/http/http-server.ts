@@ -24,7 +24,7 @@ interface Needs {
   readonly config: BrokerConfig
   readonly membership: Membership
   readonly storage: Storage
-  /** Shares the HTTP port, and is closed with it. */
+  /** The RPC server, which shares the HTTP server's port and is closed together with the HTTP server. */
   readonly rpc: RpcServer
   readonly metrics: Metrics
   readonly closers: Closers
@@ -74,9 +74,15 @@ export async function listen(needs: Needs): Promise<number> {
 async function verify({ member }: Membership, body: unknown): Promise<Record<string, unknown>> {
   const { partition, from } = (body ?? {}) as { partition?: unknown; from?: unknown }
   if (typeof partition !== 'string')
-    throw new BrokerError('INVALID_REQUEST', 'partition is missing', { field: 'partition' })
+    throw new BrokerError('INVALID_REQUEST', 'partition must be the name of the partition to verify', {
+      field: 'partition',
+    })
   if (typeof from !== 'number' || !Number.isSafeInteger(from) || from < 0)
-    throw new BrokerError('INVALID_REQUEST', 'from must be an offset', { field: 'from' })
+    throw new BrokerError(
+      'INVALID_REQUEST',
+      'from must be the first offset to verify, an integer of at least 0',
+      { field: 'from' },
+    )
   const replica = Array.from(member?.partitions.replicas.values() ?? []).find(
     ({ info }) => info.name === partition,
   )

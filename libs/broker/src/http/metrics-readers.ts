@@ -17,7 +17,10 @@ export class MetricsReaders {
   readonly #access: AccessControl
   readonly #source: () => MetadataSource | undefined
 
-  /** @param source returns `undefined` while the broker belongs to no cluster */
+  /**
+   * @param source returns the cluster metadata that holds the access keys, or `undefined` while the broker belongs to
+   * no cluster
+   */
   constructor(settings: AccessSettings, source: () => MetadataSource | undefined, clock: Clock) {
     this.#source = source
     const known = (): MetadataSource => source()!

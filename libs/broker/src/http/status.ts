@@ -54,7 +54,10 @@ function replicaChecks(member: ClusterMember | undefined): Record<string, unknow
   }
 }
 
-/** Reports a lost write-ahead log until all Raft groups have recovered. No Raft group is open during startup. */
+/**
+ * Describes a lost write-ahead log for `GET /status`, until all Raft groups have recovered. During startup no Raft
+ * group is open yet, so the count of recovering groups is 0.
+ */
 function lostLog(
   member: ClusterMember | undefined,
   lost: string | undefined,

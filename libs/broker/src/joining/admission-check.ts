@@ -6,7 +6,10 @@ import type { Logger } from 'pino'
 import type { BrokerAddress } from '../broker-address.js'
 import { BrokerPeers } from '../broker-peers.js'
 
-/** How long to wait for brokers that do not respond immediately, for example when all start together. */
+/**
+ * How long a starting broker waits for other brokers that do not respond immediately, for example when all start
+ * together.
+ */
 const WAIT_MS = 2000
 const RETRY_MS = 50
 
@@ -20,8 +23,8 @@ export interface AdmissionCheckParts {
 }
 
 /**
- * Asks the other brokers whether this broker is fenced, before it joins any Raft group. Otherwise the brokers that a
- * forced recovery removed could form a quorum among themselves.
+ * Asks the other brokers whether a forced recovery has removed (fenced) this broker, before it joins any Raft group.
+ * Otherwise the removed brokers could form a quorum among themselves.
  * The check waits only briefly for unreachable brokers, because a cluster must be able to start without them.
  *
  * @throws BrokerError BROKER_FENCED
@@ -37,12 +40,15 @@ export async function checkAdmission(parts: AdmissionCheckParts): Promise<void> 
   })
 }
 
-/** Requests NODE_INFO from another broker, retrying until it responds. @throws the reason of `end` */
+/**
+ * Requests another broker's identity and state (the NODE_INFO RPC), retrying until it responds. @throws the reason of
+ * `end`
+ */
 export type AskBroker = (id: number, end: AbortSignal) => Promise<unknown>
 
 /**
- * Calls `run` with temporary connections to the other brokers. Its signal is aborted if one of them reports that this
- * broker is fenced.
+ * Calls `run` with temporary connections to the other brokers. The signal passed to `run` is aborted if a broker
+ * reports that a forced recovery has removed (fenced) this broker.
  * @throws BrokerError BROKER_FENCED
  */
 export async function withOthers<T>(
@@ -88,7 +94,7 @@ export async function withOthers<T>(
   }
 }
 
-/** Creates the fatal error of a broker that a forced recovery has fenced. */
+/** Creates the fatal error of a broker that a forced recovery has permanently removed (fenced) from the cluster. */
 export function fencedError(message: string): BrokerError {
   return new BrokerError('BROKER_FENCED', message, { component: 'broker', outcome: 'no' })
 }

@@ -2,7 +2,7 @@ import { BrokerError } from '@sluice/domain'
 import { type AdmissionCheckParts, withOthers } from './admission-check.js'
 import { type BootstrapMember, isBootstrapMemberList } from './node-identity.js'
 
-/** Interval between log warnings while waiting for other bootstrap members. */
+/** Interval between log warnings while this broker waits for the other brokers that form a new cluster. */
 const SAY_MS = 5000
 
 export interface BootstrapParts extends AdmissionCheckParts {
@@ -10,7 +10,8 @@ export interface BootstrapParts extends AdmissionCheckParts {
 }
 
 /**
- * Agrees with all other bootstrap members on the data directories that form the cluster.
+ * Agrees with all other bootstrap members (the brokers that form a new cluster) on the data directories that belong to
+ * the cluster.
  *
  * A bootstrap member with an empty directory cannot tell whether it is new or its disk was replaced, which would have
  * erased its votes and acknowledged messages. It therefore asks every other member, without a timeout.
@@ -45,7 +46,10 @@ export async function agreeOnBootstrapMembers(parts: BootstrapParts): Promise<re
   })
 }
 
-/** Returns another bootstrap member's UUID, after checking that it accepts this broker's data directory. */
+/**
+ * Returns the data directory UUID of another broker that forms the cluster, after checking that it accepts this
+ * broker's data directory.
+ */
 function uuidOf(info: unknown, self: Pick<BootstrapParts, 'brokerId' | 'nodeUuid'>): string {
   const { nodeUuid, isPlaced, founders: bootstrapMembers } = (info ?? {}) as Record<string, unknown>
   const { brokerId } = self

@@ -16,7 +16,10 @@ export class IdentityFile {
     this.#logger = logger
   }
 
-  /** @throws BrokerError UNSUPPORTED_VERSION, NodeIdentityError */
+  /**
+   * Loads the broker's identity from node.json, and applies the cluster id and broker id from the configuration.
+   * @throws BrokerError UNSUPPORTED_VERSION, NodeIdentityError
+   */
   static async open(config: BrokerConfig, logger: Logger): Promise<IdentityFile> {
     const stored = await openIdentity(config.dataDirectory)
     return new IdentityFile(config.dataDirectory, withConfiguredIds(stored, config), logger)
@@ -31,20 +34,23 @@ export class IdentityFile {
     return this.#savedLevel
   }
 
-  /** Applies a change immediately, and resolves once it is durable. */
+  /** Changes the broker's identity in memory immediately, and resolves once the change is durable in node.json. */
   async update(change: Partial<NodeIdentity>): Promise<void> {
     this.#current = { ...this.#current, ...change }
     await this.#save(this.#current)
   }
 
-  /** Applies a change only after it is durable. */
+  /** Writes a change of the broker's identity to node.json, and applies it in memory only after it is durable. */
   async updateOnceSaved(change: Partial<NodeIdentity>): Promise<void> {
     const identity = { ...this.#current, ...change }
     await this.#save(identity)
     this.#current = identity
   }
 
-  /** Applies a change immediately, and saves it in the background. A failed write is logged. */
+  /**
+   * Changes the broker's identity in memory immediately, and writes node.json in the background. A failed write is
+   * logged.
+   */
   updateInBackground(change: Partial<NodeIdentity>): void {
     this.#current = { ...this.#current, ...change }
     this.#saving = this.#saving
@@ -59,9 +65,9 @@ export class IdentityFile {
 }
 
 /**
- * Applies the cluster id and broker id from a bootstrap member's configuration. A data directory is permanently bound
- * to one such pair. If bootstrapping never completed and the broker is restarted without these ids, it belongs to no
- * cluster and waits to be added to one.
+ * Adds the configured cluster id and broker id to the stored identity of a broker that forms a new cluster. A data
+ * directory is permanently bound to one pair of ids. If bootstrapping never completed and the broker is restarted
+ * without these ids, it belongs to no cluster and waits to be added to one.
  */
 function withConfiguredIds(identity: NodeIdentity, config: BrokerConfig): NodeIdentity {
   if (config.clusterId === '')

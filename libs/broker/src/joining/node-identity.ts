@@ -10,15 +10,19 @@ import { type BrokerAddress, toBrokerAddress } from '../broker-address.js'
 export interface NodeIdentity {
   /** 32 hex digits that identify this data directory, even among directories with the same broker id. */
   readonly nodeUuid: string
-  /** Empty until the broker belongs to a cluster. */
+  /** The id of this broker's cluster, or an empty string until the broker belongs to one. */
   readonly clusterId: string
-  /** 0 until the broker belongs to a cluster. */
+  /** This broker's id, or 0 until the broker belongs to a cluster. */
   readonly brokerId: number
   /**
-   * True once the broker may join Raft groups. A bootstrap member must first agree with all others on the member list.
+   * True once the broker may join Raft groups. A broker that forms a new cluster must first agree with all other
+   * bootstrap members on the member list.
    */
   readonly isPlaced: boolean
-  /** The bootstrap members. Empty if this broker was added later, or bootstrapped by an older version. */
+  /**
+   * The brokers that formed the cluster (its bootstrap members). Empty if this broker was added later, or bootstrapped
+   * by an older version.
+   */
   readonly founders: readonly BootstrapMember[]
   /** Number of times this broker has started. Raft uses it to tell a node's successive processes apart. */
   readonly starts: number
@@ -26,11 +30,13 @@ export interface NodeIdentity {
   readonly brokers: readonly BrokerAddress[]
   /** The cluster's feature level, or 0 if unknown. It is saved before any data that requires the level is written. */
   readonly featureLevel: number
-  /** The version that created the directory. Empty for versions before 0.3.0, which had no credentials. */
+  /**
+   * The Sluice version that created the data directory. Empty for versions before 0.3.0, which had no cluster secret.
+   */
   readonly since: string
 }
 
-/** A bootstrap member: its broker id, and the UUID of its original data directory. */
+/** One of the brokers that formed the cluster: its broker id, and the UUID of its original data directory. */
 export interface BootstrapMember {
   readonly id: number
   readonly uuid: string
@@ -128,7 +134,9 @@ function parseIdentity(text: string, file: string, features: FeatureRange): Node
   }
 }
 
-/** Rejects a data directory that this build cannot read. Runs before the log or the database is opened. */
+/**
+ * Rejects a data directory that this version cannot read. Runs before the write-ahead log or the database is opened.
+ */
 function checkVersion(
   { format = FORMAT, version, featureLevel = 0 }: Readonly<Record<string, unknown>>,
   file: string,

@@ -7,7 +7,10 @@ import type { BrokerConfig } from '../config.js'
 import type { MetadataReplica } from '../metadata/metadata-replica.js'
 import type { MetadataSource } from '../metadata/metadata-source.js'
 
-/** How long a new cluster delays its first topics for a bootstrap member that has not registered. */
+/**
+ * How long a new cluster delays the creation of its first topics while one of its initial brokers has not reported its
+ * rack.
+ */
 const REGISTRATION_WAIT_MS = 10_000
 
 export interface RegistrationParts {
@@ -34,8 +37,9 @@ export function isWhereKnown({
 }
 
 /**
- * Rejects the creation of a topic in the first moments of a cluster, until every bootstrap member has reported its rack.
- * Managers retry the command. Racks do not matter when every broker gets a replica.
+ * Rejects the creation of a topic in the first moments of a cluster, until every initial broker has reported its rack,
+ * so that the replicas can be spread over racks. Managers retry the command. Racks do not matter when every broker gets
+ * a replica.
  *
  * @throws BrokerError NO_QUORUM
  */

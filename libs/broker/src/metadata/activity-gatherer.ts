@@ -5,9 +5,14 @@ import type { MetadataCommand, Seen } from '@sluice/metadata'
 import type { MetadataReplica } from './metadata-replica.js'
 
 const ACTORS_MAX = 500_000
-/** Maximum number of actors of each type in one command, so that it does not delay other metadata changes. */
+/**
+ * Maximum number of producers, of consumers and of brokers whose activity one metadata command records, so that the
+ * command does not delay other metadata changes.
+ */
 const SEEN_PER_COMMAND = 10_000
-/** A wall clock that jumps by more than this between two checks is treated as having been reset. */
+/**
+ * If the wall clock jumps by more than this many milliseconds between two checks, it is treated as having been reset.
+ */
 const CLOCK_SET_MS = 1000
 const TYPES = ['producers', 'consumers', 'brokers'] as const
 
@@ -19,7 +24,10 @@ export class ActivityGatherer {
   readonly #clock: Clock
   /** The wall clock and monotonic clock at the last check, while this broker is the metadata leader. */
   #looked: { readonly now: number; readonly monotonic: number } | undefined
-  /** Start of the period in which this broker has collected reports without a jump in its wall clock. */
+  /**
+   * The time since which this broker, as the metadata leader, has collected activity reports without a jump in its wall
+   * clock.
+   */
   #heardSince = 0
   readonly #seen = {
     producers: new Map<number, number>(),
@@ -31,7 +39,10 @@ export class ActivityGatherer {
     this.#clock = clock
   }
 
-  /** Adds an activity report from another process. @throws BrokerError INVALID_REQUEST, OVERLOADED */
+  /**
+   * Adds another process's report of which producers, consumers and brokers were recently active.
+   * @throws BrokerError INVALID_REQUEST, OVERLOADED
+   */
   report(json: unknown): void {
     const report = parseActivityReport(json)
     const { now: sentAt = this.#clock.now() } = report
@@ -43,7 +54,10 @@ export class ActivityGatherer {
     this.#note('brokers', [id, now], now)
   }
 
-  /** On the metadata leader, proposes the collected activity and marks inactive actors as dead. */
+  /**
+   * On the metadata leader, commits the collected activity reports, and marks inactive producers, consumers and brokers
+   * as dead.
+   */
   async decide(replica: Pick<MetadataReplica, 'serving' | 'state' | 'propose'>): Promise<void> {
     if (!replica.serving) {
       for (const type of TYPES) this.#seen[type].clear()
@@ -66,7 +80,8 @@ export class ActivityGatherer {
   }
 
   /**
-   * Restarts the inactivity period if the wall clock has jumped, because earlier timestamps are no longer comparable.
+   * Restarts the inactivity timeouts of all producers, consumers and brokers if the wall clock has jumped, because
+   * earlier timestamps are no longer comparable.
    */
   #watchClock(now: number): void {
     const monotonic = this.#clock.monotonic()
@@ -76,7 +91,10 @@ export class ActivityGatherer {
     this.#looked = { now, monotonic }
   }
 
-  /** @param sentAt when the report was sent, on the same clock as the activity timestamp */
+  /**
+   * Records when a producer, consumer or broker was last active.
+   * @param sentAt when the report was sent, on the same clock as the activity timestamp
+   */
   #note(type: (typeof TYPES)[number], [id, at]: Seen, sentAt: number): void {
     const seen = this.#seen[type]
     if (seen.size >= ACTORS_MAX && !seen.has(id))

@@ -7,12 +7,13 @@ import type { MetadataReplica } from './metadata-replica.js'
 
 type LedMetadata = Pick<MetadataReplica, 'serving' | 'state' | 'group' | 'propose'>
 
-/** Maximum number of commands proposed in one round. */
+/** Maximum number of metadata commands that one round of cluster rebalancing proposes. */
 const DECISIONS_PER_ROUND = 8
 
 /**
- * Rebalances the cluster from the metadata leader: advances plans, assigns replicas to new brokers, and drains brokers
- * that are leaving or dead. All progress is stored in the metadata, so a new leader can resume it.
+ * Rebalances the cluster from the metadata leader: advances the rebalance plans (lists of replica moves), assigns
+ * replicas to new brokers, and drains brokers that are leaving or dead. All progress is stored in the metadata, so a
+ * new leader can resume the work.
  */
 export class ClusterBalancer {
   readonly #clock: Clock
@@ -20,7 +21,7 @@ export class ClusterBalancer {
   readonly #logger: Logger
   /** When this broker became the metadata leader, or `undefined` if it is not the leader. */
   #leadingSince: number | undefined
-  /** The metadata group's committed configuration and commit index in the previous round. */
+  /** The metadata Raft group's committed configuration and commit index at the previous round of rebalancing. */
   #seen: { readonly configuration: Configuration; readonly commit: number } | undefined
 
   constructor(parts: {
@@ -73,7 +74,10 @@ export class ClusterBalancer {
     return nextAction(metadata.state, { ...view(), sizes })
   }
 
-  /** Makes every broker a member of the metadata group, with up to five voters, and replaces leaving or dead voters. */
+  /**
+   * Makes every broker a member of the metadata Raft group, with up to five voters, and replaces leaving or dead
+   * voters.
+   */
   #changeMembers({ group, state }: LedMetadata, knowsTheDead: boolean): void {
     const { configuration, commit, isConfigurationCommitted } = group
     const before = this.#seen

@@ -12,9 +12,12 @@ import { allOf } from './metadata-snapshot.js'
 export interface LoadedMetadata {
   readonly replica: MetadataReplica
   readonly store: MetadataStore
-  /** Set if the metadata was copied from another broker. The Raft log continues from this snapshot. */
+  /**
+   * The Raft position of the metadata snapshot, set only if the metadata was copied from another broker. The Raft log
+   * continues from this snapshot.
+   */
   readonly snapshot: SnapshotMeta | undefined
-  /** The initial voters of the metadata group. Empty if this broker was not one of them. */
+  /** The broker ids of the metadata Raft group's initial voters. Empty if this broker was not one of them. */
   readonly firstVoters: readonly number[]
 }
 

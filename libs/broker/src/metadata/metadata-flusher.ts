@@ -8,14 +8,14 @@ import type { MetadataReplica } from './metadata-replica.js'
 import { allOf } from './metadata-snapshot.js'
 
 export interface MetadataDeltaStore {
-  /** Writes the delta in a single transaction. */
+  /** Writes a set of metadata changes to the database in a single transaction. */
   flush(delta: MetadataDelta): Promise<void>
 }
 
 const GATHER_MS = 100
 /**
- * A snapshot is written after at least this many log entries, and at least `SNAPSHOT_ENTRIES_PER_ROW` entries per
- * metadata row. This keeps the snapshot cost per change constant as the metadata grows.
+ * A metadata snapshot is written after at least this many Raft log entries, and at least `SNAPSHOT_ENTRIES_PER_ROW`
+ * entries per metadata row. This keeps the snapshot cost per change constant as the metadata grows.
  */
 const SNAPSHOT_ENTRIES_MIN = 1000
 const SNAPSHOT_ENTRIES_PER_ROW = 0.25
@@ -32,7 +32,7 @@ export class MetadataFlusher {
   readonly #stopped = new AbortController()
   #changes = empty()
   #snapshotIndex: number
-  /** The last log index that the database has confirmed. */
+  /** The last index of the metadata's Raft log whose changes the database has committed. */
   #writtenIndex = 0
   /** True if the database has lost data, so that all metadata must be rewritten. */
   #lost = false
@@ -56,7 +56,10 @@ export class MetadataFlusher {
     })
   }
 
-  /** Index of the last stored snapshot. A restart begins there, so the log can be truncated up to it. */
+  /**
+   * The Raft log index of the last metadata snapshot in the database. A restart begins there, so the Raft log can be
+   * truncated up to this index.
+   */
   get snapshotIndex(): number {
     return this.#snapshotIndex
   }
@@ -65,7 +68,7 @@ export class MetadataFlusher {
     return this.#writtenIndex
   }
 
-  /** The current stall, or `undefined` while flushes succeed. */
+  /** How long and why the current metadata flush has been failing or hanging, or `undefined` while flushes succeed. */
   get stall(): FlushStall | undefined {
     return this.#progress?.stall
   }
@@ -109,7 +112,10 @@ export class MetadataFlusher {
       })
   }
 
-  /** Records a removal and drops pending writes of that row, because a flush applies removals before writes. */
+  /**
+   * Queues the deletion of a metadata row, and drops the pending writes of that row, because a flush applies deletions
+   * before writes.
+   */
   #remove(removal: Removal): void {
     const { topics, partitions, healthChecks, removed } = this.#changes
     const id =
@@ -152,7 +158,10 @@ export class MetadataFlusher {
     }
   }
 
-  /** Writes a delta, with retries. Returns false if the broker is stopping or all metadata must be rewritten. */
+  /**
+   * Writes metadata changes to the database, with retries. Returns false if the broker is stopping or all metadata must
+   * be rewritten.
+   */
   async #write(delta: MetadataDelta): Promise<boolean> {
     for (let attempt = 0; !this.#isStopped(); attempt++) {
       try {

@@ -4,7 +4,7 @@ import type { Configuration, ConfigurationChange, NodeId } from '@sluice/raft'
 /** Maximum number of metadata voters. More voters would slow down every commit without a useful gain in safety. */
 export const METADATA_VOTERS_MAX = 5
 
-/** A broker that is, or can become, a member of the metadata group. */
+/** A broker that is, or can become, a member of the metadata Raft group. */
 export interface MemberCandidate extends FailureDomain {
   readonly id: number
   /** True if the broker is alive, or not yet known to be dead. */
@@ -18,22 +18,25 @@ export interface MetadataGroupView {
   /** True if no configuration change is in progress. */
   readonly isCommitted: boolean
   readonly leader: number
-  /** Members whose logs have reached the commit index of the previous round. */
+  /**
+   * The broker ids of the members that are caught up: their Raft logs have reached the commit index of the previous
+   * check.
+   */
   readonly caughtUp: ReadonlySet<number>
 }
 
 export type MembersStep =
   | { readonly kind: 'none' }
   | { readonly kind: 'change'; readonly to: ConfigurationChange }
-  /** Transfers leadership, because the current leader is about to lose its vote. */
+  /** Transfers the leadership of the metadata Raft group, because the current leader is about to stop being a voter. */
   | { readonly kind: 'hand-over'; readonly to: NodeId }
 
 const NONE: MembersStep = { kind: 'none' }
 
 /**
- * Returns the next configuration change for the metadata group. Every broker should be a member, with an odd number of
- * voters, at most five.
- * A voter is replaced if it is unfit, or if another broker would spread the voters over more racks or hosts. The
+ * Returns the next configuration change for the metadata Raft group. Every broker should be a member, with an odd
+ * number of voters, at most five.
+ * A voter is replaced if it is dead, or if another broker would spread the voters over more racks or hosts. The
  * replacement happens only after that broker has caught up.
  */
 export function nextMembersStep(group: MetadataGroupView, brokers: readonly MemberCandidate[]): MembersStep {
@@ -83,7 +86,10 @@ function wantedVoters(group: MetadataGroupView, brokers: readonly MemberCandidat
   return wanted.map((voter) => (voter === swap?.from ? swap.to : voter).id as NodeId)
 }
 
-/** Returns an odd count, since one more voter tolerates no more failures. Two brokers both vote, to keep two copies. */
+/**
+ * Returns how many brokers should be metadata voters. The count is odd, because one more voter would tolerate no more
+ * failures. In a cluster of two brokers both vote, to keep two copies.
+ */
 function voterCount(brokerCount: number): number {
   const odd = brokerCount % 2 === 0 ? brokerCount - 1 : brokerCount
   return brokerCount <= 2 ? brokerCount : Math.min(METADATA_VOTERS_MAX, odd)

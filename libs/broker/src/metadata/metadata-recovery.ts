@@ -10,7 +10,10 @@ import { allOf } from './metadata-snapshot.js'
 /** The stored state from which a metadata replica starts. */
 export interface MetadataStart {
   readonly stored: StoredMetadata | undefined
-  /** Set if the state was copied from another broker. The Raft log continues from this snapshot. */
+  /**
+   * The Raft position of the metadata snapshot, set only if the metadata was copied from another broker. The Raft log
+   * continues from this snapshot.
+   */
   readonly snapshot?: SnapshotMeta
 }
 
@@ -30,8 +33,8 @@ const CALL_TIMEOUT_MS = 10_000
 const RETRY_MS = 500
 
 /**
- * Returns the metadata to start from. This is normally the database's copy. If the Raft log does not continue from that
- * copy, because the database was emptied or restored from a backup, starting would leave a gap.
+ * Returns the cluster metadata with which a broker starts. This is normally the database's copy. If the Raft log does
+ * not continue from that copy, because the database was emptied or restored from a backup, starting would leave a gap.
  * The metadata is then copied from another broker, with retries until one responds.
  */
 export async function startOfMetadata(parts: MetadataRecoveryParts): Promise<MetadataStart> {

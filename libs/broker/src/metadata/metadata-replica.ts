@@ -23,9 +23,12 @@ import { EndWaiters } from '../replica/end-waiters.js'
 import { PendingProposals } from '../replica/pending-proposals.js'
 import { MetadataSnapshotSource, readMetadataSnapshot } from './metadata-snapshot.js'
 
-/** Number of recent commands kept for metadata followers. A follower that lags further receives a snapshot. */
+/**
+ * Number of recent metadata commands kept for the processes, such as managers, that follow the metadata by long
+ * polling. A follower that lags further receives a snapshot.
+ */
 const RECENT_MAX = 10_000
-/** Maximum number of commands in one response to a follower. */
+/** Maximum number of metadata commands in one response to a process that follows the metadata. */
 const ENTRIES_PER_RESPONSE = 2000
 
 export interface MetadataEntries {
@@ -43,7 +46,9 @@ export interface MetadataCopy {
   readonly state: MetadataSnapshot
 }
 
-/** How long a follower's long poll waits for the first change, and then for further changes to batch with it. */
+/**
+ * How long a long poll for metadata changes waits for the first change, and then for further changes to batch with it.
+ */
 export interface FollowPace {
   readonly waitMs: number
   readonly gatherMs: number
@@ -63,7 +68,10 @@ export class MetadataReplica implements StateMachine {
   readonly #listeners = new Set<(changes: readonly MetadataChanges[] | undefined) => void>()
   #group: RaftGroup | undefined
   #recent: (readonly [index: number, command: MetadataCommand])[] = []
-  /** Followers at this index or later can be served from the recent commands. */
+  /**
+   * A process whose copy of the metadata is at this Raft index or later can catch up from the recent commands, without
+   * a snapshot.
+   */
   #recentFrom: number
   #appliedIndex: number
   #appliedTerm = 0
@@ -85,16 +93,18 @@ export class MetadataReplica implements StateMachine {
   }
 
   attach(group: RaftGroup): void {
-    invariant(this.#group === undefined, 'a replica has one group')
+    invariant(this.#group === undefined, 'a replica is attached to only one Raft group')
     this.#group = group
   }
 
   get group(): RaftGroup {
-    invariant(this.#group !== undefined, 'the replica is attached to its group')
+    invariant(this.#group !== undefined, 'the replica is attached to its Raft group')
     return this.#group
   }
 
-  /** The current state. Do not keep the reference across an `await`, because a snapshot replaces the object. */
+  /**
+   * The current cluster metadata. Do not keep the reference across an `await`, because a snapshot replaces the object.
+   */
   get state(): MetadataState {
     return this.#state
   }
@@ -115,7 +125,10 @@ export class MetadataReplica implements StateMachine {
     return this.#leading.leader
   }
 
-  /** Calls `listener` with the ordered changes of each batch of applied entries, or `undefined` after a snapshot. */
+  /**
+   * Registers a listener that receives the ordered metadata changes of each batch of applied Raft entries, or
+   * `undefined` after a snapshot has replaced the metadata.
+   */
   onChange(listener: (changes: readonly MetadataChanges[] | undefined) => void): void {
     this.#listeners.add(listener)
   }
@@ -159,8 +172,8 @@ export class MetadataReplica implements StateMachine {
   }
 
   /**
-   * Returns the changes after index `from`. If there are none, waits up to `waitMs` for one, then another `gatherMs` to
-   * batch more.
+   * Returns the metadata changes after Raft index `from`. If there are none, waits up to `waitMs` for one, then another
+   * `gatherMs` to batch more.
    * @throws BrokerError NOT_LEADER if this broker knows no leader, because its metadata may then be stale
    */
   async follow(from: number, { waitMs, gatherMs }: FollowPace): Promise<MetadataEntries> {
@@ -207,7 +220,9 @@ export class MetadataReplica implements StateMachine {
     for (const listener of this.#listeners) listener(undefined)
   }
 
-  /** Returns a version that includes every change committed before this call. @throws BrokerError NOT_LEADER */
+  /**
+   * Returns a metadata version that includes every change committed before this call. @throws BrokerError NOT_LEADER
+   */
   currentVersion(): Promise<number> {
     if (this.#leading.leader === 0) return Promise.reject(this.#notLeader())
     return new Promise((resolve, reject) => {
@@ -238,7 +253,7 @@ export class MetadataReplica implements StateMachine {
     allChanges.push(changes)
   }
 
-  /** Position of the first recent command after `index`. */
+  /** Returns the position in `#recent` of the first metadata command after Raft index `index`. */
   #positionAfter(index: number): number {
     let low = 0
     let high = this.#recent.length

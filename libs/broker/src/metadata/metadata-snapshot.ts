@@ -3,7 +3,10 @@ import { invariant } from '@sluice/foundation'
 import { type MetadataChanges, type MetadataSnapshot, MetadataState } from '@sluice/metadata'
 import type { SnapshotMeta, SnapshotSource } from '@sluice/raft'
 
-/** Upper bound on a metadata snapshot. Topics, partitions and actors are limited, so a valid one is smaller. */
+/**
+ * Maximum size of a metadata snapshot. The numbers of topics, partitions, producers and consumers are limited, so a
+ * valid snapshot is smaller.
+ */
 const SIZE_BYTES_MAX = 1024 * 1024 * 1024
 const READ_BYTES = 1024 * 1024
 
@@ -33,7 +36,7 @@ export class MetadataSnapshotSource implements SnapshotSource {
 /** Reads a snapshot that another broker sent, and closes it. */
 export async function readMetadataSnapshot(source: SnapshotSource): Promise<MetadataState> {
   try {
-    invariant(source.sizeBytes <= SIZE_BYTES_MAX, 'the metadata is bounded')
+    invariant(source.sizeBytes <= SIZE_BYTES_MAX, 'a metadata snapshot is within the size limit')
     const parts: Uint8Array[] = []
     for (let offset = 0; offset < source.sizeBytes;) {
       const bytes = await source.read(offset, READ_BYTES)
@@ -47,7 +50,7 @@ export async function readMetadataSnapshot(source: SnapshotSource): Promise<Meta
   }
 }
 
-/** Converts a snapshot into a change set that writes every row. */
+/** Converts a metadata snapshot into a set of changes that writes every row of the metadata tables. */
 export function allOf(snapshot: MetadataSnapshot): MetadataChanges {
   const { brokers, topics, producers, consumers, healthChecks, audit } = snapshot
   return {

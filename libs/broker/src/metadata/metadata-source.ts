@@ -16,7 +16,7 @@ export interface MetadataSource {
    * @throws BrokerError NOT_LEADER, NO_QUORUM, TIMEOUT
    */
   refresh(): Promise<void>
-  /** Registers a listener for changes, in order. It receives `undefined` when anything may have changed. */
+  /** Registers a listener that receives metadata changes in order, or `undefined` when anything may have changed. */
   onChange(listener: MetadataListener): void
   /**
    * Sends a command to the metadata leader. A rejected command is returned as a result, not thrown.
@@ -34,7 +34,10 @@ type VotingReplica = Pick<
   'state' | 'leader' | 'serving' | 'currentVersion' | 'onChange' | 'propose'
 >
 
-/** The metadata source of an initial voter. It reads the local replica and sends commands to the leader. */
+/**
+ * Gives access to the cluster metadata on a broker that was one of the metadata Raft group's initial voters. It reads
+ * the local replica and sends commands to the leader.
+ */
 export class VotingSource implements MetadataSource {
   readonly #replica: VotingReplica
   readonly #peers: Pick<BrokerPeers, 'link'>
@@ -85,7 +88,9 @@ export class VotingSource implements MetadataSource {
   async #callLeader(method: number, body: unknown): Promise<Uint8Array> {
     const link = this.#peers.link(this.#replica.leader)
     if (link === undefined)
-      throw new BrokerError('NO_QUORUM', 'the metadata has no leader yet', { outcome: 'no' })
+      throw new BrokerError('NO_QUORUM', 'the cluster metadata has no Raft leader yet; retry later', {
+        outcome: 'no',
+      })
     return link.request(method, encodeJson(body), { timeoutMs: CALL_TIMEOUT_MS })
   }
 }
@@ -97,8 +102,9 @@ type Followed = Pick<
 type OwnReplica = Pick<MetadataReplica, 'state' | 'onChange'>
 
 /**
- * The metadata source of a broker that was added later. It follows the voters over RPC, because its local replica can
- * lag or stop receiving entries. The local replica is used when it is newer, for example when no other broker is left.
+ * Gives access to the cluster metadata on a broker that was not one of the metadata Raft group's initial voters. It
+ * follows the voters over RPC, because its local replica can lag or stop receiving entries. The local replica is used
+ * when it is newer, for example when no other broker is left.
  */
 export class FollowingSource implements MetadataSource {
   readonly #follower: Followed
@@ -118,7 +124,10 @@ export class FollowingSource implements MetadataSource {
     this.#clock = parts.clock
   }
 
-  /** The newer of the local and the followed state. Both apply the same commands in the same order. */
+  /**
+   * The newer of two copies of the metadata: the local Raft replica, and the copy that follows the voters over RPC.
+   * Both apply the same commands in the same order.
+   */
   get state(): MetadataState {
     const [own, followed] = [this.#replica.state, this.#follower.state]
     return own.version > followed.version ? own : followed
@@ -132,7 +141,10 @@ export class FollowingSource implements MetadataSource {
     return this.#follower.refresh()
   }
 
-  /** Notifies the listener of each new version once, from whichever of the two states reaches it first. */
+  /**
+   * Notifies the listener of each new metadata version once, from whichever copy reaches it first: the local Raft
+   * replica or the copy that follows the voters over RPC.
+   */
   onChange(listener: MetadataListener): void {
     let told = this.state.version
     const tell: MetadataListener = (changes) => {

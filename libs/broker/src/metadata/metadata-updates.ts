@@ -13,7 +13,10 @@ interface Needs extends Pick<
   readonly source: MetadataSource
   readonly peers: BrokerPeers
   readonly placement: Pick<Placement, 'replicas' | 'removal'>
-  /** True for an initial voter, which already looked for leftovers of deleted partitions at startup. */
+  /**
+   * True if this broker was an initial voter of the metadata Raft group. Such a broker has already looked for leftover
+   * data of deleted partitions at startup.
+   */
   readonly isFirstVoter: boolean
 }
 
@@ -25,7 +28,10 @@ export class MetadataUpdates {
     this.#needs = needs
   }
 
-  /** @param changes `undefined` if anything may have changed */
+  /**
+   * Applies a list of metadata changes to this broker.
+   * @param changes `undefined` if anything may have changed
+   */
   take(changes: readonly MetadataChanges[] | undefined): void {
     const { source, peers, placement, addressesGiven, onBrokersChanged } = this.#needs
     const { state } = source

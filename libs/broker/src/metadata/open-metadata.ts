@@ -29,11 +29,14 @@ interface Needs extends Pick<
   readonly status: () => Promise<BrokerStatus>
 }
 
-/** The components that read and change the cluster metadata, and do the leader's work if this broker is elected. */
+/**
+ * The components that read and change the cluster metadata, and that track health and rebalance the cluster while this
+ * broker is the metadata leader.
+ */
 export interface Metadata {
   readonly replica: MetadataReplica
   readonly source: MetadataSource
-  /** Closes the metadata source's own connections. */
+  /** Closes the connections that a broker opens only to follow the cluster metadata. */
   readonly closeSource: () => Promise<void>
   readonly activity: ActivityGatherer
   readonly balancer: ClusterBalancer
@@ -118,7 +121,10 @@ export function openMetadataGroup({
   if (group.isSoleVoter || (group.log.lastIndex === 0 && firstVoters[0] === brokerId)) group.campaign()
 }
 
-/** Creates the metadata source of a broker that was added later, with its own connections to the other brokers. */
+/**
+ * Starts following the cluster metadata over RPC, on separate connections to the other brokers. It is for a broker that
+ * was not an initial metadata voter.
+ */
 function followMetadata(needs: Needs): {
   readonly source: MetadataSource
   readonly close: () => Promise<void>

@@ -18,9 +18,14 @@ interface Needs extends Pick<MemberParts, 'brokerId' | 'config' | 'clock' | 'dis
   }
 }
 
-/** Maximum number of consumers with their own time series. Those with the highest lag are chosen. */
+/**
+ * Maximum number of consumers that have their own time series in the metrics. Those with the highest lag are chosen.
+ */
 const CONSUMERS_MAX = 1000
-/** Label value for the sum of all topics or consumers without their own series. It is not a valid topic name. */
+/**
+ * The metric label value for the sum of all topics or consumers without their own time series. It cannot clash with a
+ * topic, because it is not a valid topic name.
+ */
 const OTHERS = '(others)'
 
 /** Registers a cluster member's metrics for partitions, topics, consumers, the database and the cluster. */

@@ -5,7 +5,7 @@ import type { PartitionReplica } from '../replica/partition-replica.js'
 /** A consumer's lag, summed over the partitions that this broker leads. */
 export interface ConsumerLag {
   unread: number
-  /** The part of `unread` that is leased to a worker and not yet acknowledged. */
+  /** The number of messages in the consumer's lag that are leased to a worker and not yet acknowledged. */
   leased: number
 }
 
@@ -13,7 +13,7 @@ export interface ConsumerLag {
 export interface Survey {
   leading: number
   following: number
-  /** Number of local replicas that know no leader. */
+  /** Number of partition replicas on this broker that do not know of a leader. */
   leaderless: number
   /** Number of partitions led by this broker that have an unreachable replica, or one that needs a snapshot. */
   underReplicated: number
@@ -28,9 +28,12 @@ interface SurveysParts {
   readonly clock: Clock
 }
 
-/** A survey yields to the event loop after running for this long. */
+/** The scan of all partitions for the metrics yields to the event loop after running for this many milliseconds. */
 const SLICE_MS = 2
-/** A result is cached for this multiple of the time taken to compute it, which caps the CPU share of surveys. */
+/**
+ * The result of a scan of all partitions for the metrics is cached for this multiple of the time that the scan took,
+ * which caps the CPU share of the scans.
+ */
 const SHARE = 50
 
 /**
@@ -40,7 +43,7 @@ const SHARE = 50
 export class PartitionSurveys {
   readonly #parts: SurveysParts
   #newest: Promise<Survey> | undefined
-  /** Monotonic time at which the cached survey expires. */
+  /** Monotonic time at which the cached result of the last partition scan expires. */
   #goodUntilMs = 0
   #sliceEndsMs = 0
 

@@ -25,7 +25,10 @@ interface Needs extends Pick<
   }
   /** Deletes the snapshots that were received for a Raft group. */
   readonly removeReceived: (groupId: number) => Promise<void>
-  /** For each Raft group, the id of the move in which this broker dropped its replica, as stored in the database. */
+  /**
+   * For each Raft group, the id of the replica move in which this broker dropped its replica, as stored in the
+   * database.
+   */
   readonly dropped: Map<number, number>
 }
 
@@ -37,7 +40,10 @@ export interface Placement {
   readonly closer: PartitionCloser
   /** Reopens, in the background, a replica whose state no longer matches the database. */
   readonly reopen: (replica: PartitionReplica) => void
-  /** Reports to the metadata the replicas that this broker has finished dropping. */
+  /**
+   * Reports to the cluster metadata which replicas this broker has finished deleting after they were moved to other
+   * brokers.
+   */
   readonly reportDropped: () => Promise<void>
 }
 

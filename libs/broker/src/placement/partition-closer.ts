@@ -14,20 +14,20 @@ interface CloserParts {
 }
 
 /**
- * Removes closing partitions in three steps. The leader commits a close entry, so that a manager with stale metadata
- * cannot add messages. It then waits until no consumer has unread messages, and finally removes the partition from the
- * metadata.
+ * Removes the partitions that a topic is giving up, in three steps. The partition's leader commits a Raft entry that
+ * closes it, so that a manager with stale metadata cannot add messages. The leader then waits until no consumer has
+ * unread messages, and finally removes the partition from the metadata.
  */
 export class PartitionCloser {
   readonly #parts: CloserParts
-  /** When each closing partition was first found to be fully consumed, by Raft group id. */
+  /** When all consumers were first found to have read each partition that is being removed, by Raft group id. */
   readonly #readSince = new Map<number, number>()
 
   constructor(parts: CloserParts) {
     this.#parts = parts
   }
 
-  /** Advances every closing partition that this broker leads by one step. Call it periodically. */
+  /** Advances the removal of every closing partition that this broker leads by one step. Call it periodically. */
   async round(): Promise<void> {
     const { state, replica, logger } = this.#parts
     for (const topic of state().closingTopics())

@@ -3,7 +3,7 @@ import type { Configuration, ConfigurationChange, NodeId, RaftGroup } from '@slu
 import type { Logger } from 'pino'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
-/** Maximum number of reports proposed to the metadata in one round. */
+/** Maximum number of finished replica moves that one run of the background task reports to the metadata. */
 const REPORTS_PER_ROUND = 32
 
 /** A leader's view of its Raft group. */
@@ -11,17 +11,23 @@ export interface GroupView {
   readonly configuration: Configuration
   /** True if no configuration change is in progress. */
   readonly isCommitted: boolean
-  /** Members whose logs have reached the previous round's commit index, which includes this configuration. */
+  /**
+   * The broker ids of the members that are caught up: their Raft logs have reached the commit index of the previous
+   * check, which includes the current configuration.
+   */
   readonly caughtUp: ReadonlySet<number>
 }
 
 export type MoveStep =
   | { readonly kind: 'wait' }
   | { readonly kind: 'change'; readonly to: ConfigurationChange }
-  /** The Raft group matches the metadata. `isSettled` is true once every member has the new configuration. */
+  /**
+   * The Raft group's members match the replicas in the metadata. `isSettled` is true once every member has the new
+   * configuration.
+   */
   | { readonly kind: 'done'; readonly isSettled: boolean }
 
-/** A Raft group's committed configuration and commit index in the previous round. */
+/** A Raft group's committed configuration and commit index at the previous check of its replica move. */
 interface SeenGroup {
   readonly configuration: Configuration
   readonly commit: number
@@ -30,12 +36,12 @@ interface SeenGroup {
 const WAIT: MoveStep = { kind: 'wait' }
 
 /**
- * Returns the next step from a Raft group's current members to those in the metadata. New members join as learners.
- * Once they have caught up, one joint configuration promotes them and removes the old members, so fault tolerance never
- * drops.
+ * Returns the next step that changes a Raft group's current members to the replicas that the metadata lists. New
+ * members join as learners. Once they have caught up, one joint configuration promotes them and removes the old
+ * members, so fault tolerance never drops.
  *
- * Every configuration carries the id of its move. A leader whose metadata is older than the Raft group's log does
- * nothing, so a cancelled move is never restarted.
+ * Every configuration carries the id of its replica move. A leader whose metadata is older than the Raft group's log
+ * does nothing, so a cancelled move is never restarted.
  */
 export function nextMoveStep(group: GroupView, partition: PartitionInfo): MoveStep {
   const { configuration, isCommitted, caughtUp } = group
@@ -61,7 +67,9 @@ export class ReplicaMover {
   readonly #propose: (command: MetadataCommand) => Promise<void>
   readonly #now: () => number
   readonly #logger: Logger
-  /** The previous round's view of each Raft group that has a move in progress. */
+  /**
+   * The configuration and commit index, at the previous check, of each Raft group that has a replica move in progress.
+   */
   #seen = new Map<number, SeenGroup>()
 
   constructor(parts: {
@@ -74,7 +82,7 @@ export class ReplicaMover {
     this.#logger = parts.logger
   }
 
-  /** Advances every move by one step. Call it periodically. */
+  /** Advances every replica move of the partitions that this broker leads by one step. Call it periodically. */
   async round(replicas: Iterable<PartitionReplica>): Promise<void> {
     const seen = new Map<number, SeenGroup>()
     const reports: MetadataCommand[] = []
@@ -126,7 +134,7 @@ function viewOf(group: RaftGroup, before: SeenGroup | undefined): GroupView {
   return { configuration, isCommitted: group.isConfigurationCommitted, caughtUp }
 }
 
-/** Encodes a move id as the context of a partition's Raft configuration. */
+/** Encodes the id of a replica move as the application data (context) of a partition's Raft configuration. */
 export function contextOf(moveId: number): Uint8Array {
   const bytes = new Uint8Array(4)
   new DataView(bytes.buffer).setUint32(0, moveId, true)

@@ -27,8 +27,8 @@ const RETRY_MS = 500
 const AT_ONCE = 200
 
 /**
- * Deletes the replicas of deleted partitions. The database rows go first, together with a durable tombstone that stops
- * stale metadata from reopening the replica. The Raft log goes second. An interrupted removal is repeated.
+ * Deletes this broker's replicas of deleted partitions. The database rows are deleted first, and a durable tombstone
+ * stops stale metadata from reopening the replica. The Raft log is deleted second. An interrupted removal is repeated.
  */
 export class ReplicaRemoval {
   readonly #parts: RemovalParts
@@ -41,7 +41,7 @@ export class ReplicaRemoval {
     this.#parts = parts
   }
 
-  /** Loads the tombstones of earlier removals. */
+  /** Loads the tombstones of the partitions that this broker deleted earlier. */
   async open(): Promise<void> {
     this.#removed = new Set(await this.#parts.store.removed())
   }
@@ -61,7 +61,7 @@ export class ReplicaRemoval {
   }
 
   /**
-   * Finishes removals that a crash interrupted.
+   * Finishes the deletions of partitions that a crash interrupted.
    * @param isOwn true if `state` is the metadata that this broker would load on restart; tombstones for the partitions
    * that it lists as deleted are then no longer needed
    */

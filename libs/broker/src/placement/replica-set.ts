@@ -16,7 +16,7 @@ import type { ReplicaRemoval } from './replica-removal.js'
 
 interface ReplicaStore {
   load(groupId: number): Promise<StoredPartition | undefined>
-  /** Deletes all data of the replica, and records the id of the move that removed it. */
+  /** Deletes all data of a partition replica, and records the id of the replica move that took it off this broker. */
   drop(groupId: number, moveId: number): Promise<void>
 }
 
@@ -36,7 +36,10 @@ export interface ReplicaSetParts {
   readonly removeReceived: (groupId: number) => Promise<void>
   /** Resolves once all earlier writes to the write-ahead log are on disk. */
   readonly logDurable: () => Promise<void>
-  /** For each Raft group, the id of the move in which this broker dropped its replica, as stored in the database. */
+  /**
+   * For each Raft group, the id of the replica move in which this broker dropped its replica, as stored in the
+   * database.
+   */
   readonly dropped: Map<number, number>
   readonly clusterId: string
   readonly logger: Logger
@@ -50,13 +53,19 @@ const AGEING_MS = 60_000
 export class ReplicaSet {
   readonly #parts: ReplicaSetParts
   readonly #replicas: Map<number, PartitionReplica>
-  /** The latest metadata of each partition that is assigned to this broker or is still departing from it. */
+  /**
+   * The latest metadata of each partition that is assigned to this broker, or whose replica was moved away but is not
+   * yet reported as deleted.
+   */
   readonly #placed = new Map<number, PartitionInfo>()
-  /** The assigned partitions whose replicas have ever been moved. */
+  /** The Raft group ids of this broker's partitions that have ever had a replica moved between brokers. */
   readonly #moved = new Set<number>()
   readonly #toOpen = new Map<number, PartitionInfo>()
   readonly #toDrop = new Map<number, PartitionInfo>()
-  /** Replicas that have been dropped, but that the metadata still lists as departing. */
+  /**
+   * The Raft group ids of replicas that this broker has deleted after a move, but that the metadata still lists as
+   * waiting for deletion.
+   */
   readonly #unconfirmed = new Set<number>()
   readonly #closed = new AbortController()
   #working: Promise<void> | undefined
@@ -75,7 +84,10 @@ export class ReplicaSet {
     return this.#replicas.values()
   }
 
-  /** The open replicas of partitions that have been moved, or are being moved. */
+  /**
+   * Yields this broker's open replicas of the partitions that have had a replica moved between brokers, or have a move
+   * in progress.
+   */
   *moved(): Iterable<PartitionReplica> {
     for (const groupId of this.#moved) {
       const replica = this.#replicas.get(groupId)
@@ -94,7 +106,9 @@ export class ReplicaSet {
     return this.#toOpen.has(groupId)
   }
 
-  /** The Raft groups whose replicas have been dropped and must be reported to the metadata. */
+  /**
+   * The Raft group ids of replicas that this broker has deleted after a move, and must still report to the metadata.
+   */
   get unconfirmed(): ReadonlySet<number> {
     return this.#unconfirmed
   }
@@ -108,7 +122,10 @@ export class ReplicaSet {
     this.#startWork()
   }
 
-  /** Re-evaluates a partition after its replica was closed or copied from a peer. */
+  /**
+   * Decides again whether to open or drop a partition's replica, after the replica was closed or copied from another
+   * broker.
+   */
   #placeAgain(groupId: number): void {
     const info = this.#placed.get(groupId)
     if (info !== undefined) this.#placeOne(info)
@@ -233,9 +250,9 @@ export class ReplicaSet {
   }
 
   /**
-   * Drops a replica that was moved away. The database rows go first, together with a durable record that stops stale
-   * metadata from reopening the replica. The Raft log goes second, and then the metadata is told. An interrupted drop
-   * is repeated.
+   * Deletes a replica that was moved to another broker. The database rows are deleted first, and a durable record stops
+   * stale metadata from reopening the replica. The Raft log is deleted second, and then the deletion is reported to the
+   * metadata. An interrupted deletion is repeated.
    */
   async #drop(info: PartitionInfo): Promise<void> {
     const { host, owner, store, recovery, removeReceived, logDurable, dropped, logger } = this.#parts
@@ -271,7 +288,10 @@ function firstVoters(
   return isBootstrapMember ? bootstrapMembers : []
 }
 
-/** Returns the Raft configuration of a partition whose members have not changed since its creation. */
+/**
+ * Returns the Raft configuration with which a partition was created. It is still valid if the members have never
+ * changed.
+ */
 function firstConfiguration({ founders: bootstrapMembers }: PartitionInfo): Uint8Array {
   return encodeConfiguration({
     voters: bootstrapMembers as readonly number[] as readonly NodeId[],

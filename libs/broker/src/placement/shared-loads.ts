@@ -3,7 +3,10 @@ import { type Deferred, deferred, toError } from '@sluice/foundation'
 /** Loads many values with one query. Ids that are not found are omitted from the result. */
 export type LoadAll<T> = (ids: readonly number[]) => Promise<ReadonlyMap<number, T>>
 
-/** Batches the lookups of one event loop turn into a single query, so that a thousand cost about as much as one. */
+/**
+ * Batches the lookups by id that start in the same event loop iteration into a single query, so that a thousand lookups
+ * cost about as much as one.
+ */
 export class SharedLoads<T> {
   readonly #loadAll: LoadAll<T>
   #asked = new Map<number, Deferred<T | undefined>>()

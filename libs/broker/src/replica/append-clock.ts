@@ -1,16 +1,20 @@
 import type { Clock } from '@sluice/foundation'
 
-/** Speed of the append clock, relative to real time, while it is ahead of the broker's clock. */
+/**
+ * Speed, relative to real time, of the clock that timestamps a partition's appends, while that clock is ahead of the
+ * broker's clock.
+ */
 const CATCH_UP_PACE = 0.5
 
 /**
- * Provides a partition leader's append times, which never decrease. If the broker's clock jumps back, or is behind a
- * previous leader's, the append clock runs at half speed until the broker's clock has caught up.
+ * Provides the timestamps that a partition's leader puts on appended batches, which never decrease. If the broker's
+ * clock jumps back, or is behind a previous leader's, this clock runs at half speed until the broker's clock has caught
+ * up.
  */
 export class AppendClock {
   readonly #clock: Clock
   #newestMs = 0
-  /** Monotonic time at which `#newestMs` last advanced. */
+  /** Monotonic time at which the newest append timestamp (`#newestMs`) last advanced. */
   #readAt: number
 
   constructor(clock: Clock) {

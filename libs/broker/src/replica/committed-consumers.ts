@@ -1,13 +1,16 @@
 import type { ConsumerLeases, PartitionState, Unread } from '@sluice/partition'
 
 interface Source {
-  /** A function, because a snapshot replaces the replica's state. */
+  /** Returns the partition replica's current state. It is a function because a snapshot replaces the state object. */
   readonly state: () => PartitionState
-  /** Returns the time by which leases expire, in milliseconds since the epoch. */
+  /** Returns the current time on the clock that decides when leases expire, in milliseconds since the epoch. */
   readonly now: () => number
 }
 
-/** Queries the committed cursors and leases of one replica. The leader's projection also includes uncommitted ones. */
+/**
+ * Queries the consumer cursors and leases of one partition replica. It sees only committed changes, not those that the
+ * leader has merely proposed.
+ */
 export class CommittedConsumers {
   readonly #source: Source
 
@@ -25,7 +28,7 @@ export class CommittedConsumers {
     return this.#source.state().leasingConsumers.keys()
   }
 
-  /** Returns a consumer's next unread range. */
+  /** Returns the offset range that a consumer will read next from this partition. */
   unread(consumerId: number): Unread {
     return this.#source.state().unread(consumerId)
   }

@@ -2,9 +2,12 @@ import { BrokerError } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
 import { DEDUP_KEYS_PER_PARTITION_MAX, type DedupKeys } from '@sluice/partition'
 
-/** Limit across all replicas of a broker. At this limit, the keys take 200 to 400 MB of memory. */
+/**
+ * Maximum number of dedup keys across all partition replicas of a broker. At this limit, the keys take 200 to 400 MB of
+ * memory.
+ */
 const DEDUP_KEYS_PER_BROKER_MAX = 4_000_000
-/** Expired keys stay in memory this much longer, in case the next leader's clock is behind. */
+/** Expired dedup keys stay in memory for this many more milliseconds, in case the next leader's clock is behind. */
 const CLOCK_SKEW_MS = 60_000
 
 /** The dedup keys of one replica. */
@@ -29,7 +32,10 @@ export class DedupKeyPolicy {
     this.#brokerKeysMax = brokerKeysMax
   }
 
-  /** Keys that were appended at or before the returned time have expired. */
+  /**
+   * Returns the cutoff time of a topic's deduplication window. Dedup keys that were appended at or before that time
+   * have expired.
+   */
   expiredAt({ topic }: PartitionInfo, now: number): number {
     return now - (this.#parts.windowMsOf(topic) ?? Infinity)
   }

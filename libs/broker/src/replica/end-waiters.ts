@@ -11,7 +11,10 @@ interface Waiter {
 }
 
 const WAITERS_MAX = 10_000
-/** Minimum interval between timer runs. Waits that expire within it are ended together. */
+/**
+ * Minimum interval between checks for expired long polls. Long polls that expire within one interval are ended
+ * together.
+ */
 const SWEEP_MS_MIN = 25
 
 /** The events that end a long poll, whichever happens first. */
@@ -32,7 +35,10 @@ export class EndWaiters {
     this.#clock = clock
   }
 
-  /** Resolves when the update happens, or after `waitMs`. */
+  /**
+   * Resolves when the partition's end offset passes `offset`, when the given consumer's leases change, or after
+   * `waitMs`.
+   */
   wait({ offset, consumerId = 0 }: AwaitedUpdate, waitMs: number): Promise<void> {
     if (this.#waiters.length >= WAITERS_MAX)
       throw new BrokerError(

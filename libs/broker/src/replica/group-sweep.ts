@@ -3,16 +3,19 @@ interface SweptHost<Group> {
   awakeGroups(): Iterable<Group>
 }
 
-/** Number of Raft groups that each round visits in addition to the active ones. */
+/** Number of Raft groups that each run of a background task visits in rotation, in addition to all active ones. */
 const GROUPS_PER_ROUND = 256
 
 /**
- * Selects the Raft groups for each round of a background task: all active groups, plus a rotating share of the quiesced
- * ones. The cost of a round is therefore independent of the number of idle groups.
+ * Selects the Raft groups for each run of a background task: all active groups, plus a rotating share of the idle ones.
+ * The cost of a run is therefore independent of the number of idle groups.
  */
 export class GroupSweep<Group> {
   readonly #host: SweptHost<Group>
-  /** A live Map iterator, which reflects Raft groups that are opened or closed between rounds. */
+  /**
+   * The position in the rotation through all Raft groups. It is a live Map iterator, so it reflects Raft groups that
+   * are opened or closed between runs.
+   */
   #turns: Iterator<Group> | undefined
 
   constructor(host: SweptHost<Group>) {

@@ -6,7 +6,7 @@ export interface TopicTraffic {
   readMessages: number
 }
 
-/** Maximum number of topics with their own counters. */
+/** Maximum number of topics with their own traffic counters in the metrics. */
 const TOPICS_MAX = 1000
 
 /** The metrics counters that a broker updates as a partition leader. */

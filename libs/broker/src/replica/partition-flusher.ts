@@ -7,25 +7,28 @@ import { FlushProgress, longestStall } from '../flush-progress.js'
 import type { PartitionReplica } from './partition-replica.js'
 
 export interface DeltaStore {
-  /** Writes all deltas in a single transaction. */
+  /** Writes the unflushed changes (deltas) of several partitions to the database in a single transaction. */
   flush(deltas: readonly PartitionDelta[], load: LoadBatches): Promise<void>
 }
 
-/** Maximum batch bytes per transaction, unless a single partition has more. */
+/** Maximum bytes of record batches per flush transaction, unless a single partition has more. */
 const TRANSACTION_BYTES = 8 * 1024 * 1024
-/** How long the flusher waits for more entries before it starts a transaction. */
+/** How long to wait for more applied Raft entries before a database flush starts its transaction. */
 const GATHER_MS = 100
 /**
- * How long batches are collected before a flush under continuous traffic. A transaction costs about the same for few
- * batches as for many, so fewer flushes are cheaper. The flush starts early once
- * `GATHERED_BYTES`, enough for one statement, are pending.
+ * How long record batches are collected before a database flush under continuous traffic. A transaction costs about the
+ * same for few batches as for many, so fewer flushes are cheaper. The flush starts early once `GATHERED_BYTES`, enough
+ * for one statement, are pending.
  */
 const GATHER_WHILE_BUSY_MS = 500
 const GATHERED_BYTES = 512 * 1024
-/** The delay before a flush when only cursors and other state are pending. They are durable in the log meanwhile. */
+/**
+ * The delay before a database flush when no messages are pending, only consumer cursors and other state. That state is
+ * durable in the Raft log meanwhile.
+ */
 const GATHER_WITHOUT_BATCHES_MS = 5000
 const RETRY_MS_MAX = 2000
-/** A stall names at most this many partitions. */
+/** Maximum number of partitions that the report of a stalled database flush lists by name. */
 const NAMED_PARTITIONS_MAX = 100
 
 interface Share {
@@ -34,16 +37,19 @@ interface Share {
   readonly bytes: number
 }
 
-/** A partition's delta that the database rejected. The partition's later changes wait until it is stored. */
+/**
+ * A partition's flush that the database rejected because of its rows. The partition's later changes wait until this
+ * flush succeeds.
+ */
 interface Rejected {
   readonly share: Share
   readonly progress: FlushProgress
 }
 
 /**
- * Writes applied entries to PostgreSQL after they have been acknowledged. Many partitions share one transaction, which
- * is retried unchanged while the database is unavailable. If the database rejects a partition's rows, that partition is
- * retried in separate transactions while the others continue.
+ * Writes applied Raft entries to PostgreSQL after they have been acknowledged to clients. Many partitions share one
+ * transaction, which is retried unchanged while the database is unavailable. If the database rejects a partition's
+ * rows, that partition is retried in separate transactions while the others continue.
  */
 export class PartitionFlusher {
   readonly #store: DeltaStore
@@ -51,15 +57,15 @@ export class PartitionFlusher {
   readonly #logger: Logger
   readonly #linger: typeof delay
   readonly #dirty = new Set<PartitionReplica>()
-  /** Rejected deltas, in the order of their next retry. */
+  /** The partition flushes that the database has rejected, in the order of their next retry. */
   readonly #rejected = new Map<PartitionReplica, Rejected>()
   readonly #stopped = new AbortController()
-  /** The replicas in the current transaction. */
+  /** The partition replicas whose changes are in the database transaction in flight. */
   #writing: ReadonlySet<PartitionReplica> = new Set()
   #written: Promise<void> = Promise.resolve()
   #progress: FlushProgress | undefined
   #running: Promise<void> | undefined
-  /** When a rejected share was last retried, on the monotonic clock. */
+  /** When a partition flush that the database had rejected was last retried, on the monotonic clock. */
   #retriedMs = -Infinity
   #bytes = 0
   #failing = false
@@ -92,8 +98,9 @@ export class PartitionFlusher {
   }
 
   /**
-   * Returns the unflushed bytes that count against a replica's limit. Rejected partitions share a separate limit, so
-   * that their backlog never stops publishing to the others.
+   * Returns the bytes waiting for the database that count against a replica's limit for accepting messages. Partitions
+   * whose rows the database has rejected share a separate limit, so that their backlog never stops publishing to the
+   * other partitions.
    */
   backlogBytes(replica?: PartitionReplica): number {
     let rejectedBytes = 0
@@ -101,7 +108,7 @@ export class PartitionFlusher {
     return replica !== undefined && this.#rejected.has(replica) ? rejectedBytes : this.#bytes - rejectedBytes
   }
 
-  /** The flush that has been stalled longest, or `undefined` while all flushes succeed. */
+  /** The database flush that has been failing or hanging the longest, or `undefined` while all flushes succeed. */
   get stall(): FlushStall | undefined {
     const rejected = [...this.#rejected.values()]
     const stall = longestStall([this.#progress?.stall, ...rejected.map(({ progress }) => progress.stall)])
@@ -114,7 +121,9 @@ export class PartitionFlusher {
     return this.#failing
   }
 
-  /** Schedules a flush of a replica that has applied entries. `bytes` is the size of their batches. */
+  /**
+   * Schedules a database flush of a replica that has applied Raft entries. `bytes` is the size of their record batches.
+   */
   dirty(replica: PartitionReplica, bytes: number): void {
     this.#dirty.add(replica)
     this.#bytes += bytes
@@ -124,7 +133,10 @@ export class PartitionFlusher {
       })
   }
 
-  /** Waits for the replica's flush in flight, discards its unflushed changes, then calls `run`. */
+  /**
+   * Runs `run` while no database flush writes to a replica: waits for the replica's flush in flight, and discards its
+   * unflushed changes first.
+   */
   async exclusively<T>(replica: PartitionReplica, run: () => Promise<T>): Promise<T> {
     this.#dirty.delete(replica)
     while (this.#writing.has(replica)) await this.#written
@@ -158,7 +170,10 @@ export class PartitionFlusher {
     }
   }
 
-  /** Retries rejected shares one at a time, until one is rejected again and moves to the end of the queue. */
+  /**
+   * Retries the partition flushes that the database has rejected, one at a time, until one is rejected again and moves
+   * to the end of the queue.
+   */
   async #retryRejected(): Promise<void> {
     for (const { share } of this.#rejected.values()) {
       if (this.#isStopped()) return
@@ -242,7 +257,10 @@ export class PartitionFlusher {
       }
     }
     for (const { replica, delta, bytes } of shares) {
-      invariant(delta.appliedIndex > replica.flushedIndex, 'the database only moves forward')
+      invariant(
+        delta.appliedIndex > replica.flushedIndex,
+        "a flush advances the partition's applied index in the database",
+      )
       replica.flushed(delta)
       this.#bytes -= bytes
       if (this.#rejected.delete(replica))
@@ -250,7 +268,10 @@ export class PartitionFlusher {
     }
   }
 
-  /** Halves a rejected transaction until the partitions at fault are found, and stores the others. */
+  /**
+   * Bisects a transaction that the database rejected until it finds the partitions whose rows are at fault, and stores
+   * the changes of the other partitions.
+   */
   async #isolate(shares: readonly Share[], err: unknown): Promise<void> {
     // The database responded, so it is up.
     this.#failing = false

@@ -17,7 +17,7 @@ import {
 import type { Entry, ProposeResult, RaftGroup } from '@sluice/raft'
 import { PendingProposals } from './pending-proposals.js'
 
-/** An entry that Raft has accepted. */
+/** A log entry that the Raft leader has appended, and that may not be committed yet. */
 export interface Proposed {
   readonly index: number
   /** Resolves once the entry is applied. */
@@ -29,28 +29,37 @@ export interface ProposedMove extends Proposed {
   readonly place: number
 }
 
-/** The replica whose entries are proposed. */
+/** The partition replica on whose behalf Raft log entries are proposed. */
 interface Proposer {
   readonly group: Pick<RaftGroup, 'propose' | 'reserve'>
   readonly info: { readonly name: string }
   notLeader(): BrokerError
 }
 
-/** A reserved log entry to which more cursor operations can still be added. */
+/**
+ * A Raft log entry whose index is reserved, and to which more cursor or lease operations can be added until it is
+ * written.
+ */
 interface SharedEntry extends Proposed {
   readonly form: SharedForm
   readonly moves: Uint8Array[]
   bytesLeft: number
 }
 
-/** An entry format that can hold several operations. */
+/** A format of Raft log entry that can hold several cursor or lease operations. */
 interface SharedForm {
   readonly bytesMax: number
-  /** Merges single-operation entries into one, which is no larger than their combined size. */
+  /**
+   * Merges encoded log entries that hold one operation each into a single entry, which is no larger than their combined
+   * size.
+   */
   readonly join: (moves: readonly Uint8Array[]) => Uint8Array
 }
 
-/** Maximum number of operations per entry. Further operations in the same turn start a new entry. */
+/**
+ * Maximum number of cursor or lease operations per Raft log entry. Further operations in the same event loop iteration
+ * start a new entry.
+ */
 export const MOVES_PER_ENTRY_MAX = 256
 
 const CURSORS: SharedForm = {
@@ -60,7 +69,8 @@ const CURSORS: SharedForm = {
 const LEASES: SharedForm = { bytesMax: 32 * 1024, join: joinLeases }
 
 /**
- * Proposes a partition leader's commands to Raft. Cursor and lease operations from one event loop turn share an entry.
+ * Proposes a partition leader's commands to Raft. Cursor and lease operations from the same event loop iteration share
+ * one log entry.
  */
 export class PartitionProposals {
   readonly #replica: Proposer
@@ -73,13 +83,19 @@ export class PartitionProposals {
     this.#featureLevel = featureLevel
   }
 
-  /** @throws BrokerError NOT_LEADER, OVERLOADED, UNSUPPORTED_VERSION */
+  /**
+   * Proposes a command to Raft as its own log entry. @throws BrokerError NOT_LEADER, OVERLOADED, UNSUPPORTED_VERSION
+   */
   propose(command: Uint8Array, options?: { readonly mayWait: boolean }): Proposed {
     checkEntryLevel(command, this.#featureLevel())
     return this.#accepted(this.#replica.group.propose([command], options))
   }
 
-  /** @throws BrokerError NOT_LEADER, OVERLOADED, UNSUPPORTED_VERSION */
+  /**
+   * Proposes a cursor or lease operation to Raft. It shares a log entry with other operations if the cluster's feature
+   * level allows that.
+   * @throws BrokerError NOT_LEADER, OVERLOADED, UNSUPPORTED_VERSION
+   */
   move(operation: CursorOperation): ProposedMove {
     const level = this.#featureLevel()
     switch (operation.kind) {
@@ -114,7 +130,11 @@ export class PartitionProposals {
     return { index, decided, place: 0 }
   }
 
-  /** @param move the operation, encoded as a single-operation entry */
+  /**
+   * Adds a cursor or lease operation to the Raft log entry that is being filled, or reserves a new entry if it does not
+   * fit.
+   * @param move the operation, encoded as a single-operation entry
+   */
   #share(move: Uint8Array, form: SharedForm): ProposedMove {
     const open = this.#shared
     const hasRoom =
@@ -127,7 +147,7 @@ export class PartitionProposals {
   #reserve(form: SharedForm, bytesMax: number): SharedEntry {
     const moves: Uint8Array[] = []
     const outcome = this.#replica.group.reserve(bytesMax, () => {
-      invariant(moves.length > 0, 'an entry is reserved for an operation')
+      invariant(moves.length > 0, 'a reserved log entry holds at least one operation')
       if (this.#shared?.moves === moves) this.#shared = undefined
       return form.join(moves)
     })

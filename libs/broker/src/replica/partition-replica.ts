@@ -60,7 +60,7 @@ import { PartitionProposals } from './partition-proposals.js'
 export interface ReplicaLimits {
   /** Limit on the bytes waiting to be flushed to the database, across all replicas of the broker. */
   readonly unflushedBytesMax: number
-  /** Memory budget for the recent batches of all replicas. */
+  /** Memory budget for the cache of recent record batches, shared by all replicas. */
   readonly recent: RecentBudget
   /** Memory budget for the idempotency keys of all replicas. */
   readonly duplicates: DuplicateBudget
@@ -72,25 +72,31 @@ export interface ReplicaLimits {
   /** Metrics counters that replicas update while they are leaders. */
   readonly counts: LeaderCounts
   readonly clock: Clock
-  /** Returns the highest feature level whose entries may be written. It never decreases. */
+  /** Returns the highest cluster feature level whose Raft entry formats this broker may write. It never decreases. */
   readonly featureLevel: () => number
   /** Describes the lack of disk space that blocks publishing, or returns `undefined` if there is enough. */
   readonly diskShortage: () => string | undefined
 }
 
-/** The flusher, as a replica uses it. */
+/** The methods that a partition replica calls on the component that flushes its changes to the database. */
 export interface ReplicaOwner {
-  /** Schedules a flush of the replica. `bytes` is the size of the newly applied batches. */
+  /** Schedules a database flush of the replica. `bytes` is the size of the newly applied record batches. */
   dirty(replica: PartitionReplica, bytes: number): void
-  /** Returns the unflushed bytes that count against this replica's limit. */
+  /** Returns the bytes waiting for the database that count against this replica's limit for accepting messages. */
   backlogBytes(replica: PartitionReplica): number
-  /** Waits for the replica's flush in flight, discards its unflushed changes, then calls `run`. */
+  /**
+   * Runs `run` while no database flush writes to the replica: waits for the replica's flush in flight, and discards its
+   * unflushed changes first.
+   */
   exclusively<T>(replica: PartitionReplica, run: () => Promise<T>): Promise<T>
 }
 
 /** Creates and restores partition snapshots in the database. */
 export interface ReplicaSnapshots {
-  /** @param configurationAt returns the Raft group's encoded configuration at a log index */
+  /**
+   * Opens a snapshot of a partition as it is stored in the database.
+   * @param configurationAt returns the Raft group's encoded configuration at a log index
+   */
   open(info: PartitionInfo, configurationAt: (index: number) => Uint8Array): Promise<SnapshotSource>
   /** Replaces the stored partition with the snapshot, and returns the restored state. */
   restore(info: PartitionInfo, source: SnapshotSource): Promise<PartitionSnapshot>
@@ -103,12 +109,18 @@ export interface ProduceResult {
   readonly durability: Durability
 }
 
-/** The result for a batch that was not stored because it has known idempotency or dedup keys, listed by position. */
+/**
+ * The result for a produced batch that was not stored because the partition already knows some of its idempotency or
+ * dedup keys. It maps each known key's position in the batch to that key's earlier outcome.
+ */
 export interface RepeatedKeys {
   readonly repeated: ReadonlyMap<number, KeyOutcome>
 }
 
-/** Operations that can make messages available to a consumer with per-message acknowledgement. */
+/**
+ * The kinds of cursor and lease operation that can make messages available to a consumer with per-message
+ * acknowledgement.
+ */
 const FREES_MESSAGES: ReadonlySet<CursorOperation['kind']> = new Set([
   'acknowledge',
   'extend',
@@ -141,14 +153,17 @@ export class PartitionReplica implements StateMachine {
   #leader = 0
   #role: Role = Role.FOLLOWER
   #term = 0
-  /** Set while this replica is the leader and has applied the first entry of its term. */
+  /**
+   * The partition's state including uncommitted proposals. Set while this replica is the leader and has applied the
+   * first entry of its term.
+   */
   #projection: LeaderProjection | undefined
   /** The topic's metrics counters. Set when this replica first becomes the leader. */
   #traffic: TopicTraffic | undefined
   /** All messages before this offset are in the database. */
   #flushedOffset: number
   #flushedIndex: number
-  /** Log index of the newest entry that contains a compacted batch. */
+  /** Raft log index of the newest entry that contains a batch rewritten by key compaction. */
   #compactedIndex = 0
 
   constructor(parts: {
@@ -172,12 +187,12 @@ export class PartitionReplica implements StateMachine {
   }
 
   attach(group: RaftGroup): void {
-    invariant(this.#group === undefined, 'a replica has one group')
+    invariant(this.#group === undefined, 'a replica is attached to only one Raft group')
     this.#group = group
   }
 
   get group(): RaftGroup {
-    invariant(this.#group !== undefined, 'the replica is attached to its group')
+    invariant(this.#group !== undefined, 'the replica is attached to its Raft group')
     return this.#group
   }
 
@@ -215,7 +230,10 @@ export class PartitionReplica implements StateMachine {
     return this.#state.pendingBytes
   }
 
-  /** The current append time for batches and leases, in milliseconds since the epoch. It never decreases. */
+  /**
+   * The partition's current time, in milliseconds since the epoch, which timestamps appended batches and times leases.
+   * It never decreases.
+   */
   get appendTime(): number {
     return this.#appendClock.read(this.#state.appendedAt)
   }
@@ -293,9 +311,13 @@ export class PartitionReplica implements StateMachine {
     if (shortage !== undefined) throw new BrokerError('OVERLOADED', shortage, { component: 'broker' })
     const plan = projection.planAppend(header)
     if (plan.kind === 'stale')
-      throw new BrokerError('STALE_SEQUENCE', 'a newer batch from this producer is already stored', {
-        component: 'broker',
-      })
+      throw new BrokerError(
+        'STALE_SEQUENCE',
+        'the batch is out of sequence: a newer batch from this producer is already stored',
+        {
+          component: 'broker',
+        },
+      )
     if (plan.kind === 'closed')
       throw new BrokerError(
         'PARTITION_CLOSED',
@@ -332,13 +354,14 @@ export class PartitionReplica implements StateMachine {
       return this.#produced(plan.baseOffset, header.recordCount, { duplicate: false, durability })
     }
     const applied = await decided
-    invariant(applied.kind === 'appended', 'a batch is applied as a batch')
+    invariant(applied.kind === 'appended', 'the log entry of a produced batch is applied as an append')
     return this.#produced(applied.batch.baseOffset, header.recordCount, { duplicate: false })
   }
 
   /**
-   * Returns the outcome of the messages that an earlier attempt may have sent with these idempotency keys. Unknown keys
-   * are fenced, so that a delayed attempt can never store them. Resolves once the outcome is committed.
+   * Returns the outcome of the messages that an earlier produce attempt may have sent with these idempotency keys.
+   * Unknown keys are blocked (fenced), so that a delayed attempt can never store their messages. Resolves once the
+   * outcome is committed.
    * @throws BrokerError NOT_LEADER, OVERLOADED
    */
   async resolveKeys(ids: readonly string[]): Promise<readonly KeyOutcome[]> {
@@ -355,7 +378,8 @@ export class PartitionReplica implements StateMachine {
   }
 
   /**
-   * Looks up hashes of dedup keys and changes nothing. A key that the partition does not have is reported as `fenced`.
+   * Looks up the messages that were stored with these dedup key hashes, and changes nothing. A key that the partition
+   * does not have gets the outcome `fenced`, which here means only that it was not found.
    * @throws BrokerError NOT_LEADER
    */
   async findDedupKeys(keyHashes: readonly string[]): Promise<readonly KeyOutcome[]> {
@@ -396,12 +420,18 @@ export class PartitionReplica implements StateMachine {
     await decided
   }
 
-  /** True if the feature level allows requeueing a delivery that the partition no longer tracks. */
+  /**
+   * True if the cluster's feature level allows requeueing a delivery that newer deliveries have evicted from the
+   * partition's state.
+   */
   get takesReturns(): boolean {
     return this.#limits.featureLevel() >= RETURN_LEVEL
   }
 
-  /** True when the feature level allows the lease operations of level 5. */
+  /**
+   * True if the cluster's feature level is at least 5, which adds lease operations such as redrive and separate
+   * dead-letter leases.
+   */
   get hasLeaseTable(): boolean {
     return this.#limits.featureLevel() >= LEASE_TABLE_LEVEL
   }
@@ -412,12 +442,15 @@ export class PartitionReplica implements StateMachine {
     const { index, place, decided } = this.#proposals.move(operation)
     projection.moved(index, [operation])
     const applied = await decided
-    invariant(applied.kind === 'cursors', 'a cursor operation is applied as one')
+    invariant(
+      applied.kind === 'cursors',
+      'the log entry of a cursor operation is applied as cursor operations',
+    )
     return applied.outcomes[place]!
   }
 
   /**
-   * Deletes everything before `logStart`, on every replica; resolves once that is committed.
+   * Deletes all messages before offset `logStart` on every replica, and resolves once that is committed.
    * @throws BrokerError NOT_LEADER, OVERLOADED
    */
   async trim(logStart: number): Promise<void> {
@@ -429,9 +462,9 @@ export class PartitionReplica implements StateMachine {
   }
 
   /**
-   * Replaces batches with their compacted form on every replica, and resolves once that is committed.
-   * @param projection the projection from when the batches were read; if leadership has changed since, another leader
-   * may have compacted them
+   * Replaces record batches with their key-compacted form on every replica, and resolves once that is committed.
+   * @param projection the leader's view of the partition from when the batches were read; the call fails if leadership
+   * has changed since, because another leader may have compacted them
    * @throws BrokerError NOT_LEADER, OVERLOADED
    */
   async compact(batch: Uint8Array, projection: LeaderProjection): Promise<void> {
@@ -465,7 +498,10 @@ export class PartitionReplica implements StateMachine {
     })
   }
 
-  /** Resolves once the entry at `index` is applied. This leader must have proposed it in the current term. */
+  /**
+   * Resolves once the Raft log entry at `index` is applied. This leader must have proposed the entry in the current
+   * term.
+   */
   async appliedTo(index: number): Promise<void> {
     while (index > this.#state.appliedIndex) await this.barrier()
   }

@@ -7,8 +7,9 @@ interface Pending<T> {
 }
 
 /**
- * Tracks proposals until they are applied. Each settles exactly once: it succeeds when its entry is applied, fails when
- * a different entry is applied at its index, or fails with an unknown outcome when leadership is lost first.
+ * Tracks proposed Raft log entries until they are applied. Each proposal settles exactly once: it succeeds when its
+ * entry is applied, fails when a different entry is applied at its index, or fails with an unknown outcome when
+ * leadership is lost first.
  */
 export class PendingProposals<T> {
   readonly #byIndex = new TurnoverMap<number, Pending<T>>()
@@ -35,11 +36,15 @@ export class PendingProposals<T> {
   leadershipLost(leader: number): void {
     for (const pending of this.#byIndex.values())
       pending.response.reject(
-        new BrokerError('NOT_LEADER', 'leadership was lost before the outcome was known', {
-          component: 'broker',
-          outcome: 'unknown',
-          ...(leader > 0 ? { leaderId: leader } : {}),
-        }),
+        new BrokerError(
+          'NOT_LEADER',
+          'this broker lost its Raft leadership during the write, which may or may not have been committed',
+          {
+            component: 'broker',
+            outcome: 'unknown',
+            ...(leader > 0 ? { leaderId: leader } : {}),
+          },
+        ),
       )
     this.#byIndex.clear()
   }

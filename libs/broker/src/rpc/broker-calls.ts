@@ -9,13 +9,19 @@ import * as partitions from './partition-calls.js'
 
 type Handler = (parts: CallParts, payload: Uint8Array) => Uint8Array | Promise<Uint8Array>
 
-/** Every RPC method except those that `rpc-server.ts` handles, which need no part of a cluster member. */
+/**
+ * The RPC methods that a broker can serve only as a cluster member. `rpc-server.ts` handles the remaining methods
+ * itself.
+ */
 type MemberMethod = (typeof RpcMethod)[Exclude<
   keyof typeof RpcMethod,
   'NODE_INFO' | 'NODE_JOIN' | 'CLOCK' | 'TRACED_BATCH' | 'RAFT'
 >]
 
-/** The type requires an entry for every method, so a new method without a handler does not compile. */
+/**
+ * The handler of each RPC method. The type requires an entry for every method, so a new method without a handler does
+ * not compile.
+ */
 const HANDLERS: Readonly<Partial<Record<number, Handler>>> = {
   [RpcMethod.PRODUCE]: (parts, payload) => partitions.produce(parts, payload, 'quorum'),
   [RpcMethod.PRODUCE_TO_LEADER]: (parts, payload) => partitions.produce(parts, payload, 'leader'),
@@ -71,7 +77,7 @@ export class BrokerCalls {
     this.#parts = parts
   }
 
-  /** @throws BrokerError */
+  /** Runs the handler of an RPC method, and returns the encoded response. @throws BrokerError */
   async respond(method: number, payload: Uint8Array): Promise<Uint8Array> {
     const handler = HANDLERS[method]
     if (handler === undefined)

@@ -13,7 +13,7 @@ import type { SqlCalls } from './sql-calls.js'
 /** Maximum bytes of messages that one request may ask for. */
 const FETCH_BYTES_MAX = 8 * 1024 * 1024
 
-/** The parts of a cluster member that RPC handlers use. */
+/** The broker's components that RPC handlers use. */
 export interface CallParts {
   readonly replicas: Pick<ReplicaSet, 'get' | 'all'>
   readonly fetches: ConsumerFetches
@@ -38,7 +38,10 @@ export function replicaOf({ replicas, isGone }: CallParts, groupId: number): Par
   })
 }
 
-/** Caps the size of a request for messages. @throws BrokerError INVALID_REQUEST if it asks for none */
+/**
+ * Caps the bytes that a fetch, read or lease request asks for. @throws BrokerError INVALID_REQUEST if it asks for no
+ * messages
+ */
 export function bounded<Request extends { readonly messagesMax: number; readonly bytesMax: number }>(
   request: Request,
   kind: 'fetch' | 'read' | 'lease',

@@ -40,7 +40,7 @@ export class CallTimes {
       }
   }
 
-  /** @param startedMs start of the request on the monotonic clock */
+  /** Records the latency of a successful RPC request. @param startedMs start of the request on the monotonic clock */
   succeeded(method: number, startedMs: number): void {
     this.#byMethod[method]?.success.observe((systemClock.monotonic() - startedMs) / 1000)
   }

@@ -1,7 +1,10 @@
 import { decodeMemberCall, decodeOffsetsCall, encodeJson } from '@sluice/contracts'
 import { type CallParts, replicaOf } from './call-parts.js'
 
-/** Handles a group member's heartbeat, and returns its partitions. A session timeout of 0 leaves the group. */
+/**
+ * Handles the heartbeat of a consumer group member, and returns the partitions assigned to it. With a session timeout
+ * of 0, the member leaves the group.
+ */
 export async function member(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
   const { groupId, consumerId, silenceMs, ...sign } = decodeMemberCall(payload)
   const { clock, metadata, fetches } = parts

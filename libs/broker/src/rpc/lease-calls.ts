@@ -26,7 +26,10 @@ import { TimeOrderedLeases } from '../delivery/time-ordered-leases.js'
 import { bounded, type CallParts, reading, replicaOf } from './call-parts.js'
 import { fetchesOf } from './cursor-calls.js'
 
-/** Maximum number of entries in one FIND_DEAD response. */
+/**
+ * Maximum number of partition and consumer pairs in one response to FIND_DEAD, the RPC that lists where messages are
+ * due for the dead-letter topic.
+ */
 const DEAD_BACKLOGS_MAX = 10_000
 
 export async function lease(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
@@ -46,7 +49,10 @@ export async function leaseDead(parts: CallParts, payload: Uint8Array): Promise<
   return encodeLeased(parts, request, await reading(() => leases.leaseDead(request)))
 }
 
-/** Lists the consumers that have work for the dead-letter mover in the partitions that this broker leads. */
+/**
+ * Lists the consumers, in the partitions that this broker leads, that have messages due for the dead-letter topic, or
+ * dead letters that should no longer block later messages.
+ */
 export function findDead({ replicas, metadata }: CallParts): Uint8Array {
   const found: DeadBacklog[] = []
   for (const { isLeading, hasLeaseTable, consumers, info } of replicas.all()) {

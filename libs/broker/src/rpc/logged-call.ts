@@ -10,9 +10,9 @@ import {
 import { readDedupEntries } from '@sluice/domain'
 
 /**
- * Returns the log fields for a failed RPC request: its method and the ids of the client requests behind it. A produce
- * batch can combine several client requests, so it has a list of ids. For a single-message request, the id is the
- * request's own.
+ * Returns the log fields for a failed RPC request: its method and the ids of the client requests that caused it. A
+ * produce batch can combine several client requests, so it has a list of their idempotency keys. For a request with a
+ * single message, that key is the request id.
  */
 export function loggedCall(method: number, payload: Uint8Array): Readonly<Record<string, unknown>> {
   try {

@@ -4,7 +4,7 @@ import { parseMetadataCommand } from '@sluice/metadata'
 import { checkRacksAreKnown } from '../joining/registration.js'
 import type { CallParts } from './call-parts.js'
 
-/** Longest time that metadata changes are delayed in order to batch them for a follower. */
+/** Longest time that metadata changes are delayed in order to batch them into one long-poll response. */
 const GATHER_MS_MAX = 100
 
 export async function propose({ metadata, clock }: CallParts, payload: Uint8Array): Promise<Uint8Array> {

@@ -13,7 +13,7 @@ import type { CallTimes } from './call-times.js'
 import { loggedCall } from './logged-call.js'
 import { TracedCommits } from './traced-commits.js'
 
-/** A cluster member, as the RPC server uses it. */
+/** The components that the RPC server uses once the broker is a cluster member. */
 interface Member {
   readonly calls: BrokerCalls
   readonly host: RaftHost
@@ -24,7 +24,7 @@ interface RpcParts {
   readonly config: Pick<BrokerConfig, 'credentials'>
   readonly identity: IdentityFile
   readonly membership: {
-    /** `undefined` until the broker has joined a cluster. */
+    /** The broker's components that exist only in a cluster, or `undefined` until the broker has joined one. */
     readonly member: Member | undefined
     readonly info: NodeInfoResponse
     join(json: unknown): Promise<void>
@@ -52,7 +52,10 @@ export function createRpcServer(parts: RpcParts): RpcServer {
   })
 }
 
-/** Handles the methods that work without a cluster, and authorises, times and traces all others. */
+/**
+ * Handles the RPC methods that work before the broker has joined a cluster, and authorises, times and traces all other
+ * RPC requests.
+ */
 class RpcEndpoint {
   readonly #parts: RpcParts
   readonly #tracedCommits: TracedCommits | undefined
@@ -121,7 +124,10 @@ class RpcEndpoint {
     }
   }
 
-  /** Rejects connections from a broker that a forced recovery fenced, so that its stale data cannot return. */
+  /**
+   * Rejects connections from a broker that a forced recovery has removed (fenced), so that its stale data cannot
+   * return.
+   */
   admit({ nodeId }: RpcPeer): { readonly code: string; readonly message: string } | undefined {
     const id = brokerIdOf(nodeId)
     const message = id === undefined ? undefined : this.#parts.membership.member?.fenceAgainst(id)

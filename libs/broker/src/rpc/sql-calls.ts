@@ -49,7 +49,10 @@ export class SqlCalls {
     this.#passwordFile = path.join(dataDirectory, 'sql-reader.password')
   }
 
-  /** @throws BrokerError INVALID_REQUEST, SQL_ROLE_MISSING, OVERLOADED, STORAGE_FAILED */
+  /**
+   * Runs a user's SQL query, and returns the encoded result.
+   * @throws BrokerError INVALID_REQUEST, SQL_ROLE_MISSING, OVERLOADED, STORAGE_FAILED
+   */
   async respond(payload: Uint8Array): Promise<Uint8Array> {
     const { query, rowsMax } = parseSqlCall(decodeJson(payload))
     this.#reader ??= this.#open()
@@ -62,7 +65,10 @@ export class SqlCalls {
     }
   }
 
-  /** Reuses the stored password, because the broker may lack the privilege to change the role's password. */
+  /**
+   * Creates the client for the read-only database role. It reuses the password stored in the data directory, because
+   * the broker may lack the privilege to change the role's password.
+   */
   async #open(): Promise<SqlReader> {
     let password = (await readIfPresent(this.#passwordFile))?.trim() ?? ''
     if (password === '') {

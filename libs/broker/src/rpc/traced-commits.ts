@@ -2,7 +2,9 @@ import { decodeProduceCall, decodeTracedBatch, RpcMethod } from '@sluice/contrac
 import { readDedupEntries } from '@sluice/domain'
 import type { TracedStep, Tracing } from '@sluice/service'
 
-/** Maximum number of announced messages that have not arrived yet. The oldest are evicted. */
+/**
+ * Maximum number of trace contexts kept for messages whose produce request has not arrived yet. The oldest are evicted.
+ */
 const MESSAGES_MAX = 10_000
 
 interface Announced {
@@ -19,7 +21,10 @@ export class TracedCommits {
     this.#tracing = tracing
   }
 
-  /** Registers the messages that a TRACED_BATCH request announces. */
+  /**
+   * Stores the trace contexts that a write manager sends (in a TRACED_BATCH request) ahead of the produce request with
+   * the traced messages.
+   */
   announced(payload: Uint8Array): void {
     const { partition, traces } = decodeTracedBatch(payload)
     for (const [id, trace] of Object.entries(traces)) this.#announced.set(id, { partition, trace })
@@ -29,7 +34,10 @@ export class TracedCommits {
     }
   }
 
-  /** Runs an RPC request, within a span if it produces announced messages. */
+  /**
+   * Runs an RPC request. If it produces messages whose trace contexts were sent ahead, it runs within a `commit` span
+   * for each trace.
+   */
   async during<T>(method: number, payload: Uint8Array, run: () => Promise<T>): Promise<T> {
     const isProduce = method === RpcMethod.PRODUCE || method === RpcMethod.PRODUCE_TO_LEADER
     const steps = isProduce && this.#announced.size > 0 ? this.#begin(payload) : []

@@ -12,7 +12,7 @@ export class MemoryMetadata {
   readonly log: (readonly [number, MetadataCommand])[] = []
   readonly #waiters = new Set<() => void>()
   #index = 0
-  /** Followers that request changes from before this index receive a snapshot. */
+  /** Managers that request the metadata changes from before this log index receive a snapshot instead. */
   compactedIndex = 0
 
   get version(): number {
@@ -26,7 +26,7 @@ export class MemoryMetadata {
     return { version: this.#index, result }
   }
 
-  /** Appends an entry that is not a command, such as a new leader's first entry. */
+  /** Advances the metadata's log index without a command, as a new Raft leader's first entry does. */
   skip(): void {
     this.#index++
     this.#wake()

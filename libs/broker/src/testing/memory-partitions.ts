@@ -14,14 +14,14 @@ import { PartitionReader } from '../delivery/partition-reader.js'
 import { PartitionReplica } from '../replica/partition-replica.js'
 
 const NODE = 1 as NodeId
-/** Large enough that no batch is evicted from memory. */
+/** The memory limit of a test partition's caches, which is large enough that no batch is evicted. */
 const BYTES_MAX = 1024 ** 3
 
 const noDatabase = (): Promise<never> => Promise.reject(new Error('A test cluster has no database.'))
 
 /**
- * The real broker code for the partitions of a test cluster. Each is a Raft group of one replica, with its log in
- * memory.
+ * Runs the partitions of a test cluster with the real broker code. Each partition is a Raft group of one replica, with
+ * its log in memory.
  */
 export class MemoryPartitions {
   readonly #state: MetadataState
@@ -82,7 +82,7 @@ export class MemoryPartitions {
 /** One partition of a test cluster, with methods for tests to inspect and change it. */
 export class MemoryPartition {
   readonly replica: PartitionReplica
-  /** Offset added to this partition's clock. Increase it to make leases expire sooner. */
+  /** Milliseconds added to this partition's clock. Increase it to make leases expire sooner. */
   aheadMs = 0
   #isClosed = false
 

@@ -38,7 +38,7 @@ export class ScriptedBroker {
     return this.#rpc !== undefined
   }
 
-  /** Starts listening. After `stop`, it reuses the same port. */
+  /** Starts listening. After `stop`, the broker listens on the same port again. */
   async start(): Promise<void> {
     const rpc = new RpcServer({
       identity: () => ({ clusterId: this.#clusterId(), nodeId: this.#nodeId, role: 'broker' }),

@@ -28,7 +28,7 @@ export class TestCluster {
   readonly metadata = new MemoryMetadata()
   /** All RPC requests, in order of arrival. */
   readonly calls: BrokerCall[] = []
-  /** The activity reports received from managers. */
+  /** The reports of active producers and consumers that managers have sent. */
   readonly activity: unknown[] = []
   metadataLeader = 1
   script: Script = (_call, next) => next()
@@ -142,7 +142,7 @@ export class TestCluster {
 
   #leads(leaderId: number, brokerId: number): void {
     if (leaderId !== brokerId)
-      throw new BrokerError('NOT_LEADER', `broker ${leaderId} leads`, {
+      throw new BrokerError('NOT_LEADER', `broker ${leaderId} is the leader`, {
         component: 'broker',
         leaderId,
         outcome: 'no',

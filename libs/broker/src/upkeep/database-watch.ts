@@ -7,7 +7,10 @@ export interface DatabaseWatchParts {
   readonly replicas: () => Iterable<PartitionReplica>
   /** Returns each partition's applied index in the database, by Raft group id. */
   readonly appliedIndexes: () => Promise<ReadonlyMap<number, number>>
-  /** Returns a checksum of the applied indexes, which is much cheaper to query. */
+  /**
+   * Returns a checksum of all partitions' applied Raft indexes in the database, which is much cheaper to query than the
+   * indexes.
+   */
   readonly appliedChecksum: () => Promise<number>
   /** Returns the PostgreSQL durability settings that are off although they are required. */
   readonly unsafeSettings: () => Promise<readonly string[]>
@@ -26,8 +29,8 @@ const UNDEFINED_TABLE = '42P01'
 const INVALID_CATALOG_NAME = '3D000'
 
 /**
- * Periodically checks that the database still has the data that it confirmed. Every flush makes the same check, so this
- * matters for idle partitions.
+ * Periodically checks that the database still has the data that it has committed. Every flush makes the same check for
+ * the partitions that it writes, so the periodic check matters for idle partitions.
  */
 export class DatabaseWatch {
   readonly #parts: DatabaseWatchParts
@@ -50,7 +53,7 @@ export class DatabaseWatch {
     return this.#unsafe.length === 0
   }
 
-  /** Runs one check and updates `failure`. */
+  /** Checks once that the database responds, is crash-safe and has lost no data, and updates `failure`. */
   async look(): Promise<void> {
     const { responseMs, logger } = this.#parts
     const silence = setTimeout(() => {
@@ -80,7 +83,11 @@ export class DatabaseWatch {
     this.#unsafe = unsafe
   }
 
-  /** A mismatch is only a hint: it also occurs while a flush commits, or while a partition is opened or removed. */
+  /**
+   * Returns true if the checksum of the partitions' flushed Raft indexes in the database matches the one in memory. A
+   * mismatch is only a hint of data loss: it also occurs while a flush commits, or while a partition is opened or
+   * removed.
+   */
   async #hasSameChecksum(): Promise<boolean> {
     const stored = await this.#parts.appliedChecksum()
     let confirmed = 0

@@ -6,7 +6,7 @@ interface DepartedConsumersParts {
   readonly metadata: () => Pick<MetadataState, 'wasDeregistered'>
 }
 
-/** Maximum number of cursors that one partition deletes in one round. */
+/** Maximum number of cursors of deregistered consumers that one cleanup run deletes in one partition. */
 const FORGOTTEN_AT_ONCE = 1000
 
 /**
@@ -20,7 +20,10 @@ export class DepartedConsumers {
     this.#parts = parts
   }
 
-  /** Cleans up those of the given replicas that are leaders. Returns early when the signal is aborted. */
+  /**
+   * Deletes the cursors of deregistered consumers in those of the given partitions that this broker leads. Returns
+   * early when the signal is aborted.
+   */
   async forget(replicas: readonly PartitionReplica[], signal: AbortSignal): Promise<void> {
     for (const replica of replicas) {
       if (signal.aborted) return

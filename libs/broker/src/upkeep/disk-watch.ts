@@ -8,7 +8,7 @@ export interface DiskWatchParts {
   readonly segmentBytes: number
   /** Returns the free disk space of each other broker in bytes, or `undefined` for a broker that does not respond. */
   readonly freeElsewhere: () => Promise<readonly (number | undefined)[]>
-  /** Called when `shortage` changes. */
+  /** Called when the broker starts or stops rejecting messages for lack of disk space. */
   readonly changed: () => void
   readonly logger: Logger
 }
@@ -17,9 +17,10 @@ const MIB = 1024 * 1024
 
 /**
  * Monitors the free space on the write-ahead log's disk. When the disk is nearly full, the broker rejects new messages
- * and the log releases its reserve, so that the remaining space can be used to flush acknowledged messages.
- * Publishing resumes at twice that threshold, because reserves released by other brokers on the same disk briefly look
- * like free space.
+ * and the log frees the spare space that it had reserved, so that the remaining space can be used to flush acknowledged
+ * messages.
+ * Publishing resumes when the free space is twice the nearly-full threshold, because spare space freed by other brokers
+ * on the same disk briefly looks like free space.
  *
  * If a majority of brokers still have space, this broker keeps accepting messages until its log fills the disk. It then
  * exits, and the other brokers take over.
@@ -38,7 +39,7 @@ export class DiskWatch {
     return this.#shortage
   }
 
-  /** Runs one check and updates `shortage`. */
+  /** Checks the free disk space once, and updates whether the broker rejects new messages. */
   async look(): Promise<void> {
     const { freeBytes, segmentBytes, changed, logger } = this.#parts
     const fullBytes = nearlyFullBytes(segmentBytes)

@@ -8,19 +8,22 @@ export interface ReplicaCheckRoundsParts {
   readonly logger: Logger
 }
 
-/** Compares the replicas of the partitions that this broker leads, one range at a time, round-robin. */
+/**
+ * Compares the stored messages across the replicas of the partitions that this broker leads, one offset range at a
+ * time, round-robin.
+ */
 export class ReplicaCheckRounds {
   readonly #parts: ReplicaCheckRoundsParts
-  /** The replicas that have not been checked in this round yet. */
+  /** The partitions whose replicas have not been compared yet in the current round-robin cycle. */
   #turns: PartitionReplica[] = []
-  /** The start offset of each partition's next range, by Raft group id. */
+  /** The offset at which each partition's next replica comparison starts, by Raft group id. */
   readonly #next = new Map<number, number>()
 
   constructor(parts: ReplicaCheckRoundsParts) {
     this.#parts = parts
   }
 
-  /** Compares the next range of the next partition. */
+  /** Compares the next offset range of the next partition across that partition's replicas. */
   async checkNext(): Promise<void> {
     if (this.#turns.length === 0) this.#beginRound()
     for (let replica = this.#turns.pop(); replica !== undefined; replica = this.#turns.pop()) {
@@ -36,7 +39,10 @@ export class ReplicaCheckRounds {
     for (const groupId of this.#next.keys()) if (!present.has(groupId)) this.#next.delete(groupId)
   }
 
-  /** Compares one range, and returns the offset to continue from. It wraps to 0 at the end of the partition. */
+  /**
+   * Compares one offset range across a partition's replicas, and returns the offset to continue from, or 0 at the end
+   * of the partition.
+   */
   async #checkRange(replica: PartitionReplica): Promise<number> {
     const from = this.#next.get(replica.info.groupId) ?? 0
     try {
@@ -45,7 +51,7 @@ export class ReplicaCheckRounds {
     } catch (err) {
       this.#parts.logger.debug(
         { err, partition: replica.info.name },
-        'could not compare a range across replicas',
+        'could not compare an offset range across replicas',
       )
       return from
     }

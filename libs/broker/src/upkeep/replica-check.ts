@@ -16,7 +16,7 @@ export interface RangeCheck {
   readonly same: readonly number[]
   /** The brokers whose data differs from the majority's. */
   readonly different: readonly number[]
-  /** The brokers in `different` that have been repaired. */
+  /** The brokers whose data differed from the majority's and has been repaired. */
   readonly repaired: readonly number[]
   /** Brokers that could not be compared, and why. */
   readonly unchecked: readonly { readonly broker: number; readonly reason: string }[]
@@ -41,7 +41,7 @@ export interface CheckCounters {
 }
 
 const ALARMS_MAX = 100
-/** Maximum number of attempts for a lagging replica when `awaitReplicas` is set. */
+/** Maximum number of attempts to compare a lagging replica, when the comparison is asked to wait for such replicas. */
 const BEHIND_TRIES = 20
 const TIMEOUT_MS = 250
 
@@ -49,7 +49,7 @@ interface Reply {
   readonly broker: number
   readonly digest?: RangeDigest
   readonly reason?: string
-  /** Set if the replica is lagging, and may have the range soon. */
+  /** Set if the replica is lagging, and may soon have the offset range that is being compared. */
   readonly isBehind?: true
 }
 
@@ -88,7 +88,8 @@ export class ReplicaCheck {
   }
 
   /**
-   * Compares the range that begins at `start`, or at the log start offset if that is later.
+   * Compares one offset range across a partition's replicas, and repairs those that differ from the majority. The range
+   * begins at `start`, or at the log start offset if that is later.
    * @param awaitReplicas if true, waits briefly for lagging replicas
    */
   async check(
@@ -129,7 +130,10 @@ export class ReplicaCheck {
     return { ...found, same, different, repaired }
   }
 
-  /** Gets each replica's digest. A digest that is not comparable with this broker's is replaced by a reason. */
+  /**
+   * Gets each replica's hash of an offset range. If only one of that replica and this broker has applied a compaction,
+   * the hashes cannot be compared, and the reply holds a reason instead.
+   */
   async #askAll(
     replicas: readonly number[],
     range: BatchRange,
@@ -193,7 +197,7 @@ export class ReplicaCheck {
       } catch (err) {
         this.#logger.warn(
           { err, broker, ...repair },
-          'could not repair a range; the next comparison will retry',
+          'could not repair an offset range of a replica; the next comparison will retry',
         )
       }
     return repaired

@@ -7,10 +7,16 @@ import type { Logger } from 'pino'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
 export interface RetentionParts {
-  /** Returns the replicas for one round. It must include all replicas of topics with retention. */
+  /**
+   * Returns the replicas that one retention check visits. The result must include all replicas of topics with retention
+   * limits.
+   */
   readonly replicas: () => Iterable<PartitionReplica>
   readonly settingsOf: (topic: string) => TopicSettings
-  /** Computes the log start offset that the limits require, from the batches in the database. */
+  /**
+   * Computes the log start offset that a topic's retention limits require, from the partition's batches in the
+   * database.
+   */
   readonly startOf: (groupId: number, limits: RetentionLimits) => Promise<number>
   /** Reclaims the disk space of deleted messages. */
   readonly tidy: () => Promise<{ readonly dropped: number }>
@@ -74,7 +80,10 @@ export class Retention {
     }
   }
 
-  /** Records the partition's current end offset. Followers do so too, because they may become the leader. */
+  /**
+   * Records the partition's current end offset with the monotonic time, so that retention can tell the age of messages
+   * without trusting their timestamps. Followers do so too, because they may become the leader.
+   */
   #markEnd(replica: PartitionReplica, settings: TopicSettings): ArrivalMarks {
     const { restoreCount } = replica
     let known = this.#marks.get(replica)

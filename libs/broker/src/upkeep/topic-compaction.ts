@@ -15,21 +15,30 @@ export interface TopicCompactionParts {
 }
 
 /**
- * Newer messages are not compacted, because their batches hold the idempotency keys that a partition remembers for this
- * long.
+ * Minimum age of a message before it is compacted. Newer batches must stay intact, because they hold the idempotency
+ * keys that a partition remembers for this long.
  */
 const AGE_MIN_MS = 10 * 60_000
-/** Maximum number of keys tracked in one round, which takes about 25 MB. Later messages wait for the next round. */
+/**
+ * Maximum number of message keys tracked in one round of compaction, which takes about 25 MB. Later messages wait for
+ * the next round.
+ */
 const KEYS_MAX = 250_000
 const PAGE_BYTES = 1024 * 1024
 /** Compaction pauses for this many milliseconds per millisecond of work, to leave CPU time for client traffic. */
 const REST_FACTOR = 9
 
-/** How far a leader has scanned a partition's keys, and when more messages become eligible. */
+/**
+ * How far a leader has scanned a partition's message keys for compaction, and when more messages become old enough to
+ * compact.
+ */
 interface Looked {
   /** The keys of all messages before this offset have been scanned. */
   readonly to: number
-  /** When the next messages are old enough, in milliseconds since the epoch, or 0 if there were no more. */
+  /**
+   * When the next messages are old enough to compact, in milliseconds since the epoch, or 0 if the scan found no more
+   * messages.
+   */
   readonly dueAt: number
   /** The partition's end offset in the database at the time of the scan. */
   readonly end: number
@@ -38,7 +47,7 @@ interface Looked {
 /** How far a leader has compacted its partition. */
 interface Progress extends Looked {
   readonly projection: LeaderProjection
-  /** Monotonic time before which the next round must not start. */
+  /** Monotonic time before which the partition's next round of compaction must not start. */
   readonly restUntil: number
 }
 
@@ -104,7 +113,10 @@ export class TopicCompaction {
     )
   }
 
-  /** Scans message keys from `from`, until a message is too new or the key limit is reached. */
+  /**
+   * Scans message keys for compaction from offset `from`, until a message is too new to compact or the maximum number
+   * of keys is reached.
+   */
   async #readKeys(
     replica: PartitionReplica,
     from: number,
@@ -153,7 +165,10 @@ export class TopicCompaction {
     return undefined
   }
 
-  /** Yields the batches in the database. Ends early if retention deletes the next batch in the meantime. */
+  /**
+   * Yields a partition's record batches from the database, starting at offset `from`. Ends early if retention deletes
+   * the next batch in the meantime.
+   */
   async *#batches(
     replica: PartitionReplica,
     from: number,

@@ -16,7 +16,10 @@ export interface TestDatabase {
   drop(): Promise<void>
 }
 
-/** Every test run has its own server, so the template is never outdated. */
+/**
+ * The name of the migrated database that test databases are cloned from. Every test run has its own server, so the
+ * template is never outdated.
+ */
 const TEMPLATE = 'migrated_template'
 const LOCK_KEY = 741_852
 
@@ -51,7 +54,10 @@ export async function createTestDatabase(base: string = baseUrl()): Promise<Test
   }
 }
 
-/** Accepts a server without fsync, because the test server's data is disposable. */
+/**
+ * Opens a connection pool to a test database. It accepts a server without fsync, because the test server's data is
+ * disposable.
+ */
 function openTestDatabase(url: string, poolMax: number): Promise<Database> {
   return openDatabase({ url, poolMax, applicationName: 'test', mayBeOff: CRASH_SAFETY_SETTINGS })
 }
@@ -79,7 +85,10 @@ export async function onServer(base: string, use: (client: pg.Client) => Promise
   }
 }
 
-/** Test files run in several processes. One of them creates the template while the others wait. */
+/**
+ * Creates the migrated template database if it does not exist. Test files run in several processes, so one of them
+ * creates it while the others wait.
+ */
 async function ensureTemplate(client: pg.Client, base: string): Promise<void> {
   await client.query('SELECT pg_advisory_lock($1)', [LOCK_KEY])
   const { rowCount } = await client.query('SELECT FROM pg_database WHERE datname = $1', [TEMPLATE])

@@ -4,7 +4,7 @@ import { ApiFailure, call } from './api.js'
 export interface Reply<T> {
   /** The latest successful response. It is kept when a later request fails. */
   readonly data: T | undefined
-  /** When the request for `data` was sent, in milliseconds since the epoch. */
+  /** When the request that returned the latest successful response was sent, in milliseconds since the epoch. */
   readonly at: number
   readonly failure: ApiFailure | undefined
   readonly reload: () => void

@@ -26,7 +26,10 @@ export interface BackupOptions {
   readonly brokers: readonly BackupSource[]
   /** Contents of additional files, by their path in the backup. */
   readonly files: ReadonlyMap<string, Uint8Array>
-  /** Process ids of the supervisors, which could restart brokers. */
+  /**
+   * Process ids of the supervisors (`sluice start` and `sluice broker`), which are paused too so that they cannot
+   * restart a broker.
+   */
   readonly supervisors: readonly number[]
   readonly now: () => number
 }
@@ -48,7 +51,7 @@ interface OpenSource extends BackupSource {
 interface HeldSource extends OpenSource {
   readonly shape: DatabaseShape
   readonly files: readonly OpenFile[]
-  /** Sizes of the files that have already been copied, by path. */
+  /** Original sizes in bytes of the files that were copied while the broker was paused, by path. */
   readonly copied: ReadonlyMap<string, number>
 }
 

@@ -6,14 +6,19 @@ import type { BackupFile } from './manifest.js'
 const CHUNK_BYTES = 1024 * 1024
 const ZEROS = Buffer.alloc(CHUNK_BYTES)
 /**
- * Files that are not backed up: locks, temporary files, the log's disk space reserve, and segments that are not in use
- * yet.
+ * Matches the files that are not backed up: locks, temporary files, the file that reserves disk space for the
+ * write-ahead log, and log segments that are not in use yet.
  */
 const LEFT_OUT = /^\.|\.lock|\.tmp$|^wal-reserve$/
-/** Files that hold a database password. A restored broker writes them again. */
+/**
+ * Matches the files that hold a database password, which are left out of a backup. A restored broker recreates them.
+ */
 const WITH_PASSWORD = /\.password$|^cluster\.json$/
 const SEGMENT = /\.seg$/
-/** The write-ahead log appends to its newest segment, and also writes a marker at the end of the previous segment. */
+/**
+ * Number of write-ahead log segments that can still change. The log appends to its newest segment, and also writes a
+ * marker at the end of the previous segment.
+ */
 const SEGMENTS_IN_USE = 2
 
 /** A broker's file, held open so that it stays readable if the broker deletes it. */
@@ -79,7 +84,7 @@ export async function copyWithoutZeros(from: FileHandle, to: string): Promise<nu
   }
 }
 
-/** Restores a file, including its trailing zeros, and fsyncs it. */
+/** Copies a file out of a backup, appends the trailing zeros that the backup omitted, and fsyncs the copy. */
 export async function putBack(
   from: string,
   to: string,

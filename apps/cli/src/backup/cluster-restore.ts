@@ -38,8 +38,9 @@ const POLL_MS = 200
 const CLUSTER_FILE = 'cluster.json'
 
 /**
- * Restores a backup into a new data directory. The cluster is then started once, on loopback only, to verify it and to
- * make it skip the ids that the original cluster may have assigned after the backup.
+ * Restores a backup into a new data directory. The restored cluster is then started once, on loopback only, to verify
+ * it and to advance its id counters past the ids (of producers and consumers, for example) that the original cluster
+ * may have assigned after the backup.
  * @throws BackupError
  */
 export async function restoreCluster(options: ClusterRestoreOptions): Promise<void> {
@@ -64,7 +65,8 @@ export async function restoreCluster(options: ClusterRestoreOptions): Promise<vo
 }
 
 /**
- * Throws if the original cluster is running, because the two clusters would mistake each other's brokers for their own.
+ * Throws if the cluster that was backed up is still running, because it and the restored cluster would mistake each
+ * other's brokers for their own.
  */
 async function rejectRunning(
   fetchBroker: BrokerFetch,
@@ -148,8 +150,8 @@ async function startOnce(options: ClusterRestoreOptions): Promise<void> {
 }
 
 /**
- * Records the restore in the metadata. This adds it to the audit trail and skips a range of ids, because the original
- * cluster may have assigned the next ids to clients that still use them.
+ * Records the restore in the restored cluster's metadata. This adds an audit event and advances the id counters,
+ * because the original cluster may have assigned the next ids to clients that still use them.
  */
 async function noteRestore(
   { fetchBroker, manifest, start: { settings } }: ClusterRestoreOptions,

@@ -17,7 +17,7 @@ export interface BackupFile {
   readonly path: string
   readonly bytes: number
   readonly sha256: string
-  /** Size of the original file, if its trailing zeros were omitted from the copy. */
+  /** Size in bytes of the original file, if its trailing zeros were omitted from the copy. */
   readonly full_bytes?: number
 }
 
@@ -35,7 +35,10 @@ export async function writeManifest(directory: string, manifest: Manifest): Prom
   await writeDurably(join(directory, FILE_NAME), `${text}\n`)
 }
 
-/** @throws BackupError if the manifest is missing or damaged, or has a newer format */
+/**
+ * Reads the manifest of the backup in a directory.
+ * @throws BackupError if the manifest is missing or damaged, or has a newer format
+ */
 export function readManifest(directory: string): Manifest {
   const path = join(directory, FILE_NAME)
   let text: string
@@ -59,7 +62,8 @@ export function readManifest(directory: string): Manifest {
     throw new BackupError(
       `${path} has format ${format}, which needs a newer version of Sluice: upgrade to restore it`,
     )
-  if (format !== FORMAT || sha256 !== digestOf(manifest)) throw new BackupError(`${path} is damaged`)
+  if (format !== FORMAT || sha256 !== digestOf(manifest))
+    throw new BackupError(`${path} is damaged: its format or checksum is wrong. Use another backup`)
   return manifest as unknown as Manifest
 }
 

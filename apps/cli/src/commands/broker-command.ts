@@ -30,7 +30,7 @@ export interface ExtraBrokerParts {
 
 /**
  * Runs an additional broker next to the cluster of a data directory until `signal` aborts. The broker waits to be added
- * with `POST /broker`. Its port identifies its data directory across restarts.
+ * with `POST /broker`. Its directory is named after its port, so a restart on the same port finds the same data.
  *
  * @param onStart receives a handle that kills the broker immediately
  * @throws StartRejectedError, ProcessStartError or a database error; no process is left running

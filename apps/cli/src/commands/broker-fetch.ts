@@ -5,7 +5,11 @@ import { EnvReader, fetchWithProof, type HttpCall, readCredentials, type Credent
  */
 export type BrokerFetch = (address: string, path: string, call: HttpCall) => Promise<Response>
 
-/** @param env read at the first request, so that an invalid setting fails only the commands that need it */
+/**
+ * Creates the function that sends authenticated HTTP requests directly to brokers.
+ * @param env holds the cluster's credentials. It is read at the first request, so that an invalid setting fails only
+ * the commands that need it.
+ */
 export function brokerFetch(env: NodeJS.ProcessEnv): BrokerFetch {
   let credentials: Credentials | undefined
   return async (address, path, call) => {
@@ -14,7 +18,10 @@ export function brokerFetch(env: NodeJS.ProcessEnv): BrokerFetch {
   }
 }
 
-/** @throws ConfigError */
+/**
+ * Reads the credentials for requests to brokers from the environment.
+ * @throws ConfigError
+ */
 function credentialsOf(env: NodeJS.ProcessEnv): Credentials {
   const reader = new EnvReader(env)
   const credentials = readCredentials(reader)

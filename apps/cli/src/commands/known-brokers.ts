@@ -5,17 +5,26 @@ import { decodeText } from '@sluice/foundation'
 /** A broker that `sluice start` runs. Its files are in the directory `broker-<number>`. */
 export interface KnownBroker {
   readonly number: number
-  /** The broker's id in the cluster. It differs from `number` only if brokers were also added in another way. */
+  /**
+   * The broker's id in the cluster. It differs from the number in the broker's directory name only if other brokers
+   * were added without `sluice start`.
+   */
   readonly id: number
 }
 
 /** The brokers in a data directory that have joined its cluster. */
 export interface KnownBrokers {
-  /** Brokers 1 to this number are the bootstrap members. 0 if the cluster has not been bootstrapped yet. */
+  /**
+   * Number of brokers that created the cluster (the bootstrap members, numbered from 1). 0 if the cluster has not been
+   * bootstrapped yet.
+   */
   readonly bootstrapMemberCount: number
-  /** The brokers that were added after the bootstrap. */
+  /** The brokers that were added after the cluster was created. */
   readonly added: readonly KnownBroker[]
-  /** A number that no broker has ever had as its number or id. */
+  /**
+   * The number for the next new broker. It is higher than every broker id and directory number that the data directory
+   * records.
+   */
   readonly nextNumber: number
 }
 
@@ -64,7 +73,8 @@ export function predatesCredentials(dataDirectory: string, clusterId: string): b
 }
 
 /**
- * @returns undefined if the identity file is missing or unreadable; the broker reports a damaged file when it starts
+ * Reads a broker's identity file, `node.json`.
+ * @returns undefined if the file is missing or unreadable; the broker reports a damaged file when it starts
  */
 function readIdentity(directory: string): Identity | undefined {
   try {

@@ -13,8 +13,8 @@ import { stopCluster } from './stop-command.js'
 import { stopSignals } from '../supervisor/stop-signals.js'
 
 /**
- * Number of stop timeouts that `sluice stop` waits, since load balancers, managers, brokers and PostgreSQL stop in
- * sequence.
+ * `sluice stop` waits for this multiple of the per-process stop timeout, because load balancers, managers, brokers and
+ * PostgreSQL stop in sequence.
  */
 const STOP_STEPS = 6
 
@@ -90,7 +90,9 @@ export function addStopCommand(program: Command, { terminal, guarded }: CommandC
     })
 }
 
-/** Returns the command `sluice broker`, to which the broker administration commands are added. */
+/**
+ * Adds the command `sluice broker`, and returns it so that the broker administration subcommands can be added to it.
+ */
 export function addBrokerCommand(program: Command, { clock, terminal, guarded }: CommandContext): Command {
   return program
     .command('broker')
@@ -152,7 +154,10 @@ function hasTerminal(): boolean {
   return [0, 1, 2].some((descriptor) => isatty(descriptor))
 }
 
-/** Child processes inherit our environment, except for the variables of the IPC channel to our own parent. */
+/**
+ * Returns the environment for child processes: this process's environment, without the variables of the IPC channel to
+ * its own parent.
+ */
 function childEnv(): Record<string, string> {
   return Object.fromEntries(
     Object.entries(process.env).flatMap(([name, value]) =>

@@ -10,11 +10,14 @@ import { describePlan } from '../recovery/plan-text.js'
 import { runningBrokers } from './status-command.js'
 
 export interface RecoverPlanOptions {
-  /** If `brokers` is empty, the brokers that are running from this directory are the survivors. */
+  /**
+   * Data directory of the cluster. If `brokers` is empty, the brokers that are running from this directory count as the
+   * surviving brokers.
+   */
   readonly dataDirectory: string
   /** Addresses of the surviving brokers, such as `127.0.0.1:7001`. */
   readonly brokers: readonly string[]
-  /** Path of the plan file. By default the file is named after the plan's id. */
+  /** Path to which the recovery plan is written. By default the file is named after the plan's id. */
   readonly file: string | undefined
   readonly fetchBroker: BrokerFetch
 }
@@ -51,7 +54,9 @@ export async function recoverPlan({
   ]
 }
 
-/** Never overwrites a file, because it may hold a partly applied plan. */
+/**
+ * Writes a recovery plan to a new file. It never overwrites a file, because that file may hold a partly applied plan.
+ */
 function writePlan(path: string, plan: RecoveryPlan): void {
   try {
     writeFileSync(path, `${JSON.stringify(plan, null, 2)}\n`, { flag: 'wx', flush: true })
@@ -73,7 +78,10 @@ export interface RecoverApplyOptions {
    */
   readonly dataDirectory: string
   readonly file: string
-  /** The plan's id, as confirmation. If it is undefined, the user is prompted in the terminal. */
+  /**
+   * The recovery plan's id, which confirms that the plan should be applied. If it is undefined, the user is prompted in
+   * the terminal.
+   */
   readonly confirm: string | undefined
   readonly operator: string
   readonly say: (line: string) => void

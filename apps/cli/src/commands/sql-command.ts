@@ -69,7 +69,10 @@ export async function runSql(options: SqlOptions): Promise<readonly string[]> {
   }
 }
 
-/** @throws SqlError if the data directory has no such broker */
+/**
+ * Returns the database of the given broker, or of the first broker if no id is given.
+ * @throws SqlError if the data directory has no such broker
+ */
 export function findDatabase({
   dataDirectory,
   brokerId,

@@ -44,11 +44,11 @@ export interface StartParts {
   readonly keepsBrokers?: boolean
   /** Turns access control on permanently. */
   readonly accessControl?: boolean
-  /** True for the verification start that is part of a restore. */
+  /** True if the cluster is started only to verify a restored backup. */
   readonly isRestore?: boolean
-  /** Leaves the default internal ports free for other clusters. */
+  /** Makes brokers and managers use any free ports, which leaves their default ports to other clusters. */
   readonly avoidsUsualPorts?: boolean
-  /** Called when the cluster is ready, instead of printing the usage box. */
+  /** Called when the cluster is ready, instead of printing the banner with its address and example commands. */
   readonly onReady?: () => void
   readonly scripts: ProcessScripts
   readonly baseEnv: Readonly<Record<string, string>>
@@ -123,7 +123,10 @@ export async function runCluster(
   }
 }
 
-/** @throws StartRejectedError if another process has locked the directory, or it is not writable */
+/**
+ * Creates the data directory if necessary, and locks it.
+ * @throws StartRejectedError if another process has locked the directory, or it is not writable
+ */
 function lockDirectory(paths: DataPaths): DataLock {
   try {
     prepareGitIgnore(paths.directory)
@@ -138,7 +141,8 @@ function lockDirectory(paths: DataPaths): DataLock {
 }
 
 /**
- * Returns the processes' environment, with the admin key file if there is one. A key in the settings takes precedence.
+ * Returns the environment for the cluster's processes. It points to the data directory's `admin.key`, which is created
+ * if access control needs it, unless the settings already provide an admin key.
  */
 function withAdminKey(
   { baseEnv, accessControl = false }: StartParts,
@@ -167,7 +171,10 @@ async function noteRemoved(
   }
 }
 
-/** @throws StartRejectedError if the cluster already has more brokers than requested */
+/**
+ * Determines which brokers, managers and load balancers to start, from the settings and the data directory.
+ * @throws StartRejectedError if the cluster already has more brokers than requested
+ */
 function shapeOf({ settings, keepsBrokers }: StartParts, paths: DataPaths, clusterId: string): ClusterShape {
   const known = knownBrokers(paths.directory, clusterId)
   const givenUp = givenUpBrokers(paths.directory, clusterId)
@@ -213,14 +220,17 @@ async function clearLeftovers(state: ClusterState, timeoutMs: number, terminal: 
   await stopLeftovers(left, timeoutMs)
 }
 
-/** The state that all start attempts share. */
+/** The state that is kept while the start of a cluster is retried with other ports. */
 interface RunParts extends StartParts {
   readonly claims: PortClaims
   readonly stateFile: StateFile
   readonly shape: ClusterShape
 }
 
-/** @returns undefined if `signal` aborted before the cluster was ready; all processes have then been stopped */
+/**
+ * Chooses ports and starts the cluster, retrying with new ports if another program takes one.
+ * @returns undefined if `signal` aborted before the cluster was ready; all processes have then been stopped
+ */
 async function startWithPorts(
   parts: RunParts,
   paths: DataPaths,

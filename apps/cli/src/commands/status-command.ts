@@ -41,7 +41,7 @@ export function describeStatus(dataDirectory: string): {
   }
 }
 
-/** Lists the brokers started with `sluice broker`, each of which has its own state file. */
+/** Lists the brokers started with `sluice broker`, each of which has its own `cluster.json`. */
 export function extraBrokers(dataDirectory: string): ProcessEntry[] {
   const serverUrl = readClusterFile(dataPaths(dataDirectory).clusterFile)?.postgresUrl ?? null
   return readdirSync(dataDirectory)

@@ -7,10 +7,13 @@ import { table } from '../terminal/text-table.js'
 type Address = string
 
 export interface VerifyOptions {
-  /** If `brokers` is empty, the brokers running from this directory are verified. */
+  /**
+   * Data directory of the cluster. If `brokers` is empty, the replicas of the brokers running from this directory are
+   * compared.
+   */
   readonly dataDirectory: string
   readonly brokers: readonly Address[]
-  /** Restricts the verification to this topic. */
+  /** Restricts the comparison of replicas to this topic. */
   readonly topic: string | undefined
   readonly fetchBroker: BrokerFetch
 }
@@ -27,7 +30,10 @@ interface RangeResponse {
 }
 
 const STATUS_TIMEOUT_MS = 5_000
-/** Generous, because the leader waits for lagging and unresponsive replicas. */
+/**
+ * Timeout for comparing one offset range across a partition's replicas. It is long, because the leader waits for
+ * lagging and unresponsive replicas.
+ */
 const VERIFY_TIMEOUT_MS = 60_000
 
 interface PartitionStatus {

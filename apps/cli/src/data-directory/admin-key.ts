@@ -19,9 +19,9 @@ export function prepareAdminKey({ adminKey }: DataPaths, isWanted: boolean): boo
 }
 
 /**
- * Returns the admin key of the cluster in a data directory, or `undefined` without access control. As for the managers,
- * the settings take precedence over `admin.key`.
- * @throws Error if the file that a setting names cannot be read
+ * Returns the admin key of the cluster in a data directory, or `undefined` without access control. SLUICE_ADMIN_KEY and
+ * SLUICE_ADMIN_KEY_FILE take precedence over the directory's `admin.key`, as they do for the running cluster.
+ * @throws Error if the file that SLUICE_ADMIN_KEY_FILE names cannot be read
  */
 export function adminKeyOf(
   { adminKey }: Pick<DataPaths, 'adminKey'>,
@@ -35,7 +35,10 @@ export function adminKeyOf(
   return existsSync(adminKey) ? readKeyFile(adminKey) : undefined
 }
 
-/** @throws Error if the file cannot be read */
+/**
+ * Reads an access key from a file.
+ * @throws Error if the file cannot be read
+ */
 export function readKeyFile(path: string): string {
   return decodeText(readFileSync(path)).trim()
 }

@@ -14,30 +14,36 @@ const PROCESS_KINDS = [
 ] as const
 export type ProcessKind = (typeof PROCESS_KINDS)[number]
 
-/** One process of the cluster, as recorded in the state file. */
+/** One process of the cluster, as recorded in `cluster.json`. */
 export interface ProcessEntry {
   readonly name: string
   readonly kind: ProcessKind
   readonly id: number
-  /** Null while the process is not running. */
+  /** The process id, or null while the process is not running. */
   readonly pid: number | null
-  /** Null for a process without a port. */
+  /** The port on which the process listens, or null if it has none. */
   readonly port: number | null
   /** For a broker, the URL of its database. It may contain a password. */
   readonly database?: string
-  /** For a service hosted in the supervisor's process, that process's start time, which guards against pid reuse. */
+  /**
+   * For a service that runs inside the `sluice start --single` process, the start time of that process, which guards
+   * against pid reuse.
+   */
   readonly hostStartedAt?: string
 }
 
 /** The contents of `cluster.json`: the cluster's identity, and the ports and pids of its processes. */
 export interface ClusterState {
   readonly version: 1
-  /** 32 hex digits. */
+  /** The cluster's id: 32 hex digits. */
   readonly clusterId: string
-  /** Host of the public address. */
+  /** Host on which the cluster listens for clients. */
   readonly host: string
   readonly port: number
-  /** URL of the PostgreSQL server on which databases are created. Null until a start has opened the server. */
+  /**
+   * URL of the PostgreSQL server on which the brokers' databases are created. Null until `sluice start` has connected
+   * to the server.
+   */
   readonly postgresUrl: string | null
   readonly processes: readonly ProcessEntry[]
 }
@@ -46,7 +52,10 @@ export function newClusterId(): string {
   return randomBytes(16).toString('hex')
 }
 
-/** Returns undefined if the file does not exist. Throws an error that names the file if it is invalid. */
+/**
+ * Reads `cluster.json`. Returns undefined if the file does not exist, and throws an error that names the file if it is
+ * invalid.
+ */
 export function readClusterFile(path: string): ClusterState | undefined {
   let text: string
   try {
@@ -76,7 +85,10 @@ export function writeClusterFile(path: string, state: ClusterState): void {
   renameSync(draft, path)
 }
 
-/** The text of a state file without database passwords. The next start writes the real connection strings again. */
+/**
+ * Returns the text of `cluster.json` without database passwords, for a backup. The next start writes the real
+ * connection strings again.
+ */
 export function redactedClusterFile(state: ClusterState): string {
   const processes = state.processes.map((entry) =>
     entry.database === undefined ? entry : { ...entry, database: redactedUrl(entry.database) },
@@ -129,7 +141,7 @@ function toRecord(value: unknown, what: string): Readonly<Record<string, unknown
   return value as Readonly<Record<string, unknown>> & ClusterFields
 }
 
-/** The fields of the state file before validation. */
+/** The fields of `cluster.json` before validation. */
 interface ClusterFields {
   readonly version?: unknown
   readonly clusterId?: unknown

@@ -29,7 +29,10 @@ export class DataLock {
     this.#text = text
   }
 
-  /** @throws LockHeldError if a running process holds the lock */
+  /**
+   * Acquires the lock file for this process.
+   * @throws LockHeldError if a running process holds the lock
+   */
   static take(path: string): DataLock {
     mkdirSync(dirname(path), { recursive: true })
     const own: Holder = { pid: process.pid, startedAt: processStartedAt(process.pid) ?? '' }

@@ -21,12 +21,15 @@ import {
 } from './plan.js'
 
 const RETRY_MS = 250
-/** Timeout of each step, which must allow for leader elections and for metadata changes to reach the brokers. */
+/**
+ * Timeout of each step of a forced recovery, which must allow for leader elections and for metadata changes to reach
+ * the brokers.
+ */
 const STEP_MS_MAX = 60_000
 
 export interface ApplyOptions {
   readonly plan: RecoveryPlan
-  /** The plan id that the operator entered as confirmation. */
+  /** The recovery plan's id, as the operator entered it to confirm the plan. */
   readonly confirm: string
   /** The operator's name, for the audit trail. */
   readonly operator: string
@@ -59,7 +62,7 @@ export async function applyPlan(options: ApplyOptions): Promise<void> {
   await recovery.end()
 }
 
-/** Verifies that the whole plan still matches the cluster before anything is changed. */
+/** Verifies that the whole recovery plan still matches the cluster, before anything is changed. */
 async function check(plan: RecoveryPlan, brokers: BrokerClient): Promise<void> {
   const views: RecoveryView[] = []
   const problems: string[] = []
@@ -92,7 +95,10 @@ class Recovery {
     this.#brokers = brokers
   }
 
-  /** Forces the planned voters on the Raft groups, and waits until each group has a leader among the survivors. */
+  /**
+   * Forcibly replaces the voters of each Raft group with those in the recovery plan, and waits until each Raft group
+   * has elected a surviving broker as its leader.
+   */
   async force(groups: readonly GroupPlan[]): Promise<void> {
     const { plan } = this.#options
     const end = performance.now() + STEP_MS_MAX
@@ -154,7 +160,10 @@ class Recovery {
       )
   }
 
-  /** @param waits receives the Raft groups that the broker cannot recover yet, each with the reason */
+  /**
+   * Tells one broker to force the planned voters on the given Raft groups.
+   * @param waits receives the Raft groups that the broker cannot recover yet, each with the reason
+   */
   async #order(address: string, groups: readonly GroupPlan[], waits: Map<number, string>): Promise<void> {
     const { plan, confirm } = this.#options
     for (let i = 0; i < groups.length; i += RECOVERY_GROUPS_MAX) {
@@ -176,7 +185,10 @@ class Recovery {
     }
   }
 
-  /** Sends a step to the metadata leader, retrying while the leader changes or is not ready. */
+  /**
+   * Sends one step of the recovery to the leader of the metadata Raft group, to be recorded. Retries while the leader
+   * changes or is not ready.
+   */
   async #atLeader(step: RecordRequest['step']): Promise<void> {
     const { plan } = this.#options
     const body = { format: RECOVERY_FORMAT, plan_id: plan.id, cluster_id: plan.cluster_id, step }
@@ -216,7 +228,10 @@ function describe({ group_id, name }: GroupPlan, waits: ReadonlyMap<number, stri
   return reason === undefined ? name : `${name} (${reason})`
 }
 
-/** Finds partitions without a quorum that the plan missed, because their creation was not yet known to be committed. */
+/**
+ * Finds partitions without a quorum that the recovery plan missed, because their creation was not yet known to be
+ * committed when the plan was made.
+ */
 export function withoutMajority(
   { lost, partitions, gone }: RecoveryPlan,
   views: readonly RecoveryView[],
@@ -230,7 +245,7 @@ export function withoutMajority(
   return [...more]
 }
 
-/** Returns the id of the survivor that reports itself as the leader of a Raft group. */
+/** Returns the id of the surviving broker that reports itself as the leader of a Raft group. */
 function leaderOf(name: string, views: readonly RecoveryView[]): number | undefined {
   return views.find(({ broker_id, groups }) =>
     groups.some((group) => group.name === name && group.leader === broker_id),

@@ -24,12 +24,18 @@ export class BrokerClient {
     this.#fetch = fetchBroker
   }
 
-  /** @throws BrokerRejection, or Error if the broker does not respond */
+  /**
+   * Fetches a broker's report on its Raft groups and on the other brokers, from which a recovery is planned.
+   * @throws BrokerRejection, or Error if the broker does not respond
+   */
   async view(address: string): Promise<RecoveryView> {
     return (await this.call(address, '/recovery')) as unknown as RecoveryView
   }
 
-  /** @throws BrokerRejection, or Error if the broker does not respond */
+  /**
+   * Sends a request to one broker, as a POST if there is a body, and returns the JSON response.
+   * @throws BrokerRejection, or Error if the broker does not respond
+   */
   async call(address: string, path: string, body?: unknown): Promise<Record<string, unknown>> {
     const response = await this.#fetch(address, path, {
       ...(body === undefined
@@ -51,8 +57,8 @@ export class BrokerClient {
   }
 
   /**
-   * Whether this broker responds at the address. A broker that demands the cluster secret cannot be identified, and
-   * counts too.
+   * Whether the broker with this cluster id and broker id responds at the address. Also true for any broker that
+   * demands the cluster secret, because its ids cannot be checked.
    */
   async responses(
     address: string,

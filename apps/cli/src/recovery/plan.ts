@@ -2,9 +2,15 @@ import { createHash } from 'node:crypto'
 import type { GroupOrder, GroupView, RecoveryView } from '@sluice/contracts'
 import { bestSurvivor, lastTermOf, type NodeId, type SurvivorLog } from '@sluice/raft'
 
-/** Added to the term, so that the new term exceeds any term that a lost broker may have reached. */
+/**
+ * Added to the Raft term in a forced recovery, so that the new term exceeds any term that a lost broker may have
+ * reached.
+ */
 const TERMS_SKIPPED = 1_000_000
-/** Added to the move id, so that the new id exceeds that of any replica move that the lost brokers may have started. */
+/**
+ * Added to a partition's replica move counter in a forced recovery, so that it exceeds the id of any replica move that
+ * the lost brokers may have started.
+ */
 const MOVES_SKIPPED = 1000
 
 export const METADATA = 'metadata'
@@ -15,7 +21,7 @@ export class RecoveryError extends Error {
   override readonly name = 'RecoveryError'
 }
 
-/** A surviving broker's address and recovery state. */
+/** A surviving broker's address, and its report on its Raft groups and on the other brokers. */
 export interface Survivor {
   readonly address: string
   readonly view: RecoveryView
@@ -34,16 +40,16 @@ interface SurvivingReplica {
 
 /** The recovery plan for one Raft group that can no longer elect a leader. */
 export interface GroupPlan extends GroupOrder {
-  /** The broker whose log the other survivors adopt. */
+  /** Id of the broker whose Raft log the other surviving replicas adopt. */
   readonly chosen: number
-  /** The members before the recovery. */
+  /** Ids of the brokers that are members of the Raft group before the recovery. */
   readonly members: readonly number[]
   readonly survivors: readonly SurvivingReplica[]
   /** Description of the possible data loss. */
   readonly loss: string
 }
 
-/** A partition without a quorum that this plan does not recover. */
+/** A partition without a quorum that the recovery plan does not recover. */
 interface LeftOut {
   readonly group_id: number
   readonly name: string
@@ -53,9 +59,11 @@ interface LeftOut {
 
 export interface RecoveryPlan {
   readonly format: number
-  /** A prefix of the checksum, which the operator enters as confirmation. */
+  /** The recovery plan's id: a prefix of its checksum, which the operator enters as confirmation. */
   readonly id: string
-  /** SHA-256 of the fields below. */
+  /**
+   * SHA-256 of the recovery plan's fields other than `format`, `id` and `checksum`, which detects an edited plan file.
+   */
   readonly checksum: string
   readonly made_at: string
   readonly cluster_id: string
@@ -65,12 +73,15 @@ export interface RecoveryPlan {
     readonly node_uuid: string
   }[]
   readonly lost: readonly { readonly broker_id: number; readonly address: string }[]
-  /** Null if the metadata still has a quorum. */
+  /** How the metadata Raft group is recovered. Null if it still has a quorum. */
   readonly metadata: GroupPlan | null
   readonly partitions: readonly GroupPlan[]
   /** Partitions without a usable surviving replica. */
   readonly gone: readonly LeftOut[]
-  /** Partitions that a survivor can open only after this plan is applied. They need another plan. */
+  /**
+   * Partitions whose replica a surviving broker can open only after this recovery plan is applied. They need a second
+   * plan.
+   */
   readonly later: readonly LeftOut[]
   /** Number of partitions that still have a quorum. */
   readonly untouched: number
@@ -82,7 +93,10 @@ interface Holder {
   readonly log: SurvivorLog
 }
 
-/** @throws RecoveryError if there is nothing to recover, or if it is too early to tell */
+/**
+ * Creates the plan for recovering from a loss of quorum, from the reports of the surviving brokers.
+ * @throws RecoveryError if there is nothing to recover, or if it is too early to tell
+ */
 export function makePlan(survivors: readonly Survivor[], now: Date): RecoveryPlan {
   const views = survivors.map(({ view }) => view)
   const first = views[0]
@@ -138,7 +152,7 @@ function checksumOf(rest: object): string {
 }
 
 /**
- * Parses a plan file and verifies its checksum.
+ * Parses a recovery plan file and verifies its checksum.
  * @throws RecoveryError
  */
 export function parsePlan(text: string): RecoveryPlan {
@@ -159,7 +173,10 @@ export function parsePlan(text: string): RecoveryPlan {
   return { later: [], ...plan }
 }
 
-/** Lists how the cluster has changed since the plan was created. The plan may be applied only if the list is empty. */
+/**
+ * Lists how the cluster has changed since a recovery plan was created. The plan may be applied only if the list is
+ * empty.
+ */
 export function misfits(plan: RecoveryPlan, views: readonly RecoveryView[]): readonly string[] {
   const problems: string[] = []
   const byId = new Map(views.map((view) => [view.broker_id, view]))
@@ -184,12 +201,15 @@ export function misfits(plan: RecoveryPlan, views: readonly RecoveryView[]): rea
   return problems
 }
 
-/** Returns the Raft groups that a plan recovers, with the metadata first. */
+/** Returns the Raft groups that a recovery plan recovers, with the metadata Raft group first. */
 export function groupsOf({ metadata, partitions }: RecoveryPlan): readonly GroupPlan[] {
   return metadata === null ? partitions : [metadata, ...partitions]
 }
 
-/** Whether the chosen broker has already applied the plan to this Raft group. */
+/**
+ * Whether the recovery plan has already been applied to this Raft group, on the broker whose log the other replicas
+ * adopt.
+ */
 export function isForced({ chosen, group_id, term }: GroupPlan, views: Iterable<RecoveryView>): boolean {
   for (const { broker_id, groups } of views)
     if (broker_id === chosen) return groups.some((group) => group.group_id === group_id && group.term >= term)
@@ -265,7 +285,7 @@ function decide(
   }
 }
 
-/** Returns the usable replicas of a Raft group, on the survivors that are its members. */
+/** Returns the usable replicas of a Raft group, on the surviving brokers that are its members. */
 function holdersOf(views: readonly RecoveryView[], name: string): readonly Holder[] {
   return views.flatMap(({ broker_id: brokerId, groups }) =>
     groups.flatMap((group) => {
@@ -315,7 +335,7 @@ function isUnnamed(views: readonly RecoveryView[], groupId: number): boolean {
   )
 }
 
-/** Returns the survivor with the most up-to-date metadata log. */
+/** Returns the report of the surviving broker that has the most up-to-date Raft log of the cluster metadata. */
 function informed(views: readonly RecoveryView[]): RecoveryView {
   const best = bestSurvivor(holdersOf(views, METADATA).map(({ log }) => log))
   const found = views.find(({ broker_id }) => broker_id === best?.node)
@@ -354,8 +374,8 @@ function checkSettled(views: readonly RecoveryView[], name: string): void {
 }
 
 /**
- * Throws unless the Raft group has been leaderless for long enough. A leader does not notice immediately that it has
- * lost its quorum, so a leader is no proof of a quorum.
+ * Throws unless the Raft group has been leaderless for long enough to justify a forced recovery. A leader does not
+ * notice immediately that it has lost its quorum, so a reported leader is no proof of a quorum.
  */
 function checkQuiet(views: readonly RecoveryView[], holders: readonly Holder[]): void {
   for (const { brokerId, group } of holders) {
@@ -371,7 +391,10 @@ function checkQuiet(views: readonly RecoveryView[], holders: readonly Holder[]):
   }
 }
 
-/** Whether each voter set of a (possibly joint) configuration has a majority without the lost brokers. */
+/**
+ * Whether a Raft group still has a majority of voters without the lost brokers. During a membership change (joint
+ * consensus), both voter sets need one.
+ */
 export function hasMajority(halves: readonly (readonly number[])[], lost: readonly number[]): boolean {
   return halves.every(
     (voters) => voters.length === 0 || voters.filter((id) => !lost.includes(id)).length * 2 > voters.length,

@@ -8,7 +8,7 @@ import { installedPath } from '../installation.js'
 const STATEMENT =
   /^[^\S\n]*(?:export[^\S\n]+)?([\w.-]+)[^\S\n]*=([^\S\n]*(?:"[^"]*"|'[^']*'|`[^`]*`)?[^\n]*)/gm
 
-/** `.env.example` lists every setting. A test checks it against the source code. */
+/** Path of `.env.example`, which lists every setting. A test checks that list against the source code. */
 const EXAMPLE = installedPath('.env.example')
 
 const PREFIX = /^(SLUICE|BROKER|WRITE_MANAGER|READ_MANAGER|LOAD_BALANCER)_/
@@ -50,7 +50,10 @@ interface EnvFile {
   readonly ignored: readonly string[]
 }
 
-/** @throws Error if the file cannot be read or a value is not valid text */
+/**
+ * Reads and parses a settings file such as `.env`. A missing file has no settings.
+ * @throws Error if the file cannot be read or a value is not valid text
+ */
 function readEnvFile(path: string, known: ReadonlySet<string>, isShared: boolean): EnvFile {
   const stats = statSync(path, { throwIfNoEntry: false })
   if (stats === undefined) return { settings: new Map(), ignored: [] }
@@ -104,7 +107,10 @@ export function nameMistake(name: string, known = knownSettings()): string | und
     : undefined
 }
 
-/** Returns the names of all settings. Without `.env.example` the set is empty, and no name is reported. */
+/**
+ * Returns the names of all settings, from `.env.example`. If that file is missing, the set is empty, which turns off
+ * the warnings about misspelt settings.
+ */
 function knownSettings(): ReadonlySet<string> {
   if (statSync(EXAMPLE, { throwIfNoEntry: false }) === undefined) return new Set()
   const example = readFileSync(EXAMPLE, 'utf8')

@@ -17,13 +17,17 @@ export interface ClusterSettings {
   /** Runs the load balancer, the managers and the brokers in one process. */
   readonly isSingle?: boolean
   /**
-   * Cache of initialised PostgreSQL directories for new clusters. Without it, each runs `initdb` and the migrations.
+   * Directory that caches initialised PostgreSQL data directories for new clusters. Without it, each new cluster runs
+   * `initdb` and the migrations.
    */
   readonly cacheDirectory?: string | undefined
   readonly brokerCount: number
   readonly readManagerCount: number
   readonly writeManagerCount: number
-  /** The first load balancer listens on `port`, and the others on the following ports if those are free. */
+  /**
+   * Number of load balancers. The first listens on the public port, and the others on the following ports if those are
+   * free.
+   */
   readonly loadBalancerCount: number
   /** URLs of existing PostgreSQL servers. If empty, the embedded server is used. */
   readonly databaseUrls: readonly string[]
@@ -49,7 +53,10 @@ export interface SettingsFlags {
   readonly dataDir?: string
 }
 
-/** @throws ConfigError that lists every invalid setting */
+/**
+ * Reads the settings from the environment, overridden by the command-line flags.
+ * @throws ConfigError that lists every invalid setting
+ */
 export function readSettings(env: NodeJS.ProcessEnv, flags: SettingsFlags): ClusterSettings {
   const reader = new EnvReader({
     ...env,

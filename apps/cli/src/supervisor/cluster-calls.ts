@@ -3,10 +3,13 @@ import { INTERNAL_HOST } from './cluster-plan.js'
 
 const RETRY_MS = 250
 const CALL_TIMEOUT_MS = 10_000
-/** Timeout of best-effort requests. */
+/** Timeout of requests to the cluster whose failure is ignored. */
 const LOOK_TIMEOUT_MS = 1000
 
-/** The port of a write manager, and the access key for it. The key is `undefined` without access control. */
+/**
+ * The port of a write manager (the service that handles publishing and administration), and the access key for requests
+ * to it. The key is `undefined` without access control.
+ */
 export interface Manager {
   readonly port: number
   readonly key: string | undefined
@@ -56,7 +59,7 @@ export async function addBroker(
   }
 }
 
-/** The cluster rejected the broker with a non-retriable error. */
+/** The cluster rejected the request to add a broker, with a non-retriable error. */
 class AddRejectedError extends Error {
   override readonly name = 'AddRefusedError'
 }

@@ -14,16 +14,16 @@ export interface ProcessScripts {
 export interface ClusterShape {
   readonly clusterId: string
   readonly dataDirectory: string
-  /** Host of the public address. */
+  /** Host on which the cluster listens for clients. */
   readonly host: string
   readonly port: number
-  /** Number of bootstrap members, which are numbered from 1. */
+  /** Number of brokers that create the cluster (the bootstrap members), which are numbered from 1. */
   readonly brokerCount: number
   /** Ids of the brokers that were permanently removed or evicted. */
   readonly givenUp?: ReadonlySet<number>
-  /** Brokers that were added after the bootstrap. */
+  /** Brokers that were added after the cluster was created. */
   readonly added?: readonly KnownBroker[]
-  /** Numbers of the new brokers that are still to be added. */
+  /** Numbers of the new brokers (as in `broker-4`) that are added to the cluster once it is running. */
   readonly joining?: readonly number[]
   readonly readManagerCount: number
   readonly writeManagerCount: number
@@ -35,7 +35,10 @@ export interface ClusterShape {
  */
 export const INTERNAL_HOST = '127.0.0.1'
 
-/** The first instance has no number in its name, so it keeps its port and log file when instances are added. */
+/**
+ * Returns a write manager's process name. The first instance has no number in its name, so it keeps its port and log
+ * file when instances are added.
+ */
 const writeManagerName = (id: number): string => (id === 1 ? 'write-manager' : `write-manager-${id}`)
 const loadBalancerName = (id: number): string => (id === 1 ? 'load-balancer' : `load-balancer-${id}`)
 export const brokerName = (number: number): string => `broker-${number}`
@@ -43,7 +46,9 @@ const readManagerName = (id: number): string => `read-manager-${id}`
 
 const ids = (count: number): number[] => Array.from({ length: count }, (_, index) => index + 1)
 
-/** Returns the numbers of all bootstrap, added and joining brokers. */
+/**
+ * Returns the numbers of all brokers: those that created the cluster, those added later, and those still to be added.
+ */
 export function brokerNumbers({ brokerCount, added = [], joining = [] }: ClusterShape): number[] {
   return [...ids(brokerCount), ...added.map(({ number }) => number), ...joining]
 }
@@ -86,7 +91,10 @@ function loadBalancerPorts(shape: ClusterShape, ports: ReadonlyMap<string, numbe
   )
 }
 
-/** Plans the managers and load balancers. They can start before the brokers, and then wait for them. */
+/**
+ * Returns the launch configuration of each write manager, read manager and load balancer. These processes can start
+ * before the brokers, and then wait for them.
+ */
 export function planFront(
   shape: ClusterShape,
   ports: ReadonlyMap<string, number>,
@@ -157,7 +165,10 @@ export function planFront(
   ]
 }
 
-/** Plans the bootstrap members, the brokers that were added later, and the brokers that are still to be added. */
+/**
+ * Returns the launch configuration of each broker: those that created the cluster, those added later, and those still
+ * to be added.
+ */
 export function planBrokers(
   shape: ClusterShape,
   ports: ReadonlyMap<string, number>,
@@ -202,13 +213,17 @@ export function planBrokers(
 }
 
 /**
- * Clears the bootstrap settings. The broker reads its identity from its data directory, or has none until it is added.
+ * Environment overrides that clear the bootstrap settings, for a broker that joins an existing cluster. That broker
+ * reads its identity from its data directory, or has none until it is added.
  */
 const NO_BOOTSTRAP = { SLUICE_CLUSTER_ID: '', SLUICE_BOOTSTRAP_BROKERS: '', BROKER_ID: '', BROKER_PEERS: '' }
-/** A broker is not ready until it has been added, so wait only for liveness. */
+/**
+ * The health endpoint that is polled for a broker that waits to be added. It checks only liveness, because a broker is
+ * not ready until it has been added.
+ */
 const WAITING_PATH = '/health/live'
 
-/** Plans a broker that waits to be added with `POST /broker`. */
+/** Returns the launch configuration of a broker that waits to be added with `POST /broker`. */
 export function planExtraBroker(
   cluster: { readonly clusterId: string; readonly dataDirectory: string },
   broker: { readonly port: number; readonly databaseUrl: string },

@@ -27,7 +27,9 @@ import type { Terminal } from '../terminal/terminal.js'
 
 export interface ClusterParts {
   readonly shape: ClusterShape
-  /** Whether the cluster has run before. If so, the other brokers start even if one cannot. */
+  /**
+   * Whether the cluster has run before. If so, one broker that fails to start does not fail the start of the cluster.
+   */
   readonly isExisting: boolean
   readonly ports: ReadonlyMap<string, number>
   readonly scripts: ProcessScripts
@@ -41,7 +43,7 @@ export interface ClusterParts {
   readonly times: ProcessTimes
   readonly terminal: Terminal
   readonly clock: Clock
-  /** Saves the state for later starts. */
+  /** Saves the list of processes and the PostgreSQL URL in `cluster.json`, for later starts. */
   readonly save: (processes: readonly ProcessEntry[], postgresUrl: string | null) => void
 }
 
@@ -204,7 +206,7 @@ export class Cluster implements ProcessListener {
 
   /**
    * Returns the time from which a process's start timeout counts. Managers and load balancers do not time out while
-   * they wait for PostgreSQL and the brokers, because those have their own timeouts and more specific errors.
+   * they wait for PostgreSQL and the brokers, which have their own timeouts and more specific errors.
    */
   #progressFor({ plan }: ManagedProcess): number {
     const hasFailed = [...this.#failed].some(({ plan: { kind } }) => kind === 'broker')
@@ -212,7 +214,10 @@ export class Cluster implements ProcessListener {
     return waits ? this.#parts.clock.monotonic() : this.#progress.at
   }
 
-  /** @returns false if the process failed, but the cluster can continue with the others of its kind */
+  /**
+   * Starts one process and waits until it is ready.
+   * @returns false if the process failed, but the cluster can continue with the other processes of its kind
+   */
   async #startOne(one: ManagedProcess): Promise<boolean> {
     const { kind, name } = one.plan
     try {

@@ -5,7 +5,10 @@ import { databaseUrl, redactedUrl } from './database-url.js'
 
 /** The PostgreSQL server or servers that hold the brokers' databases. */
 export interface DatabaseServer {
-  /** URL of the server on which additional databases are created. It is saved in the state file. */
+  /**
+   * URL of the PostgreSQL server on which the databases of additional brokers are created. It is saved in
+   * `cluster.json`.
+   */
   readonly url: string
   /** Pid of the embedded server. Null for an external server, and while the embedded one is down. */
   readonly pid: number | null

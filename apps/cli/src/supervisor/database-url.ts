@@ -13,7 +13,7 @@ export function databaseName(connectionString: string): string {
   return decodeURIComponent(new URL(connectionString).pathname.slice(1))
 }
 
-/** Gives a connection string the credentials of `serverUrl`, if both name the same server. */
+/** Returns a connection string with its credentials replaced by those of `serverUrl`, if both name the same server. */
 export function withCredentialsOf(serverUrl: string, connectionString: string): string {
   const isSameServer = URL.parse(connectionString)?.host === new URL(serverUrl).host
   return isSameServer ? databaseUrl(serverUrl, databaseName(connectionString)) : connectionString
@@ -36,8 +36,9 @@ export function redactedUrl(connectionString: string): string {
 }
 
 /**
- * An unescaped `/`, `?` or `#` in a password ends the host early, so that the rest of the password follows it. A wrong separator
- * makes `password=` part of the path or of another parameter.
+ * Whether a part of a URL after the host may contain a password. An unescaped `/`, `?` or `#` in a password ends the
+ * host early, so that the rest of the password follows the host. A wrong separator makes `password=` part of the path
+ * or of another parameter.
  */
 function mayHoldPassword(part: string): boolean {
   return (part.includes('@') && !part.startsWith('user=')) || /password=/i.test(part)

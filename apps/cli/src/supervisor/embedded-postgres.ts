@@ -13,7 +13,7 @@ import type { Terminal } from '../terminal/terminal.js'
 export interface EmbeddedPostgresOptions {
   readonly dataDirectory: string
   readonly logFile: string
-  /** The server's previous port. A free port is used if it is taken. */
+  /** The port that PostgreSQL used last time. If that port is taken, a free port is used instead. */
   readonly port: number | undefined
   readonly durable: boolean
   readonly template: PostgresTemplate | undefined
@@ -29,7 +29,10 @@ export class EmbeddedPostgres implements DatabaseServer {
   readonly #options: EmbeddedPostgresOptions
   readonly #stopping = new AbortController()
   readonly #keeping: Promise<void>
-  /** The port and password must survive restarts, because the brokers have both in their settings. */
+  /**
+   * The port of the PostgreSQL server. Like the password, it must stay the same across restarts, because the brokers
+   * have both in their settings.
+   */
   readonly #port: number
   readonly #password: string
   #server: PostgresServer | undefined
@@ -45,7 +48,10 @@ export class EmbeddedPostgres implements DatabaseServer {
 
   readonly url: string
 
-  /** @throws PostgresStartError */
+  /**
+   * Starts the bundled PostgreSQL server.
+   * @throws PostgresStartError
+   */
   static async start(options: EmbeddedPostgresOptions): Promise<EmbeddedPostgres> {
     return new EmbeddedPostgres(options, await launchOnUsualPort(options))
   }

@@ -7,9 +7,9 @@ import { dataPaths } from '../data-directory/data-paths.js'
 const FILE_NAME = 'given-up.json'
 
 /**
- * Returns the ids of the brokers that were evicted by a recovery or removed. The cluster rejects them permanently, so
- * they are not started.
- * @throws Error that names the file if it is invalid
+ * Returns the ids of the brokers that were removed, or evicted by a forced recovery. The cluster rejects these brokers
+ * permanently, so they are not started.
+ * @throws Error if `given-up.json`, which lists them, is invalid
  */
 export function givenUpBrokers(dataDirectory: string, clusterId: string): ReadonlySet<number> {
   const file = join(dataDirectory, FILE_NAME)
@@ -30,7 +30,10 @@ export function givenUpBrokers(dataDirectory: string, clusterId: string): Readon
   }
 }
 
-/** Records brokers as permanently gone. Does nothing if the data directory does not belong to this cluster. */
+/**
+ * Records brokers as permanently removed or evicted, so that they are not started again. Does nothing if the data
+ * directory does not belong to this cluster.
+ */
 export function noteGivenUp(dataDirectory: string, clusterId: string, brokers: readonly number[]): void {
   if (readClusterFile(dataPaths(dataDirectory).clusterFile)?.clusterId !== clusterId) return
   const all = [...new Set([...givenUpBrokers(dataDirectory, clusterId), ...brokers])].sort((a, b) => a - b)

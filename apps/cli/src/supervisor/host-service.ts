@@ -5,7 +5,8 @@ import type { Launcher } from './launcher.js'
 import type { ProcessPlan } from './process-plan.js'
 
 /**
- * The same start functions that `apps/<kind>` runs. They are imported lazily, because only `start --single` needs them.
+ * Loads the start function of each kind of service, the same one that its standalone process runs. The imports are
+ * lazy, because only `sluice start --single` needs them.
  */
 const SERVICES: Readonly<
   Record<ProcessPlan['kind'], () => Promise<{ readonly startService: StartService }>>

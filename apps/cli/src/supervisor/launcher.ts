@@ -1,10 +1,10 @@
 import type { ProcessPlan } from './process-plan.js'
 
-/** One run of a broker, a manager or a load balancer. */
+/** A started broker, manager or load balancer, from its launch until it exits. */
 export interface ServiceRun {
-  /** `undefined` when no process could be created. */
+  /** The process id, or `undefined` if no process could be created. */
   readonly pid: number | undefined
-  /** Resolves when the run has ended, with a phrase that says how, such as `exited with code 1`. */
+  /** Resolves when the service has exited, with a phrase that says how, such as `exited with code 1`. */
   readonly ended: Promise<string>
   /**
    * False while the service is known not to be listening, so that any response on its port would come from another

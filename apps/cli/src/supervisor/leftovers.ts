@@ -4,8 +4,8 @@ import { processMarks } from './process-plan.js'
 import { signalProcess, waitUntilGone } from './signal-process.js'
 
 /**
- * Whether a process in the state file is still running. Pids can be reused, so a forked service counts only if its
- * command line has this cluster's markers.
+ * Whether a process listed in `cluster.json` is still running. Pids can be reused, so a forked service counts only if
+ * its command line has this cluster's `--cluster` and `--name` arguments.
  */
 export function stillRuns(clusterId: string, { kind, name, pid, hostStartedAt }: ProcessEntry): boolean {
   const state = pid === null ? undefined : processState(pid)
@@ -17,8 +17,8 @@ export function stillRuns(clusterId: string, { kind, name, pid, hostStartedAt }:
 }
 
 /**
- * Lists the processes of an earlier run that outlived their supervisor. A leftover PostgreSQL server is handled when it
- * starts.
+ * Lists the processes that outlived the `sluice start` that launched them. PostgreSQL is not listed: a leftover server
+ * is handled when PostgreSQL is next started.
  */
 export function leftovers(state: ClusterState): ProcessEntry[] {
   return state.processes.filter(

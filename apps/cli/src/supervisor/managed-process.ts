@@ -14,7 +14,7 @@ export class ProcessStartError extends Error {
   override readonly name = 'ProcessStartError'
   readonly processName: string
   readonly lastLines: readonly string[]
-  /** True if the process exited, false if it timed out or was stopped. */
+  /** True if the process exited during startup, false if its startup timed out or was cancelled. */
   readonly hasEnded: boolean
 
   constructor(processName: string, reason: string, lastLines: readonly string[], hasEnded = false) {
@@ -49,9 +49,7 @@ export interface ProcessTimes {
   readonly restartDelayMs: number
 }
 
-/**
- * A service that is restarted whenever it exits. It runs in a child process or, if its plan says so, in this process.
- */
+/** A service that is restarted whenever it exits. It runs in a child process or, with `--single`, in this process. */
 export class ManagedProcess {
   readonly plan: ProcessPlan
   readonly #times: ProcessTimes
@@ -74,7 +72,7 @@ export class ManagedProcess {
     this.#restartDelay = new RestartDelay(times.restartDelayMs)
   }
 
-  /** The pid of the current run, if any. */
+  /** The process id, or undefined while the service is not running. */
   get pid(): number | undefined {
     return this.#run?.pid
   }

@@ -10,7 +10,7 @@ export class PortClaims {
   readonly #directory: string
   readonly #claims = new Map<number, DataLock>()
 
-  /** @param directory holds the lock files, and must be the same for all clusters */
+  /** @param directory holds one lock file per reserved port, and must be the same for all clusters on this machine */
   constructor(directory = join(tmpdir(), `sluice-ports-${process.getuid?.() ?? 0}`)) {
     this.#directory = directory
   }

@@ -17,8 +17,8 @@ export interface PortWish {
 }
 
 /**
- * Port 0 lets the operating system choose. It is tried several times, because another cluster may have reserved the
- * chosen port.
+ * The ports to try when no preferred port is free. Port 0 lets the operating system choose. It is listed several times,
+ * because another cluster may have reserved the chosen port.
  */
 const ANY_PORT: readonly number[] = [0, 0, 0, 0, 0]
 
@@ -82,7 +82,7 @@ function candidates({ preferred, range }: PortWish): readonly number[] {
   return [...preferred.filter((port) => port >= first && port <= last), ...all]
 }
 
-/** @returns the listening server, or the error code */
+/** Tries to bind a port. Returns the listening server, or the error code. */
 function tryListen(host: string, port: number): Promise<Server | string> {
   return new Promise((resolve) => {
     const server = createServer()

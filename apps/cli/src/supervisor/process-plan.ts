@@ -8,7 +8,7 @@ export interface ProcessPlan {
   readonly id: number
   readonly host: string
   readonly port: number
-  /** True when it runs inside the supervisor's process, as with `--single`. */
+  /** True if the service runs inside the `sluice start` process, as with `--single`. */
   readonly isHosted?: boolean
   /** Absolute path of the JavaScript file to run. */
   readonly script: string
@@ -27,7 +27,7 @@ export function processMarks(clusterId: string, name: string): readonly string[]
   return [`--cluster=${clusterId}`, `--name=${name}`]
 }
 
-/** Returns the state file entry for a process. */
+/** Returns the entry for a process in `cluster.json`. */
 export function entryOf(
   { name, kind, id, port, env, isHosted }: ProcessPlan,
   pid: number | undefined,

@@ -16,10 +16,10 @@ export function nodeArguments(kind: string, v8Version = process.versions.v8): re
 }
 
 /**
- * Tunes garbage collection. New buffers count towards the limit at which V8 collects the old generation, and V8 sets
- * that limit only slightly above a slowly growing heap. A process that handles large batches would spend up to two
- * thirds of its time in GC. A broker's heap grows with its partitions, so its limit is a multiple of the heap size, and
- * a smaller young generation offsets the extra memory.
+ * Returns the V8 flags that tune garbage collection for a service. New buffers count towards the limit at which V8
+ * collects the old generation, and V8 sets that limit only slightly above a slowly growing heap, so a process that
+ * handles large batches would spend up to two thirds of its time in GC. A broker's heap grows with its partitions, so
+ * its limit is set to a multiple of the heap size, and a smaller young generation offsets the extra memory.
  */
 function heapArguments(kind: string): readonly string[] {
   return kind === 'broker'

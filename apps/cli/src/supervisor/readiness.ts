@@ -9,7 +9,8 @@ export interface ReadyTarget {
 }
 
 /**
- * Resolves with `true` if the target responds with 200 within `timeoutMs`, or else with the reason why it is not ready.
+ * Requests a process's readiness endpoint. Resolves with `true` if it responds with 200 within `timeoutMs`, or else
+ * with the reason why the process is not ready.
  */
 export function readiness(target: ReadyTarget, timeoutMs: number): Promise<true | string> {
   return new Promise((resolve) => {

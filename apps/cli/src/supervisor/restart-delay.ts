@@ -1,6 +1,6 @@
 import { backoffMs } from '@sluice/foundation'
 
-/** The backoff is reset after a process has run for this long. */
+/** The restart backoff is reset after a process has run for this long. */
 const settledAfterMs = 10_000
 const delayMsMax = 30_000
 
@@ -9,12 +9,15 @@ export class RestartDelay {
   readonly #firstMs: number
   #restarts = 0
 
-  /** @param firstMs the initial delay */
+  /** @param firstMs the delay before the first restart */
   constructor(firstMs: number) {
     this.#firstMs = firstMs
   }
 
-  /** @param ranMs how long the process ran before it exited */
+  /**
+   * Returns the delay in milliseconds before the next restart.
+   * @param ranMs how long the process ran before it exited
+   */
   next(ranMs: number): number {
     if (ranMs >= settledAfterMs) this.#restarts = 0
     const firstMs = this.#firstMs

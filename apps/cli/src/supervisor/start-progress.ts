@@ -7,7 +7,10 @@ import { parseLogLine } from '../terminal/log-line.js'
  */
 export class StartProgress {
   readonly #clock: Clock
-  /** The log messages seen so far. The set is bounded, because log messages are constant strings. */
+  /**
+   * The distinct log messages that each starting process has logged so far. The set is bounded, because log messages
+   * are constant strings.
+   */
   readonly #said = new Set<string>()
   #at: number
   #isOver = false
@@ -17,7 +20,7 @@ export class StartProgress {
     this.#at = clock.monotonic()
   }
 
-  /** Monotonic time of the last progress. */
+  /** Monotonic time, in milliseconds, at which the starting cluster last made progress. */
   get at(): number {
     return this.#at
   }
@@ -26,7 +29,7 @@ export class StartProgress {
     this.#at = this.#clock.monotonic()
   }
 
-  /** Counts a log message as progress the first time that a process logs it. */
+  /** Counts a log message as startup progress the first time that a process logs it. */
   heard(processName: string, line: string): void {
     if (this.#isOver || !line.startsWith('{')) return
     const phrase = `${processName} ${parseLogLine(line, { time: 0, levelOfText: 0 }).message}`
@@ -35,7 +38,7 @@ export class StartProgress {
     this.step()
   }
 
-  /** Stops tracking, once the cluster has started. */
+  /** Stops tracking startup progress, once the cluster has started. */
   end(): void {
     this.#isOver = true
     this.#said.clear()

@@ -1,4 +1,4 @@
-/** A precondition for starting is not met. The message tells the user what to do. */
+/** A precondition for starting a cluster or broker is not met. The message tells the user what to do. */
 export class StartRejectedError extends Error {
   override readonly name = 'StartRefusedError'
 }

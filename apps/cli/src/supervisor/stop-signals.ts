@@ -4,7 +4,9 @@ import type { Terminal } from '../terminal/terminal.js'
 export interface StopSignals {
   /** Aborts at the first SIGINT or SIGTERM, or SIGHUP from a terminal. */
   readonly signal: AbortSignal
-  /** Sets the action to run at a second signal, before this process exits with code 130. */
+  /**
+   * Sets the action to run at a second stop signal, such as a second Ctrl-C, before this process exits with code 130.
+   */
   onSecond(kill: () => void): void
 }
 

@@ -8,7 +8,10 @@ const levels: readonly (readonly [number, string])[] = [
   [0, 'TRACE'],
 ]
 
-/** Fields that are not printed, because every line has them or they are shown separately. */
+/**
+ * Fields of a JSON log line that are left out of its `name=value` list, because every line has them or they are shown
+ * separately.
+ */
 const hidden = new Set(['level', 'time', 'pid', 'hostname', 'msg', 'name', 'v', 'component'])
 const fieldsCharactersMax = 240
 
@@ -18,7 +21,7 @@ export interface LogLine {
   /** Milliseconds since the epoch. */
   readonly time: number
   readonly message: string
-  /** The remaining fields, formatted as `name=value`. */
+  /** The log line's fields other than its level, time and message, formatted as `name=value`. */
   readonly fields: string
 }
 

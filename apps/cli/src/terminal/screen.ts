@@ -1,4 +1,4 @@
-/** One line of a view. An alarm line is red if the terminal supports colours. */
+/** One line of a full-screen terminal view. A line with `isAlarm` is red if the terminal supports colours. */
 export interface ScreenLine {
   readonly text: string
   readonly isAlarm?: boolean

@@ -23,7 +23,7 @@ export class Terminal {
     out.on('error', () => undefined)
   }
 
-  /** Prints a step with the seconds elapsed since the start. */
+  /** Prints a progress line, prefixed with the seconds elapsed since the command started. */
   progress(text: string): void {
     const seconds = ((this.#clock.monotonic() - this.#startedAt) / 1000).toFixed(1)
     this.#write(`${this.#paint(2, `${seconds.padStart(6)} s`)}  ${text}`)

@@ -7,17 +7,23 @@ import { LineSplitter } from '../supervisor/line-splitter.js'
 import { type BrokerMessage, type DrainedRequest, START_ID } from './messages.js'
 import { TestBrokerError } from './test-broker-error.js'
 
-/** The child's entry point. This relative path resolves from `src`, from `dist` and from the CommonJS bundle. */
+/**
+ * Entry point of the test broker's child process. This relative path resolves from `src`, from `dist` and from the
+ * CommonJS bundle.
+ */
 const PROGRAM = fileURLToPath(new URL('../../dist/test-broker/main.js', import.meta.url))
 
 /**
- * The only variables that the child inherits. Others, such as `DATABASE_URL` and `NODE_OPTIONS`, are meant for the
- * application.
+ * The only environment variables that the test broker's process inherits. Others, such as `DATABASE_URL` and
+ * `NODE_OPTIONS`, are meant for the application under test.
  */
 const INHERITED = ['PATH', 'HOME', 'TMPDIR', 'XDG_CACHE_HOME', 'LD_LIBRARY_PATH', 'SLUICE_CACHE_DIR']
 const LAST_LINES_MAX = 20
 
-/** The child process of a test broker. It uses no timer, and keeps its parent alive only while the parent awaits it. */
+/**
+ * The handle on a test broker's child process. It uses no timers, so fake timers do not affect it, and it keeps the
+ * test process alive only while a start, request or stop is pending.
+ */
 export class BrokerProcess {
   readonly #child: ChildProcess
   readonly #start = deferred<string>()
@@ -107,7 +113,7 @@ export class BrokerProcess {
       else handle?.unref()
   }
 
-  /** Resolves when the stream has closed. */
+  /** Collects the log lines from one output stream of the child process. Resolves when the stream has closed. */
   #read(output: ChildProcess['stdout'], onLog: ((line: string) => void) | undefined): Promise<void> {
     const lines = new LineSplitter((line) => {
       if (this.#lastLines.push(line) > LAST_LINES_MAX) this.#lastLines.shift()

@@ -16,8 +16,9 @@ interface GroupTopic {
 }
 
 /**
- * Waits until the group has no lag in the topic. Partitions are read one by one, and a handler may publish to a
- * partition that has already been read, so two consecutive readings must agree.
+ * Waits until the consumer group has no lag in the topic. The lag is read partition by partition, and a handler may
+ * publish to a partition that has already been read, so two consecutive readings must show no lag and the same end
+ * offsets.
  *
  * @throws TestBrokerError NOT_DRAINED at the timeout, with the remaining lag in its message
  */
@@ -46,7 +47,10 @@ export async function awaitDrained(
   }
 }
 
-/** @throws Error when the group does not consume the topic, or its lag cannot be read */
+/**
+ * Reads a consumer group's lag and the end offsets in one topic.
+ * @throws Error when the group does not consume the topic, or its lag cannot be read
+ */
 async function readPosition(sluice: Client, topic: string, group: string): Promise<GroupTopic> {
   const response = await sluice
     .request('GET', `/groups/${encodeURIComponent(group)}`)

@@ -10,7 +10,7 @@ export { TestBrokerError, type TestBrokerErrorCode } from './test-broker-error.j
 export interface TestBrokerOptions {
   /** Port on which the broker listens. Default: a free port. */
   readonly port?: number | undefined
-  /** Number of brokers, for topics that ask for a replication factor. Default 1. */
+  /** Number of brokers to start, for tests whose topics need a replication factor above 1. Default 1. */
   readonly brokers?: number | undefined
   /** Settings, named as in `.env.example`. The test's own environment and `.env` are not used. */
   readonly env?: Readonly<Record<string, string>> | undefined
@@ -19,7 +19,7 @@ export interface TestBrokerOptions {
 }
 
 export interface DrainedOptions {
-  /** How long to wait, in milliseconds. Default 30,000. */
+  /** How long to wait for the consumer group to finish all messages, in milliseconds. Default 30,000. */
   readonly timeoutMs?: number | undefined
 }
 
@@ -27,8 +27,8 @@ export interface TestBroker {
   /** URL of the broker, such as `http://127.0.0.1:41234`. */
   readonly url: string
   /**
-   * Resolves when the group has no lag in the topic: each message is acknowledged or dead-lettered. It also waits for
-   * the group to be created.
+   * Resolves when the consumer group has no lag in the topic: each message is acknowledged or dead-lettered. It also
+   * waits for the group to be created.
    *
    * @throws TestBrokerError NOT_DRAINED (with the remaining lag), INVALID_ARGUMENT, STOPPED or CRASHED
    */
@@ -70,8 +70,8 @@ export async function startTestBroker(options: TestBrokerOptions = {}): Promise<
 }
 
 /**
- * Like `broker.drained`, for a test that has only the broker's URL, for example from a global setup. It needs real
- * timers.
+ * Resolves when the consumer group has acknowledged or dead-lettered every message of the topic. Use it instead of
+ * `broker.drained` in a test that has only the broker's URL, for example from a global setup. It needs real timers.
  * @param sluice a client connected to that broker
  */
 export async function drained(

@@ -1,6 +1,9 @@
 import type { TestBrokerErrorCode } from './test-broker-error.js'
 
-/** The only request that a test process sends to its broker. To stop the broker, it closes the IPC channel. */
+/**
+ * An IPC request to wait until a consumer group has no lag in a topic. It is the only request that a test process sends
+ * to its test broker: to stop the broker, it closes the IPC channel.
+ */
 export interface DrainedRequest {
   readonly id: number
   readonly topic: string
@@ -18,5 +21,8 @@ export type BrokerMessage =
       readonly message: string
     }
 
-/** The id under which the broker reports its start, with its URL as the value. */
+/**
+ * The id of the IPC message with which the test broker reports the result of its start. On success, the message carries
+ * the broker's URL.
+ */
 export const START_ID = 0

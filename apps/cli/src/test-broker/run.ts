@@ -20,7 +20,10 @@ import { Terminal } from '../terminal/terminal.js'
 import { awaitDrained } from './drained.js'
 import { type BrokerMessage, type DrainedRequest, START_ID } from './messages.js'
 
-/** Start attempts, because another program may take a free port between choosing and binding it. */
+/**
+ * Maximum number of attempts to start the test broker, because another program may take a free port between choosing
+ * and binding it.
+ */
 const PORT_ATTEMPTS_MAX = 3
 const NOT_FOR_TESTS = ['DATABASE_URL', 'SLUICE_DATABASE_URLS', 'SLUICE_DATA_DIR']
 
@@ -56,7 +59,10 @@ function defaultCacheDirectory(): string {
   return home === '' ? '' : join(home, '.cache/sluice')
 }
 
-/** @throws Error for a setting that would have no effect, or would leave data behind */
+/**
+ * Checks the names of the settings that were passed to the test broker.
+ * @throws Error for a setting that would have no effect, or would leave data behind
+ */
 function checkSettingNames(): void {
   for (const name of Object.keys(env)) {
     if (NOT_FOR_TESTS.includes(name))

@@ -16,7 +16,7 @@ FROM messages
 ORDER BY produced_at DESC
 LIMIT 20`
 
-/** Queries one broker's database, which holds the partitions that the broker replicates. */
+/** The page that runs SQL queries in one broker's database, which holds the partitions that the broker replicates. */
 export function Sql() {
   const { data, failure: listFailure } = useResponse<{ readonly brokers: readonly Broker[] }>('brokers')
   const [failure, setFailure] = useState<ApiFailure>()

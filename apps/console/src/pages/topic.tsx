@@ -81,7 +81,10 @@ function settingsOf(topic: Topic): readonly string[] {
   ]
 }
 
-/** Offers a redrive if the topic holds dead letters, which it recognises by their headers. */
+/**
+ * Shows a button that redrives (redelivers) the topic's dead letters. It appears only if the topic holds dead letters,
+ * which are recognised by their headers.
+ */
 function Redrive({ topic }: { readonly topic: string }) {
   const { data } = useResponse<Looked>(`${at('topics', topic)}/messages?max_messages=1`)
   const headers = data?.messages[0]?.headers ?? {}

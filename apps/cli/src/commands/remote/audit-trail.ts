@@ -18,10 +18,10 @@ export interface EventQuery {
   readonly since?: string
 }
 
-/** Maximum number of events in one API response. */
+/** Maximum number of audit events in one API response. */
 export const EVENTS_MAX = 10_000
 
-/** Returns the newest `limit` events that match the query, oldest first. */
+/** Returns the newest `limit` audit events that match the query, oldest first. */
 export async function newestEvents(
   sluice: Sluice,
   query: EventQuery,
@@ -30,7 +30,10 @@ export async function newestEvents(
   return (await eventsOf(sluice, { ...query, order: 'newest', limit })).toReversed()
 }
 
-/** @param after id of the last event that has already been seen */
+/**
+ * Returns the audit events that match the query and are newer than a given event, oldest first.
+ * @param after id of the last event that has already been seen
+ */
 export function eventsAfter(
   sluice: Sluice,
   query: EventQuery,

@@ -78,7 +78,10 @@ export function addBrokerCommands(broker: Command, context: OperatorContext): vo
   })
 }
 
-/** @returns true if the broker has been removed, false if the command was interrupted while the removal continues */
+/**
+ * Requests the removal of a broker, and prints the progress while its replicas move to other brokers.
+ * @returns true if the broker has been removed, false if the command was interrupted while the removal continues
+ */
 async function removeBroker(
   sluice: Sluice,
   id: number,
@@ -103,7 +106,8 @@ async function removeBroker(
       if (now.state !== 'removing' && now.state !== 'evicted') return 'stays'
       const plan = await newestPlan(sluice)
       if (plan?.reason !== 'broker-removed' || plan.broker_id !== id) {
-        if (plan !== undefined && !isOver(plan)) tell(`Waiting for plan ${plan.rebalance_id} to finish.`)
+        if (plan !== undefined && !isOver(plan))
+          tell(`Waiting for rebalance plan ${plan.rebalance_id} to finish.`)
         return undefined
       }
       if (shownPlan !== plan.rebalance_id) for (const line of moveLines(plan.moves)) say(line)

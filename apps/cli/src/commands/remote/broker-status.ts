@@ -13,12 +13,12 @@ export interface BrokerStatus {
 export interface PartitionStatus {
   /** Name of the partition, such as `orders.1`. */
   readonly name: string
-  /** Id of the broker that leads in this term, or 0 if the replica knows no leader. */
+  /** Id of the broker that leads the partition in the current Raft term, or 0 if the replica knows no leader. */
   readonly leader: number
   readonly term: number
   /** Offset of the oldest retained message. */
   readonly start: number
-  /** Offset of the next message. */
+  /** Offset that the next published message will get. */
   readonly end: number
 }
 
@@ -62,8 +62,8 @@ export async function askBroker(
 }
 
 /**
- * Derives the clock offset from a `Date` header. The header is rounded down to seconds, which adds a second of
- * uncertainty.
+ * Derives how far a server's clock is ahead of ours from the `Date` header of its response. The header is rounded down
+ * to seconds, which adds a second of uncertainty.
  */
 function offsetOf(
   header: string | null,

@@ -13,7 +13,10 @@ export function addressOf({ host, port }: Pick<BrokerView, 'host' | 'port'>): st
   return `${host.includes(':') ? `[${host}]` : host}:${port}`
 }
 
-/** Returns `alive`, `unreachable` as soon as the cluster cannot reach the broker, or `dead` after `dead_after_ms`. */
+/**
+ * Returns a broker's liveness: `alive`, `unreachable` as soon as the cluster cannot reach it, or `dead` once it has
+ * been unreachable for `dead_after_ms`.
+ */
 export function lifeOf({ status, version }: BrokerView): string {
   if (status === 'dead') return 'dead'
   return version === null ? 'unreachable' : 'alive'

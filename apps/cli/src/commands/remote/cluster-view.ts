@@ -6,10 +6,10 @@ import { isOver, newestPlan, type Plan } from './plan-progress.js'
 /** A partition, as its most up-to-date replica reports it. */
 interface PartitionView {
   readonly name: string
-  /** Id of the leader, or null if no reachable replica knows one. */
+  /** Broker id of the partition's leader, or null if no reachable replica knows a leader. */
   readonly leader: number | null
   readonly messages: number
-  /** Offset of the next message. */
+  /** Offset that the next published message will get. */
   readonly end: number
 }
 
@@ -21,7 +21,7 @@ interface GroupView {
 }
 
 export interface ClusterView {
-  /** Time of the snapshot, in milliseconds since the epoch. */
+  /** When the cluster's state was read, in milliseconds since the epoch. */
   readonly at: number
   readonly brokers: readonly BrokerView[]
   readonly partitions: readonly PartitionView[]
@@ -30,10 +30,12 @@ export interface ClusterView {
   readonly plan: Plan | null
 }
 
-/** Maximum number of groups whose lag is fetched, because each group costs one request per refresh. */
+/**
+ * Maximum number of consumer groups whose lag `sluice watch` fetches, because each group costs one request per refresh.
+ */
 const GROUPS_MAX = 50
 
-/** Takes a snapshot of the cluster from its API and from the status of each reachable broker. */
+/** Reads the current state of the cluster from its API and from the status endpoint of each reachable broker. */
 export async function lookAtCluster(sluice: Sluice, parts: AskParts): Promise<ClusterView> {
   const at = parts.clock.now()
   const [brokers, groups, plan] = await Promise.all([

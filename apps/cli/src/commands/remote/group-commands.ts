@@ -1,5 +1,6 @@
 import type { Sluice } from '@sluice/client'
 import type { Command } from 'commander'
+import { counted } from '../../terminal/amount-text.js'
 import { type GroupSettingsFlags, settingsFields, withGroupSettings } from './group-settings.js'
 import type { MessageContext } from './message-context.js'
 import { printRows, remoteCommand, type RemoteFlags } from './remote-command.js'
@@ -12,7 +13,7 @@ interface GroupConsumer {
   readonly consumer_id: number
   readonly ack: string
   readonly paused: boolean
-  /** Absent if the cluster runs version 0.3.0. */
+  /** The consumer group's settings for this topic. Absent if the cluster runs version 0.3.0. */
   readonly settings?: Readonly<Record<string, string | number | boolean>>
 }
 
@@ -25,7 +26,10 @@ interface GroupTopic extends GroupConsumer {
     readonly lag: number
     readonly parked?: number
   }[]
-  /** Present only if each partition is assigned to one member at a time. */
+  /**
+   * The consumer group's members and their assigned partitions. Present only if each partition is assigned to one
+   * member at a time.
+   */
   readonly members?: readonly { readonly member: string; readonly partitions: readonly string[] }[]
 }
 
@@ -63,7 +67,7 @@ export function addGroupCommands(program: Command, context: MessageContext): voi
         String(cursor),
         String(end),
         String(lag),
-        paused ? 'paused' : parked > 0 ? `blocked by ${parked} dead` : 'active',
+        paused ? 'paused' : parked > 0 ? `blocked by ${counted(parked, 'dead letter')}` : 'active',
         seen[i]!,
         ...(isShared ? [members.find((one) => one.partitions.includes(partition))?.member ?? '-'] : []),
       ]),
@@ -136,7 +140,7 @@ export function addGroupCommands(program: Command, context: MessageContext): voi
   }
 }
 
-/** Returns a table with one row per setting and one column per topic. */
+/** Returns a consumer group's settings as a table, with one row per setting and one column per topic. */
 function settingsRows(consumers: readonly GroupConsumer[]): readonly (readonly string[])[] {
   const fields = new Set(consumers.flatMap(({ settings = {} }) => Object.keys(settings)))
   return [
@@ -159,7 +163,7 @@ function pathOf(group: string): string {
   return `/groups/${encodeURIComponent(group)}`
 }
 
-/** Returns the group's consumer for each matching topic. Throws if there is none. */
+/** Returns a consumer group's subscriptions: one per topic, or only the one for `--topic`. Throws if there is none. */
 async function consumersOf(
   sluice: Sluice,
   group: string,
@@ -177,7 +181,7 @@ function identityOf({ consumer_id, topic }: GroupConsumer): object {
   return { consumer_id, topic_name: topic }
 }
 
-/** Returns the time of a consumer's last request, according to the cluster's health table. */
+/** Returns the time of a consumer's last request, according to `GET /health-checks`. */
 async function lastSeen(sluice: Sluice, consumerId: number): Promise<string> {
   const after = consumerId > 1 ? `&after=consumer/${consumerId - 1}` : ''
   const response = await sluice.request('GET', `/health-checks?type=consumer&limit=1${after}`)

@@ -68,7 +68,7 @@ export function withGroupSettings(command: Command): Command {
     )
 }
 
-/** Converts the flags to API fields. Throws if no setting was given. */
+/** Converts the flags of `sluice group alter` to the fields of the API request. Throws if no setting was given. */
 export function settingsFields(flags: GroupSettingsFlags): object {
   const fields = {
     lease_ms: flags.lease,

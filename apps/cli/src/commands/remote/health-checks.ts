@@ -1,7 +1,7 @@
 import type { Sluice } from '@sluice/client'
 import type { ResponseOf } from '@sluice/contracts'
 
-/** A row of the health table, as the API returns it. */
+/** The liveness record of one broker, producer or consumer, as `GET /health-checks` returns it. */
 export type HealthCheck = ResponseOf<'listHealthChecks'>['health_checks'][number]
 
 export interface HealthQuery {
@@ -9,7 +9,10 @@ export interface HealthQuery {
   readonly status?: HealthCheck['status']
 }
 
-/** Fetches all pages of the health table. */
+/**
+ * Returns all matching liveness records of brokers, producers and consumers, following the pagination of `GET
+ * /health-checks`.
+ */
 export async function allChecks(sluice: Sluice, query: HealthQuery): Promise<readonly HealthCheck[]> {
   const checks: HealthCheck[] = []
   let after: string | null = null
@@ -21,7 +24,7 @@ export async function allChecks(sluice: Sluice, query: HealthQuery): Promise<rea
   return checks
 }
 
-/** Returns the health row of one broker, producer or consumer, or undefined if there is none. */
+/** Returns the liveness record of one broker, producer or consumer, or undefined if there is none. */
 export async function checkOf(
   sluice: Sluice,
   type: HealthCheck['type'],

@@ -15,7 +15,11 @@ interface CreateFlags {
   readonly burst?: number
 }
 
-/** @param context.notes standard error; standard output gets only the key, so that it can be redirected to a file */
+/**
+ * Adds the `sluice key` commands, which create, list and revoke access keys.
+ * @param context.notes writes to standard error; standard output gets only the key, so that it can be redirected to a
+ * file
+ */
 export function addKeyCommands(
   program: Command,
   context: RemoteContext & { readonly clock: Clock; readonly notes: Terminal },

@@ -9,9 +9,9 @@ export interface OperatorContext extends RemoteContext {
   readonly fetchBroker: BrokerFetch
   /** Prints a line about a fault, in red if the terminal supports colours. */
   readonly alarm: (line: string) => void
-  /** Emits SIGINT and SIGTERM. */
+  /** The emitter of this process's SIGINT and SIGTERM events. */
   readonly signals: Events
-  /** Standard output. */
+  /** Standard output, which is watched for the error that a closed pipe causes. */
   readonly output: Events
   readonly screen: Screen
   /** Sets the exit code without printing an error. */

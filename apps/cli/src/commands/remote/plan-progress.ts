@@ -3,7 +3,7 @@ import { delay } from '@sluice/foundation'
 import { table } from '../../terminal/text-table.js'
 import { bytesText, counted, durationText } from '../../terminal/amount-text.js'
 
-/** A replica move, as the API returns it. */
+/** The move of one partition's replicas to other brokers in a rebalance, as the API returns it. */
 export interface PlannedMove {
   readonly partition: string
   readonly from: readonly number[]
@@ -44,7 +44,7 @@ export function isOver({ state }: Plan): boolean {
   return state === 'cancelled' || state === 'done' || state === 'incomplete'
 }
 
-/** Formats the moves of a plan as a table, truncated if there are many. */
+/** Formats the replica moves of a rebalance plan as a table, truncated if there are many. */
 export function moveLines(
   moves: readonly Pick<PlannedMove, 'partition' | 'from' | 'to' | 'bytes'>[],
 ): string[] {
@@ -59,7 +59,7 @@ export function moveLines(
   ]
 }
 
-/** Describes the progress of a plan in one line. */
+/** Describes the progress of a rebalance plan in one line. */
 export function progressText(plan: Plan): string {
   const { moves_total: total, moves_by_state: states, bytes, bytes_done: copied, expected_ms: leftMs } = plan
   const done = `Plan ${plan.rebalance_id}: ${states['done'] ?? 0} of ${counted(total, 'move')} done`
@@ -67,7 +67,7 @@ export function progressText(plan: Plan): string {
   return `${done}${copying}${isOver(plan) || leftMs === 0 ? '' : `, about ${durationText(leftMs)} left`}`
 }
 
-/** Explains why a finished plan did not complete all its moves. */
+/** Explains why a finished rebalance plan did not complete all its replica moves. */
 export function shortfallText({ rebalance_id: id, state, moves }: Plan): string {
   if (state === 'cancelled') return `Plan ${id} was cancelled.`
   const open = moves.filter((move) => move.state !== 'done')
@@ -78,7 +78,7 @@ export function shortfallText({ rebalance_id: id, state, moves }: Plan): string 
 }
 
 /**
- * Calls `look` until it returns a value.
+ * Calls `look` repeatedly until it returns something other than undefined, and returns that value.
  * @param pauseMs delay between calls
  * @returns undefined if `signal` aborts first
  */
@@ -95,7 +95,7 @@ export async function poll<T>(
   return undefined
 }
 
-/** Wraps `say` so that consecutive duplicate lines are printed once. */
+/** Wraps a function that prints lines, so that consecutive duplicate lines are printed once. */
 export function onChange(say: (line: string) => void): (line: string) => void {
   let last = ''
   return (line) => {

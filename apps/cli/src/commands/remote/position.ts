@@ -7,13 +7,19 @@ import { parseDuration } from './quantity.js'
 export type Position =
   | { readonly kind: 'earliest' | 'latest' }
   | { readonly kind: 'offset'; readonly offset: number }
-  /** `ms` is in milliseconds since the epoch. */
+  /** A position given as a timestamp, in milliseconds since the epoch. */
   | { readonly kind: 'time'; readonly ms: number }
 
-/** Smaller numbers are offsets, and larger ones are timestamps. As a timestamp, this value is in March 1973. */
+/**
+ * A number given as a position in a topic is an offset if it is below this value, and otherwise a timestamp in
+ * milliseconds. As a timestamp, this value is in March 1973.
+ */
 const OFFSET_MAX = 1e11
 
-/** @throws InvalidArgumentError */
+/**
+ * Parses a position in a topic: `earliest`, `latest`, an offset or a time.
+ * @throws InvalidArgumentError
+ */
 export function parsePosition(text: string, now: number): Position {
   const word = text.trim()
   if (word === 'earliest' || word === 'latest') return { kind: word }

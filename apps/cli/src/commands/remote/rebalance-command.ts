@@ -30,7 +30,7 @@ export function addRebalanceCommand(program: Command, context: OperatorContext):
     .addOption(
       new Option(
         '--cancel',
-        'cancel the running plan; a broker that was being removed stays in the cluster',
+        'cancel the running rebalance; a broker that was being removed stays in the cluster',
       ).conflicts('dryRun'),
     )
   remoteCommand<RebalanceFlags>(rebalance, context, async (sluice, { dryRun, cancel, json }) => {

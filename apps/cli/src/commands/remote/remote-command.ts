@@ -28,7 +28,7 @@ export interface RemoteFlags {
 
 /** Request timeout in milliseconds. It is short, because a user is waiting. */
 const TIMEOUT_MS = 15_000
-/** Errors that persist until an operator acts. They are reported immediately instead of being retried. */
+/** Codes of errors that persist until an operator acts. They are reported immediately instead of being retried. */
 const LASTING = new Set(['NOT_ENOUGH_BROKERS', 'BROKER_UNREACHABLE', 'BROKER_IN_USE', 'PLAN_RUNNING'])
 
 /**
@@ -71,12 +71,14 @@ export function remoteCommand<Flags extends object, Arguments extends unknown[] 
     )
 }
 
-/** Stops the client's retries if the error will persist. */
+/** Stops the client library's retries, by rethrowing an error that will persist until an operator acts. */
 function throwLasting(error: SluiceError): void {
   if (LASTING.has(error.code)) throw error
 }
 
-/** Returns the data directory of the target cluster, or undefined if the cluster was specified by URL. */
+/**
+ * Returns the data directory of the cluster that a command addresses, or undefined if the cluster was specified by URL.
+ */
 export function localDirectory({ url, dataDir }: RemoteFlags, env: NodeJS.ProcessEnv): string | undefined {
   const { clusterUrl, dataDirectory } = readSettings(env, dataDir === undefined ? {} : { dataDir })
   return (url ?? clusterUrl) === '' ? dataDirectory : undefined

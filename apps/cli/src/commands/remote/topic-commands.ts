@@ -7,7 +7,10 @@ import { printRows, remoteCommand, type RemoteContext } from './remote-command.j
 /** A topic, as the API returns it. */
 type Topic = ResponseOf<'listTopics'>['details'][number]
 
-/** A limit, or `none` to remove it. It cannot be `null`, which Commander treats as a missing value. */
+/**
+ * A topic's retention or size limit, or `none` to remove the limit. It cannot be `null`, which Commander treats as a
+ * missing value.
+ */
 type Limit = number | 'none'
 
 interface TopicFlags {

@@ -58,7 +58,10 @@ export function addWatchCommand(program: Command, context: OperatorContext): voi
   )
 }
 
-/** @param last the previous view, from which publish rates are computed */
+/**
+ * Formats the cluster's state as the lines of the `sluice watch` screen.
+ * @param last the state at the previous refresh, from which publish rates are computed
+ */
 export function viewLines(
   view: ClusterView,
   last: ClusterView | undefined,
@@ -125,7 +128,10 @@ function groupRows({ groups }: ClusterView): readonly (readonly string[])[] {
   return [['group', 'topic', 'lag'], ...rows]
 }
 
-/** @param isAlarm whether to highlight a row; index 0 is the first row after the heading */
+/**
+ * Formats table rows as screen lines.
+ * @param isAlarm whether to highlight a row; index 0 is the first row after the heading
+ */
 function lines(
   rows: readonly (readonly string[])[],
   isAlarm: (row: number) => boolean = () => false,

@@ -49,7 +49,10 @@ export function addWhyCommand(program: Command, context: OperatorContext): void 
   })
 }
 
-/** @param options.directory the cluster's data directory, or undefined if the cluster was specified by URL */
+/**
+ * Collects the facts about a message, partition, broker or client, and builds the explanation that `sluice why` prints.
+ * @param options.directory the cluster's data directory, or undefined if the cluster was specified by URL
+ */
 async function explain(
   sluice: Sluice,
   subject: Subject,
@@ -100,7 +103,10 @@ async function explain(
   }
 }
 
-/** @throws SluiceError or NothingKnownError if the partition does not exist */
+/**
+ * Checks that a partition exists.
+ * @throws SluiceError or NothingKnownError if it does not
+ */
 async function checkPartition(sluice: Sluice, topic: string, name: string): Promise<void> {
   const { partitions } = await sluice.request('GET', `/topics/${encodeURIComponent(topic)}`)
   if (!(partitions as readonly string[]).includes(name))

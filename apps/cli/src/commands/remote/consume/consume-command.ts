@@ -102,7 +102,7 @@ async function consume({ sluice, flags, topic, context }: ConsumeCall): Promise<
     onLost: (error) => notes.notice(`messages may be redelivered: ${error.message}`),
   })
   let printed = 0
-  /** @returns false if no more messages should be printed */
+  /** Prints one message. Returns false if no more messages should be printed. */
   const print = async (message: Message): Promise<boolean> => {
     if (limit?.includes(message) === false) return !limit.isReached
     await output.write(format(message))
@@ -128,7 +128,7 @@ async function consume({ sluice, flags, topic, context }: ConsumeCall): Promise<
   await output.end()
 }
 
-/** Throws if the group already consumes the topic, because `--from` would then be ignored. */
+/** Throws if the consumer group already consumes the topic, because `--from` would then be ignored. */
 async function requireNewGroup(sluice: Sluice, group: string, topic: string): Promise<void> {
   const { groups } = await sluice.request('GET', '/groups')
   const isKnown = (groups as readonly { readonly group: string; readonly topic: string }[]).some(

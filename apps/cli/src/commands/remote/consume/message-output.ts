@@ -1,6 +1,6 @@
 import type { Writable } from 'node:stream'
 
-/** Length at which buffered text is flushed. */
+/** Number of buffered characters at which the output is flushed. */
 const TOGETHER_LENGTH = 64 * 1024
 
 /** Writes messages to a stream whose reader may close it at any time, as `| head` does. */
@@ -20,12 +20,12 @@ export class MessageOutput {
     stream.on('error', this.#onError)
   }
 
-  /** Aborts when the reader has closed the stream or a write has failed. */
+  /** Aborts when the program that reads the output has closed the stream, or a write has failed. */
   get closed(): AbortSignal {
     return this.#closed.signal
   }
 
-  /** Marks the stream as closed by its reader. */
+  /** Records that the program that reads the output has exited, so that nothing more is written. */
   close(): void {
     this.#closed.abort()
   }
@@ -47,14 +47,20 @@ export class MessageOutput {
     }
   }
 
-  /** Resolves when all buffered text has been handed to the operating system, or `closed` has aborted. */
+  /**
+   * Resolves when all buffered text has been handed to the operating system, or the stream has been closed or has
+   * failed.
+   */
   async flush(): Promise<void> {
     const text = this.#text
     this.#text = ''
     if (text !== '') await this.#send(text)
   }
 
-  /** @throws the write error, if there was one other than a closed pipe */
+  /**
+   * Flushes the remaining output.
+   * @throws the write error, if there was one other than a closed pipe
+   */
   async end(): Promise<void> {
     await this.flush()
     this.#stream.off('error', this.#onError)

@@ -1,8 +1,9 @@
 import type { Message } from '@sluice/client'
 
 /**
- * Implements `--until`. Each partition ends before its first message at or after the time, which is exactly where
- * `--from` starts. Two runs that meet at the same time therefore print every message once.
+ * Implements `sluice consume --until`. Each partition ends before its first message whose timestamp is at or after the
+ * given time, which is exactly where `--from` starts. A run with `--until T` and a run with `--from T` therefore print
+ * every message once between them.
  */
 export class TimeLimit {
   readonly #untilMs: number
@@ -14,13 +15,16 @@ export class TimeLimit {
     this.#open = new Set(partitions)
   }
 
-  /** Whether a message is before the limit. Must be called in offset order within each partition. */
+  /**
+   * Whether a message comes before the point at which `--until` ends its partition. Must be called in offset order
+   * within each partition.
+   */
   includes({ partition, timestamp }: Pick<Message, 'partition' | 'timestamp'>): boolean {
     if (timestamp >= this.#untilMs) this.#open.delete(partition)
     return this.#open.has(partition)
   }
 
-  /** Whether every partition has reached the limit. */
+  /** Whether every partition has reached a message at or after the `--until` time. */
   get isReached(): boolean {
     return this.#open.size === 0
   }

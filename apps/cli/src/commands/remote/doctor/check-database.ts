@@ -79,7 +79,7 @@ async function checkServer(url: string): Promise<readonly Finding[]> {
 }
 
 interface ServerSettings {
-  /** `server_version_num`, such as `150004`. */
+  /** PostgreSQL's `server_version_num` setting, such as `150004` for version 15.4. */
   readonly version: string
   readonly fsync: string
   readonly full_page_writes: string
@@ -99,7 +99,7 @@ function judge(
             code: 'database-old' as const,
             subject,
             problem: `The server at ${subject} runs PostgreSQL ${major}, but brokers need ${VERSION_MIN} or newer.`,
-            remedy: 'Upgrade the server.',
+            remedy: `Upgrade the server to PostgreSQL ${VERSION_MIN} or newer.`,
           },
         ]),
     ...off.map((name) => ({

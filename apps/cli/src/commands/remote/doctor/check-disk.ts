@@ -4,7 +4,7 @@ import type { BrokerReport } from './broker-report.js'
 import type { DiskProbe } from './disk-probe.js'
 import type { CheckResult, Finding } from './finding.js'
 
-/** Below this much free space, a broker rejects new messages until twice as much is free. */
+/** Below this much free disk space, a broker rejects new messages until twice as much is free. */
 const NEARLY_FULL_BYTES = 256 * 1024 * 1024
 /**
  * Largest acceptable fsync latency. Every publish waits for an fsync on a quorum of brokers. A hard disk takes about 10

@@ -11,7 +11,7 @@ export interface LocalProcess {
 }
 
 export interface PeerFacts {
-  /** The local processes. Empty if the cluster is remote or stopped. */
+  /** The cluster's processes on this machine. Empty if the cluster is remote or stopped. */
   readonly processes: readonly LocalProcess[]
   readonly brokers: readonly BrokerReport[]
   /** Why the cluster is unreachable. Undefined if it responded or was not queried. */
@@ -66,8 +66,8 @@ export function checkPeers({ processes, brokers, silence, notReady }: PeerFacts)
 }
 
 /**
- * Whether a broker is down. A broker that responds to this command is considered only busy, unless the cluster has
- * marked it dead.
+ * Whether `sluice doctor` reports a broker as down: the cluster has marked it dead, or neither the cluster nor this
+ * command can reach it.
  */
 function isAway({ view, response }: BrokerReport): boolean {
   const isSilentHere = typeof response === 'string'

@@ -2,7 +2,10 @@ import { listenRejection } from '../../../supervisor/ports.js'
 import { publicPortProblem } from '../../../supervisor/public-port.js'
 import type { CheckResult } from './finding.js'
 
-/** @param isServed whether a load balancer of this cluster is listening on the port */
+/**
+ * Checks that the port for clients is either served by this cluster or free to be bound.
+ * @param isServed whether a load balancer of this cluster is listening on the port
+ */
 export async function checkPublicPort({
   host,
   port,

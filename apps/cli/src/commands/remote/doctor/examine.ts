@@ -18,7 +18,7 @@ import { askCluster, type LocalSite, readLocalSite } from './site.js'
 const ELSEWHERE: CheckResult = { findings: [], isSkipped: true, summary: 'not on this machine' }
 
 /**
- * Runs all checks.
+ * Runs all checks of `sluice doctor`.
  * @param local settings of the local cluster, or undefined if the cluster was specified by URL
  */
 export async function examine(
@@ -63,8 +63,8 @@ function checkPorts({ processes, state }: LocalSite, settings: ClusterSettings):
 }
 
 /**
- * Returns the open-file limits of the running processes, or else of this process, whose limit a new cluster would
- * inherit. PostgreSQL is left out, because it stays within its limit.
+ * Returns the open-file limits of the cluster's running processes. If none is running, returns the limit of this
+ * process, which a new cluster would inherit. PostgreSQL is left out, because it stays within its limit.
  */
 function limitedProcesses({ processes }: LocalSite): Parameters<typeof checkOpenFiles>[0] {
   const running = processes.flatMap(({ name, kind, pid, isAlive }) =>

@@ -49,6 +49,6 @@ export interface CheckResult {
   readonly summary: string
   /** True if there was nothing to check. */
   readonly isSkipped?: boolean
-  /** Sentences about the parts that could not be checked. */
+  /** Sentences for the user that say what this check could not examine, such as an unreachable broker. */
   readonly unchecked?: readonly string[]
 }

@@ -13,7 +13,7 @@ import type { BrokerReport } from './broker-report.js'
 import type { BrokerDirectory } from './check-clusters.js'
 import type { LocalProcess } from './check-peers.js'
 
-/** A process listed in the state file, and whether it is running. */
+/** A process listed in the cluster's state file (`cluster.json`), and whether it is running. */
 interface SiteProcess extends LocalProcess {
   readonly pid: number | null
   readonly port: number | null
@@ -22,7 +22,7 @@ interface SiteProcess extends LocalProcess {
 /** The state of a cluster according to its data directory. */
 export interface LocalSite {
   readonly directory: string
-  /** Contents of the state file. Undefined before the first start. */
+  /** Contents of `cluster.json`. Undefined before the cluster's first start. */
   readonly state: ClusterState | undefined
   /** The processes that should be running. Empty if the cluster was shut down. */
   readonly processes: readonly SiteProcess[]
@@ -117,7 +117,8 @@ function brokerDirectories(directory: string): readonly BrokerDirectory[] {
 }
 
 /**
- * Reads the cluster id from an identity file. Empty if the broker has not joined a cluster or the file is unreadable.
+ * Reads the cluster id from a broker's identity file (`node.json`). Empty if the broker has not joined a cluster or the
+ * file is unreadable.
  */
 function clusterOf(file: string): string {
   try {

@@ -12,10 +12,10 @@ export interface MessageFields {
   readonly dedup_key?: string
 }
 
-/** The flags that apply to every line of the input. */
+/** The flags of `sluice produce` that determine how each input line becomes a message. */
 export interface LineFormat {
   readonly key?: string | undefined
-  /** Allowed only if the input is a single message. */
+  /** The deduplication key from `--dedup-key`. Allowed only if the input is a single message. */
   readonly dedupKey?: string | undefined
   /** If set, each line is a key, this separator and a value. */
   readonly keySeparator?: string | undefined

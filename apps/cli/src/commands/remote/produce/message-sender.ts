@@ -15,7 +15,10 @@ export interface NumberedMessage {
   readonly fields: MessageFields
 }
 
-/** The producer and partition of a batch. A resent batch must use the same ones to be deduplicated. */
+/**
+ * The producer id and partition with which a batch is published. A resent batch must use the same id and partition to
+ * be deduplicated.
+ */
 export interface Target {
   readonly producerId: number
   /** Partition for the messages that have no key. */
@@ -25,7 +28,7 @@ export interface Target {
 export interface MessageSenderParts {
   readonly sluice: Pick<Sluice, 'request' | 'createProducer'>
   readonly topic: string
-  /** The producer id of an earlier run whose messages are being resent. */
+  /** The producer id that an interrupted `sluice produce` command used, if its messages are being resent. */
   readonly producerId?: number | undefined
   /** Stops retries. It does not abort a request in flight. */
   readonly signal: AbortSignal
@@ -33,10 +36,16 @@ export interface MessageSenderParts {
   readonly onRetry: (reason: string) => void
 }
 
-/** How long a batch is retried after retriable errors. The cluster deduplicates it for ten minutes. */
+/**
+ * How long a batch is retried after retriable errors. This is well within the ten minutes for which the cluster
+ * deduplicates a resent batch.
+ */
 const TRY_MS = 120_000
 const PAUSE_MS = 500
-/** How long the partition list is cached. Partitions can be added or closed, and a closed partition rejects batches. */
+/**
+ * How long the topic's partition list is cached. The list can change: partitions can be added, or closed to new
+ * messages.
+ */
 const PARTITIONS_MS = 5000
 
 /**
@@ -57,8 +66,9 @@ export class MessageSender {
   }
 
   /**
-   * Chooses the next partition round-robin, one batch at a time. Without an explicit partition, the cluster would check
-   * every recently added partition for a duplicate of each message, which is several times slower.
+   * Returns the producer id and partition for the next batch, choosing partitions round-robin. Without an explicit
+   * partition, the cluster would check every recently added partition for a duplicate of each message, which is several
+   * times slower.
    */
   async target(): Promise<Target> {
     const { sluice, topic } = this.#parts
@@ -127,7 +137,7 @@ function numberOf(partition: string): number {
   return Number(partition.slice(partition.lastIndexOf('.') + 1))
 }
 
-/** Rewrites an error so that it names the input line instead of the index in the request. */
+/** Rewrites a produce error so that it names the line of the input instead of the message's index in the request. */
 function failureOf(
   error: SluiceError,
   messages: readonly NumberedMessage[],

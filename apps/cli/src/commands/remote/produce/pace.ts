@@ -9,7 +9,7 @@ export class Pace {
     this.#perSecond = perSecond
   }
 
-  /** Largest batch that keeps the rate smooth: the messages of a tenth of a second. */
+  /** Largest batch size that keeps the publish rate smooth: the number of messages allowed in a tenth of a second. */
   get togetherMax(): number {
     return Math.max(1, Math.floor(this.#perSecond / 10))
   }

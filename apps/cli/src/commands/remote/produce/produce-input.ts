@@ -5,7 +5,10 @@ import { type Line, TextLines } from './text-lines.js'
 
 /** A source of messages, one per line. */
 export interface ProduceInput {
-  /** Identifies the input across runs, for `--resume`. Undefined if the input cannot be replayed. */
+  /**
+   * Identifies the input, so that `sluice produce --resume` can find its saved progress. Undefined if the input cannot
+   * be replayed.
+   */
   readonly name: string | undefined
   /** Whether the input is a regular file, which can be read more than once. */
   readonly isFile: boolean
@@ -15,7 +18,10 @@ export interface ProduceInput {
 
 const PIECE_BYTES = 256 * 1024
 
-/** @throws Error if the path does not exist or is a directory */
+/**
+ * Returns an input that reads one message per line from a file.
+ * @throws Error if the path does not exist or is a directory
+ */
 export function fileInput(path: string): ProduceInput {
   const stats = statSync(path)
   if (stats.isDirectory()) throw new Error(`${path} is a directory, but --file needs a file`)

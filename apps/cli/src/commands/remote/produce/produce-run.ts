@@ -11,23 +11,26 @@ export interface ProduceRunParts {
   readonly format: LineFormat
   readonly sender: Pick<MessageSender, 'target' | 'send'>
   readonly pace: Pace
-  /** Records the progress. Without it, the run cannot be resumed. */
+  /** The file in which publishing progress is saved. Without it, an interrupted `sluice produce` cannot be resumed. */
   readonly stateFile: Pick<ProduceStateFile, 'write' | 'remove'> | undefined
-  /** The position at which an earlier run stopped. */
+  /** The position in the input at which an interrupted `sluice produce` stopped, when resuming. */
   readonly start?: StartPoint | undefined
-  /** Stops the run after the batch that is in flight. */
+  /** Stops publishing after the batch that is in flight. */
   readonly signal: AbortSignal
   readonly clock: Clock
-  /** Called after each batch. */
+  /** Called after each batch has been stored. */
   readonly onProgress: (run: ProduceRun) => void
 }
 
-/** The position from which an earlier run is resumed. */
+/** The position in the input from which `sluice produce --resume` continues. */
 export interface StartPoint {
   readonly state: ProduceState
-  /** Number of in-doubt messages, following the stored ones, that are skipped. */
+  /**
+   * Number of messages that `--doubtful skip` skips: those that were sent without a response, and so may already be
+   * stored.
+   */
   readonly leftOutCount: number
-  /** Whether the cluster can still deduplicate the in-doubt messages. */
+  /** Whether the cluster can still deduplicate the messages that were sent without a response, if they are resent. */
   readonly isRemembered: boolean
 }
 
@@ -39,12 +42,12 @@ const BATCH_LENGTH_MAX = 512 * 1024
 export class ProduceRun {
   readonly #parts: ProduceRunParts
   readonly #digest: InputDigest
-  /** Number of messages, from the start of the input, that no longer need to be sent. */
+  /** Number of messages, from the start of the input, that are stored or skipped and so no longer need to be sent. */
   #doneCount = 0
   #storedCount = 0
   #duplicateCount = 0
   #lastPlace: Place | undefined
-  /** Whether this run has written the state file. */
+  /** Whether this invocation has saved its progress to the state file at least once. */
   #isNoted = false
   /** The in-doubt batch: messages up to `upTo` were sent without a response, and may or may not be stored. */
   #doubt: (Omit<SendingState, 'count'> & { readonly upTo: number }) | undefined
@@ -59,17 +62,23 @@ export class ProduceRun {
     }
   }
 
-  /** Number of finished messages from the start of the input, including those of earlier runs. */
+  /**
+   * Number of messages, from the start of the input, that are stored or skipped, including those of earlier invocations
+   * that this one resumes.
+   */
   get doneCount(): number {
     return this.#doneCount
   }
 
-  /** Number of messages that this run has stored. */
+  /** Number of messages that the cluster has acknowledged to this invocation of `sluice produce`. */
   get storedCount(): number {
     return this.#storedCount
   }
 
-  /** How many of `storedCount` were skipped because the topic already had their dedup key. */
+  /**
+   * Number of acknowledged messages that the cluster did not store again, because the topic already had their dedup
+   * key.
+   */
   get duplicateCount(): number {
     return this.#duplicateCount
   }
@@ -78,12 +87,17 @@ export class ProduceRun {
     return this.#lastPlace
   }
 
-  /** Whether it is unknown if the next messages are already stored. */
+  /**
+   * Whether the next messages of the input were already sent without a response, so that they may or may not be stored.
+   */
   get isInDoubt(): boolean {
     return this.#doubt !== undefined && this.#doubt.upTo > this.#doneCount
   }
 
-  /** @throws Error if a line cannot be published; all earlier batches are stored, and no later batch has been sent */
+  /**
+   * Publishes the input until it ends or the signal aborts.
+   * @throws Error if a line cannot be published; all earlier batches are stored, and no later batch has been sent
+   */
   async run(): Promise<void> {
     const { signal, stateFile } = this.#parts
     try {
@@ -134,7 +148,10 @@ export class ProduceRun {
     onProgress(this)
   }
 
-  /** Yields the lines that an earlier run has not stored. Throws if the lines that it did send have changed. */
+  /**
+   * Yields the input lines that still have to be published. When resuming, throws if the lines that the interrupted
+   * invocation sent have changed since.
+   */
   async *#unsent(): AsyncGenerator<readonly Line[], void, undefined> {
     const { blocks, start } = this.#parts
     const knownCount = start?.state.storedCount ?? 0
@@ -177,7 +194,10 @@ export class ProduceRun {
     this.#doneCount += lines.length
   }
 
-  /** Saves the final state of a stopped run. No request is in flight at this point. */
+  /**
+   * Saves the progress for `--resume` after publishing was interrupted or failed. No request is in flight at this
+   * point.
+   */
   #noteStop(): void {
     const { stateFile } = this.#parts
     // Keep the state of an earlier run until this run has sent something.

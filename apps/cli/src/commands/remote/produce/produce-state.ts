@@ -10,23 +10,26 @@ export interface SendingState {
   /** Number of the partition to which the messages without a key were sent. */
   readonly partition: number
   readonly count: number
-  /** Digest of the stored lines followed by the lines of this batch. */
+  /** SHA-256 of the input lines that are already stored, followed by the lines of this unacknowledged batch. */
   readonly digest: string
   /** When the batch was first sent, in milliseconds since the epoch. */
   readonly at: number
 }
 
-/** The saved progress of publishing one input. */
+/** The progress of `sluice produce` through one input, which is saved for `--resume`. */
 export interface ProduceState {
   /** Number of messages, from the start of the input, that are known to be stored. */
   readonly storedCount: number
-  /** SHA-256 of the stored lines. */
+  /** SHA-256 of the input lines that are already stored, which detects a changed input on `--resume`. */
   readonly digest: string
-  /** The batch after the stored messages, if its outcome is unknown. */
+  /** The batch after the stored messages, if it was sent but no response arrived. */
   readonly sending?: SendingState
 }
 
-/** A running hash of the input's lines and format flags, which detects changes between a run and its resumption. */
+/**
+ * A running hash of the input's lines and format flags, which detects that they changed before `sluice produce
+ * --resume`.
+ */
 export class InputDigest {
   readonly #hash
 
@@ -55,7 +58,7 @@ function textOf(lines: readonly Line[]): string {
   return text
 }
 
-/** A small file with the progress of one input, for one topic of one cluster. */
+/** A small file in which `sluice produce` saves its progress, for one input and one topic of one cluster. */
 export class ProduceStateFile {
   readonly #path: string
 
@@ -68,7 +71,10 @@ export class ProduceStateFile {
     this.#path = join(directory, `${name}.json`)
   }
 
-  /** @throws Error if the file is damaged */
+  /**
+   * Returns the saved progress, or undefined if the file does not exist.
+   * @throws Error if the file is damaged
+   */
   read(): ProduceState | undefined {
     let text: string
     try {
@@ -98,7 +104,7 @@ export class ProduceStateFile {
   }
 }
 
-/** Returns the directory for state files, under `$XDG_STATE_HOME` or `~/.local/state`. */
+/** Returns the directory in which `sluice produce` saves its progress, under `$XDG_STATE_HOME` or `~/.local/state`. */
 export function stateDirectory(env: NodeJS.ProcessEnv, home: string): string {
   const base = env['XDG_STATE_HOME'] ?? ''
   return join(base.startsWith('/') ? base : join(home, '.local', 'state'), 'sluice', 'produce')

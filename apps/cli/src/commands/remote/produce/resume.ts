@@ -8,14 +8,23 @@ import { type ProduceState, ProduceStateFile, stateDirectory } from './produce-s
 
 export interface ResumeFlags {
   readonly resume?: true
-  /** Whether to send or skip in-doubt messages, instead of relying on the cluster to deduplicate them. */
+  /**
+   * Whether to resend or skip the messages that were sent without a response, instead of relying on the cluster to
+   * deduplicate them.
+   */
   readonly doubtful?: 'send' | 'skip'
 }
 
-/** The cluster's ten-minute deduplication window, minus one minute for clock skew. */
+/**
+ * How long after its first attempt a batch can safely be resent: the cluster's ten-minute deduplication window, minus
+ * one minute for clock skew.
+ */
 const REMEMBERED_MS = 9 * 60_000
 
-/** Returns the state file for an input, or undefined if the run cannot be resumed. */
+/**
+ * Returns the file in which `sluice produce` saves its progress through an input. Undefined if the input cannot be
+ * replayed or the file cannot be written.
+ */
 export function stateFileOf(
   { name }: ProduceInput,
   identity: readonly string[],
@@ -33,7 +42,10 @@ export function stateFileOf(
   }
 }
 
-/** @throws Error if there is nothing to resume, or if resuming needs `--doubtful` */
+/**
+ * Returns the position in the input from which `--resume` continues, or undefined without `--resume`.
+ * @throws Error if there is nothing to resume, or if resuming needs `--doubtful`
+ */
 export function startPoint(
   state: ProduceState | undefined,
   { resume, doubtful }: ResumeFlags,

@@ -62,7 +62,7 @@ export function encodingOf(
   return { encoding: UTF_8, markBytes: 0 }
 }
 
-/** The encoding of an input that ends before a byte-order mark is complete. */
+/** The encoding (UTF-8) that is assumed for an input that ends before a byte-order mark is complete. */
 export const ENCODING_WITHOUT_MARK = { encoding: UTF_8, markBytes: 0 }
 
 /** Finds the first invalid byte by a binary search for the longest valid prefix. */

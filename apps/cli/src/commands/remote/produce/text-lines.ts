@@ -54,7 +54,10 @@ export class TextLines {
     return this.#linesOf(this.#taken(this.#half))
   }
 
-  /** @returns the bytes after the byte-order mark, or `undefined` if the mark may still be incomplete */
+  /**
+   * Detects the encoding from the first bytes of the input.
+   * @returns the bytes after the byte-order mark, or `undefined` if the byte-order mark may still be incomplete
+   */
   #begin(piece: Buffer): Buffer | undefined {
     const start = this.#taken(piece)
     const found = encodingOf(start)
@@ -84,7 +87,7 @@ export class TextLines {
       )
   }
 
-  /** Empties the buffer, and returns its bytes followed by `more`. */
+  /** Empties the buffer that holds the unterminated line, and returns its bytes followed by `more`. */
   #taken(more: Buffer): Buffer {
     const all = this.#rest.length === 0 ? more : Buffer.concat([...this.#rest, more])
     this.#rest = []

@@ -16,11 +16,16 @@ export interface ConsumerRecord {
   } | null
   /** Offset of the first message that has never been delivered. */
   readonly cursor: number
-  /** Unfinished messages before the cursor. If the requested message is unfinished, it is among them. */
+  /**
+   * The messages below the consumer's next offset that are not yet acknowledged or are waiting for delivery. The list
+   * may be partial, but it includes the message that `sluice why` was asked about if that message is one of them.
+   */
   readonly open: readonly OpenMessages[]
 }
 
-/** A range of messages that are delivered but unacknowledged, or blocked by earlier messages. */
+/**
+ * An offset range of messages that are delivered but unacknowledged, or blocked by earlier messages with the same key.
+ */
 interface OpenMessages {
   readonly from: number
   /** End offset (exclusive). */
@@ -46,7 +51,9 @@ export interface PartitionRecord {
 }
 
 const TIMEOUT_MS = 5000
-/** Maximum number of consumers to read. Those with the lowest ids are chosen. */
+/**
+ * Maximum number of consumers whose delivery state `sluice why` reads. The consumers with the lowest ids are chosen.
+ */
 const CONSUMERS_MAX = 1000
 
 const PARTITION = `SELECT group_id, applied_index::text, log_start::float8, next_offset::float8 FROM partition_state
@@ -57,8 +64,8 @@ const CONSUMERS = `SELECT c.id::float8, c.group_name, c.ack, c.paused, c.leases,
   WHERE c.topic = $2 ORDER BY c.id LIMIT ${CONSUMERS_MAX}`
 
 /**
- * Selects the leases that may contain an offset: the nearest range that starts at or before it, and key backlogs that
- * list it.
+ * SQL that selects each consumer's lease rows that may cover an offset: the nearest offset range that starts at or
+ * before it, and any row that lists it as blocked by an earlier message with the same key.
  */
 const LEASES = `SELECT c.consumer_id::float8 AS consumer, l.lease
   FROM consumer_cursors c, LATERAL (
@@ -137,7 +144,10 @@ async function readRecord(
   }
 }
 
-/** Returns the state of one message by consumer, from the rows that brokers write from feature level 5 on. */
+/**
+ * Returns the lease state of one message for each consumer, from the table `consumer_leases`, which brokers write from
+ * cluster feature level 5 on.
+ */
 async function readLeases(
   client: pg.Client,
   groupId: number,

@@ -6,7 +6,7 @@ import { type Explanation, NothingKnownError } from './explanation.js'
 
 export interface BrokerFacts {
   readonly id: number
-  /** Undefined if the broker is not a member of the cluster. */
+  /** The broker's entry in `GET /brokers`. Undefined if the broker is not a member of the cluster. */
   readonly view: BrokerView | undefined
   readonly check: HealthCheck | undefined
   /** The broker's audit events, oldest first. */

@@ -6,7 +6,7 @@ import { type Explanation, NothingKnownError } from './explanation.js'
 export interface ClientFacts {
   readonly kind: 'consumer' | 'producer'
   readonly id: number
-  /** Undefined if the client is not registered. */
+  /** The consumer's or producer's liveness record. Undefined if it is not registered. */
   readonly check: HealthCheck | undefined
   /** The client's audit events, oldest first. */
   readonly events: readonly AuditEvent[]

@@ -10,7 +10,10 @@ export interface Explanation {
   readonly unknown: readonly string[]
 }
 
-/** The subject does not exist, and the audit trail has no record of it. */
+/**
+ * The broker, client or partition that `sluice why` was asked about does not exist, and the audit trail has no record
+ * of it.
+ */
 export class NothingKnownError extends Error {
   override readonly name = 'NothingKnownError'
 }

@@ -9,7 +9,10 @@ const CAUSES: Readonly<Record<string, string>> = {
   'broker-dead': 'a broker stayed dead',
 }
 
-/** Describes why a plan was created, given the reason in its first event, such as `broker-added (broker 4): …`. */
+/**
+ * Describes why a rebalance plan was created, given the reason in its first audit event, such as `broker-added (broker
+ * 4): …`.
+ */
 export function causeOfPlan({ reason, by }: Pick<AuditEvent, 'reason' | 'by'>): string {
   const [, code = '', broker] = /^([a-z-]+)(?: \(broker ([0-9]+)\))?/.exec(reason) ?? []
   const cause = (CAUSES[code] ?? reason).replace(

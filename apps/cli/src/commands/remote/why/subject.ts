@@ -1,6 +1,6 @@
 import { InvalidArgumentError } from 'commander'
 
-/** A subject that `sluice why` can explain. */
+/** The broker, consumer, producer, partition or message that `sluice why` is asked to explain. */
 export type Subject =
   | { readonly kind: 'broker' | 'consumer' | 'producer'; readonly id: number }
   | { readonly kind: 'partition'; readonly topic: string; readonly number: number }
@@ -15,8 +15,9 @@ const EXPECTED =
   'It must be broker/2, consumer/7, a partition such as orders.1, or a message such as orders.1/17.'
 
 /**
- * Parses a subject in the audit trail's notation. A message is written `<partition>/<offset>`. @throws
- * InvalidArgumentError
+ * Parses the argument of `sluice why`, such as `broker/2`, `orders.1` for a partition, or `orders.1/17` for the message
+ * at offset 17.
+ * @throws InvalidArgumentError
  */
 export function parseSubject(text: string): Subject {
   const actor = /^(broker|consumer|producer)\/([1-9][0-9]{0,9})$/.exec(text)

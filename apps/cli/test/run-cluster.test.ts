@@ -1,9 +1,9 @@
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, readFileSync, rmdirSync, truncateSync, writeFileSync } from 'node:fs'
-import { createServer, type Server } from 'node:net'
+import { createServer, Server } from 'node:net'
 import { join } from 'node:path'
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals'
 import { deferred, systemClock } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
 import { freePort } from './free-port.js'
@@ -381,9 +381,19 @@ describe('a start that cannot succeed', () => {
 
   test('says what a new cluster lacks at an address that other machines reach; an older one goes on', async () => {
     const given = await parts()
-    // For documentation: no machine has this address, so nothing can listen there either.
     const open = { ...given, settings: { ...given.settings, host: '192.0.2.1' } }
-    const starting = (): Promise<void> => runCluster(open, stop.signal, () => undefined)
+    // The address is only parsed: `listen` is replaced, and fails as it does for an address of another machine.
+    const starting = async (): Promise<void> => {
+      const listen = jest.spyOn(Server.prototype, 'listen').mockImplementation(function (this: Server) {
+        this.emit('error', Object.assign(new Error('address not available'), { code: 'EADDRNOTAVAIL' }))
+        return this
+      })
+      try {
+        await runCluster(open, stop.signal, () => undefined)
+      } finally {
+        listen.mockRestore()
+      }
+    }
     await expect(starting()).rejects.toThrow(/SLUICE_HOST=192\.0\.2\.1 is reachable.*SLUICE_ADMIN_KEY/)
     await start(given)
     stop.abort()
@@ -394,7 +404,9 @@ describe('a start that cannot succeed', () => {
     // As version 0.2.0 writes it.
     const identity = { clusterId, brokerId: 1, isPlaced: true, founders: [], version: '0.2.0' }
     writeFileSync(join(world.directory, 'broker-1', 'node.json'), JSON.stringify(identity))
-    await expect(starting()).rejects.toThrow('is not an address of this machine')
+    await expect(starting()).rejects.toThrow(
+      'SLUICE_HOST=192.0.2.1 is not an address of this machine (EADDRNOTAVAIL)',
+    )
   })
 
   test('names the process of the cluster when it runs already', async () => {

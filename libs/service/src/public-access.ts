@@ -41,9 +41,12 @@ LOOPBACK.addSubnet('127.0.0.0', 8, 'ipv4')
 LOOPBACK.addAddress('::1', 'ipv6')
 
 /** Returns whether other machines can reach a server that listens on this host. */
-export async function isPublicHost(host: string): Promise<boolean> {
+export async function isPublicHost(
+  host: string,
+  resolve = (name: string) => lookup(name, { all: true }),
+): Promise<boolean> {
   try {
-    const found = await lookup(host.replace(/^\[(.+)\]$/, '$1'), { all: true })
+    const found = await resolve(host.replace(/^\[(.+)\]$/, '$1'))
     return found.some(({ address }) => !LOOPBACK.check(address, isIPv6(address) ? 'ipv6' : 'ipv4'))
   } catch {
     // Listening on the host will fail too, with a more useful error.

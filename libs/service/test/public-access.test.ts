@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals'
 import { pino } from 'pino'
 import { EnvReader, isPublicHost, openAddressProblem, readPublicAccess, reasonToEnd } from '@sluice/service'
 
-/** For documentation: no machine has it. */
+/** An address reserved for documentation. It is only parsed: an IP address needs no DNS query. */
 const ELSEWHERE = '192.0.2.1'
 
 test.each([
@@ -15,10 +15,12 @@ test.each([
   ['::', true],
   [ELSEWHERE, true],
   ['2001:db8::1', true],
-  // Nothing can listen there.
-  ['no such host', false],
 ])('other machines reach what listens on %s: %s', async (host, isPublic) => {
   expect(await isPublicHost(host)).toBe(isPublic)
+})
+
+test('a name that does not resolve is not public, because nothing can listen there', async () => {
+  expect(await isPublicHost('unknown.test', () => Promise.reject(new Error('no such name')))).toBe(false)
 })
 
 const problemOf = (env: NodeJS.ProcessEnv, host = ELSEWHERE): Promise<string | undefined> =>

@@ -62,6 +62,15 @@ test('npm links the command in a checkout of the repository', async () => {
   expect(await respond(`"${ROOT}/node_modules/.bin/sluice" --version`)).toBe(`${BUILD_VERSION}\n`)
 })
 
+test("the banner's examples work on a cluster that already has producers and consumers", async () => {
+  await cluster.api.registerProducer('earlier')
+  await cluster.api.registerConsumer('earlier')
+  const examples = Array.from(cluster.output.matchAll(/^ npx (sluice .*)$/gm), ([, command]) => command!)
+  expect(await respond(['unset SLUICE_URL', ...examples].join(' && '))).toBe(
+    '1 message is stored, in hello.1 at offset 0.\nHello, Sluice\n',
+  )
+})
+
 test('messages of the command line, of standard input and of a file come back in order', async () => {
   expect(await respond("sluice produce orders 'first order'")).toBe(
     '1 message is stored, in orders.1 at offset 0.\n',

@@ -312,13 +312,11 @@ function describe({ settings, terminal, baseEnv }: StartParts, paths: DataPaths,
     .entries()
     .flatMap(({ kind, port }) => (kind === 'load-balancer' && port !== null ? [port] : []))
     .filter((port) => port !== settings.port)
-  const post = (path: string, body: string): string =>
-    `curl ${address}${path} -H 'content-type: application/json' -d '${body}'`
-  const calls = [
-    post('/producer/register', '{"topic_name":"orders"}'),
-    post('/producer/produce', '{"producer_id":1,"topic_name":"orders","message":"hello"}'),
-    post('/consumer/register', '{"topic_name":"orders"}'),
-    post('/consumer/consume', '{"consumer_id":1,"topic_name":"orders"}'),
+  // The commands register their own producer and consumer, so they work whatever ids the cluster has assigned.
+  const examples = [
+    'Try it in a second terminal, in this folder:',
+    `npx sluice produce hello 'Hello, Sluice' --url '${address}'`,
+    `npx sluice consume hello --no-follow --url '${address}'`,
     '',
   ]
   terminal.box([
@@ -326,7 +324,7 @@ function describe({ settings, terminal, baseEnv }: StartParts, paths: DataPaths,
     ...others.map((port) => `           and at: ${httpAddress(settings.host, port)}`),
     '',
     ...(adminKeyOf(paths, baseEnv) === undefined
-      ? calls
+      ? examples
       : ['Requests need an access key: see docs/operating/security.md', '']),
     `data     ${paths.directory}`,
     `console  ${address}/console`,

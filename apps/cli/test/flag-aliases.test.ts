@@ -10,6 +10,7 @@ import {
   withGroupSettings,
 } from '../src/commands/remote/group-settings.js'
 import { addTopicCommands } from '../src/commands/remote/topic-commands.js'
+import { addRunCommand } from '../src/commands/run-command.js'
 
 test.each([
   ['--max-deliveries', '7'],
@@ -21,13 +22,8 @@ test.each([
   }
 })
 
-test.each([
-  ['--compacted', true],
-  ['--compacted on', true],
-  ['--compacted off', false],
-  ['--retention-by-key on', true],
-  ['--retention-by-key=off', false],
-])('%s sets the compaction of a topic', async (flag, isCompacted) => {
+/** Runs a `sluice topic` command, and returns the bodies of the requests that it sent. */
+async function requestsOf(command: string): Promise<readonly unknown[]> {
   const bodies: unknown[] = []
   const server = createServer((request, response) => {
     void json(request).then((body) => {
@@ -38,11 +34,55 @@ test.each([
   await once(server.listen(0, '127.0.0.1'), 'listening')
   try {
     const env = { SLUICE_URL: `http://127.0.0.1:${(server.address() as AddressInfo).port}` }
-    const program = new Command()
+    const program = quietProgram()
     addTopicCommands(program, { env, say: () => undefined, guarded: (action) => action() })
-    await program.parseAsync(['topic', 'alter', 'orders', ...flag.split(' ')], { from: 'user' })
-    expect(bodies).toEqual([{ retention_by_key: isCompacted }])
+    await program.parseAsync(['topic', ...command.split(' ')], { from: 'user' })
+    return bodies
   } finally {
     server.close()
   }
+}
+
+/** A program that throws on a usage error instead of printing it and exiting. */
+function quietProgram(): Command {
+  return new Command().exitOverride().configureOutput({ writeErr: () => undefined })
+}
+
+test.each([
+  ['--compacted', true],
+  ['--no-compacted', false],
+  ['--retention-by-key on', true],
+  ['--retention-by-key off', false],
+  ['--retention-by-key=off', false],
+])('%s sets the compaction of a topic, before or after its name', async (flag, isCompacted) => {
+  for (const words of [`${flag} orders`, `orders ${flag}`]) {
+    expect(await requestsOf(`create ${words}`)).toEqual([
+      { topic_name: 'orders', retention_by_key: isCompacted },
+    ])
+    expect(await requestsOf(`alter ${words}`)).toEqual([{ retention_by_key: isCompacted }])
+  }
+})
+
+test('a change of another setting leaves the compaction of a topic alone', async () => {
+  expect(await requestsOf('alter orders --partitions 2')).toEqual([{ partitions: 2 }])
+})
+
+test.each([
+  ['--compacted off', 'too many arguments'],
+  ['--compacted --retention-by-key off', 'cannot be used with'],
+  ['--no-compacted --retention-by-key on', 'cannot be used with'],
+])('%s is rejected', async (flags, reason) => {
+  await expect(requestsOf(`alter orders ${flags}`)).rejects.toThrow(reason)
+})
+
+test.each([
+  ['broker --settings missing.env', 'The settings file missing.env does not exist'],
+  ['--settings missing.env broker', 'The settings file missing.env does not exist'],
+  ['--settings missing.env -- broker', 'The settings file missing.env does not exist'],
+  ['--settings missing.env', "missing required argument 'process'"],
+  ['--settings missing.env other.env', "unknown process 'other.env'"],
+])('sluice run %s tells the process from the settings files', async (words, reason) => {
+  const program = quietProgram()
+  addRunCommand(program, { env: {}, notice: () => undefined, guarded: (action) => action() })
+  await expect(program.parseAsync(['run', ...words.split(' ')], { from: 'user' })).rejects.toThrow(reason)
 })

@@ -27,14 +27,19 @@ export function addRunCommand(program: Command, { env, notice, guarded }: RunCon
     .description(
       `run a single process of a multi-machine cluster until SIGTERM: ${Object.keys(PROGRAMS).join(', ')}`,
     )
-    .argument('<process>')
+    .usage('[options] <process>')
+    // Declared as optional, because `--settings` takes all the words after it, including a trailing process name.
+    .argument('[process]')
     .addOption(
       new Option(
         '--settings <path...>',
         'settings files in .env format; environment variables take precedence',
       ),
     )
-    .action(async (name: string, { settings = [] }: { readonly settings?: readonly string[] }) => {
+    .action(async (given: string | undefined, flags: { readonly settings?: readonly string[] }) => {
+      const settings = [...(flags.settings ?? [])]
+      const name = given ?? (settings.length > 1 ? settings.pop() : undefined)
+      if (name === undefined) program.error("error: missing required argument 'process'")
       const key = Object.entries(PROGRAMS).find(([known]) => known === name)?.[1]
       if (key === undefined)
         program.error(

@@ -18,7 +18,8 @@ interface TopicFlags {
   readonly replicas?: number
   readonly retention?: Limit
   readonly retentionBytes?: Limit
-  readonly compacted?: 'on' | 'off'
+  readonly compacted?: boolean
+  readonly retentionByKey?: 'on' | 'off'
   readonly messageBytesMax?: Limit
   readonly dedupWindow?: number
   readonly acks?: 'quorum' | 'leader'
@@ -115,13 +116,12 @@ function withSettings(command: Command): Command {
       'delete the oldest messages of a partition beyond this size, such as 2GiB; "none" removes the limit',
       orNone(parseSize),
     )
+    .option('--compacted', 'compact the topic: keep only the newest message of each key')
+    .option('--no-compacted', 'do not compact the topic')
     .addOption(
-      new Option(
-        '--retention-by-key, --compacted [state]',
-        'compact the topic: keep only the newest message of each key',
-      )
+      new Option('--retention-by-key <state>', 'older spelling of --compacted (on) and --no-compacted (off)')
         .choices(['on', 'off'])
-        .preset('on'),
+        .conflicts('compacted'),
     )
     .option(
       '--message-bytes-max <size>',
@@ -142,13 +142,13 @@ function withSettings(command: Command): Command {
 }
 
 function settingsOf(flags: TopicFlags): object {
-  const { partitions, retention, retentionBytes, compacted, messageBytesMax, acks } = flags
+  const { partitions, retention, retentionBytes, compacted, retentionByKey, messageBytesMax, acks } = flags
   const field = (limit: Limit | undefined): number | null | undefined => (limit === 'none' ? null : limit)
   return {
     partitions,
     retention_ms: field(retention),
     retention_bytes: field(retentionBytes),
-    retention_by_key: compacted === undefined ? undefined : compacted === 'on',
+    retention_by_key: retentionByKey === undefined ? compacted : retentionByKey === 'on',
     message_bytes_max: field(messageBytesMax),
     dedup_window_ms: flags.dedupWindow,
     acks,

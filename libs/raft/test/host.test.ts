@@ -360,7 +360,7 @@ describe('membership', () => {
     const change = (to: ConfigurationChange): ConfigurationResult => hosts.group(1).changeConfiguration(to)
     expect(change({ voters: [] })).toEqual({
       kind: 'invalid',
-      reason: 'a group must have at least one voter',
+      reason: 'a Raft group must have at least one voter',
     })
     expect(change({ voters: [one, one] })).toMatchObject({ kind: 'invalid' })
     expect(change({ voters: [one, two, three] })).toEqual({ kind: 'unchanged' })

@@ -349,7 +349,7 @@ describe('what cannot be replicated', () => {
     expect(() => machine.add('account', new Account())).toThrow(ReplicatedDefinitionError)
     expect(() => machine.add('empty', { field: 1 })).toThrow(/no replicated method/)
     expect(() => machine.add('hidden', defineReplicated({ run: () => 1 }, { run: {} }))).toThrow(
-      /no fields to capture/,
+      /no fields to store in snapshots/,
     )
     const twice = { x: 0, a: () => 1, b: () => 2 }
     expect(() => machine.add('twice', defineReplicated(twice, { a: {}, b: { of: 'a' } }))).toThrow(

@@ -1,21 +1,30 @@
 import { decodeConfiguration, encodeConfiguration } from './configuration.js'
 import type { Configuration } from './types.js'
 
-/** A configuration and its encoded form. Many groups share one instance, so it must not be modified. */
+/**
+ * A Raft membership configuration and its encoded form. Many Raft groups share one instance, so it must not be
+ * modified.
+ */
 export interface PooledConfiguration {
   readonly configuration: Configuration
   readonly bytes: Uint8Array
 }
 
 const KEPT_MAX = 1024
-/** Larger configurations are not cached, because a large context is rarely shared between groups. */
+/**
+ * Size of the largest Raft membership configuration that is cached. A larger one carries a lot of application data
+ * (`context`), and is rarely shared between Raft groups.
+ */
 const KEPT_BYTES_MAX = 4096
 
-/** Interns configurations, so that thousands of groups with the same members share one copy. */
+/** Interns membership configurations, so that thousands of Raft groups with the same members share one copy. */
 export class ConfigurationPool {
   readonly #kept = new Map<string, PooledConfiguration>()
 
-  /** @throws ConfigurationError */
+  /**
+   * Decodes a Raft membership configuration, or returns the cached copy.
+   * @throws ConfigurationError
+   */
   decode(bytes: Uint8Array): PooledConfiguration {
     if (bytes.length > KEPT_BYTES_MAX) return pooled(bytes)
     const key = String.fromCharCode(...bytes)
@@ -29,7 +38,8 @@ export class ConfigurationPool {
   }
 
   /**
-   * Interns a configuration. One without voters (a node that has not joined yet) is never in a log, and is not cached.
+   * Returns the shared copy of a Raft membership configuration. A configuration without voters (that of a node that has
+   * not joined yet) is never in a log, and is not cached.
    */
   of(configuration: Configuration): PooledConfiguration {
     const bytes = encodeConfiguration(configuration)
@@ -37,7 +47,10 @@ export class ConfigurationPool {
   }
 }
 
-/** Copies the bytes, because they may be a view that would keep a much larger buffer in memory. */
+/**
+ * Decodes a Raft membership configuration for the cache. The bytes are copied, because they may be a view that would
+ * keep a much larger buffer in memory.
+ */
 function pooled(bytes: Uint8Array): PooledConfiguration {
   return { configuration: decodeConfiguration(bytes), bytes: Uint8Array.from(bytes) }
 }

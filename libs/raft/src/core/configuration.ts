@@ -1,10 +1,10 @@
 import type { Configuration, NodeId } from './types.js'
 
-/** Maximum number of members in a group, including learners. */
+/** Maximum number of members in a Raft group, including learners (non-voting members). */
 const MEMBERS_MAX = 255
 const CONTEXT_BYTES_MAX = 64 * 1024
 
-/** The bytes are not a valid configuration in this format version. */
+/** The bytes are not a valid Raft membership configuration in this format version. */
 export class ConfigurationError extends Error {
   override readonly name = 'ConfigurationError'
 }
@@ -13,7 +13,10 @@ const VERSION = 1
 const HEAD_BYTES = 9
 const NO_CONTEXT = new Uint8Array(0)
 
-/** Creates a non-joint configuration with no promotable learners and no context. */
+/**
+ * Creates a Raft membership configuration from voters and learners only: it has no joint consensus, no learners to
+ * promote and no application data.
+ */
 export function simpleConfiguration(
   voters: readonly NodeId[],
   learners: readonly NodeId[] = [],
@@ -32,6 +35,8 @@ export function isJoint(configuration: Configuration): boolean {
 }
 
 /**
+ * Encodes a Raft membership configuration. The header holds the length of each list of node ids.
+ *
  *     version u8 = 1 | voters u8 | outgoing u8 | learners u8 | promotable u8 | contextBytes u32 |
  *     node id u32 × all of them | context                                     (little endian)
  */
@@ -54,16 +59,21 @@ export function encodeConfiguration(configuration: Configuration): Uint8Array {
   return bytes
 }
 
-/** @throws ConfigurationError */
+/**
+ * Decodes and validates a Raft membership configuration.
+ * @throws ConfigurationError
+ */
 export function decodeConfiguration(bytes: Uint8Array): Configuration {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   if (bytes.length < HEAD_BYTES || view.getUint8(0) !== VERSION)
-    throw new ConfigurationError('the configuration is truncated or has an unsupported format version')
+    throw new ConfigurationError(
+      'the encoded Raft membership is truncated or has an unsupported format version',
+    )
   const counts = [1, 2, 3, 4].map((at) => view.getUint8(at))
   const contextBytes = view.getUint32(5, true)
   const idBytes = 4 * counts.reduce((sum, count) => sum + count, 0)
   if (bytes.length !== HEAD_BYTES + idBytes + contextBytes)
-    throw new ConfigurationError('the length of the configuration does not match its header')
+    throw new ConfigurationError('the length of the encoded Raft membership does not match its header')
   let at = HEAD_BYTES
   const lists = counts.map((count) =>
     Array.from({ length: count }, () => {
@@ -79,43 +89,45 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration {
   return configuration
 }
 
-/** Returns the reason why the configuration is invalid, or `undefined` if it is valid. */
+/** Returns the reason why the Raft membership configuration is invalid, or `undefined` if it is valid. */
 export function rejectionOf(configuration: Configuration): string | undefined {
   const { voters, votersOutgoing, learners, promotable, context } = configuration
-  if (voters.length === 0) return 'a group must have at least one voter'
-  if (membersOf(configuration).length > MEMBERS_MAX) return `a group can have at most ${MEMBERS_MAX} members`
+  if (voters.length === 0) return 'a Raft group must have at least one voter'
+  if (membersOf(configuration).length > MEMBERS_MAX)
+    return `a Raft group can have at most ${MEMBERS_MAX} members`
   for (const list of [voters, votersOutgoing, learners, promotable]) {
-    if (new Set(list).size !== list.length) return 'a member must not be listed twice'
+    if (new Set(list).size !== list.length) return 'a Raft member must not be listed twice'
     if (list.some((id) => !Number.isInteger(id) || id < 1 || id > 0xffff_ffff))
       return 'a node id must be a positive 32-bit integer'
   }
   if (learners.some((id) => voters.includes(id))) return 'a node cannot be both a learner and a voter'
-  if (promotable.some((id) => !learners.includes(id))) return 'only learners can be promotable'
+  if (promotable.some((id) => !learners.includes(id)))
+    return 'only a Raft learner can be marked for promotion to voter'
   if (context.length > CONTEXT_BYTES_MAX)
-    return `the configuration context must be at most ${CONTEXT_BYTES_MAX} bytes`
+    return `the application data (context) of a Raft configuration must be at most ${CONTEXT_BYTES_MAX} bytes`
   return undefined
 }
 
-/** Returns every node that receives the log (voters, outgoing voters and learners), without duplicates. */
+/** Returns every node that receives the Raft log (voters, outgoing voters and learners), without duplicates. */
 export function membersOf(configuration: Configuration): readonly NodeId[] {
   const { voters, votersOutgoing, learners } = configuration
   if (votersOutgoing.length === 0 && learners.length === 0) return voters
   return [...new Set([...voters, ...votersOutgoing, ...learners])]
 }
 
-/** The target membership of a configuration change. */
+/** The members that a Raft group should have after a membership change. */
 export interface ConfigurationChange {
   readonly voters: readonly NodeId[]
   readonly learners?: readonly NodeId[]
   readonly promotable?: readonly NodeId[]
-  /** Defaults to the context of the current configuration. */
+  /** Opaque application data to store with the new membership. Defaults to that of the current configuration. */
   readonly context?: Uint8Array
 }
 
 /**
- * Returns the next configuration on the way to the requested one. Adding or removing a single voter keeps the old and
- * new majorities overlapping, so it takes one step. Any other change of voters uses joint consensus (Raft paper §6,
- * thesis §4.1 and §4.3).
+ * Returns the next Raft membership configuration on the way to the requested one. Adding or removing a single voter
+ * keeps the old and new majorities overlapping, so it takes one step. Any other change of voters uses joint consensus
+ * (Raft paper §6, thesis §4.1 and §4.3).
  */
 export function nextConfiguration(present: Configuration, change: ConfigurationChange): Configuration {
   const { voters, learners = [], promotable = [], context = present.context } = change
@@ -131,12 +143,15 @@ export function nextConfiguration(present: Configuration, change: ConfigurationC
   }
 }
 
-/** Returns the configuration that follows a joint configuration (C_new). */
+/** Returns the Raft configuration that ends joint consensus (C_new): the joint configuration without its old voters. */
 export function withoutOutgoing(joint: Configuration): Configuration {
   return { ...joint, votersOutgoing: [] }
 }
 
-/** Returns the configuration with the learner promoted to voter, which is a single-server change. */
+/**
+ * Returns the Raft configuration with the learner promoted to voter. One voter is added, so no joint consensus is
+ * needed.
+ */
 export function promoted(present: Configuration, learner: NodeId): Configuration {
   return {
     ...present,

@@ -46,8 +46,8 @@ export type ReadIndexResult =
   | { readonly kind: 'overloaded' }
 
 /**
- * The Raft state machine of one node in one Raft group. It is deterministic and has no timers, clock or I/O.
- * The host persists and sends the output of `take`.
+ * The Raft algorithm for one node in one Raft group. It is deterministic and has no timers, clock or I/O. Its caller,
+ * the host, writes to disk and sends over the network what `take` returns.
  *
  *                 timeout                won                    won, own vote durable
  *     follower ───────────▶ pre-candidate ───▶ candidate ──────────────────▶ leader
@@ -60,13 +60,16 @@ export class RaftCore {
   readonly id: NodeId
   readonly group: RaftGroupId
   readonly #state: NodeState
-  /** Created on the first read that this node forwards to a leader. */
+  /** The linearizable reads that this node has forwarded to the Raft leader. Created on the first forwarded read. */
   #forwardedReads: ForwardedReads | undefined
   #leader: Leader | undefined
   #recovery: Recovery | undefined
   #election: Election | undefined
   #persistId = 0
-  /** Last index of the range that the host is applying. Equals `applied` when no range is in progress. */
+  /**
+   * Last index of the Raft log entries that the caller is applying to the state machine. Equals `applied` when no
+   * entries are being applied.
+   */
   #applyingTo: LogIndex
 
   constructor(config: CoreConfig) {
@@ -89,54 +92,70 @@ export class RaftCore {
     return this.#state.vote
   }
 
-  /** The current leader, or 0 if it is unknown. */
+  /** Node id of the current Raft leader, or 0 if it is unknown. */
   get leader(): NodeId | 0 {
     return this.#state.leader
   }
 
-  /** The active configuration: the latest one in the log, whether or not it is committed. */
+  /** The active Raft membership configuration: the latest one in the log, whether or not it is committed. */
   get configuration(): Configuration {
     return this.#state.membership.configuration
   }
 
-  /** Maximum number of pending reads. */
+  /** Maximum number of pending linearizable reads. */
   get readsMax(): number {
     return this.#state.limits.readsMax
   }
 
-  /** Log index of the active configuration's entry, or 0 for the initial configuration. */
+  /** Log index of the entry that holds the active Raft membership configuration, or 0 for the initial configuration. */
   get configurationIndex(): LogIndex {
     return this.#state.membership.index
   }
 
   /**
-   * Returns the encoded configuration at `index`, for a snapshot. The index must not be before the truncation point.
+   * Returns the encoded membership configuration at Raft log index `index`, for a snapshot. The index must not be
+   * before the log's truncation point.
    */
   configurationAt(index: LogIndex): Uint8Array {
     return this.#state.membership.at(index)
   }
 
-  /** True if the group is quiesced, in which case ticks have no effect until it is woken. */
+  /**
+   * True if the Raft group is quiesced: it is idle and sends no heartbeats, and timer ticks have no effect until it is
+   * woken.
+   */
   get isQuiesced(): boolean {
     return this.#state.isQuiesced && this.#recovery === undefined
   }
 
-  /** True in the first phase of recovery, in which this node sends and processes recovery messages only. */
+  /**
+   * True in the first phase of recovery from data loss, in which this node sends and processes no Raft messages except
+   * recovery requests and responses.
+   */
   get isSilent(): boolean {
     return this.#recovery?.isAsking === true
   }
 
-  /** Members that have not yet responded to this node's recovery request. Empty once enough have responded. */
+  /**
+   * The Raft group's members that have not yet responded to this node's request to recover from data loss. Empty once
+   * enough have responded.
+   */
   get pending(): readonly NodeId[] {
     return this.#recovery?.pending ?? []
   }
 
-  /** False while this node is recovering and must not yet acknowledge entries to a leader. */
+  /**
+   * True if this node may accept log entries from the Raft leader. False while it is recovering from data loss and the
+   * leader has not yet allowed it to rejoin.
+   */
   get takesLog(): boolean {
     return this.#recovery?.isUnknown !== true
   }
 
-  /** True until this node has recovered the state that its disk lost. It cannot lead, and withholds its vote. */
+  /**
+   * True until this node has recovered the Raft state that its disk lost. Until then it cannot lead, and withholds its
+   * vote.
+   */
   get isRecovering(): boolean {
     return this.#recovery !== undefined
   }
@@ -145,17 +164,17 @@ export class RaftCore {
     return this.#state.commit
   }
 
-  /** Last applied index, as reported by the host through `appliedTo`. */
+  /** Last Raft log index that the state machine has applied, as reported through `appliedTo`. */
   get applied(): LogIndex {
     return this.#state.applied
   }
 
-  /** Highest index up to which the current local log is durable. */
+  /** Highest index up to which this node's Raft log is durable. */
   get durableIndex(): LogIndex {
     return this.#state.log.durableIndex
   }
 
-  /** Advances the logical clock by one tick. */
+  /** Advances the logical clock, which drives Raft's election and heartbeat timers, by one tick. */
   tick(): void {
     const state = this.#state
     if (this.isQuiesced) return
@@ -175,15 +194,15 @@ export class RaftCore {
     else this.#election?.tick()
   }
 
-  /** Starts an election immediately, beginning with a pre-vote. Has no effect on a leader or a learner. */
+  /** Starts a Raft election immediately, beginning with a pre-vote. Has no effect on a leader or a learner. */
   campaign(): void {
     this.wake()
     if (this.#leader === undefined && this.#maySeekVotes) this.#startElection('pre-vote')
   }
 
   /**
-   * Processes a message from a peer. `entries` are the entries of an APPEND. Messages may be delayed, duplicated or
-   * reordered. An invalid message is dropped and never causes an exception.
+   * Processes a Raft message from a peer. `entries` are the log entries of an APPEND message. Messages may be delayed,
+   * duplicated or reordered. An invalid message is dropped and never causes an exception.
    */
   step(message: RaftMessage, entries: readonly Entry[]): void {
     const state = this.#state
@@ -201,26 +220,34 @@ export class RaftCore {
     this.#receive(message, entries)
   }
 
-  /** Appends proposals to the log if this node is the leader. The caller must not modify the bytes afterwards. */
+  /**
+   * Appends proposals to the Raft log if this node is the leader. The caller must not modify their bytes afterwards.
+   */
   propose(proposals: readonly Proposal[], options?: ProposeOptions): ProposeResult {
     if (this.#leader === undefined) return { kind: 'not-leader', leader: this.#state.leader }
     this.wake()
     return this.#leader.propose(proposals, options)
   }
 
-  /** Returns the result that proposing one command of this size would have now, without proposing it. */
+  /**
+   * Returns the result that `propose` would give now for one command of this size, without appending anything to the
+   * Raft log.
+   */
   admit(sizeBytes: number): ProposeResult {
     if (this.#leader === undefined) return { kind: 'not-leader', leader: this.#state.leader }
     return this.#leader.admit(RaftLog.proposalCostBytes(sizeBytes))
   }
 
-  /** Sends the entries that were proposed with `mayWait`, if this node is the leader. */
+  /**
+   * Sends the followers the log entries whose replication was deferred with `mayWait`, if this node is the Raft leader.
+   */
   replicate(): void {
     this.#leader?.replicate()
   }
 
   /**
-   * Starts a membership change if this node is the leader. It is complete once a non-joint configuration is committed.
+   * Starts a membership change if this node is the Raft leader. The change is complete once the final (non-joint)
+   * configuration is committed.
    */
   changeConfiguration(change: ConfigurationChange): ConfigurationResult {
     if (this.#leader === undefined) return { kind: 'not-leader', leader: this.#state.leader }
@@ -229,8 +256,8 @@ export class RaftCore {
   }
 
   /**
-   * UNSAFE. Changes the membership without consensus, for an operator who knows that a majority is permanently lost;
-   * see `forced.ts`. Changes nothing unless the result is `forced`.
+   * UNSAFE. Changes the Raft group's membership without consensus, for an operator who knows that a majority of its
+   * members is permanently lost; see `forced.ts`. Changes nothing unless the result is `forced`.
    */
   forceConfiguration(forced: ForcedConfiguration): ForceResult {
     const state = this.#state
@@ -242,8 +269,9 @@ export class RaftCore {
   }
 
   /**
-   * Requests a read index. The result appears in the output's `reads` or `readsRejected`. A follower forwards the
-   * request to the leader. The caller chooses the token, and must not reuse it.
+   * Requests a read index: the Raft log index that must be applied before a linearizable read is served. `take` returns
+   * the result in `reads` or `readsRefused`. A follower forwards the request to the leader. The caller chooses the
+   * token that identifies the read, and must not reuse it.
    */
   readIndex(token: number): ReadIndexResult {
     const { id, leader } = this.#state
@@ -254,15 +282,16 @@ export class RaftCore {
   }
 
   /**
-   * Transfers leadership to `to` once its log is up to date. Proposals are rejected until the transfer completes or an
-   * election timeout elapses. Returns false if this node is not the leader or `to` cannot become leader.
+   * Transfers Raft leadership to node `to` once that node's log is up to date. Proposals are rejected until the
+   * transfer completes or an election timeout elapses. Returns false if this node is not the leader or `to` cannot
+   * become leader.
    */
   transferLeadership(to: NodeId): boolean {
     this.wake()
     return this.#leader?.transfer(to) ?? false
   }
 
-  /** Ends quiescence, so that the group is ticked again. */
+  /** Wakes a quiesced (idle) Raft group, so that its heartbeat and election timers run again. */
   wake(by: NodeId | 0 = 0): void {
     const state = this.#state
     const { id, leader, term } = state
@@ -279,8 +308,8 @@ export class RaftCore {
   }
 
   /**
-   * Reports that the connection to `peer` broke. In-flight messages may be lost. If the peer is the leader, an election
-   * starts early.
+   * Reports that the connection to `peer` broke. In-flight messages may be lost. If the peer is the Raft leader, an
+   * election starts early.
    */
   unreachable(peer: NodeId): void {
     if (this.#leader !== undefined) {
@@ -292,14 +321,17 @@ export class RaftCore {
     }
   }
 
-  /** Reports that `peer` is reachable again, so the group does not quiesce until the peer has caught up. */
+  /**
+   * Reports that `peer` is reachable again, so that the Raft leader does not quiesce (stop its heartbeats) until the
+   * peer has caught up.
+   */
   reachable(peer: NodeId): void {
     this.#leader?.reachable(peer)
   }
 
   /**
-   * Resets the log to a snapshot that the state machine has restored, unless the log already covers it. The snapshot
-   * may come from any leader of this group. Has no effect on a leader, whose log is complete.
+   * Resets the Raft log to a snapshot that the state machine has restored, unless the log already covers the snapshot.
+   * The snapshot may come from any leader of this Raft group. Has no effect on a leader, whose log is complete.
    */
   restoreSnapshot(snapshot: SnapshotMeta): void {
     const state = this.#state
@@ -314,31 +346,37 @@ export class RaftCore {
   }
 
   /**
-   * Reports that a snapshot requested through `snapshotTo` did not reach the peer. Call it after a delay, because the
-   * core then requests the snapshot again.
+   * Reports that a snapshot that the Raft core asked to send (`snapshotTo`) did not reach the peer. Call this method
+   * after a delay, because the core then asks to send the snapshot again.
    */
   snapshotFailed(peer: NodeId): void {
     this.#leader?.snapshotFailed(peer)
   }
 
   /**
-   * Cancels recovery because the group is new, so this node cannot have lost any of its state. Valid only on a node
-   * whose log is empty and that has not taken part in the group.
+   * Cancels recovery from data loss because the Raft group is new, so this node cannot have lost any of the group's
+   * state. Valid only on a node whose log is empty and that has not taken part in the group.
    */
   beginAnew(): void {
     if (this.#recovery === undefined) return
     const { term, log } = this.#state
     invariant(
       this.isSilent && term === 0 && log.lastIndex === 0,
-      'only a node with no term and an empty log can skip recovery',
+      'only a node with no Raft term and an empty log can skip recovery from data loss',
     )
     this.#recovery = undefined
     this.#state.restartElectionTimer()
   }
 
-  /** Reports that all output up to and including this `persistId` is durable. */
+  /**
+   * Reports that all Raft log writes returned by `take`, up to and including the one with this `persistId`, are
+   * durable.
+   */
   persisted(persistId: number): void {
-    invariant(persistId <= this.#persistId, 'a persisted id must have been issued by take()')
+    invariant(
+      persistId <= this.#persistId,
+      'a log write reported as durable must have been returned by take()',
+    )
     this.#state.log.persisted(persistId)
     this.#leader?.ownLogPersisted()
     this.#leaveIfRemoved()
@@ -346,21 +384,30 @@ export class RaftCore {
     this.#settleElection()
   }
 
-  /** Reports that the host has applied all entries up to `index`, which must be within the range it was given. */
+  /**
+   * Reports that the state machine has applied all Raft log entries up to `index`, which must be within the range that
+   * `take` returned.
+   */
   appliedTo(index: LogIndex): void {
-    invariant(index <= this.#applyingTo, 'the applied index must be within the range issued by take()')
+    invariant(
+      index <= this.#applyingTo,
+      'the applied log index must be within the range that take() returned',
+    )
     this.#state.appliedTo(index)
   }
 
   /**
-   * Returns the highest index up to which the log can be truncated: every member has it, and this node has applied it.
+   * Returns the highest index up to which the Raft log can be truncated: every member has that entry, and this node has
+   * applied it.
    */
   compactionLimit(): LogIndex {
     const heldByAll = this.#leader?.smallestMatch() ?? this.#state.heldByAll
     return Math.min(heldByAll, this.#state.applied)
   }
 
-  /** Returns the leader's replication progress for a peer, or `undefined` on a non-leader and for this node itself. */
+  /**
+   * Returns the Raft leader's replication progress for a peer, or `undefined` on a non-leader and for this node itself.
+   */
   progress(peer: NodeId): PeerProgress | undefined {
     return this.#leader?.progress(peer)
   }
@@ -379,7 +426,10 @@ export class RaftCore {
     )
   }
 
-  /** Returns the pending output. The host must process all of it, in field order. */
+  /**
+   * Returns the Raft core's pending output: log writes, messages to send and entries to apply. The caller must process
+   * all of it, in field order.
+   */
   take(): RaftOutput {
     const state = this.#state
     this.#endRecovery()
@@ -411,8 +461,8 @@ export class RaftCore {
   }
 
   /**
-   * Returns the hard state if it has a commit index that was not yet passed to storage, or else `undefined`. Call it
-   * after `take` to persist the commit index when there is nothing else to write.
+   * Returns the Raft term, vote and commit index to store, or `undefined` if the commit index was already passed to
+   * storage. Call it after `take` to persist the commit index when there is nothing else to write.
    */
   takeCommit(): HardState | undefined {
     return this.#state.takeHardState()
@@ -423,13 +473,16 @@ export class RaftCore {
     return this.#forwardedReads.ask(token)
   }
 
-  /** True if there are entries to apply and no earlier range is still being applied. */
+  /** True if there are committed Raft log entries to apply, and no earlier entries are still being applied. */
   get #mayApply(): boolean {
     const { applied, commit, log } = this.#state
     return this.#applyingTo === applied && applied < Math.min(commit, log.durableIndex)
   }
 
-  /** Returns the last index of the next range to apply: at least one entry, and more up to the size limit. */
+  /**
+   * Returns the last log index of the next batch of entries to apply: at least one entry, and more up to the size
+   * limit.
+   */
   #applyLimit(): LogIndex {
     const { applied, commit, log, limits } = this.#state
     const limit = Math.min(commit, log.durableIndex)
@@ -439,7 +492,7 @@ export class RaftCore {
     return last
   }
 
-  /** Rejects a request from an earlier term, so that the stale leader or candidate learns the current term. */
+  /** Rejects a request from an earlier Raft term, so that the stale leader or candidate learns the current term. */
   #respondToEarlierTerm(message: RaftMessage): void {
     switch (message.kind) {
       case MessageKind.APPEND:
@@ -454,7 +507,10 @@ export class RaftCore {
     }
   }
 
-  /** Handles a message from a later term. Returns true if the message should then be processed. */
+  /**
+   * Handles a message from a later Raft term, usually by becoming a follower in that term. Returns true if the message
+   * should then be processed.
+   */
   #enterLaterTerm(message: RaftMessage): boolean {
     const state = this.#state
     switch (message.kind) {
@@ -478,7 +534,7 @@ export class RaftCore {
     }
   }
 
-  /** Processes a message of the current term, or a pre-vote request or response. */
+  /** Processes a message of the current Raft term, or a pre-vote request or response. */
   #receive(message: RaftMessage, entries: readonly Entry[]): void {
     switch (message.kind) {
       case MessageKind.PRE_VOTE:
@@ -522,7 +578,10 @@ export class RaftCore {
     }
   }
 
-  /** "If votes received from majority of servers: become leader" (figure 2). */
+  /**
+   * Counts a vote or pre-vote response. "If votes received from majority of servers: become leader" (Raft paper, figure
+   * 2).
+   */
   #receiveVote(message: RaftMessage): void {
     const election = this.#election
     const preVote = message.kind === MessageKind.PRE_VOTE_RESPONSE
@@ -533,7 +592,10 @@ export class RaftCore {
     this.#settleElection()
   }
 
-  /** Records the sender as leader of the current term. Returns false if the term already has another leader. */
+  /**
+   * Records the sender of a message as leader of the current Raft term. Returns false if the term already has another
+   * leader.
+   */
   #hearLeader(from: NodeId): boolean {
     const state = this.#state
     if (this.#leader !== undefined || (state.leader !== 0 && state.leader !== from)) return false
@@ -553,7 +615,8 @@ export class RaftCore {
   }
 
   /**
-   * Handles recovery messages of any term. Returns true if the message was consumed, or dropped because of recovery.
+   * Handles the messages of the protocol by which a node recovers from data loss, whatever their Raft term. Returns
+   * true if the message was handled here, or was dropped because this node is recovering.
    */
   #recovers(message: RaftMessage, entries: readonly Entry[]): boolean {
     if (message.kind === MessageKind.RECOVERY) this.#respondToRecovery(message)
@@ -579,7 +642,10 @@ export class RaftCore {
     this.#state.forgoVote()
   }
 
-  /** Ignores the indexes in a heartbeat from a leader that may not know yet that this node lost its log. */
+  /**
+   * Returns the heartbeat with its log indexes set to 0 if the Raft leader may not know yet that this node lost its
+   * log.
+   */
   #asFarAsKnown(heartbeat: RaftMessage): RaftMessage {
     return !this.takesLog ? { ...heartbeat, commit: 0, index: 0 } : heartbeat
   }
@@ -590,14 +656,20 @@ export class RaftCore {
     this.#state.restartElectionTimer()
   }
 
-  /** "The leader steps down (returns to follower state) once it has committed the C_new log entry" (Raft paper §6). */
+  /**
+   * Steps down if this leader is no longer a voter. "The leader steps down (returns to follower state) once it has
+   * committed the C_new log entry" (Raft paper §6).
+   */
   #leaveIfRemoved(): void {
     if (this.#leader?.isRemoved !== true) return
     this.#leader.leave()
     this.#follow(this.#state.term, 0)
   }
 
-  /** Wakes a quiesced group from a learner. A learner cannot campaign, so it sends a heartbeat response instead. */
+  /**
+   * Wakes the other members of a quiesced (idle) Raft group when this node, a learner, hears no leader. A learner
+   * cannot start an election, so it sends each peer a heartbeat response instead.
+   */
   #wakeOthers(): void {
     const { id, term, membership, outgoing } = this.#state
     this.#state.restartElectionTimer()
@@ -637,7 +709,10 @@ export class RaftCore {
   }
 }
 
-/** Decodes the configuration in a recovery response. Returns `undefined` if it is missing or invalid. */
+/**
+ * Decodes the Raft membership configuration that a peer attached to its response to a recovering node. Returns
+ * `undefined` if the configuration is missing or invalid.
+ */
 function configurationIn(entries: readonly Entry[]): Configuration | undefined {
   const entry = entries[0]
   if (entries.length !== 1 || entry?.kind !== EntryKind.CONFIGURATION) return undefined

@@ -4,17 +4,20 @@ import { electionTally, type Tally } from './quorum.js'
 import { MessageKind, type NodeId, type RaftMessage } from './types.js'
 
 /**
- * A pre-vote checks whether an election could be won, without changing any node's state (Raft thesis §9.6). An election
- * after a leadership transfer skips the pre-vote, and voters respond even if they have a live leader.
+ * The kind of a Raft election round. A pre-vote checks whether an election could be won, without changing any node's
+ * state (Raft thesis §9.6). An election after a leadership transfer skips the pre-vote, and voters respond even if they
+ * have a live leader.
  */
 export type ElectionKind = 'pre-vote' | 'vote' | 'transfer'
 
-/** One election round of this node, with the votes received. The node must already be a candidate or pre-candidate. */
+/**
+ * One Raft election round of this node, with the votes received. The node must already be a candidate or pre-candidate.
+ */
 export class Election {
   readonly kind: ElectionKind
   readonly #state: NodeState
   readonly #responses = new Map<NodeId, boolean>()
-  /** Id of the write that persists this node's own vote, or 0 until that write is issued. */
+  /** Id of the disk write that persists this candidate's vote for itself, or 0 until that write is issued. */
   #ownVotePersistId = 0
 
   constructor(state: NodeState, kind: ElectionKind) {
@@ -33,8 +36,8 @@ export class Election {
   }
 
   /**
-   * Resends the request to voters that have not responded. It may have been lost, or arrived before the peer opened the
-   * group.
+   * Resends the vote request to voters that have not responded. The request may have been lost, or may have arrived
+   * before the peer opened the Raft group.
    */
   tick(): void {
     // The first vote requests are not sent until this node's own vote is durable.

@@ -11,9 +11,9 @@ import {
 } from './types.js'
 
 /**
- * Handles an append from the current leader. "If an existing entry conflicts with a new one (same index but different
- * terms), delete the existing entry and all that follow it" (figure 2). Entries are deleted only on a conflict, because
- * a delayed append must not remove later entries that this node has acknowledged.
+ * Handles an append message from the current Raft leader. "If an existing entry conflicts with a new one (same index
+ * but different terms), delete the existing entry and all that follow it" (Raft paper, figure 2). Entries are deleted
+ * only on a conflict, because a delayed append must not remove later entries that this node has acknowledged.
  */
 export function receiveAppend(state: NodeState, message: RaftMessage, entries: readonly Entry[]): void {
   if (!isWellFormed(message, entries)) return
@@ -42,7 +42,10 @@ export function receiveAppend(state: NodeState, message: RaftMessage, entries: r
   acknowledge(state, message, last)
 }
 
-/** Handles a heartbeat. The leader only sends a commit index up to which it knows that the logs match. */
+/**
+ * Handles the Raft leader's heartbeat on a follower. The heartbeat's commit index can be trusted, because the leader
+ * only sends an index up to which it knows that the two logs match.
+ */
 export function receiveHeartbeat(state: NodeState, message: RaftMessage): void {
   state.commitTo(Math.min(message.commit, state.log.lastIndex))
   state.heldByAll = Math.max(state.heldByAll, message.index)
@@ -77,7 +80,8 @@ export function restoreSnapshot(state: NodeState, snapshot: SnapshotMeta): void 
 }
 
 /**
- * Rejects a message from a leader of an earlier term, which makes it step down. A pre-vote would not have that effect.
+ * Rejects a message from the leader of an earlier Raft term, which makes that leader step down. A pre-vote request from
+ * this node would not have that effect.
  */
 export function rejectStaleLeader(state: NodeState, message: RaftMessage): void {
   state.outgoing.sendAfterPersist({
@@ -117,7 +121,10 @@ function reject(state: NodeState, message: RaftMessage): void {
   })
 }
 
-/** Checks that the entries have consecutive indexes, and terms that never decrease or exceed the leader's term. */
+/**
+ * Checks that the log entries of an append message have consecutive indexes, and Raft terms that never decrease or
+ * exceed the leader's term.
+ */
 function isWellFormed(message: RaftMessage, entries: readonly Entry[]): boolean {
   if (entries.length !== message.count || message.logTerm > message.term) return false
   let term = message.logTerm

@@ -2,28 +2,43 @@ import { encodeConfiguration, isJoint, rejectionOf } from './configuration.js'
 import type { NodeState } from './node-state.js'
 import { type Configuration, EntryKind, type LogIndex, type NodeId, type Term } from './types.js'
 
-/** A configuration that an operator forces on a group that has permanently lost its majority. */
+/**
+ * A membership configuration that an operator forces on a Raft group that has permanently lost a majority of its
+ * members.
+ */
 export interface ForcedConfiguration {
-  /** The new configuration. It must include this node as a voter, and must not be joint. */
+  /** The new Raft membership configuration. It must include this node as a voter, and must not use joint consensus. */
   readonly configuration: Configuration
-  /** Must exceed every term that a lost member may have entered, so that no lost member's log is more up to date. */
+  /**
+   * The Raft term in which the configuration is forced. It must exceed every term that a lost member may have entered,
+   * so that no lost member's log is more up to date.
+   */
   readonly term: Term
-  /** The last log position that the operator saw. The request is rejected if the log has changed since. */
+  /**
+   * The last index of the Raft log when the operator inspected it. Forcing the configuration is rejected if the log has
+   * changed since.
+   */
   readonly lastIndex: LogIndex
   readonly lastTerm: Term
 }
 
 export type ForceResult =
   | { readonly kind: 'forced'; readonly index: LogIndex; readonly term: Term }
-  /** The group has a leader, so it still has a majority. */
+  /** Nothing was forced: the Raft group has a leader, so it still has a majority. */
   | { readonly kind: 'has-leader'; readonly leader: NodeId }
-  /** The log has changed since the operator's decision, or this node has already reached the term. */
+  /**
+   * Nothing was forced: the Raft log has changed since the operator inspected it, or this node has already reached the
+   * requested term.
+   */
   | { readonly kind: 'outdated'; readonly term: Term; readonly lastIndex: LogIndex; readonly lastTerm: Term }
-  /** This node is recovering from data loss, so its log may be incomplete. */
+  /** Nothing was forced: this node is recovering from data loss, so its Raft log may be incomplete. */
   | { readonly kind: 'recovering' }
   | { readonly kind: 'invalid'; readonly reason: string }
 
-/** Returns the reason why the configuration cannot be forced on this node now, if there is one. */
+/**
+ * Returns the reason why an operator cannot force the Raft membership configuration on this node now, or `undefined` if
+ * it can be forced.
+ */
 export function rejectionToForce(
   state: NodeState,
   { configuration, term, lastIndex, lastTerm }: ForcedConfiguration,
@@ -32,9 +47,10 @@ export function rejectionToForce(
   const { log, leader, id } = state
   const reason = rejectionOf(configuration)
   if (reason !== undefined) return { kind: 'invalid', reason }
-  if (isJoint(configuration)) return { kind: 'invalid', reason: 'a forced configuration must not be joint' }
+  if (isJoint(configuration))
+    return { kind: 'invalid', reason: 'a forced Raft configuration must not use joint consensus' }
   if (!configuration.voters.includes(id))
-    return { kind: 'invalid', reason: 'a forced configuration must include this node as a voter' }
+    return { kind: 'invalid', reason: 'a forced Raft configuration must include this node as a voter' }
   if (isRecovering) return { kind: 'recovering' }
   if (leader !== 0) return { kind: 'has-leader', leader }
   if (term <= state.term || log.lastIndex !== lastIndex || log.lastTerm !== lastTerm)
@@ -43,9 +59,9 @@ export function rejectionToForce(
 }
 
 /**
- * Appends the configuration as the first entry of its term, as if this node had been elected in that term, and gives up
- * this node's vote in it. The configuration takes effect immediately (Raft paper §6), so its voters can elect this node
- * in the next term. Nothing is committed before that election.
+ * Appends an operator's forced membership configuration to the Raft log as the first entry of its term, as if this node
+ * had been elected in that term, and gives up this node's vote in that term. The configuration takes effect immediately
+ * (Raft paper §6), so its voters can elect this node in the next term. Nothing is committed before that election.
  *
  * This bypasses consensus, which is dangerous. An entry that was acknowledged by a majority without this node is lost.
  * If the abandoned members return with their data, they form a majority of the old configuration, so the caller must

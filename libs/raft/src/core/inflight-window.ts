@@ -1,10 +1,13 @@
 import { invariant } from '@sluice/foundation'
 import type { LogIndex } from './types.js'
 
-/** Shared by all unused windows. Never modified. */
+/** An empty array that all unused in-flight windows share, to save memory. Never modified. */
 const NOTHING: number[] = []
 
-/** The unacknowledged appends sent to one peer, oldest first, in a ring buffer that grows up to its limit. */
+/**
+ * The unacknowledged append messages that the Raft leader has sent to one peer, oldest first, in a ring buffer that
+ * grows up to its limit.
+ */
 export class InflightWindow {
   readonly #messagesMax: number
   readonly #bytesMax: number
@@ -23,7 +26,10 @@ export class InflightWindow {
     return this.#count
   }
 
-  /** The last append may exceed the byte limit, so that an append larger than the limit can still be sent. */
+  /**
+   * True if the limit on unacknowledged append messages or bytes is reached. The last append may exceed the byte limit,
+   * so that an append larger than the limit can still be sent.
+   */
   get isFull(): boolean {
     return this.#count >= this.#messagesMax || this.#bytes >= this.#bytesMax
   }
@@ -38,7 +44,7 @@ export class InflightWindow {
     this.#bytes += bytes
   }
 
-  /** Frees the appends that are acknowledged up to `index`. */
+  /** Removes the in-flight append messages whose entries the peer has acknowledged, up to log index `index`. */
   freeTo(index: LogIndex): void {
     while (this.#count > 0 && this.#lasts[this.#start]! <= index) {
       this.#bytes -= this.#sizes[this.#start]!

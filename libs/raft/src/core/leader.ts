@@ -33,8 +33,8 @@ export interface Proposal {
 
 export interface ProposeOptions {
   /**
-   * Allows replication of the entries to be delayed. They are sent with the next urgent operation (such as another
-   * proposal or a read), on a call to `replicate`, or on the next tick.
+   * Allows the leader to delay replicating the proposed entries. They are sent with the next urgent operation (such as
+   * another proposal or a read), on a call to `replicate`, or on the next timer tick.
    */
   readonly mayWait: boolean
 }
@@ -46,8 +46,8 @@ export type ProposeResult =
   | { readonly kind: 'transferring' }
 
 /**
- * Result of a membership change. `change-pending` means that an earlier change, or the leader's first entry of this
- * term, is not committed yet. `invalid` gives the reason why the configuration is invalid.
+ * Result of a request to change a Raft group's membership. `change-pending` means that an earlier change, or the
+ * leader's first entry of this term, is not committed yet. `invalid` gives the reason why the configuration is invalid.
  */
 export type ConfigurationResult =
   | Exclude<ProposeResult, { readonly kind: 'overloaded' }>
@@ -57,13 +57,17 @@ export type ConfigurationResult =
 
 const NO_DATA = new Uint8Array(0)
 
-/** The leader's state for one term. It is created on election and discarded on step-down, so no state carries over. */
+/**
+ * The Raft leader's state for one term. It is created on election and discarded on step-down, so no state carries over.
+ */
 export class Leader {
   readonly #state: NodeState
   readonly #replication: Replication
-  /** Created on the first read. */
+  /** The leader's pending linearizable reads. Created on the first read. */
   #reads: ReadQueue | undefined
-  /** Index of the leader's first entry in this term. Committing it also commits all earlier entries. */
+  /**
+   * Log index of the leader's first entry in this Raft term. Committing that entry also commits all earlier entries.
+   */
   readonly #noopIndex: LogIndex
   #uncommittedBytes = 0
   #heartbeatElapsed = 0
@@ -72,7 +76,10 @@ export class Leader {
   #transferee: Progress | undefined
   #transferElapsed = 0
   #needsFlush = true
-  /** Makes the next flush send the commit index to up-to-date peers too, even if the group defers commits. */
+  /**
+   * If true, the next `flush` also sends the commit index to peers that have all log entries, even if the Raft group
+   * normally waits for the next append or heartbeat (`defersCommits`).
+   */
   #tellsCommit = false
 
   constructor(state: NodeState) {
@@ -88,12 +95,12 @@ export class Leader {
     for (let i = state.commit + 1; i <= this.#noopIndex; i++) this.#uncommittedBytes += state.log.costBytes(i)
   }
 
-  /** True if `flush` has work to do. */
+  /** True if the leader may have Raft messages to send, so `flush` must be called. */
   get needsFlush(): boolean {
     return this.#needsFlush
   }
 
-  /** True once a configuration in which this node is not a voter is committed. */
+  /** True once a Raft membership configuration in which this node is not a voter is committed. */
   get isRemoved(): boolean {
     const { membership, commit } = this.#state
     return !membership.isVoter && membership.index <= commit && commit >= this.#noopIndex
@@ -107,7 +114,10 @@ export class Leader {
     return this.#replication.smallestMatch()
   }
 
-  /** Advances the leader's timers. Returns `quorum-lost` if no majority responded within an election timeout. */
+  /**
+   * Advances the Raft leader's timers by one tick. Returns `quorum-lost` if no majority responded within an election
+   * timeout.
+   */
   tick(): 'leads' | 'quorum-lost' {
     const { limits } = this.#state
     this.replicate()
@@ -129,19 +139,25 @@ export class Leader {
     return 'leads'
   }
 
-  /** Resumes after quiescence. Every peer gets a heartbeat on the next tick. */
+  /**
+   * Restarts the leader's timers when a quiesced (idle) Raft group wakes. Every peer gets a heartbeat on the next timer
+   * tick.
+   */
   wake(): void {
     this.#idleTicks = 0
     this.#quorumElapsed = 0
     this.#heartbeatElapsed = this.#state.limits.heartbeatTicks
   }
 
-  /** Sends the entries that were proposed with `mayWait`. */
+  /** Makes the next `flush` send the log entries whose replication was deferred with `mayWait`. */
   replicate(): void {
     if (this.#replication.release()) this.#needsFlush = true
   }
 
-  /** Returns the result that a proposal costing `bytes` would have now, without proposing it. */
+  /**
+   * Returns the result that `propose` would give now for entries of this total size, without appending anything to the
+   * Raft log.
+   */
   admit(bytes: number): ProposeResult {
     if (this.#transferee !== undefined) return { kind: 'transferring' }
     const { log, term, limits } = this.#state
@@ -168,9 +184,9 @@ export class Leader {
   }
 
   /**
-   * Starts a membership change. Only one change may be pending, and none may start before an entry of this term is
-   * committed. Otherwise an earlier leader's uncommitted change could still take effect alongside it (the bug in thesis
-   * §4.1 that was found in 2015).
+   * Starts a Raft membership change. Only one change may be pending, and none may start before an entry of this term is
+   * committed. Otherwise an earlier leader's uncommitted change could still take effect alongside the new one (the bug
+   * in Raft thesis §4.1 that was found in 2015).
    */
   changeConfiguration(change: ConfigurationChange): ConfigurationResult {
     if (this.#transferee !== undefined) return { kind: 'transferring' }
@@ -199,18 +215,22 @@ export class Leader {
     this.#confirmReads()
   }
 
-  /** Called when more of the leader's own log is durable. Only durable entries count towards the quorum. */
+  /**
+   * Advances the commit index after more of the Raft leader's own log has become durable. Only durable entries count
+   * towards the quorum.
+   */
   ownLogPersisted(): void {
     this.#advanceCommit()
   }
 
   /**
-   * Handles a recovery request from a peer that lost acknowledged entries and granted votes. Appends an entry that no
-   * candidate holding one of the lost votes can have. Once enough other voters have that entry, no such candidate can
-   * be elected, and the peer may rejoin. See `docs/lost-data.md`.
+   * Handles a recovery request from a peer that lost its disk, and so forgot the entries it acknowledged and the votes
+   * it granted. The Raft leader appends an entry that no candidate holding one of those forgotten votes can have. Once
+   * enough other voters have that entry, no such candidate can be elected, and the peer may rejoin. See
+   * `docs/lost-data.md`.
    *
    * @param question the peer's RECOVERY message, which it resends periodically
-   * @returns the index of that entry, or 0 until enough other voters have it
+   * @returns the log index of the appended entry, or 0 until enough other voters have it
    */
   recovers({ from, context, index }: RaftMessage): LogIndex {
     const peer = this.#replication.progress(from)
@@ -237,7 +257,8 @@ export class Leader {
   }
 
   /**
-   * Returns a peer to probing after a failed snapshot transfer, which requests a snapshot again if it still needs one.
+   * Handles a failed snapshot transfer to a peer. The leader probes the peer's log again, and sends another snapshot if
+   * the peer still needs one.
    */
   snapshotFailed(peer: NodeId): void {
     const progress = this.#replication.progress(peer)
@@ -246,7 +267,10 @@ export class Leader {
     this.#needsFlush = true
   }
 
-  /** Queues a read for the heartbeat round of the next flush. Reads wait until an entry of this term is committed. */
+  /**
+   * Queues a linearizable read, for which the next `flush` sends heartbeats to confirm leadership. Reads wait until an
+   * entry of this Raft term is committed. Returns false if too many reads are pending.
+   */
   askRead(reader: Reader): boolean {
     this.#replication.release()
     this.#needsFlush = true
@@ -259,7 +283,10 @@ export class Leader {
     if (!this.askRead(reader)) this.#settleRead(reader, undefined)
   }
 
-  /** Starts a leadership transfer. Proposals are rejected until `to` takes over or an election timeout elapses. */
+  /**
+   * Starts transferring Raft leadership to node `to`. Proposals are rejected until that node takes over or an election
+   * timeout elapses.
+   */
   transfer(to: NodeId): boolean {
     const peer = this.#replication.progress(to)
     const mayLead = this.#state.membership.configuration.voters.includes(to)
@@ -273,7 +300,10 @@ export class Leader {
     return true
   }
 
-  /** Sends everything that accumulated since the last flush: entries, the commit index and a read round. */
+  /**
+   * Sends the followers everything that accumulated since the last flush: log entries, the commit index, and the
+   * heartbeats that confirm leadership for pending reads.
+   */
   flush(): void {
     if (!this.#needsFlush) return
     this.#needsFlush = false
@@ -283,7 +313,8 @@ export class Leader {
   }
 
   /**
-   * Prepares to step down after removal: sends the final commit index, and tells the most up-to-date voter to campaign.
+   * Prepares this leader to step down after its removal from the Raft group: sends the final commit index, and tells
+   * the most up-to-date voter to start an election.
    */
   leave(): void {
     this.#replication.release()
@@ -296,7 +327,7 @@ export class Leader {
     if (successor !== undefined) this.#sendTimeoutNow(successor)
   }
 
-  /** Rejects all pending reads on step-down, because another node may be the leader. */
+  /** Rejects all pending linearizable reads when this leader steps down, because another node may be the leader. */
   abandon(): void {
     this.#reads?.rejectAll()
   }
@@ -321,8 +352,8 @@ export class Leader {
   }
 
   /**
-   * Promotes a promotable learner to voter once it has caught up. It has caught up when it replicates all entries that
-   * existed at the start of a round within an election timeout (Raft thesis §4.2.1).
+   * Promotes a learner that is marked as promotable to voter once it has caught up. The leader notes its last log
+   * index, and the learner has caught up if it reaches that index within an election timeout (Raft thesis §4.2.1).
    */
   #promoteLearner(): void {
     const { configuration } = this.#state.membership
@@ -348,8 +379,9 @@ export class Leader {
   }
 
   /**
-   * Quiesces the group once it has been idle long enough and every reachable peer is up to date. No heartbeats are sent
-   * until there is new activity. A peer that misses the quiesce message starts a pre-vote, which wakes the group.
+   * Quiesces the Raft group (stops its heartbeats until there is new activity) once it has been idle long enough and
+   * every reachable peer is up to date. Returns true if it did. A peer that misses the quiesce message starts a
+   * pre-vote, which wakes the group.
    */
   #quiesces(): boolean {
     const state = this.#state

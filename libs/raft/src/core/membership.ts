@@ -10,23 +10,29 @@ import {
   type NodeId,
 } from './types.js'
 
-/** A configuration in the log, linked to the earlier ones that apply again if its entry is discarded. */
+/**
+ * A membership configuration in the Raft log, linked to the previous one, which applies again if this one's log entry
+ * is discarded.
+ */
 interface Change {
-  /** Log index of the configuration's entry, or 0 for the initial configuration. */
+  /** Raft log index of the membership configuration's entry, or 0 for the initial configuration. */
   readonly index: LogIndex
   readonly to: PooledConfiguration
   earlier: Change | undefined
 }
 
 /**
- * Tracks the configurations in a log. The latest one is active: "a server always uses the latest configuration in its
- * log, regardless of whether the entry is committed" (Raft paper §6). Discarding a log suffix reverts the
- * configurations in it.
+ * Tracks the membership configurations in a Raft log. The latest one is active: "a server always uses the latest
+ * configuration in its log, regardless of whether the entry is committed" (Raft paper §6). Discarding a log suffix
+ * reverts the configurations in that suffix.
  */
 export class Membership {
   readonly #self: NodeId
   readonly #pool: ConfigurationPool
-  /** Head of the list of configurations. The oldest one is the configuration at the truncation point. */
+  /**
+   * The latest membership configuration, which heads a linked list of earlier ones. The list ends with the
+   * configuration at the Raft log's truncation point.
+   */
   #newest: Change
   #isVoter = false
 
@@ -42,17 +48,17 @@ export class Membership {
     this.#derive()
   }
 
-  /** The active configuration. */
+  /** The active Raft membership configuration: the latest one in the log. */
   get configuration(): Configuration {
     return this.#newest.to.configuration
   }
 
-  /** Log index of the active configuration's entry, or 0 for the initial configuration. */
+  /** Log index of the entry that holds the active Raft membership configuration, or 0 for the initial configuration. */
   get index(): LogIndex {
     return this.#newest.index
   }
 
-  /** All members except this node. */
+  /** All members of the Raft group except this node. */
   get peers(): readonly NodeId[] {
     return membersOf(this.configuration).filter((id) => id !== this.#self)
   }
@@ -61,7 +67,7 @@ export class Membership {
     return this.#isVoter
   }
 
-  /** True if this node is a non-voting member. */
+  /** True if this node is a non-voting member of the Raft group. */
   get isLearner(): boolean {
     return !this.#isVoter && this.configuration.learners.includes(this.#self)
   }
@@ -81,12 +87,18 @@ export class Membership {
     return id !== this.#self && (voters.includes(id) || votersOutgoing.includes(id))
   }
 
-  /** Returns the encoded configuration at `index`, which must not be before the truncation point. */
+  /**
+   * Returns the encoded membership configuration at Raft log index `index`, which must not be before the log's
+   * truncation point.
+   */
   at(index: LogIndex): Uint8Array {
     return this.#changeAt(index).to.bytes
   }
 
-  /** Records an appended entry, and returns the entry to store. A configuration entry gets the pooled bytes. */
+  /**
+   * Updates the membership if an appended Raft log entry is a configuration, and returns the entry to store. A
+   * configuration entry's data is replaced by an identical copy that Raft groups share.
+   */
   appended(entry: Entry): Entry {
     const { index, term, kind } = entry
     if (kind !== EntryKind.CONFIGURATION) return entry
@@ -95,20 +107,23 @@ export class Membership {
     return { index, term, kind, data: bytes }
   }
 
-  /** Reverts the configurations at and after `index`, whose entries were discarded. */
+  /** Reverts the membership configurations at and after Raft log index `index`, whose entries were discarded. */
   truncated(index: LogIndex): void {
     if (this.index < index) return
     this.#newest = this.#changeAt(index - 1)
-    invariant(this.index < index, 'a discarded suffix must not reach into the truncated prefix')
+    invariant(this.index < index, 'the Raft log can only discard entries after its truncation point')
     this.#derive()
   }
 
-  /** Drops the configurations that were superseded at `index`, after the log prefix was truncated up to it. */
+  /**
+   * Drops the membership configurations that were already superseded at `index`, after the Raft log's prefix was
+   * truncated up to that index.
+   */
   compacted(index: LogIndex): void {
     this.#changeAt(index).earlier = undefined
   }
 
-  /** Resets the membership to the configuration of a snapshot. */
+  /** Resets the Raft group's membership to the configuration stored in a snapshot. */
   restored(index: LogIndex, bytes: Uint8Array): void {
     this.#newest = { index, to: this.#pool.decode(bytes), earlier: undefined }
     this.#derive()
@@ -120,7 +135,7 @@ export class Membership {
     return to
   }
 
-  /** Returns the configuration that was active at `index`, or the oldest known one. */
+  /** Returns the membership configuration that was active at Raft log index `index`, or else the oldest known one. */
   #changeAt(index: LogIndex): Change {
     let change = this.#newest
     while (change.index > index && change.earlier !== undefined) change = change.earlier

@@ -1,6 +1,6 @@
 import { MessageKind, type NodeId, type RaftMessage } from './types.js'
 
-/** Template for all messages, so that they share one object shape. */
+/** Default field values for all Raft messages, so that they share one V8 object shape. */
 export const BLANK: RaftMessage = {
   kind: MessageKind.HEARTBEAT,
   from: 0 as NodeId,
@@ -16,7 +16,13 @@ export const BLANK: RaftMessage = {
   count: 0,
 }
 
-/** `hint` of a VOTE during a leadership transfer. Voters process it even if they have a live leader. */
+/**
+ * Value of the `hint` field that marks a Raft vote request as part of a leadership transfer. Voters process such a
+ * request even if they have a live leader.
+ */
 export const BY_TRANSFER = 1
-/** `hint` of the last HEARTBEAT before a group quiesces. Followers stop their election timers. */
+/**
+ * Value of the `hint` field that marks the leader's last heartbeat before an idle Raft group stops sending them
+ * (quiesces). Followers then stop their election timers.
+ */
 export const QUIESCE = 1

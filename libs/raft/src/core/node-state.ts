@@ -5,22 +5,25 @@ import { Outgoing } from './outgoing.js'
 import { RaftLog } from './raft-log.js'
 import { type HardState, type LogIndex, type NodeId, type RaftGroupId, Role, type Term } from './types.js'
 
-/** The state that a node has in every role: membership, term, vote, log and election timer. */
+/** The state that a Raft node has in every role: membership, term, vote, log and election timer. */
 export class NodeState {
   readonly id: NodeId
   readonly group: RaftGroupId
   readonly membership: Membership
   readonly limits: CoreLimits
   readonly log: RaftLog
-  /** See `CoreConfig`. */
+  /**
+   * If true, the leader sends a new commit index to its followers with the next append or heartbeat instead of
+   * immediately.
+   */
   readonly defersCommits: boolean
   readonly outgoing = new Outgoing()
 
-  /** Ticks since this node last heard from a leader, granted a vote or started an election. */
+  /** Number of timer ticks since this node last heard from a Raft leader, granted a vote or started an election. */
   electionElapsed = 0
-  /** Highest committed index that every member has, as reported by leaders. Never decreases. */
+  /** Highest committed log index that every member of the Raft group has, as reported by leaders. Never decreases. */
   heldByAll: LogIndex = 0
-  /** True while the group is idle: the leader sends no heartbeats, and followers do not expect any. */
+  /** True while the Raft group is idle: the leader sends no heartbeats, and followers do not expect any. */
   isQuiesced = false
 
   readonly #random: Random
@@ -78,7 +81,7 @@ export class NodeState {
     return this.#vote
   }
 
-  /** The leader of the current term, or 0 if it is unknown or the connection to it broke. */
+  /** Node id of the leader of the current Raft term, or 0 if the leader is unknown or the connection to it broke. */
   get leader(): NodeId | 0 {
     return this.#leader
   }
@@ -95,7 +98,7 @@ export class NodeState {
     return this.#hardStateChanged
   }
 
-  /** True if the role, term or leader changed since the last `takeChanged`. */
+  /** True if this node's Raft role, term or leader changed since the last call of `takeChanged`. */
   get changed(): boolean {
     return this.#changed
   }
@@ -104,26 +107,29 @@ export class NodeState {
     return this.electionElapsed >= this.#electionTimeout && this.mayLead
   }
 
-  /** True if this node is a learner whose election timeout has elapsed. The other members may be quiesced. */
+  /**
+   * True if this node is a Raft learner that has not heard from a leader for an election timeout. The other members may
+   * be idle and have stopped their heartbeats.
+   */
   get leaderIsMissed(): boolean {
     return this.electionElapsed >= this.#electionTimeout && this.membership.isLearner
   }
 
-  /** True if this node may start an election and become leader. */
+  /** True if this node may start a Raft election and become leader. */
   get mayLead(): boolean {
     return this.membership.mayLead(this.#commit)
   }
 
   /**
-   * True if this node has a live leader, in which case it ignores vote requests (Raft thesis §4.2.3). A leader relies
-   * on its own quorum check.
+   * True if this node has a live leader, in which case it ignores vote requests (Raft thesis §4.2.3). Always true on
+   * the leader itself, which steps down if it loses contact with a quorum.
    */
   get hearsLeader(): boolean {
     if (this.#role === Role.LEADER) return true
     return this.#leader !== 0 && this.electionElapsed < this.limits.electionTicks
   }
 
-  /** Becomes a follower (or a learner, if this node is not a voter) in the current term or a later one. */
+  /** Becomes a follower (or a learner, if this node is not a voter) in the current Raft term or a later one. */
   becomeFollower(term: Term, leader: NodeId | 0): void {
     if (this.#role !== this.#passiveRole || leader !== 0) this.restartElectionTimer()
     this.#enter({ role: this.#passiveRole, term, leader })
@@ -134,7 +140,10 @@ export class NodeState {
     this.#enter({ role: Role.PRE_CANDIDATE, term: this.#term, leader: 0 })
   }
 
-  /** "To begin an election, a follower increments its current term … It then votes for itself" (§5.2). */
+  /**
+   * Becomes a candidate. "To begin an election, a follower increments its current term … It then votes for itself"
+   * (Raft paper §5.2).
+   */
   becomeCandidate(): void {
     this.restartElectionTimer()
     this.#enter({ role: Role.CANDIDATE, term: this.#term + 1, leader: 0 })
@@ -154,12 +163,18 @@ export class NodeState {
     this.#hardStateChanged = true
   }
 
-  /** Uses up this node's vote in the current term, because it may have granted a vote and lost the record. */
+  /**
+   * Prevents this node from voting for another node in the current Raft term, because it may already have granted a
+   * vote and lost the record of it.
+   */
   forgoVote(): void {
     if (this.#vote === 0) this.castVote(this.id)
   }
 
-  /** "If leaderCommit > commitIndex, set commitIndex" (Raft paper, figure 2); never backwards. */
+  /**
+   * Advances the commit index, and returns true if it moved. It never moves backwards: "If leaderCommit > commitIndex,
+   * set commitIndex" (Raft paper, figure 2).
+   */
   commitTo(index: LogIndex): boolean {
     if (index <= this.#commit) return false
     invariant(index <= this.log.lastIndex, 'the commit index must not exceed the last log index')
@@ -172,27 +187,30 @@ export class NodeState {
     this.#applied = index
   }
 
-  /** Shortens the election timeout after the connection to the leader broke. A message from the leader resets it. */
+  /**
+   * Forgets the Raft leader after the connection to it broke, and makes the election timer expire soon. A message from
+   * the leader resets the timer.
+   */
   forgetLeader(): void {
     this.#enter({ role: this.#role, term: this.#term, leader: 0 })
     const soon = this.#electionTimeout - 1 - this.#random.below(3)
     this.electionElapsed = Math.max(this.electionElapsed, soon)
   }
 
-  /** Switches between follower and learner after a membership change. */
+  /** Switches this node's Raft role between follower and learner after a membership change. */
   refreshRole(): void {
     if (this.#role !== Role.FOLLOWER && this.#role !== Role.LEARNER) return
     if (this.#role !== this.#passiveRole)
       this.#enter({ role: this.#passiveRole, term: this.#term, leader: this.#leader })
   }
 
-  /** Advances the commit index to a snapshot that replaces the log up to `index`. */
+  /** Advances the commit index to `index`, the last entry covered by a snapshot that replaces the Raft log. */
   restoredTo(index: LogIndex): void {
     invariant(index > this.#commit, 'an installed snapshot must be ahead of the commit index')
     this.#commit = index
   }
 
-  /** Returns a random number below 2^48, which an earlier process of this node is unlikely to have used. */
+  /** Returns a random number below 2^48, for request ids that this node is unlikely to have used before a restart. */
   drawNumber(): number {
     return this.#random.below(0x1_0000) * 0x1_0000_0000 + this.#random.below(0x1_0000_0000)
   }
@@ -209,8 +227,8 @@ export class NodeState {
   }
 
   /**
-   * Returns the hard state for the next write, or `undefined` if it is unchanged. A new commit index alone does not
-   * trigger a write.
+   * Returns the Raft term, vote and commit index for the next disk write, or `undefined` if they are unchanged. A new
+   * commit index alone does not trigger a write.
    */
   takeHardState(): HardState | undefined {
     if (!this.#hardStateChanged && this.#commit === this.#commitHandedOut) return undefined

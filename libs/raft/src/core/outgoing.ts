@@ -8,8 +8,8 @@ export interface CompletedRead {
 const NONE: readonly never[] = []
 
 /**
- * Collects a core's outgoing messages and read results until the next `take`. A process has thousands of idle cores, so
- * each list is allocated only while it is not empty.
+ * Collects one Raft group's outgoing messages and read results until the next `RaftCore.take`. A process has thousands
+ * of idle Raft groups, so each list is allocated only while it is not empty.
  */
 export class Outgoing {
   #now: RaftMessage[] | undefined
@@ -28,13 +28,13 @@ export class Outgoing {
     )
   }
 
-  /** Queues a message that does not depend on this node's durable state, and can be sent immediately. */
+  /** Queues a Raft message that does not depend on this node's durable state, and can be sent immediately. */
   send(message: RaftMessage): void {
     if (this.#now === undefined) this.#now = [message]
     else this.#now.push(message)
   }
 
-  /** Queues a message that must not be sent until this node's term, vote and log are durable. */
+  /** Queues a Raft message that must not be sent until this node's term, vote and log are durable. */
   sendAfterPersist(message: RaftMessage): void {
     if (this.#afterPersist === undefined) this.#afterPersist = [message]
     else this.#afterPersist.push(message)
@@ -50,7 +50,7 @@ export class Outgoing {
     this.#readsRejected.push(token)
   }
 
-  /** Requests a snapshot for a peer that needs entries from the truncated prefix. */
+  /** Asks for a snapshot to be sent to a peer that needs Raft log entries which have been truncated. */
   askForSnapshot(peer: NodeId): void {
     this.#snapshotTo ??= []
     this.#snapshotTo.push(peer)

@@ -2,57 +2,80 @@ import { InflightWindow } from './inflight-window.js'
 import type { LogIndex, NodeId } from './types.js'
 
 /**
+ * How the Raft leader currently replicates its log to one peer:
+ *
  *     probe ──── an append is acknowledged ────▶ replicate
  *       ▲ ◀── an append is rejected, or the link broke ─┘
  *       └──▶ snapshot: the peer needs truncated entries; ends on an acknowledgement or a failed transfer
  *
- * In `probe` the leader sends one append and waits. In `replicate` it pipelines appends within the window.
+ * In `probe` the leader sends one append and waits. In `replicate` it pipelines appends, up to the in-flight limits.
  */
 export type ProgressState = 'probe' | 'replicate' | 'snapshot'
 
-/** Read-only view of a peer's replication progress. */
+/** Read-only view of how far the Raft leader has replicated its log to a peer. */
 export interface PeerProgress {
   readonly match: LogIndex
   readonly next: LogIndex
   readonly state: ProgressState
-  /** True if the peer has responded since the last quorum check. */
+  /** True if the peer has responded since the leader last checked that a quorum is reachable. */
   readonly recentActive: boolean
   /** True if the connection to the peer broke and no message has arrived from it since. */
   readonly isLost: boolean
 }
 
-/** The leader's replication state for one peer. It is created anew in every term. */
+/** The Raft leader's replication state for one peer. It is created anew in every term. */
 export class Progress implements PeerProgress {
   readonly id: NodeId
   readonly inflight: InflightWindow
   state: ProgressState = 'probe'
   /**
-   * Highest index known to be durable on the peer and to match the leader's log. Decreases only if the peer loses data.
+   * Highest Raft log index known to be durable on the peer and to match the leader's log. Decreases only if the peer
+   * loses data.
    */
   match: LogIndex = 0
-  /** Index of the next entry to send. Always greater than `match`. */
+  /**
+   * Index of the next Raft log entry to send to the peer. Always greater than `match`, the last index that the peer has
+   * acknowledged.
+   */
   next: LogIndex
   recentActive = false
-  /** Commit index in the last append sent. */
+  /** The Raft commit index in the last append message sent to the peer. */
   commitSent: LogIndex = 0
-  /** The last read round that the peer has acknowledged. */
+  /**
+   * Number of the last heartbeat round that the peer has acknowledged. These rounds confirm leadership for linearizable
+   * reads.
+   */
   readRound = 0
-  /** True while a probe is in flight. No further append is sent until it gets a response or is considered lost. */
+  /**
+   * True while a probe, an append message that tests where the peer's log matches the leader's, is in flight. No
+   * further append is sent until the probe gets a response or is considered lost.
+   */
   paused = false
-  /** True if an empty append should be sent to detect whether the in-flight appends were lost. */
+  /**
+   * True if the leader should send the peer an empty append message, to detect whether the in-flight appends were lost.
+   */
   nudged = false
   /** True if the connection to the peer broke and no message has arrived from it since. */
   isLost = false
-  /** Index that a learner must reach within an election timeout to count as caught up (Raft thesis §4.2.1). */
+  /** Log index that a learner must reach within an election timeout to count as caught up (Raft thesis §4.2.1). */
   roundTarget: LogIndex = 0
   roundTicks = 0
-  /** True if the peer lost its data. It gets no entries until enough other voters have the entry at `rejoinIndex`. */
+  /**
+   * True while the leader sends no log entries to a peer that lost its data. Replication resumes once enough other
+   * voters have the entry at `rejoinIndex`.
+   */
   isHeldBack = false
-  /** Index that the peer must reach before it votes again, or 0 if it has not lost data in this term. */
+  /**
+   * Raft log index that a peer that lost its data must reach before it votes again, or 0 if it has not lost data in
+   * this term.
+   */
   rejoinIndex: LogIndex = 0
-  /** Id of the last recovery that the peer reported, or 0. */
+  /** The id in the peer's last request to recover from data loss, or 0 if it has sent none. */
   recovery = 0
-  /** True if appends were in flight at the last two heartbeats and none was acknowledged in between. */
+  /**
+   * True if append messages to the peer were in flight at the last two heartbeats, and none was acknowledged in
+   * between.
+   */
   #stalled = false
   #matchAtHeartbeat: LogIndex = 0
   #waitedAtHeartbeat = false
@@ -72,7 +95,7 @@ export class Progress implements PeerProgress {
     return this.state === 'probe' && !this.paused
   }
 
-  /** Records that the entries `[next, last]` were sent. */
+  /** Records that the Raft log entries from index `next` to `last` were sent to the peer. */
   sent(last: LogIndex, bytes: number): void {
     if (this.state === 'replicate') {
       this.inflight.add(last, bytes)
@@ -82,7 +105,7 @@ export class Progress implements PeerProgress {
     }
   }
 
-  /** Records that the peer has all entries up to `index`. A stale acknowledgement is ignored. */
+  /** Records that the peer has all Raft log entries up to `index`. A stale acknowledgement is ignored. */
   acknowledge(index: LogIndex): void {
     if (index < this.match || (index === this.match && this.state === 'snapshot')) return
     this.match = index
@@ -92,10 +115,10 @@ export class Progress implements PeerProgress {
   }
 
   /**
-   * Handles the peer's rejection of the append whose previous index was `rejected`. Returns true if the rejection is
-   * not stale and the leader should resend.
+   * Handles the peer's rejection of the append message whose entries follow Raft log index `rejected`. Returns true if
+   * the rejection is not stale and the leader should resend.
    *
-   * @param agreement the highest index at which the two logs may match
+   * @param agreement the highest index at which the peer's and the leader's logs may match
    */
   reject(rejected: LogIndex, agreement: LogIndex): boolean {
     if (this.state === 'replicate') {
@@ -109,7 +132,10 @@ export class Progress implements PeerProgress {
     return true
   }
 
-  /** Switches to probing, and forgets the in-flight appends. */
+  /**
+   * Forgets the in-flight append messages, and switches to probing: the leader sends one append at a time until it
+   * finds where the peer's log matches its own.
+   */
   probe(): void {
     this.state = 'probe'
     this.next = this.match + 1
@@ -121,7 +147,9 @@ export class Progress implements PeerProgress {
     this.#clearFlight()
   }
 
-  /** Resets the progress of a peer that lost data. Its earlier acknowledgements no longer count. */
+  /**
+   * Resets the replication progress of a peer that lost its data. The peer's earlier acknowledgements no longer count.
+   */
   recovers(recovery: number, { rejoinIndex, next }: { rejoinIndex: LogIndex; next: LogIndex }): void {
     this.recovery = recovery
     this.rejoinIndex = rejoinIndex
@@ -139,7 +167,10 @@ export class Progress implements PeerProgress {
     this.isLost = false
   }
 
-  /** Handles a broken connection: treats in-flight appends as lost, and pauses until the peer responds. */
+  /**
+   * Handles a broken connection to the peer: treats in-flight append messages as lost, and pauses replication until the
+   * peer responds.
+   */
   lostLink(): void {
     if (this.state === 'replicate') this.probe()
     this.paused = true
@@ -150,7 +181,10 @@ export class Progress implements PeerProgress {
     this.#matchAtHeartbeat = this.match
   }
 
-  /** Records a sent heartbeat, and checks whether replication has stalled since the previous one. */
+  /**
+   * Records that a heartbeat was sent to the peer, and checks whether replication has stalled since the previous
+   * heartbeat.
+   */
   heartbeatSent(): void {
     const waits = this.#waits
     this.#stalled = waits && this.#waitedAtHeartbeat && this.match === this.#matchAtHeartbeat
@@ -158,7 +192,10 @@ export class Progress implements PeerProgress {
     this.#matchAtHeartbeat = this.match
   }
 
-  /** Records a heartbeat response. Returns true if replication had stalled and should be retried. */
+  /**
+   * Records the peer's response to a heartbeat. Returns true if replication to the peer had stalled and should be
+   * retried.
+   */
   heartbeatAcknowledged(): boolean {
     this.heard()
     if (!this.#stalled) return false

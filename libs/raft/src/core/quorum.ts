@@ -6,8 +6,8 @@ export function quorumSize(voterCount: number): number {
 }
 
 /**
- * Returns the highest value that a majority of voters has reached (Raft paper §5.3). To commit such a match index, the
- * leader must also check that the entry is from its own term (§5.4.2, figure 8).
+ * Returns the highest value, such as a replicated log index, that a majority of voters has reached (Raft paper §5.3).
+ * To commit that index, the leader must also check that the entry is from its own term (§5.4.2, figure 8).
  *
  * @param values one value per voter, including this node, in any order. Must not be empty. Sorted in place.
  */
@@ -21,7 +21,10 @@ export function majorityValue(values: LogIndex[]): LogIndex {
   return values[values.length - quorumSize(values.length)]!
 }
 
-/** Returns the highest value that a quorum has reached. A joint configuration needs both majorities (Raft paper §6). */
+/**
+ * Returns the highest value, such as a replicated log index, that a quorum of voters has reached. Joint consensus needs
+ * a majority of both the old and the new voters (Raft paper §6).
+ */
 export function quorumValue(configuration: Configuration, valueOf: (voter: NodeId) => LogIndex): LogIndex {
   const { voters, votersOutgoing } = configuration
   const value = majorityValue(voters.map(valueOf))
@@ -34,8 +37,8 @@ export function isQuorum(configuration: Configuration, isIn: (voter: NodeId) => 
 }
 
 /**
- * Returns true if the voters selected by `isIn` include another member of every majority that `self` can have been in.
- * At least one of them then knows about each decision that `self` took part in.
+ * Returns true if every majority that can have included node `self` contains another voter that `isIn` selects. At
+ * least one selected voter then knows about each Raft decision that `self` took part in.
  */
 export function meetsEveryMajorityOf(
   self: NodeId,
@@ -53,7 +56,10 @@ export function meetsEveryMajorityOf(
 
 export type Tally = 'won' | 'lost' | 'pending'
 
-/** Counts the votes of an election. It is lost as soon as the remaining voters cannot form a majority. */
+/**
+ * Counts the votes of a Raft election. The election is lost as soon as the voters that have not rejected the candidate
+ * cannot form a majority.
+ */
 export function tally(votes: {
   readonly granted: number
   readonly refused: number
@@ -64,7 +70,10 @@ export function tally(votes: {
   return votes.voterCount - votes.refused < quorum ? 'lost' : 'pending'
 }
 
-/** Counts the votes under a configuration. A joint election needs both majorities, and is lost if either is lost. */
+/**
+ * Counts the votes of a Raft election under a membership configuration. With joint consensus, the candidate needs a
+ * majority of both the old and the new voters, and has lost if either is out of reach.
+ */
 export function electionTally(configuration: Configuration, responses: ReadonlyMap<NodeId, boolean>): Tally {
   const present = tallyOf(configuration.voters, responses)
   if (configuration.votersOutgoing.length === 0) return present

@@ -2,7 +2,7 @@ import { invariant } from '@sluice/foundation'
 import type { Membership } from './membership.js'
 import type { Entry, EntryKind, LogIndex, LogView, SnapshotMeta, Term } from './types.js'
 
-/** Bytes added to each entry's size, so that byte limits also bound the number of empty entries. */
+/** Bytes added to each Raft log entry's size, so that byte limits also bound the number of empty entries. */
 const ENTRY_OVERHEAD_BYTES = 32
 
 export interface LogPosition {
@@ -11,7 +11,8 @@ export interface LogPosition {
 }
 
 /**
- * A write to storage, in order: reset the log to `snapshot`, discard entries from `truncateFrom` on, append `entries`.
+ * A write to the stored Raft log, in order: reset the log to `snapshot`, discard entries from `truncateFrom` on, append
+ * `entries`.
  */
 export interface LogWrite {
   readonly snapshot: SnapshotMeta | undefined
@@ -19,19 +20,22 @@ export interface LogWrite {
   readonly entries: readonly Entry[]
 }
 
-/** Shared by all idle logs. Never modified. */
+/** An empty array that all idle Raft logs share, to save memory. Never modified. */
 const NONE: never[] = []
 const NOTHING: LogWrite = { snapshot: undefined, truncateFrom: undefined, entries: NONE }
 
-/** An in-flight write. Once it is durable, the log is durable up to `last`. */
+/**
+ * A Raft log write that was passed to storage and is not durable yet. Once it is, the log is durable up to index
+ * `last`.
+ */
 interface HandedOut {
   readonly persistId: number
   last: LogIndex
 }
 
 /**
- * The core's view of the log: the entries in storage, followed by a pending tail that waits for the next
- * `handOut`.
+ * The log as the Raft algorithm sees it: the entries already passed ("handed out") to storage, followed by pending
+ * entries that the next `handOut` passes on.
  *
  *     truncated │ durable │ handed out, not durable yet │ pending │
  *               └──────────── LogView ──────────────────┘
@@ -45,7 +49,9 @@ export class RaftLog {
   readonly #view: LogView
   #restored: SnapshotMeta | undefined
   #pending: Entry[] = NONE
-  /** Index of the first pending entry, or the next index if none is pending. */
+  /**
+   * Index of the first Raft log entry that has not been passed to storage yet, or the next free index if there is none.
+   */
   #pendingFrom: LogIndex
   #truncateFrom: LogIndex | undefined
   #durableIndex: LogIndex
@@ -70,7 +76,7 @@ export class RaftLog {
     return this.knownTerm(this.lastIndex)
   }
 
-  /** Highest index up to which the log survives a crash of this node. */
+  /** Highest index up to which the Raft log survives a crash of this node. */
   get durableIndex(): LogIndex {
     return this.#durableIndex
   }
@@ -79,21 +85,24 @@ export class RaftLog {
     return this.#restored !== undefined || this.#truncateFrom !== undefined || this.#pending.length > 0
   }
 
-  /** Returns the term of an entry, or `undefined` if it was truncated or does not exist. Index 0 has term 0. */
+  /**
+   * Returns the Raft term of a log entry, or `undefined` if the entry was truncated or does not exist. Index 0 has term
+   * 0.
+   */
   term(index: LogIndex): Term | undefined {
     if (index >= this.#pendingFrom) return this.#pending[index - this.#pendingFrom]?.term
     if (this.#restored !== undefined) return index === this.#restored.index ? this.#restored.term : undefined
     return index === 0 && this.#view.compactedIndex === 0 ? 0 : this.#view.term(index)
   }
 
-  /** Returns the term of an entry that must be in the log. */
+  /** Returns the Raft term of the entry at `index`, which must be in the log. */
   knownTerm(index: LogIndex): Term {
     const term = this.term(index)
     invariant(term !== undefined, `entry ${index} must be in the log`)
     return term
   }
 
-  /** Returns the size of an entry for the purpose of byte limits. */
+  /** Returns the size that a Raft log entry counts for in byte limits: its data plus a fixed overhead. */
   costBytes(index: LogIndex): number {
     const pending = index - this.#pendingFrom
     const size = pending < 0 ? this.#view.sizeBytes(index) : this.#pending[pending]!.data.length
@@ -105,6 +114,7 @@ export class RaftLog {
   }
 
   /**
+   * Returns true if a candidate's log, which ends at `last`, is at least as up to date as this node's log.
    * Raft paper §5.4.1: "If the logs have last entries with different terms, then the log with the
    * later term is more up-to-date. If the logs end with the same term, then whichever log is longer
    * is more up-to-date."
@@ -115,8 +125,9 @@ export class RaftLog {
   }
 
   /**
-   * Returns the last position at or before `from` whose term is not above `from.term`, which is where two logs may
-   * match. Both sides use it to skip a whole term at a time (Raft paper §5.3, end). Stops at the truncation point.
+   * Returns the last log position at or before `from` whose term is not above `from.term`, which is where the leader's
+   * and a follower's logs may match. Both use it after a rejected append to skip a whole term at a time (Raft paper
+   * §5.3, end). The search stops at the log's truncation point.
    */
   conflictBackOff(from: LogPosition): LogPosition {
     let index = Math.min(from.index, this.lastIndex)
@@ -126,21 +137,24 @@ export class RaftLog {
     return { index, term }
   }
 
-  /** Appends an entry that this node creates as leader. */
+  /** Appends a log entry that this node creates as Raft leader. */
   appendOwn(term: Term, kind: EntryKind, data: Uint8Array): void {
     this.#add({ index: this.lastIndex + 1, term, kind, data })
   }
 
-  /** Appends received entries, starting at array position `at`. They must directly follow the last entry. */
+  /**
+   * Appends log entries received from the Raft leader, starting with `entries[at]`, which must directly follow the
+   * log's last entry.
+   */
   appendReceived(entries: readonly Entry[], at: number): void {
     invariant(
       entries[at]!.index === this.lastIndex + 1,
-      'received entries must directly follow the last entry',
+      'entries from the leader must directly follow the last Raft log entry',
     )
     for (let i = at; i < entries.length; i++) this.#add(entries[i]!)
   }
 
-  /** Discards the entries from `index` on. The caller must have checked that none of them is committed. */
+  /** Discards the Raft log entries from `index` on. The caller must have checked that none of them is committed. */
   truncate(index: LogIndex): void {
     this.membership.truncated(index)
     if (index >= this.#pendingFrom) {
@@ -154,7 +168,7 @@ export class RaftLog {
     for (const write of this.#handedOut) write.last = Math.min(write.last, index - 1)
   }
 
-  /** Discards the whole log, and restarts it after a snapshot. */
+  /** Discards the whole Raft log, so that the next entry directly follows the snapshot. */
   restore(snapshot: SnapshotMeta): void {
     this.#restored = snapshot
     this.#pending = NONE
@@ -165,7 +179,10 @@ export class RaftLog {
     this.membership.restored(snapshot.index, snapshot.configuration)
   }
 
-  /** Returns the pending tail as a write. The storage's view must include that write before the next call. */
+  /**
+   * Returns the Raft log changes that have not been passed to storage yet, as one write. The stored log must reflect
+   * that write before the next call.
+   */
   handOut(persistId: number): LogWrite {
     if (!this.hasPending) return NOTHING
     this.membership.compacted(this.#view.compactedIndex)
@@ -173,7 +190,10 @@ export class RaftLog {
     const truncateFrom = this.#truncateFrom
     const entries = this.#pending
     const stored = truncateFrom ?? (snapshot ?? { index: this.#view.lastIndex }).index + 1
-    invariant(this.#pendingFrom === stored, 'the storage must contain every entry that was handed to it')
+    invariant(
+      this.#pendingFrom === stored,
+      'the stored Raft log must contain every entry that was submitted to it',
+    )
     if (entries.length > 0 || snapshot !== undefined) {
       const write = { persistId, last: this.lastIndex }
       if (this.#handedOut.length === 0) this.#handedOut = [write]

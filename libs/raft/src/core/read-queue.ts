@@ -1,6 +1,9 @@
 import type { LogIndex, NodeId } from './types.js'
 
-/** Identifies a pending read: the node that requested it, and that node's token. */
+/**
+ * Identifies a pending linearizable read: the node that requested it, and the id (token) that the node gave the
+ * request.
+ */
 export interface Reader {
   readonly from: NodeId
   readonly token: number
@@ -13,10 +16,10 @@ interface Round {
 }
 
 /**
- * The leader's pending reads (ReadIndex, Raft thesis §6.4). Reads that arrive between two rounds share the next round.
- * The leader records its commit index and sends heartbeats with the round number. When a quorum echoes that number or a
- * later one, no other node was leader when the index was recorded. Every read completes or fails by the next quorum
- * check.
+ * The leader's pending linearizable reads (ReadIndex, Raft thesis §6.4). For each round of reads, the leader records
+ * its commit index and sends heartbeats with the round number. When a quorum echoes that number or a later one, no
+ * other node was leader when the index was recorded. Reads that arrive between two rounds share the next round. Every
+ * read completes or fails by the leader's next check that a quorum is reachable.
  */
 export class ReadQueue {
   readonly #settle: (reader: Reader, index: LogIndex | undefined) => void
@@ -26,13 +29,16 @@ export class ReadQueue {
   #lastRound = 0
   #count = 0
 
-  /** @param settle receives the read index, or `undefined` if the read is rejected */
+  /**
+   * @param settle is called for each read with the Raft log index that must be applied before it is served, or with
+   * `undefined` if the read is rejected
+   */
   constructor(countMax: number, settle: (reader: Reader, index: LogIndex | undefined) => void) {
     this.#countMax = countMax
     this.#settle = settle
   }
 
-  /** True if reads are waiting for a round to start. */
+  /** True if linearizable reads are waiting for the leader to start a heartbeat round that confirms its leadership. */
   get hasAsked(): boolean {
     return this.#asked.length > 0
   }
@@ -41,17 +47,20 @@ export class ReadQueue {
     return this.#count === 0
   }
 
-  /** The round number to send in heartbeats: the latest unconfirmed round, or 0. */
+  /**
+   * Number of the latest heartbeat round for linearizable reads that a quorum has not confirmed yet, or 0. The leader
+   * sends it in its heartbeats.
+   */
   get openRound(): number {
     return this.#rounds.at(-1)?.number ?? 0
   }
 
-  /** Number of the latest round that was started. */
+  /** Number of the latest heartbeat round that the leader started to confirm its leadership for linearizable reads. */
   get lastRound(): number {
     return this.#lastRound
   }
 
-  /** Queues a read. Returns false if the limit of pending reads is reached. */
+  /** Queues a linearizable read on the Raft leader. Returns false if the limit of pending reads is reached. */
   ask(reader: Reader): boolean {
     if (this.#count >= this.#countMax) return false
     this.#count++
@@ -59,7 +68,10 @@ export class ReadQueue {
     return true
   }
 
-  /** Starts a round for all queued reads at this commit index, and returns its number. */
+  /**
+   * Assigns the commit index `index` to all queued linearizable reads, and starts the heartbeat round that confirms
+   * leadership for them. Returns the round's number.
+   */
   open(index: LogIndex): number {
     this.#lastRound++
     this.#rounds.push({ number: this.#lastRound, index, readers: this.#asked })
@@ -67,7 +79,7 @@ export class ReadQueue {
     return this.#lastRound
   }
 
-  /** Completes the reads of all rounds up to `round`, which a quorum has echoed. */
+  /** Completes the linearizable reads of all heartbeat rounds up to `round`, which a quorum has acknowledged. */
   confirm(round: number): void {
     while (this.#rounds.length > 0 && this.#rounds[0]!.number <= round) {
       const { index, readers } = this.#rounds.shift()!

@@ -14,16 +14,17 @@ import {
 interface Reply {
   readonly term: Term
   readonly configuration: Configuration
-  /** Log index of the configuration's entry. */
+  /** Raft log index of the entry that holds the responding peer's membership configuration. */
   readonly configurationIndex: LogIndex
   /**
-   * Index that this node must reach before it votes, if the sender is the leader and has determined it. Otherwise 0.
+   * Raft log index that this recovering node must reach before it votes, if the responding peer is the leader and has
+   * determined that index. Otherwise 0.
    */
   readonly rejoinIndex: LogIndex
 }
 
 /**
- * The recovery protocol of a node that lost durable state: granted votes and acknowledged entries. As in
+ * The recovery protocol of a Raft node that lost durable state: granted votes and acknowledged entries. As in
  * Viewstamped Replication Revisited §4.3, "it does not participate in request processing" until its peers
  * have told it about the decisions that it may have taken part in:
  *
@@ -42,13 +43,22 @@ interface Reply {
  */
 export class Recovery {
   readonly #state: NodeState
-  /** Random id that responses echo, so that a response to an earlier process of this node is ignored. */
+  /**
+   * Random id of this node's recovery requests. Responses echo it, so that a response to a request from before a
+   * restart is ignored.
+   */
   readonly #number: number
   readonly #responses = new Map<NodeId, Reply>()
-  /** Senders that may be members. A node that was added and then lost its log does not know the membership. */
+  /**
+   * Nodes that sent this node a Raft message, and so may be members of the Raft group. A node that was added later and
+   * then lost its log does not know the membership.
+   */
   readonly #unknownPeers = new Set<NodeId>()
   #isAsking = true
-  /** Index of the entry that a leader appended for this recovery. */
+  /**
+   * Log index of the entry that a Raft leader appended for this node's recovery from data loss. The recovery cannot
+   * complete before that entry is committed here.
+   */
   #target: LogIndex | undefined
   #ticksToAsk = 0
 
@@ -57,23 +67,29 @@ export class Recovery {
     this.#number = 1 + state.drawNumber()
   }
 
-  /** True in the first phase, in which only recovery messages are sent and processed. */
+  /**
+   * True in the first phase of recovery from data loss, in which this node sends and processes no Raft messages except
+   * recovery requests and responses.
+   */
   get isAsking(): boolean {
     return this.#isAsking
   }
 
-  /** Members that have not responded yet. Empty once enough have responded. */
+  /**
+   * The Raft group's members that have not yet responded to this node's recovery request. Empty once enough have
+   * responded.
+   */
   get pending(): readonly NodeId[] {
     if (!this.#isAsking) return []
     return [...this.#others()].filter((id) => !this.#responses.has(id))
   }
 
-  /** True until a leader has sent the index at which this node rejoins. */
+  /** True until a Raft leader has told this recovering node the log index that it must reach to rejoin. */
   get isUnknown(): boolean {
     return this.#target === undefined
   }
 
-  /** True once this node has every committed entry that it may have lost. */
+  /** True once this node has every committed Raft log entry that it may have lost. */
   get isDone(): boolean {
     const { commit, log, membership } = this.#state
     const target = this.#target
@@ -82,8 +98,9 @@ export class Recovery {
   }
 
   /**
-   * Returns true if this node may vote for the candidate during recovery, which is only allowed in a group of two.
-   * There, the other voter has every committed entry, and cannot be elected without this node.
+   * Returns true if this node may vote for the candidate while recovering from data loss, which is only allowed in a
+   * Raft group of two voters. There, the other voter has every committed entry, and cannot be elected without this
+   * node.
    */
   mayVoteFor(candidate: NodeId): boolean {
     const { voters, votersOutgoing } = this.#newestConfiguration()
@@ -109,15 +126,18 @@ export class Recovery {
       })
   }
 
-  /** Records the sender of a dropped message, because it may be a member that this node does not know about. */
+  /**
+   * Records the sender of a Raft message that was dropped during recovery from data loss, because the sender may be a
+   * member that this node does not know about.
+   */
   hears(from: NodeId): void {
     this.#unknownPeers.add(from)
   }
 
   /**
-   * Records a recovery response.
-   * @param configuration the sender's configuration, from the entry at `response.index`
-   * @returns the term to enter, once enough members have responded
+   * Records a peer's response to this node's request to recover from data loss.
+   * @param configuration the peer's membership configuration, from the log entry at `response.index`
+   * @returns the Raft term to enter, once enough members have responded
    */
   receive(response: RaftMessage, configuration: Configuration): Term | undefined {
     if (response.context !== this.#number) return undefined
@@ -143,7 +163,10 @@ export class Recovery {
     return meetsEveryMajorityOf(this.#state.id, configuration, (id) => this.#responses.has(id))
   }
 
-  /** Returns the latest configuration known to this node or any responder. The local one may be outdated or lost. */
+  /**
+   * Returns the latest Raft membership configuration known to this node or to any peer that responded to its recovery
+   * request. This node's own may be outdated or lost.
+   */
   #newestConfiguration(): Configuration {
     const { membership } = this.#state
     let newest = { configuration: membership.configuration, configurationIndex: membership.index }
@@ -160,7 +183,10 @@ export class Recovery {
   }
 }
 
-/** Responds to a recovering node with this node's durable term and, if known, the index at which it may rejoin. */
+/**
+ * Responds to a node that is recovering from data loss, with this node's durable Raft term and, if known, the log index
+ * that the recovering node must reach to rejoin.
+ */
 export function respondToRecovery(
   { id, term, membership, outgoing }: NodeState,
   response: { readonly to: NodeId; readonly recovery: number; readonly rejoinIndex: LogIndex },

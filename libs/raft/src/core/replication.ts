@@ -4,11 +4,11 @@ import { Progress } from './progress.js'
 import { isQuorum, meetsEveryMajorityOf, quorumValue } from './quorum.js'
 import { type LogIndex, MessageKind, type NodeId, type RaftMessage } from './types.js'
 
-/** Replicates the leader's log to its peers during one term, and tracks their progress. */
+/** Replicates the Raft leader's log to its peers during one term, and tracks their progress. */
 export class Replication {
   #peers: readonly Progress[] = []
   readonly #state: NodeState
-  /** First index that is held back from replication. */
+  /** Index of the first Raft log entry whose replication is deferred, or Infinity if none is. */
   #heldFrom: LogIndex = Infinity
 
   constructor(state: NodeState) {
@@ -21,10 +21,10 @@ export class Replication {
   }
 
   /**
-   * Updates the peers after a membership change. New members are probed, removed members are dropped, and the others
-   * keep their progress.
+   * Updates the Raft leader's list of peers after a membership change. New members are probed to find where their logs
+   * match, removed members are dropped, and the others keep their replication progress.
    *
-   * @param next index of the entry to probe new members with. It must exist, or they are sent nothing.
+   * @param next index of the log entry to probe new members with. The entry must exist, or they are sent nothing.
    */
   reconfigure(next: LogIndex): void {
     const { limits, membership } = this.#state
@@ -38,7 +38,10 @@ export class Replication {
     return undefined
   }
 
-  /** Handles an append response. Returns true if the leader may now be able to send or commit more. */
+  /**
+   * Handles a follower's response to an append message. Returns true if the Raft leader may now be able to send or
+   * commit more entries.
+   */
   receiveResponse(response: RaftMessage): boolean {
     const progress = this.progress(response.from)
     if (progress === undefined) return false
@@ -53,6 +56,7 @@ export class Replication {
   }
 
   /**
+   * Advances the leader's commit index as far as the Raft paper allows, and returns true if it moved.
    * "If there exists an N such that N > commitIndex, a majority of matchIndex[i] ≥ N, and
    * log[N].term == currentTerm: set commitIndex = N" (figure 2; the term because of figure 8).
    */
@@ -63,13 +67,19 @@ export class Replication {
     return this.#state.commitTo(index)
   }
 
-  /** Returns true if every majority that can include `peer` has another member whose log is durable up to `index`. */
+  /**
+   * Returns true if every majority of voters that can include `peer` has another member whose Raft log is durable up to
+   * `index`.
+   */
   isStoredWithout(peer: NodeId, index: LogIndex): boolean {
     const { configuration } = this.#state.membership
     return meetsEveryMajorityOf(peer, configuration, (voter) => this.#durableOn(voter) >= index)
   }
 
-  /** Returns the latest read round that a majority has echoed. The leader itself counts with `lastRound`. */
+  /**
+   * Returns the number of the latest heartbeat round for linearizable reads that a majority has acknowledged. The
+   * leader counts as having acknowledged `lastRound`.
+   */
   majorityReadRound(lastRound: number): number {
     const { id, membership } = this.#state
     return quorumValue(membership.configuration, (voter) =>
@@ -77,7 +87,10 @@ export class Replication {
     )
   }
 
-  /** Returns true if a quorum, including the leader, was active since the last call. Resets the activity flags. */
+  /**
+   * Returns true if the Raft leader has heard from a quorum, counting itself, since the last call. Resets each peer's
+   * activity flag.
+   */
   takeQuorumActive(): boolean {
     const { id, membership } = this.#state
     const active = isQuorum(
@@ -88,19 +101,21 @@ export class Replication {
     return active
   }
 
-  /** Returns the highest index that is durable on all members, including this node. */
+  /** Returns the highest log index that is durable on all members of the Raft group, including this node. */
   smallestMatch(): LogIndex {
     let smallest = this.#state.log.durableIndex
     for (const peer of this.#peers) smallest = Math.min(smallest, peer.match)
     return smallest
   }
 
-  /** Holds back the entries starting at `from` until `release`. They must be at the end of the log. */
+  /**
+   * Defers the replication of the Raft log entries from index `from` to the end of the log, until `release` is called.
+   */
   hold(from: LogIndex): void {
     this.#heldFrom = Math.min(this.#heldFrom, from)
   }
 
-  /** Releases the held entries. Returns true if there were any. */
+  /** Allows the Raft log entries whose replication was deferred to be sent. Returns true if there were any. */
   release(): boolean {
     const held = this.#heldFrom !== Infinity
     this.#heldFrom = Infinity
@@ -108,7 +123,8 @@ export class Replication {
   }
 
   /**
-   * Sends each peer its missing entries, as far as its in-flight window allows. Every append carries the commit index.
+   * Sends each peer the Raft log entries that it lacks, up to the limits on unacknowledged appends. Every append
+   * message carries the commit index.
    *
    * @param tellsCommit also sends the commit index to peers that have all entries
    */
@@ -155,7 +171,10 @@ export class Replication {
     peer.sent(last, bytes)
   }
 
-  /** Sends an append with the entries `[next, last]`. It is empty if `last` is `next - 1`. */
+  /**
+   * Sends the peer an append message with the Raft log entries from `peer.next` to `last`. The message has no entries
+   * if `last` is `peer.next - 1`.
+   */
   #send(peer: Progress, last: LogIndex): void {
     const { id, term, commit, log, outgoing } = this.#state
     const previous = peer.next - 1

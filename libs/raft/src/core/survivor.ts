@@ -1,20 +1,29 @@
 import { invariant } from '@sluice/foundation'
 import type { LogIndex, LogView, NodeId, Term } from './types.js'
 
-/** The first index of a term in a log. */
+/** A Raft term, with the log index at which its entries start. */
 export type TermStart = readonly [from: LogIndex, term: Term]
 
-/** Summary of a surviving member's log, used to choose the log that the group continues with. */
+/**
+ * Summary of the log of a member that survived the loss of its Raft group's majority. It is used to choose the log that
+ * the group continues with.
+ */
 export interface SurvivorLog {
   readonly node: NodeId
-  /** The member's commit index. */
+  /** The surviving member's Raft commit index. */
   readonly commit: LogIndex
   readonly lastIndex: LogIndex
-  /** The terms from `commit` to the end of the log, starting with the term of the entry at `commit`. Never empty. */
+  /**
+   * The Raft terms in the member's log from index `commit` to the end, each with its first index in that range. Never
+   * empty: it starts with the term of the entry at `commit`.
+   */
   readonly tail: readonly TermStart[]
 }
 
-/** Returns the terms from `commit` to the end of a log. Terms never decrease, so a binary search finds each start. */
+/**
+ * Returns the Raft terms in a log from index `commit` to the end, each with its first index in that range. Terms never
+ * decrease, so a binary search finds where each starts.
+ */
 export function tailOf(log: Pick<LogView, 'lastIndex' | 'term'>, commit: LogIndex): readonly TermStart[] {
   const known = (index: LogIndex): Term => {
     const term = index === 0 ? 0 : log.term(index)
@@ -42,10 +51,11 @@ export function lastTermOf({ tail }: SurvivorLog): Term {
 }
 
 /**
- * Chooses the survivor whose log the others adopt. The log must contain every entry that any survivor knows to be
- * committed. Without a majority, the election restriction alone (Raft paper §5.4.1) does not guarantee that. A leader
- * may tell a follower that an entry of an earlier term is committed before it sends the entry of its own term that
- * committed it. A node that led in between, and replicated nothing, then looks more up to date but lacks the entry.
+ * Chooses the surviving member whose log the others adopt, after a Raft group has lost its majority. That log must
+ * contain every entry that any survivor knows to be committed. Without a majority, the election restriction alone (Raft
+ * paper §5.4.1) does not guarantee that. A leader may tell a follower that an entry of an earlier term is committed
+ * before it sends the entry of its own term that committed it. A node that led in between, and replicated nothing, then
+ * looks more up to date but lacks the entry.
  */
 export function bestSurvivor(survivors: readonly SurvivorLog[]): SurvivorLog | undefined {
   const knowing = survivors.reduce<SurvivorLog | undefined>(
@@ -59,7 +69,10 @@ export function bestSurvivor(survivors: readonly SurvivorLog[]): SurvivorLog | u
     .sort((a, b) => lastTermOf(b) - lastTermOf(a) || b.lastIndex - a.lastIndex || a.node - b.node)[0]
 }
 
-/** Returns the term at `index`, or `undefined` if the index is before the member's commit index or past its log. */
+/**
+ * Returns the Raft term of a surviving member's entry at `index`, or `undefined` if the index is before the member's
+ * commit index or past the end of its log.
+ */
 function termAt({ tail, lastIndex }: SurvivorLog, index: LogIndex): Term | undefined {
   if (index > lastIndex) return undefined
   return tail.findLast(([from]) => from <= index)?.[1]

@@ -1,18 +1,18 @@
 import type { Brand } from '@sluice/foundation'
 
-/** Id of a group member: a positive integer below 2^32. A process uses the same id in all its groups. */
+/** Id of a Raft node: a positive integer below 2^32. A process uses the same id in all its Raft groups. */
 export type NodeId = Brand<number, 'NodeId'>
 /** Id of a Raft group: a positive integer below 2^32 that is never reused in a cluster. */
 export type RaftGroupId = Brand<number, 'RaftGroupId'>
-/** Position in the log, starting at 1. Index 0 is the position before the first entry. */
+/** Position in a Raft log, starting at 1. Index 0 is the position before the first entry. */
 export type LogIndex = number
-/** Election term, starting at 1. It is 0 before the first election. */
+/** A Raft election term, starting at 1. It is 0 before the first election. */
 export type Term = number
 
 export const EntryKind = { COMMAND: 0, NOOP: 1, CONFIGURATION: 2 } as const
 export type EntryKind = (typeof EntryKind)[keyof typeof EntryKind]
 
-/** A log entry. `data` must not be modified after the entry is proposed or received. */
+/** A Raft log entry. `data` must not be modified after the entry is proposed or received. */
 export interface Entry {
   readonly index: LogIndex
   readonly term: Term
@@ -21,7 +21,8 @@ export interface Entry {
 }
 
 /**
- * Persistent state besides the log (Raft paper, figure 2). `vote` is 0 if no vote was cast. `commit` is only a hint.
+ * The state that a node persists besides its log (Raft paper, figure 2). `vote` is 0 if no vote was cast. `commit` is
+ * only a hint, and may be behind the real commit index.
  */
 export interface HardState {
   readonly term: Term
@@ -92,71 +93,87 @@ export interface RaftMessage {
  */
 export interface Configuration {
   readonly voters: readonly NodeId[]
-  /** The old voters (C_old) during a joint configuration. */
+  /** The old voters (C_old) while a Raft membership change uses joint consensus. Otherwise empty. */
   readonly votersOutgoing: readonly NodeId[]
-  /** Non-voting members. In a joint configuration, a learner may also be an outgoing voter. */
+  /** The Raft group's non-voting members. During joint consensus, a learner may also be one of the old voters. */
   readonly learners: readonly NodeId[]
-  /** Learners that the leader promotes to voters once they have caught up. */
+  /** The learners (non-voting members) that the Raft leader promotes to voters once they have caught up. */
   readonly promotable: readonly NodeId[]
-  /** Opaque application data, such as the members' addresses. */
+  /** Opaque application data that is stored with the Raft membership, such as the members' addresses. */
   readonly context: Uint8Array
 }
 
-/** Metadata of a snapshot: its last included entry, and the configuration that the log needs to continue from there. */
+/**
+ * Metadata of a Raft snapshot: the index and term of the last log entry that it includes, and the membership
+ * configuration at that entry.
+ */
 export interface SnapshotMeta {
   readonly index: LogIndex
   readonly term: Term
-  /** The encoded configuration at `index`. */
+  /** The encoded Raft membership configuration at the snapshot's last log index. */
   readonly configuration: Uint8Array
 }
 
-/** The core's synchronous, in-memory view of the log. The storage implements it. */
+/** The synchronous, in-memory view of a Raft log that the Raft algorithm reads. The storage implements it. */
 export interface LogView {
-  /** The truncation point: the last index of the truncated log prefix, or 0 if nothing was truncated. */
+  /**
+   * The truncation point: the last index that was removed from the start of the Raft log, or 0 if nothing was
+   * truncated.
+   */
   readonly compactedIndex: LogIndex
-  /** Index of the last entry, including entries that are not durable yet. */
+  /** Index of the last Raft log entry, including entries that are not durable yet. */
   readonly lastIndex: LogIndex
-  /** Returns the term of an entry in [compactedIndex, lastIndex], or `undefined` outside that range. */
+  /** Returns the Raft term of a log entry in [compactedIndex, lastIndex], or `undefined` outside that range. */
   term(index: LogIndex): Term | undefined
-  /** Returns the data size in bytes of an entry in (compactedIndex, lastIndex]. */
+  /** Returns the data size in bytes of a Raft log entry in (compactedIndex, lastIndex]. */
   sizeBytes(index: LogIndex): number
-  /** The encoded configuration at `compactedIndex`, or `undefined` if that is still the initial configuration. */
+  /**
+   * The encoded membership configuration at the Raft log's truncation point (`compactedIndex`), or `undefined` if that
+   * is still the initial configuration.
+   */
   readonly baseConfiguration: Uint8Array | undefined
-  /** The CONFIGURATION entries in (compactedIndex, lastIndex], in order. */
+  /** Returns the membership configuration entries that are still in the Raft log, in order. */
   configurationEntries(): readonly Entry[]
 }
 
-/** The work that the core asks of its host. The host processes the fields in order. */
+/**
+ * The work that the Raft algorithm, which does no I/O, asks of its caller: disk writes, messages to send and entries to
+ * apply. The caller processes the fields in order.
+ */
 export interface RaftOutput {
-  /** Id of this write, which the host passes to `persisted` once it is durable. 0 if there is nothing to store. */
+  /**
+   * Id of this Raft log write, which the caller passes to `RaftCore.persisted` once the write is durable. 0 if there is
+   * nothing to store.
+   */
   readonly persistId: number
   readonly hardState: HardState | undefined
   /**
-   * If set, the stored log is emptied and restarts after this snapshot. The state machine restores the snapshot before
-   * the write is made durable, and the host then calls `appliedTo` with the snapshot's index.
+   * If set, the stored Raft log is emptied and restarts after this snapshot. The state machine restores the snapshot
+   * before the write is made durable, and the caller then calls `appliedTo` with the snapshot's index.
    */
   readonly snapshot: SnapshotMeta | undefined
-  /** If set, stored entries from this index on are discarded before `entries` are appended. */
+  /** If set, the stored Raft log entries from this index on are discarded before `entries` are appended. */
   readonly truncateFrom: LogIndex | undefined
   readonly entries: readonly Entry[]
-  /** Messages that can be sent immediately. */
+  /** Raft messages that can be sent immediately, without waiting for a disk write. */
   readonly sendNow: readonly RaftMessage[]
-  /** Messages that may be sent only after this write and all earlier writes are durable. */
+  /** Raft messages that may be sent only after this output's log write and all earlier writes are durable. */
   readonly sendAfterPersist: readonly RaftMessage[]
   /**
-   * The entries [applyFrom, applyTo] are committed, locally durable and ready to apply. Empty if applyTo < applyFrom.
+   * First index of the Raft log entries [applyFrom, applyTo], which are committed, locally durable and ready to apply
+   * to the state machine. The range is empty if applyTo < applyFrom.
    */
   readonly applyFrom: LogIndex
   readonly applyTo: LogIndex
   /**
-   * Peers that need a snapshot because their next entries were truncated. Each is listed once, and again after
-   * `snapshotFailed`.
+   * Peers that must be sent a snapshot, because the Raft log entries that they need next were truncated. Each is listed
+   * once, and again after a call of `snapshotFailed`.
    */
   readonly snapshotTo: readonly NodeId[]
-  /** Reads that can be served once `index` is applied. */
+  /** Confirmed linearizable reads. Each can be served once the Raft log is applied up to its `index`. */
   readonly reads: readonly { readonly token: number; readonly index: LogIndex }[]
-  /** Tokens of rejected reads, for example after a change of leader. */
+  /** The ids (tokens) of linearizable reads that were rejected, for example after a change of Raft leader. */
   readonly readsRefused: readonly number[]
-  /** True when role, term or leader changed since the last output. */
+  /** True if this node's Raft role, term or leader changed since the previous output. */
   readonly stateChanged: boolean
 }

@@ -13,26 +13,29 @@ import type { Outbox } from './outbox.js'
 
 const NO_ENTRIES: readonly Entry[] = []
 
-/** The group that an `AppendSender` sends messages for. */
+/** The Raft group that an `AppendSender` sends messages for. */
 export interface AppendSenderOwner {
   readonly id: RaftGroupId
-  /** Distinguishes this group from earlier groups with the same id. */
+  /** A number derived from the Raft group's UUID, which distinguishes the group from earlier ones with the same id. */
   readonly incarnation: number
   readonly log: GroupStorage
-  /** The active configuration, encoded. */
+  /** The Raft group's active membership configuration, encoded. */
   readonly configurationBytes: Uint8Array
-  /** The current term if this node is the leader, otherwise `undefined`. */
+  /** The current Raft term if this node is the leader, otherwise `undefined`. */
   readonly leadingTerm: Term | undefined
-  /** Called when a message is added to the outbox outside a host turn. */
+  /**
+   * Called when a message is queued after an asynchronous disk read, so that the Raft group schedules the outgoing
+   * queue to be flushed.
+   */
   sentLater(): void
   failed(error: Error): void
 }
 
-/** Adds a group's messages to the outbox, and attaches the log entries to each append. */
+/** Queues a Raft group's outgoing messages, and attaches the log entries to each append message. */
 export class AppendSender {
   readonly #owner: AppendSenderOwner
   readonly #outbox: Outbox
-  /** The pending disk read for each peer whose appends are waiting for one. */
+  /** The pending disk read of log entries for each peer whose append messages are waiting for one. */
   #reading: Map<NodeId, Promise<void>> | undefined
 
   constructor(owner: AppendSenderOwner, outbox: Outbox) {
@@ -69,7 +72,10 @@ export class AppendSender {
     return { index: index + 1, term, kind: EntryKind.CONFIGURATION, data: this.#owner.configurationBytes }
   }
 
-  /** Sends an append whose entries are no longer in memory. The term may change during the disk read. */
+  /**
+   * Sends an append message whose log entries must first be read from disk. The message is dropped if this node stops
+   * leading in the message's Raft term during the read.
+   */
   async #sendFromDisk(message: RaftMessage): Promise<void> {
     try {
       const first = message.index + 1

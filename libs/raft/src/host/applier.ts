@@ -10,7 +10,7 @@ interface Range {
   readonly to: LogIndex
 }
 
-/** The group that an `Applier` applies entries for. */
+/** The Raft group that an `Applier` applies log entries for. */
 export interface ApplierOwner {
   readonly log: GroupStorage
   readonly machine: StateMachine
@@ -19,18 +19,18 @@ export interface ApplierOwner {
 }
 
 /**
- * Applies committed entries and snapshots to a state machine, one at a time and in order. After a snapshot, entries
- * that it already covers are skipped.
+ * Applies committed Raft log entries and snapshots to a state machine, one at a time and in order. After a snapshot,
+ * entries that it already covers are skipped.
  */
 export class Applier {
   readonly #owner: ApplierOwner
   readonly #log: GroupStorage
   readonly #machine: StateMachine
-  /** The range that is waiting to be applied, or being applied. */
+  /** The range of Raft log indexes that is waiting to be applied to the state machine, or is being applied. */
   #range: Range | undefined
   #reading: Promise<void> | undefined
   #restoring = false
-  /** Last index covered by a restored snapshot. */
+  /** Last Raft log index covered by a snapshot that the state machine has restored. */
   #restoredTo: LogIndex = 0
   #closed = false
 
@@ -40,14 +40,20 @@ export class Applier {
     this.#machine = owner.machine
   }
 
-  /** Applies the entries from `from` to `to`, inclusive. */
+  /** Applies the Raft log entries from index `from` to `to`, inclusive, to the state machine. */
   apply(from: LogIndex, to: LogIndex): void {
-    invariant(this.#range === undefined, 'the previous range must be applied before the next one starts')
+    invariant(
+      this.#range === undefined,
+      'the previous range of log entries must be applied before the next one starts',
+    )
     this.#range = { from, to }
     if (!this.#restoring) this.#applyRange()
   }
 
-  /** Restores the state machine from a snapshot. Ranges that arrive in the meantime wait for `resume`. */
+  /**
+   * Restores the state machine from a snapshot. Log entries that are submitted in the meantime are not applied until
+   * `resume` is called.
+   */
   async restore(source: SnapshotSource): Promise<void> {
     invariant(!this.#restoring, 'only one snapshot can be restored at a time')
     invariant(

@@ -8,12 +8,18 @@ import {
   type RaftMessage,
 } from '../core/types.js'
 
-/** The bytes are not a valid Raft frame. The whole frame is dropped, and none of its messages takes effect. */
+/**
+ * The received bytes are not a valid frame (batch) of Raft messages. The whole frame is dropped, and none of its
+ * messages takes effect.
+ */
 export class RaftDecodeError extends Error {
   override readonly name = 'RaftDecodeError'
 }
 
-/** The frame has an unsupported format version, so its sender runs a different version of this library. */
+/**
+ * A frame received from a Raft peer has an unsupported format version, so the peer runs a different version of this
+ * library.
+ */
 export class RaftVersionError extends RaftDecodeError {
   readonly code = 'UNSUPPORTED_VERSION'
 
@@ -24,13 +30,13 @@ export class RaftVersionError extends RaftDecodeError {
   }
 }
 
-/** A Raft message with its group and attached entries. */
+/** A Raft message with the id of its Raft group and the attached log entries. */
 export interface RoutedMessage {
   readonly group: RaftGroupId
-  /** Distinguishes groups that reuse an id. Derived from the group's UUID. */
+  /** A number derived from the Raft group's UUID, which distinguishes Raft groups that reuse an id. */
   readonly incarnation: number
   readonly message: RaftMessage
-  /** The entries of an APPEND, or the configuration of a RECOVERY_RESPONSE. */
+  /** The log entries of a Raft APPEND message, or the membership configuration of a RECOVERY_RESPONSE as one entry. */
   readonly entries: readonly Entry[]
 }
 
@@ -50,12 +56,19 @@ const MESSAGE_BYTES = 12 + 7 * 8 + 4
 const ENTRY_BYTES = 13
 const NO_ENTRIES: readonly Entry[] = []
 
-/** Returns true for a Raft message frame of any version. Snapshot frames use the same connection. */
+/**
+ * Returns true if a network frame holds Raft messages, in any format version. Returns false for the snapshot transfer
+ * frames that use the same connection.
+ */
 export function isMessageFrame(frame: Uint8Array): boolean {
   return frame.length > 0 && frame[0]! < 0x10
 }
 
-/** @param uuid 16 random bytes */
+/**
+ * Returns the first 32 bits of a Raft group's UUID. Messages carry this number to distinguish Raft groups that reuse an
+ * id.
+ * @param uuid 16 random bytes
+ */
 export function incarnationOf(uuid: Uint8Array): number {
   // Avoids a DataView: accessing `buffer` would move a small array off the heap, at ten times its size.
   return (uuid[0]! | (uuid[1]! << 8) | (uuid[2]! << 16) | (uuid[3]! << 24)) >>> 0
@@ -68,7 +81,7 @@ export function messageSizeBytes(routed: RoutedMessage): number {
 }
 
 /**
- * Returns the epoch of the process that sent the frame.
+ * Returns the epoch (restart counter) of the process that sent a frame of Raft messages.
  * @throws RaftDecodeError
  */
 export function epochOf(frame: Uint8Array): number {
@@ -81,7 +94,10 @@ function checkHead(frame: Uint8Array): void {
   if (frame.length < HEAD_BYTES) throw new RaftDecodeError('the Raft frame ends inside its header')
 }
 
-/** @param epoch the epoch of this process, as a u32 */
+/**
+ * Encodes Raft messages into one network frame.
+ * @param epoch this process's restart counter, as a u32
+ */
 export function encodeFrame(messages: readonly RoutedMessage[], epoch: number): Uint8Array {
   let size = HEAD_BYTES
   for (const routed of messages) size += messageSizeBytes(routed)
@@ -117,7 +133,8 @@ export function encodeFrame(messages: readonly RoutedMessage[], epoch: number): 
 }
 
 /**
- * Decodes the messages of a frame. Entry data are views of `bytes`, which must not be modified afterwards.
+ * Decodes the Raft messages of a network frame. The log entries' data are views of `bytes`, which must not be modified
+ * afterwards.
  * @throws RaftDecodeError if any part of the frame is invalid
  */
 export function decodeFrame(
@@ -177,7 +194,7 @@ function decodeEntry(bytes: Uint8Array, view: DataView, at: number, index: numbe
 function natural(view: DataView, at: number): number {
   const value = view.getFloat64(at, true)
   if (!Number.isSafeInteger(value) || value < 0)
-    throw new RaftDecodeError(`${value} is not a valid term or log index`)
+    throw new RaftDecodeError(`${value} is not a valid Raft term or log index`)
   return value
 }
 

@@ -1,19 +1,33 @@
 import { MessageKind, type NodeId } from '../core/types.js'
 import { encodeFrame, messageSizeBytes, type RoutedMessage } from './codec.js'
 
-/** Size at which a new frame is started, which limits how much a peer has to buffer. */
+/**
+ * Size at which a batch of Raft messages is split into a new network frame, which limits how much a peer has to buffer.
+ */
 const FRAME_BYTES_MAX = 4 * 1024 * 1024
-/** Approximate limit on the bytes sent to one peer per turn, so that one group cannot saturate a connection. */
+/**
+ * Approximate limit on the bytes sent to one peer per event loop iteration, so that one Raft group cannot saturate a
+ * connection.
+ */
 const TURN_BYTES_MAX = 8 * 1024 * 1024
 
-/** Send priority. `urgent` is for heartbeats and elections, and `bulk` frames wait for all others. */
+/**
+ * Send priority of a network frame. `urgent` is for Raft heartbeats and elections, and `bulk` frames wait for all
+ * others.
+ */
 export type FramePriority = 'urgent' | 'normal' | 'bulk'
 
-/** Sends frames to peers. A transport may lose frames, but must not corrupt them. */
+/** Sends frames (encoded batches of Raft messages) to peers. A transport may lose frames, but must not corrupt them. */
 export interface RaftTransport {
-  /** Returns false if the frame was dropped immediately, because there is no connection or its queue is full. */
+  /**
+   * Sends a frame to a peer without blocking. Returns false if the frame was dropped immediately, because there is no
+   * connection or the connection's queue is full.
+   */
   send(peer: NodeId, frame: Uint8Array, priority: FramePriority): boolean
-  /** Called at the end of a turn. A transport that batches frames should send them now. */
+  /**
+   * Called once all Raft groups have produced their messages for this event loop iteration. A transport that batches
+   * frames should send them now.
+   */
   flush?(): void
 }
 
@@ -22,16 +36,22 @@ interface Waiting {
   normal: RoutedMessage[]
 }
 
-/** Collects the outgoing messages of all groups during a turn, usually into one frame per peer and priority. */
+/**
+ * Batches the outgoing messages of all Raft groups during one event loop iteration, usually into one network frame per
+ * peer and priority.
+ */
 export class Outbox {
   readonly #transport: RaftTransport
   readonly #epoch: number
   readonly #byPeer = new Map<NodeId, Waiting>()
   readonly #spokenTo = new Set<NodeId>()
-  /** The last encoded frame. Up-to-date followers get identical frames, so it can often be reused. */
+  /**
+   * The last encoded batch of Raft messages. Up-to-date followers get identical batches, so its bytes can often be
+   * reused.
+   */
   #last: { readonly messages: readonly RoutedMessage[]; readonly frame: Uint8Array } | undefined
 
-  /** @param epoch the epoch of this process */
+  /** @param epoch this process's restart counter, which every outgoing frame carries */
   constructor(transport: RaftTransport, epoch: number) {
     this.#transport = transport
     this.#epoch = epoch
@@ -48,7 +68,10 @@ export class Outbox {
     waiting[bulky ? 'normal' : 'urgent'].push(routed)
   }
 
-  /** Sends the collected messages. Returns true if some remain for the next turn. */
+  /**
+   * Sends the queued Raft messages. Returns true if some exceeded the per-peer byte limit, and remain for the next
+   * flush.
+   */
   flush(): boolean {
     let left = false
     for (const [peer, waiting] of this.#byPeer) {
@@ -65,12 +88,12 @@ export class Outbox {
     return left
   }
 
-  /** Sends an empty frame as a heartbeat, unless the peer was sent messages since the last call. */
+  /** Sends an empty frame as a process-level heartbeat, unless the peer was sent Raft messages since the last call. */
   beat(peer: NodeId): void {
     if (!this.#spokenTo.delete(peer)) this.#transport.send(peer, encodeFrame([], this.#epoch), 'urgent')
   }
 
-  /** Sends messages up to the per-turn limit, and returns the rest. */
+  /** Sends Raft messages to a peer, up to the byte limit for one event loop iteration, and returns the unsent rest. */
   #sendAll(peer: NodeId, messages: readonly RoutedMessage[], priority: FramePriority): RoutedMessage[] {
     this.#spokenTo.add(peer)
     let start = 0
@@ -104,7 +127,7 @@ export class Outbox {
   }
 }
 
-/** Returns true if two messages encode to the same bytes. The recipient is not encoded. */
+/** Returns true if two Raft messages encode to the same bytes. The recipient is not part of the encoding. */
 function isSame(one: RoutedMessage, other: RoutedMessage): boolean {
   const { message: a, entries } = one
   const { message: b } = other

@@ -5,7 +5,10 @@ interface PeerState {
   isDown: boolean
 }
 
-/** Failure detector for peer processes. A peer is down after too many ticks without a frame from it. */
+/**
+ * Failure detector for peer processes. A peer is considered down after too many timer ticks in which nothing was
+ * received from it.
+ */
 export class PeerWatch {
   readonly #peers = new Map<NodeId, PeerState>()
   readonly #silentTicksMax: number
@@ -22,7 +25,7 @@ export class PeerWatch {
     this.#onUp = parts.onUp
   }
 
-  /** Returns the peers that share a group with this node. */
+  /** Returns the peers that share a Raft group with this node. */
   peers(): IterableIterator<NodeId> {
     return this.#peers.keys()
   }
@@ -32,12 +35,15 @@ export class PeerWatch {
       if (!this.#peers.has(peer)) this.#peers.set(peer, { silentTicks: 0, isDown: false })
   }
 
-  /** Stops watching all peers except the given ones. */
+  /** Stops failure detection for all peers except the given ones. */
   retain(peers: ReadonlySet<NodeId>): void {
     for (const peer of this.#peers.keys()) if (!peers.has(peer)) this.#peers.delete(peer)
   }
 
-  /** Records a frame from a peer. Returns false if the peer is not known to share a group with this node. */
+  /**
+   * Records that a frame arrived from a peer, so the peer is up. Returns false if the peer is not known to share a Raft
+   * group with this node.
+   */
   heard(from: NodeId): boolean {
     const peer = this.#peers.get(from)
     if (peer === undefined) return false

@@ -25,19 +25,19 @@ import type { GroupState, SnapshotSource, StateMachine } from './state-machine.j
 import { type ReadOutcome, WaitingReads } from './waiting-reads.js'
 import { WaitingWrites } from './waiting-writes.js'
 
-/** The services that a host provides to its groups. */
+/** The services that `RaftHost`, which runs all Raft groups of a process, provides to each group. */
 export interface GroupHost {
   markDirty(group: RaftGroup): void
-  /** Sends a snapshot to a peer whose next entries were truncated. */
+  /** Sends a snapshot to a peer that needs Raft log entries which have been truncated. */
   sendSnapshot(group: RaftGroup, peer: NodeId): void
-  /** Called when the group's membership may have changed. */
+  /** Called when the Raft group's membership may have changed. */
   membersChanged(group: RaftGroup): void
-  /** Called when the group has recovered from data loss. */
+  /** Called when this node's replica of the Raft group has recovered from data loss. */
   recovered(group: RaftGroup): void
   fatal(error: Error): void
 }
 
-/** An in-flight log write, with the messages to send once it is durable. */
+/** An in-flight Raft log write, with the messages to send once the write is durable. */
 export interface Completion {
   readonly group: RaftGroup
   readonly persistId: number
@@ -50,13 +50,16 @@ interface Reservation {
   readonly complete: () => Uint8Array
 }
 
-/** Shared by all groups that have no write in flight. Never modified. */
+/** An empty array that all Raft groups without an in-flight write share, to save memory. Never modified. */
 const NONE: never[] = []
 
-/** One Raft group in a process: its core, log and state machine. The host provides the ticks. */
+/**
+ * This process's replica of one Raft group: its Raft algorithm (`RaftCore`), log and state machine. `RaftHost` drives
+ * its timers.
+ */
 export class RaftGroup {
   readonly id: RaftGroupId
-  /** Distinguishes this group from earlier groups with the same id. */
+  /** A number derived from the Raft group's UUID, which distinguishes the group from earlier ones with the same id. */
   readonly incarnation: number
   readonly log: GroupStorage
   readonly machine: StateMachine
@@ -65,18 +68,21 @@ export class RaftGroup {
   readonly #sender: AppendSender
   readonly #applier: Applier
   readonly #keepsCommit: boolean
-  /** Created on the first read. */
+  /** The Raft group's pending linearizable reads. Created on the first read. */
   #reads: WaitingReads | undefined
-  /** Created on the leader's first `onPersisted` call in a term, and dropped on step-down. */
+  /**
+   * The callbacks that wait for log entries to reach this leader's disk. Created on the first `onPersisted` call in a
+   * Raft term, and dropped on step-down.
+   */
   #writes: WaitingWrites | undefined
-  /** An entry that `reserve` accepted, but that is not in the log yet. */
+  /** A command for which `reserve` has set aside a Raft log index, but whose bytes are not in the log yet. */
   #reservation: Reservation | undefined
 
   #output: RaftOutput | undefined
-  /** Writes that are not durable yet. */
+  /** The Raft group's log writes that are not durable yet. */
   #outstanding: Completion[] = NONE
   #isRecovering: boolean
-  /** The configuration that was last reported to the host. */
+  /** The membership configuration that this Raft group last reported to its `RaftHost`. */
   #configuration: Configuration
   #closed = false
 
@@ -84,7 +90,7 @@ export class RaftGroup {
     readonly core: RaftCore
     readonly log: GroupStorage
     readonly machine: StateMachine
-    /** See `GroupSettings`. */
+    /** If true, each new Raft commit index is written to the log, even if there is nothing else to write. */
     readonly keepsCommit: boolean
     readonly host: GroupHost
     readonly outbox: Outbox
@@ -111,7 +117,7 @@ export class RaftGroup {
     return !this.#closed && this.#core.role === Role.LEADER
   }
 
-  /** The current term if this node is the leader, otherwise `undefined`. */
+  /** The current Raft term if this node is the leader, otherwise `undefined`. */
   get leadingTerm(): Term | undefined {
     return this.isLeader ? this.#core.term : undefined
   }
@@ -120,17 +126,19 @@ export class RaftGroup {
     return this.#closed
   }
 
-  /** True if the group has output for the next turn. */
+  /** True if the Raft group has log writes, messages or committed entries for its `RaftHost` to process. */
   get hasOutput(): boolean {
     return this.#reservation !== undefined || this.#core.hasOutput()
   }
 
-  /** True while a log write of this group is not durable yet. */
+  /** True while a log write of this Raft group is not durable yet. */
   get isWriting(): boolean {
     return this.#outstanding.length > 0
   }
 
-  /** True if the group is quiesced, and needs no ticks until it is woken. */
+  /**
+   * True if the Raft group is quiesced: it is idle, sends no heartbeats, and needs no timer ticks until it is woken.
+   */
   get isQuiesced(): boolean {
     return this.#core.isQuiesced
   }
@@ -143,12 +151,15 @@ export class RaftGroup {
     return this.#core.applied
   }
 
-  /** The active configuration: the latest one in the log, whether or not it is committed. */
+  /** The active Raft membership configuration: the latest one in the log, whether or not it is committed. */
   get configuration(): Configuration {
     return this.#core.configuration
   }
 
-  /** True if this node is the only voter. No other leader can exist, so it can call `campaign()` immediately. */
+  /**
+   * True if this node is the Raft group's only voter. No other leader can exist, so the caller can start an election
+   * with `campaign()` immediately.
+   */
   get isSoleVoter(): boolean {
     const { voters, votersOutgoing } = this.configuration
     return voters.length === 1 && voters[0] === this.#core.id && votersOutgoing.length === 0
@@ -158,39 +169,43 @@ export class RaftGroup {
     return encodeConfiguration(this.#core.configuration)
   }
 
-  /** True until this node has recovered the state that its disk lost. */
+  /** True until this node has recovered the Raft state that its disk lost. */
   get isRecovering(): boolean {
     return this.#core.isRecovering
   }
 
-  /** See `RaftCore.unanswered`. */
+  /**
+   * The Raft group's members that have not yet responded to this node's request to recover from data loss. Empty once
+   * enough have responded.
+   */
   get pending(): readonly NodeId[] {
     return this.#core.pending
   }
 
-  /** False while the latest configuration entry is uncommitted. */
+  /** False while the latest membership change in the Raft log is uncommitted. */
   get isConfigurationCommitted(): boolean {
     return this.#core.configurationIndex <= this.#core.commit
   }
 
   /**
-   * Returns the encoded configuration at `index`, for a snapshot. The index must not be before the truncation point.
+   * Returns the encoded membership configuration at Raft log index `index`, for a snapshot. The index must not be
+   * before the log's truncation point.
    */
   configurationAt(index: LogIndex): Uint8Array {
     return this.#core.configurationAt(index)
   }
 
-  /** Returns the leader's replication progress for a peer, or `undefined` if this node is not the leader. */
+  /** Returns the Raft leader's replication progress for a peer, or `undefined` if this node is not the leader. */
   progress(peer: NodeId): PeerProgress | undefined {
     return this.#core.progress(peer)
   }
 
-  /** Returns the highest index up to which the log can be truncated without any member needing a snapshot. */
+  /** Returns the highest index up to which the Raft log can be truncated without any member needing a snapshot. */
   compactionLimit(): LogIndex {
     return this.#core.compactionLimit()
   }
 
-  /** Appends commands to the log if this node is the leader. The caller must not modify the bytes afterwards. */
+  /** Appends commands to the Raft log if this node is the leader. The caller must not modify their bytes afterwards. */
   propose(commands: readonly Uint8Array[], options?: ProposeOptions): ProposeResult {
     if (this.#closed) return { kind: 'not-leader', leader: 0 }
     const proposals = commands.map((data) => ({ kind: EntryKind.COMMAND, data }))
@@ -200,11 +215,11 @@ export class RaftGroup {
   }
 
   /**
-   * Reserves a log index for a command whose bytes are supplied later, so that the requests of one turn can share an
-   * entry. The result is the same as for `propose`.
-   * @param complete returns the command, of at most `bytesMax` bytes. It must not throw or call the group. It is called
-   * once, before anything else changes the group and no later than the next turn. It is not called if the group is
-   * closed first.
+   * Reserves a Raft log index for a command whose bytes are supplied later, so that the requests of one event loop
+   * iteration can share a log entry. The result is the same as for `propose`.
+   * @param complete returns the command, of at most `bytesMax` bytes. It must not throw or call the Raft group. It is
+   * called once, before anything else changes the group and no later than the host's next batch of log writes. It is
+   * not called if the group is closed first.
    */
   reserve(bytesMax: number, complete: () => Uint8Array): ProposeResult {
     if (this.#closed) return { kind: 'not-leader', leader: 0 }
@@ -214,7 +229,9 @@ export class RaftGroup {
     return outcome
   }
 
-  /** Sends the entries that were proposed with `mayWait`, if this node is the leader. */
+  /**
+   * Sends the followers the log entries whose replication was deferred with `mayWait`, if this node is the Raft leader.
+   */
   replicate(): void {
     if (this.#closed) return
     this.#completed().replicate()
@@ -222,8 +239,8 @@ export class RaftGroup {
   }
 
   /**
-   * Calls `done` once an entry that this leader proposed is durable on its own disk. The entry may not be committed
-   * yet, so it can still be lost. `done` is never called if this node steps down first.
+   * Calls `done` once a log entry that this Raft leader proposed is durable on the leader's own disk. The entry may not
+   * be committed yet, so it can still be lost. `done` is never called if this node steps down first.
    */
   onPersisted(index: LogIndex, done: () => void): void {
     const term = this.leadingTerm
@@ -237,8 +254,8 @@ export class RaftGroup {
   }
 
   /**
-   * Starts a membership change if this node is the leader. An accepted change takes effect immediately. It is complete
-   * when `isConfigurationCommitted` is true and the configuration is no longer joint.
+   * Starts a membership change if this node is the Raft leader. An accepted change takes effect immediately. It is
+   * complete when `isConfigurationCommitted` is true and joint consensus has ended.
    */
   changeConfiguration(change: ConfigurationChange): ConfigurationResult {
     if (this.#closed) return { kind: 'not-leader', leader: 0 }
@@ -247,16 +264,22 @@ export class RaftGroup {
     return outcome
   }
 
-  /** UNSAFE: see `RaftCore.forceConfiguration`. Starts an election, and is complete once a leader is elected. */
+  /**
+   * UNSAFE. Changes the Raft group's membership without consensus, after a majority is permanently lost, and starts an
+   * election. The change is complete once a leader is elected. See `RaftCore.forceConfiguration`.
+   */
   forceConfiguration(forced: ForcedConfiguration): ForceResult {
-    if (this.#closed) return { kind: 'invalid', reason: 'the group is closed' }
+    if (this.#closed) return { kind: 'invalid', reason: 'the Raft group is closed' }
     const outcome = this.#completed().forceConfiguration(forced)
     if (outcome.kind === 'forced') this.#completed().campaign()
     this.#host.markDirty(this)
     return outcome
   }
 
-  /** Calls `done` once every entry that was committed before the call is applied on this node (Raft thesis §6.4). */
+  /**
+   * Calls `done` once every log entry that was committed before the call is applied on this node, so that a read is
+   * linearizable (Raft thesis §6.4).
+   */
   readIndex(done: (outcome: ReadOutcome) => void): void {
     if (this.#closed) {
       done({ kind: 'not-leader', leader: 0 })
@@ -279,14 +302,17 @@ export class RaftGroup {
     this.#host.markDirty(this)
   }
 
-  /** Cancels recovery because the group is new. See `RaftCore.beginAnew`. */
+  /**
+   * Cancels recovery from data loss because the Raft group is new, so this node cannot have lost any of the group's
+   * state. See `RaftCore.beginAnew`.
+   */
   beginAnew(): void {
     this.#completed().beginAnew()
     this.#isRecovering = false
     this.#host.markDirty(this)
   }
 
-  /** Closes the group, and rejects its pending reads. */
+  /** Closes the Raft group on this node, and rejects its pending linearizable reads. */
   close(): void {
     this.#closed = true
     this.#reservation = undefined
@@ -336,7 +362,10 @@ export class RaftGroup {
     this.#host.markDirty(this)
   }
 
-  /** Installs a snapshot from another member, unless its entries are already committed on this node. */
+  /**
+   * Installs a snapshot from another member of the Raft group, unless the log entries that it covers are already
+   * committed on this node.
+   */
   async restore(source: SnapshotSource): Promise<void> {
     const { meta } = source
     const mayTake = !this.#closed && !this.isLeader && this.#core.takesLog
@@ -352,8 +381,9 @@ export class RaftGroup {
   }
 
   /**
-   * First phase of a turn: takes the core's output and collects its log writes. Nothing else happens until the writes
-   * are passed to the log, so that the core never sees an outdated log.
+   * Collects this Raft group's log writes for the host's next batched write, and saves the group's other output for
+   * `carryOut`. Nothing else may happen until the writes are passed to the log store, so that the Raft algorithm never
+   * sees an outdated log.
    */
   collect(writes: LogWrite[], completions: Completion[]): void {
     if (this.#closed || !this.#completed().hasOutput()) return
@@ -376,7 +406,10 @@ export class RaftGroup {
     else this.#outstanding.push(completion)
   }
 
-  /** Second phase of a turn: sends messages, completes reads and applies entries. The writes may not be durable yet. */
+  /**
+   * Processes the Raft output that `collect` saved: sends messages, completes reads and applies committed entries. The
+   * collected log writes may not be durable yet.
+   */
   carryOut(): void {
     const output = this.#output
     if (output === undefined) return
@@ -415,7 +448,7 @@ export class RaftGroup {
     this.#host.markDirty(this)
   }
 
-  /** Records that the state machine has applied all entries up to `index`. */
+  /** Records that the state machine has applied all Raft log entries up to `index`. */
   appliedTo(index: LogIndex): void {
     if (this.#closed) return
     this.#completed().appliedTo(index)
@@ -423,22 +456,28 @@ export class RaftGroup {
     if (this.#core.hasOutput()) this.#host.markDirty(this)
   }
 
-  /** Appends the reserved entry, if any, and returns the core. Every call that may append or step down must use it. */
+  /**
+   * Appends the command that `reserve` set aside a log index for, if any, and returns the Raft core. Every call that
+   * may append an entry or end leadership must get the core through this method.
+   */
   #completed(): RaftCore {
     const reservation = this.#reservation
     if (reservation === undefined) return this.#core
     this.#reservation = undefined
     const data = reservation.complete()
-    invariant(data.length <= reservation.bytesMax, 'a command must not be larger than its reservation')
+    invariant(
+      data.length <= reservation.bytesMax,
+      'a command must not exceed the size that was passed to reserve()',
+    )
     const outcome = this.#core.propose([{ kind: EntryKind.COMMAND, data }])
     invariant(
       outcome.kind === 'accepted' && outcome.firstIndex === reservation.index,
-      'a reserved entry must be appended at its reserved index',
+      'a command must be appended at the log index that reserve() returned',
     )
     return this.#core
   }
 
-  /** Drops the `onPersisted` callbacks of an earlier term, because their entries may have been overwritten. */
+  /** Drops the `onPersisted` callbacks of an earlier Raft term, because their log entries may have been overwritten. */
   #dropStaleWrites(): void {
     if (this.#writes !== undefined && this.#writes.term !== this.leadingTerm) this.#writes = undefined
   }

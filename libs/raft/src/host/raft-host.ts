@@ -13,15 +13,21 @@ import type { SnapshotCarrier, SnapshotSource, StateMachine } from './state-mach
 import { eventLoop, type TurnScheduler } from './turn-scheduler.js'
 
 export interface RaftTimings {
-  /** Tick interval, in milliseconds. Default 100. */
+  /** Length of a tick, the unit of Raft's election and heartbeat timers, in milliseconds. Default 100. */
   readonly tickMs: number
-  /** Minimum election timeout, in ticks. A random delay of up to the same length is added. Default 10. */
+  /** Minimum election timeout, in timer ticks. A random delay of up to the same length is added. Default 10. */
   readonly electionTicks: number
-  /** Heartbeat interval, in ticks. Default 3. */
+  /** The Raft leader's heartbeat interval, in timer ticks. Default 3. */
   readonly heartbeatTicks: number
-  /** Idle ticks after which a group quiesces and stops using CPU and network. 0 disables quiescence. Default 10. */
+  /**
+   * Number of idle timer ticks after which a Raft group quiesces: it stops its heartbeats, and uses no CPU or network.
+   * 0 disables quiescence. Default 10.
+   */
   readonly quiesceTicks: number
-  /** A leader stops sending heartbeats when a disk write has stalled for this many milliseconds. Default 5000. */
+  /**
+   * A Raft leader stops sending heartbeats, so that another is elected, when a disk write has stalled for this many
+   * milliseconds. Default 5000.
+   */
   readonly diskStallMs: number
 }
 
@@ -36,58 +42,59 @@ export const DEFAULT_TIMINGS: RaftTimings = {
 export interface RaftHostOptions {
   readonly nodeId: NodeId
   /**
-   * A u32 that must increase with every start of this node. Peers ignore frames from an earlier epoch once they have
-   * seen a later one. Default 0, for a node that never restarts with the same id.
+   * This node's restart counter: a u32 that must increase with every start. Peers ignore messages from an earlier epoch
+   * once they have seen a later one. Default 0, for a node that never restarts with the same id.
    */
   readonly epoch?: number
   readonly store: LogStore
   readonly transport: RaftTransport
   readonly random: Random
   readonly timings?: Partial<RaftTimings>
-  /** Overrides the default limits of every group's core. */
+  /** Overrides the default limits on replication, uncommitted entries and pending reads, for every Raft group. */
   readonly limits?: Pick<
     CoreLimits,
     'inflightMessagesMax' | 'inflightBytesMax' | 'appendBytesMax' | 'uncommittedBytesMax' | 'readsMax'
   >
   readonly scheduler?: TurnScheduler
-  /** Transfers snapshots. Required if any state machine uses snapshots. */
+  /** Transfers Raft snapshots to and from peers. Required if any state machine uses snapshots. */
   readonly snapshots?: SnapshotCarrier
   /** Called on an unrecoverable error. The process must exit. */
   readonly onFatal: (error: Error) => void
-  /** Called when a group that was opened with `isRecovering` has recovered. */
+  /** Called when a Raft group that was opened with `isRecovering` has recovered from data loss. */
   readonly onRecovered?: (group: RaftGroupId) => void
-  /** Called when a snapshot for a peer could not be opened. The host retries automatically. */
+  /** Called when a Raft snapshot that a peer needs could not be opened. The attempt is retried automatically. */
   readonly onSnapshotFailed?: (group: RaftGroupId, peer: NodeId, error: Error) => void
 }
 
 export interface GroupSettings {
   readonly id: RaftGroupId
-  /** 16 bytes that distinguish this group from any other group that ever had the same id. */
+  /** 16 bytes that distinguish this Raft group from any other that ever had the same id. */
   readonly uuid: Uint8Array
   readonly name: string
-  /** The group's initial voters, identical on all initial members. Empty on a node that joins later. */
+  /** The Raft group's initial voters, identical on all initial members. Empty on a node that joins later. */
   readonly voters: readonly NodeId[]
   readonly learners?: readonly NodeId[]
-  /** Last index that the state machine has already applied, for example to a database. */
+  /** Last Raft log index that the state machine has already applied, for example to a database. */
   readonly applied: LogIndex
   /**
-   * Set this if the disk lost all or part of the group's durable log. The node rejoins once enough other members have
-   * responded to its recovery request, and cannot recover without them. Default false.
+   * Set this if the disk lost all or part of the Raft group's durable log. The node rejoins once enough other members
+   * have responded to its recovery request, and cannot recover without them. Default false.
    */
   readonly isRecovering?: boolean
   /**
-   * Writes the commit index to the log ahead of everything that is appended later. Data that the process stores as a
-   * result of applying an entry then never outlives the record that the entry was committed. Default false: after a
-   * restart, the node may have to learn the commit index from its peers.
+   * If true, each new Raft commit index is written to the log before anything that is appended later. If applying an
+   * entry stores other data, a crash then cannot keep that data and lose the record that the entry was committed.
+   * Default false: after a restart, the node may have to learn the commit index from its peers.
    */
   readonly keepsCommit?: boolean
   /**
-   * Followers learn of a commit, and apply it, with the next append or heartbeat. This saves two messages per follower
-   * and commit. Default false: followers are notified immediately.
+   * If true, Raft followers learn of a commit, and apply the entry, only with the next append or heartbeat. This saves
+   * two messages per follower and commit. Default false: followers are notified immediately.
    */
   readonly defersCommits?: boolean
   /**
-   * The snapshot that the state machine was restored from. If a crash left the log behind it, the log is reset to it.
+   * The snapshot that the state machine was restored from. If a crash left the Raft log older than the snapshot, the
+   * log is reset to start after the snapshot.
    */
   readonly snapshot?: SnapshotMeta
   readonly machine: StateMachine
@@ -98,16 +105,17 @@ const INFLIGHT_BYTES_MAX = 8 * 1024 * 1024
 const APPEND_BYTES_MAX = 1024 * 1024
 const UNCOMMITTED_BYTES_MAX = 64 * 1024 * 1024
 /**
- * Maximum number of groups woken per tick when a peer goes up or down, to avoid thousands of simultaneous elections.
+ * Maximum number of idle Raft groups that are woken per timer tick when a peer goes up or down, to avoid thousands of
+ * simultaneous elections.
  */
 const WAKES_PER_TICK = 256
-/** Ticks before a failed snapshot transfer is retried. */
+/** Number of timer ticks before a failed snapshot transfer is retried. */
 const SNAPSHOT_RETRY_TICKS = 10
 
 /**
- * Runs all Raft groups of a process on one ticker and one log. Events mark groups as dirty. One turn of the event loop
- * then processes all dirty groups, with one write, one fsync and one frame per peer. Quiesced groups are not ticked;
- * they rely on process-level heartbeats to detect failures.
+ * Runs all Raft groups of a process on one timer and one write-ahead log. Events mark Raft groups as dirty. One turn
+ * (event loop iteration) then processes all dirty groups, with one write, one fsync and one network frame per peer.
+ * Quiesced (idle) groups get no timer ticks, and rely on process-level heartbeats to detect failures.
  */
 export class RaftHost implements GroupHost {
   readonly #options: RaftHostOptions
@@ -118,19 +126,26 @@ export class RaftHost implements GroupHost {
   readonly #watch: PeerWatch
   readonly #configurations = new ConfigurationPool()
   readonly #groups = new Map<RaftGroupId, RaftGroup>()
-  /** The groups that are not quiesced. */
+  /** The Raft groups that are not quiesced (idle), and so need timer ticks. */
   readonly #awake = new Set<RaftGroup>()
-  /** Number of in-flight writes that each group id must wait for before it produces any output. */
+  /**
+   * By Raft group id, the number of in-flight log writes that must become durable before the group may write, send or
+   * apply anything.
+   */
   readonly #held = new Map<RaftGroupId, number>()
   readonly #toWake = new Map<RaftGroup, NodeId>()
-  /** Peers that sent a frame since the last heartbeat, but are not in any known configuration. */
+  /**
+   * Peers that sent a frame since this node's last heartbeat, but are not known to be members of any of its Raft
+   * groups.
+   */
   readonly #unknownPeers = new Set<NodeId>()
-  /** The latest epoch seen from each peer. */
+  /** The latest epoch (restart counter) seen from each peer. */
   readonly #epochs = new Map<NodeId, number>()
   readonly #snapshotRetries: { readonly group: RaftGroup; readonly peer: NodeId; ticksLeft: number }[] = []
   #dirty = new Set<RaftGroup>()
   /**
-   * Set when a group closes or changes its membership, because some peers may no longer share a group with this node.
+   * Set when a Raft group closes or changes its membership, because some peers may then no longer share a Raft group
+   * with this node.
    */
   #peersMayLeave = false
   #ticksToBeat = 0
@@ -161,11 +176,14 @@ export class RaftHost implements GroupHost {
   }
 
   start(): void {
-    invariant(this.#stopTicker === undefined, 'a host can be started only once')
+    invariant(this.#stopTicker === undefined, 'a RaftHost can be started only once')
     this.#stopTicker = this.#scheduler.every(this.#timings.tickMs, () => this.tick())
   }
 
-  /** Stops processing input, and rejects pending reads. Closing the log store still flushes the submitted writes. */
+  /**
+   * Stops all Raft groups, and rejects their pending reads. Log writes that were already submitted are still flushed
+   * when the log store is closed.
+   */
   stop(): void {
     this.#stopped = true
     this.#stopTicker?.()
@@ -184,17 +202,17 @@ export class RaftHost implements GroupHost {
     return this.#groups.values()
   }
 
-  /** Returns the groups that are not quiesced. */
+  /** Returns the Raft groups that are not quiesced, that is, have not stopped their heartbeats for being idle. */
   awakeGroups(): IterableIterator<RaftGroup> {
     return this.#awake.values()
   }
 
-  /** Number of groups that are not quiesced. */
+  /** Number of Raft groups that are not quiesced, that is, have not stopped their heartbeats for being idle. */
   get awakeCount(): number {
     return this.#awake.size
   }
 
-  /** Opens a group on its existing log, which must have the same UUID, or on a new, empty log. */
+  /** Opens a Raft group on its existing log, which must have the same UUID, or on a new, empty log. */
   openGroup(settings: GroupSettings): RaftGroup {
     const { nodeId, store, random } = this.#options
     invariant(!this.#groups.has(settings.id), `Raft group ${settings.id} is already open`)
@@ -202,7 +220,7 @@ export class RaftHost implements GroupHost {
     const same = log.uuid.every((byte, i) => byte === settings.uuid[i])
     invariant(
       same,
-      `the stored log of Raft group ${settings.id} belongs to another incarnation: the UUIDs differ`,
+      `the stored log of Raft group ${settings.id} belongs to another group with the same id: the UUIDs differ`,
     )
     if (settings.snapshot !== undefined) this.#followSnapshot(log, settings.snapshot)
     const core = new RaftCore({
@@ -227,7 +245,7 @@ export class RaftHost implements GroupHost {
     return group
   }
 
-  /** Stops a group, and keeps its log. */
+  /** Stops a Raft group on this node, and keeps its log. */
   closeGroup(id: RaftGroupId): void {
     const group = this.#groups.get(id)
     if (group === undefined) return
@@ -240,14 +258,14 @@ export class RaftHost implements GroupHost {
     this.#peersMayLeave = true
   }
 
-  /** Stops a group, and deletes its log. The id may only be reused with a different UUID. */
+  /** Stops a Raft group on this node, and deletes its log. The id may only be reused with a different UUID. */
   removeGroup(id: RaftGroupId): void {
     this.closeGroup(id)
     if (this.#options.store.group(id) !== undefined) this.#options.store.removeGroup(id)
   }
 
   /**
-   * Processes a frame from a peer.
+   * Processes a network frame from a peer, which holds Raft messages or is part of a snapshot transfer.
    * @throws RaftDecodeError if the frame is invalid, in which case none of its messages takes effect
    */
   receive(from: NodeId, frame: Uint8Array): void {
@@ -268,36 +286,45 @@ export class RaftHost implements GroupHost {
     }
   }
 
-  /** Reports that the connection to a peer broke, so in-flight frames may be lost. */
+  /** Reports that the connection to a peer broke, so in-flight Raft messages may be lost. */
   peerDown(peer: NodeId): void {
     if (!this.#stopped) this.#watch.lost(peer)
   }
 
-  /** Reports that a peer has a new data directory, so its epochs restart at 1. */
+  /** Reports that a peer has a new data directory, so its epoch (restart counter) starts again at 1. */
   peerReplaced(peer: NodeId): void {
     this.#epochs.delete(peer)
   }
 
-  /** Installs a completely received snapshot in its group. */
+  /** Installs a completely received snapshot in its Raft group. */
   snapshotReceived(id: RaftGroupId, source: SnapshotSource): void {
     const group = this.#groups.get(id)
     if (this.#stopped || group === undefined) void source.close()
     else group.restore(source).catch((error: unknown) => this.fatal(toError(error)))
   }
 
-  /** Reports that a snapshot transfer ended. If the peer still needs a snapshot after a delay, it is sent again. */
+  /**
+   * Reports that a snapshot transfer to a peer ended, successfully or not. If the peer still needs a snapshot after a
+   * delay, one is sent again.
+   */
   snapshotEnded(id: RaftGroupId, peer: NodeId): void {
     const group = this.#groups.get(id)
     if (group === undefined) return
     this.#snapshotRetries.push({ group, peer, ticksLeft: SNAPSHOT_RETRY_TICKS })
   }
 
-  /** Truncates a group's log prefix up to `index`. The state machine must hold that state durably. */
+  /**
+   * Truncates the start of a Raft group's log up to `index`. The state machine must have durably stored its state up to
+   * that index.
+   */
   compact(group: RaftGroup, index: LogIndex): void {
     if (!this.#stopped && index > group.log.compactedIndex) this.#options.store.compact(group.id, index)
   }
 
-  /** Advances all awake groups by one tick. The ticker calls it. */
+  /**
+   * Advances the timers of all Raft groups that are not quiesced (idle) by one tick. Called every `tickMs` after
+   * `start`.
+   */
   tick(): void {
     if (this.#stopped) return
     try {
@@ -360,7 +387,7 @@ export class RaftHost implements GroupHost {
     this.#options.onFatal(error)
   }
 
-  /** Resets the log to the state machine's snapshot if the log ends before the snapshot or conflicts with it. */
+  /** Resets the Raft log to the state machine's snapshot if the log ends before the snapshot or conflicts with it. */
   #followSnapshot(log: GroupStorage, snapshot: SnapshotMeta): void {
     const { index, term } = snapshot
     if (index === 0 || log.compactedIndex > index || log.term(index) === term) return
@@ -384,8 +411,9 @@ export class RaftHost implements GroupHost {
   }
 
   /**
-   * Suspends a group's output until all submitted writes are durable. A new core assumes that its whole log is durable,
-   * which is not true while writes of its predecessor are in flight.
+   * Stops a Raft group from writing, sending or applying anything until all submitted log writes are durable. A newly
+   * opened group assumes that its whole log is durable, which is not true while earlier writes to that log are in
+   * flight.
    */
   #holdUntilDurable(id: RaftGroupId): void {
     this.#held.set(id, (this.#held.get(id) ?? 0) + 1)
@@ -401,7 +429,10 @@ export class RaftHost implements GroupHost {
     })
   }
 
-  /** Stops watching former peers. It scans every group, so it runs once per tick instead of once per change. */
+  /**
+   * Stops failure detection for peers that no longer share a Raft group with this node. This scans every group, so it
+   * runs once per timer tick instead of once per membership change.
+   */
   #forgetPeers(): void {
     if (!this.#peersMayLeave) return
     this.#peersMayLeave = false
@@ -423,7 +454,9 @@ export class RaftHost implements GroupHost {
     }
   }
 
-  /** Notifies the groups that had lost the peer, so that they bring it up to date. */
+  /**
+   * Tells the Raft groups that this node leads, and that had lost contact with the peer, to bring the peer up to date.
+   */
   #onPeerUp(peer: NodeId): void {
     for (const group of this.#groups.values()) {
       if (group.progress(peer)?.isLost !== true) continue
@@ -448,8 +481,8 @@ export class RaftHost implements GroupHost {
   }
 
   /**
-   * Sends heartbeats to unknown peers while a group here waits to be added. Its leader may have quiesced, and must
-   * learn that this node is up.
+   * Sends heartbeats to unknown peers that contacted this node while it waits to be added to a Raft group. That group's
+   * leader may have quiesced (gone idle), and must learn that this node is up.
    */
   #respondToUnknownPeers(): void {
     if (this.#unknownPeers.size === 0) return
@@ -495,7 +528,8 @@ export class RaftHost implements GroupHost {
   #persisted(completions: readonly Completion[]): void {
     if (this.#stopped) return
     try {
-      // Responses that waited for the fsync are sent in the next turn, together with any output they enable.
+      // Responses that waited for the fsync are sent in the next event loop iteration, together with any output they
+      // enable.
       for (const completion of completions) completion.group.persisted(completion)
     } catch (error) {
       this.fatal(toError(error))

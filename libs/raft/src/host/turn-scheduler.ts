@@ -1,4 +1,7 @@
-/** Schedules a host's turns and ticks. Tests and simulations provide their own implementation. */
+/**
+ * Schedules the work of a `RaftHost`: its turns, which each process the pending output of all Raft groups, and its
+ * periodic timer ticks. Tests and simulations provide their own implementation.
+ */
 export interface TurnScheduler {
   /** Runs the callback once, asynchronously and as soon as possible. */
   soon(run: () => void): void
@@ -6,7 +9,10 @@ export interface TurnScheduler {
   every(intervalMs: number, run: () => void): () => void
 }
 
-/** Schedules turns with `setImmediate`, so that all input of one event loop iteration is processed as a batch. */
+/**
+ * The default scheduler of a `RaftHost`. It uses `setImmediate`, so that all input of one event loop iteration is
+ * processed as a batch.
+ */
 export const eventLoop: TurnScheduler = {
   soon: (run) => void setImmediate(run),
   every: (intervalMs, run) => {

@@ -3,14 +3,15 @@ import type { LogIndex, NodeId, RaftOutput } from '../core/types.js'
 
 export type ReadOutcome =
   | { readonly kind: 'ready'; readonly index: LogIndex }
-  /** No leader is known, or the leader changed. The read can be retried. */
+  /** The linearizable read failed because no Raft leader is known, or the leader changed. It can be retried. */
   | { readonly kind: 'not-leader'; readonly leader: NodeId | 0 }
   | { readonly kind: 'overloaded' }
 
 type Done = (outcome: ReadOutcome) => void
 
 /**
- * The pending reads of one group. Each waits first for its read index, and then until that index is applied locally.
+ * The pending linearizable reads of one Raft group. Each waits first for the leader to confirm a commit index (the read
+ * index), and then until the log is applied locally up to that index.
  */
 export class WaitingReads {
   readonly #core: RaftCore
@@ -34,7 +35,10 @@ export class WaitingReads {
     else done(asked)
   }
 
-  /** Processes the read results in the core's output. */
+  /**
+   * Processes the linearizable reads that the Raft core has confirmed or rejected. A confirmed read completes once its
+   * log index is applied.
+   */
   settle(output: Pick<RaftOutput, 'reads' | 'readsRefused'>): void {
     for (const token of output.readsRefused)
       this.#take(token)?.({ kind: 'not-leader', leader: this.#core.leader })

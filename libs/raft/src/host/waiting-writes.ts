@@ -5,12 +5,15 @@ interface Write {
   readonly done: () => void
 }
 
-/** Callbacks that wait for entries to become durable on the leader's own disk, whether or not they are committed. */
+/**
+ * Callbacks that wait for log entries to become durable on the Raft leader's own disk, whether or not the entries are
+ * committed.
+ */
 export class WaitingWrites {
   readonly #term: Term
   #writes: Write[] = []
 
-  /** @param term the term in which the entries were proposed */
+  /** @param term the Raft term in which the awaited log entries were proposed */
   constructor(term: Term) {
     this.#term = term
   }
@@ -23,7 +26,7 @@ export class WaitingWrites {
     this.#writes.push(write)
   }
 
-  /** Runs the callbacks of all entries up to `index`, which are now durable. */
+  /** Runs the callbacks that wait for Raft log entries up to `index`, which are now durable. */
   persistedTo(index: LogIndex): void {
     const isOnDisk = (write: Write): boolean => write.index <= index
     const written = this.#writes.filter(isOnDisk)

@@ -2,7 +2,7 @@ import { decode, encode } from '@msgpack/msgpack'
 import type { NodeId } from '../core/types.js'
 import { addressesById, type NodeAddress, parseNodeAddress } from './node-address.js'
 
-/** A configuration's context does not contain a valid address book. */
+/** The application data (`context`) of a Raft membership configuration is not a valid list of member addresses. */
 export class AddressBookError extends Error {
   override readonly name = 'AddressBookError'
 }
@@ -11,8 +11,8 @@ const FORMAT = 1
 const ADDRESSES_MAX = 1024
 
 /**
- * Encodes the members' addresses for `Configuration.context`. A node that joins or starts from a snapshot learns its
- * peers' addresses from there. The format is MessagePack: [1, ["host:port", …]].
+ * Encodes the members' addresses, to be stored with the Raft membership in `Configuration.context`. A node that joins
+ * or starts from a snapshot learns its peers' addresses from there. The format is MessagePack: [1, ["host:port", …]].
  */
 export function encodeAddressBook(addresses: readonly NodeAddress[]): Uint8Array {
   const texts = [...addressesById(addresses).values()].map((address) => address.text)
@@ -20,6 +20,7 @@ export function encodeAddressBook(addresses: readonly NodeAddress[]): Uint8Array
 }
 
 /**
+ * Decodes the member addresses that are stored in the `context` of a Raft membership configuration.
  * @returns the addresses by node id, or an empty map for an empty context
  * @throws AddressBookError, InvalidAddressError or AddressCollisionError
  */
@@ -39,12 +40,12 @@ function textsOf(context: Uint8Array): string[] {
       maxBinLength: 0,
     })
   } catch (cause) {
-    throw new AddressBookError('cannot decode the address book in the configuration context', { cause })
+    throw new AddressBookError('cannot decode the member addresses in the Raft configuration', { cause })
   }
   if (!Array.isArray(value) || value.length !== 2 || value[0] !== FORMAT || !Array.isArray(value[1]))
-    throw new AddressBookError('the address book in the configuration context has an unsupported format')
+    throw new AddressBookError('the member addresses in the Raft configuration have an unsupported format')
   const texts: unknown[] = value[1]
   if (!texts.every((text) => typeof text === 'string'))
-    throw new AddressBookError('the address book contains an address that is not a string')
+    throw new AddressBookError('a member address in the Raft configuration is not a string')
   return texts
 }

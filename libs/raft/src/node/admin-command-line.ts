@@ -3,7 +3,7 @@ import { messageOf } from '@sluice/foundation'
 import { type AdminRequest, isVersion } from './admin-protocol.js'
 import { type NodeAddress, parseNodeAddress } from './node-address.js'
 
-/** A parsed command line. File options are paths that have not been read yet. */
+/** A parsed `raft-admin` command line. File options are paths that have not been read yet. */
 export type AdminCommand =
   | {
       readonly kind: 'request'
@@ -74,7 +74,7 @@ const TIMEOUT_MS_MAX = 3_600_000
 type Values = ReturnType<typeof parseOptions>['values']
 
 /**
- * Reads the arguments after the program's name.
+ * Parses the command-line arguments of `raft-admin`, without the program's name.
  * @throws AdminUsageError
  */
 export function parseAdminArguments(args: readonly string[]): AdminCommand {

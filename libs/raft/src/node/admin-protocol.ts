@@ -1,6 +1,6 @@
 import { AdminProtocolError, type FailOutcome } from './errors.js'
 
-/** An operator's request to a running node. Addresses are `host:port`. */
+/** An operator's request to a running Raft node. Addresses are `host:port`. */
 export type AdminRequest =
   | { readonly kind: 'status' }
   | { readonly kind: 'add'; readonly address: string }
@@ -22,9 +22,9 @@ export type AdminResponse =
       readonly message: string
     }
 
-/** Maximum size of a request. A larger one is rejected without being parsed. */
+/** Maximum size of an admin request. A larger one is rejected without being parsed. */
 export const ADMIN_REQUEST_BYTES_MAX = 4096
-/** Maximum size of a response. */
+/** Maximum size of an admin response. */
 const ADMIN_RESPONSE_BYTES_MAX = 1024 * 1024
 
 const FORMAT = 1
@@ -36,7 +36,10 @@ export function encodeAdminRequest(request: AdminRequest): Uint8Array {
   return new TextEncoder().encode(JSON.stringify({ format: FORMAT, ...request }))
 }
 
-/** @throws AdminProtocolError */
+/**
+ * Decodes and validates an admin request from UTF-8 JSON.
+ * @throws AdminProtocolError
+ */
 export function decodeAdminRequest(bytes: Uint8Array): AdminRequest {
   const value = parse(bytes, ADMIN_REQUEST_BYTES_MAX)
   const kind = value['kind']
@@ -67,7 +70,10 @@ export function encodeAdminResponse(response: AdminResponse): Uint8Array {
   return new TextEncoder().encode(JSON.stringify({ format: FORMAT, ...response }))
 }
 
-/** @throws AdminProtocolError */
+/**
+ * Decodes and validates an admin response from UTF-8 JSON.
+ * @throws AdminProtocolError
+ */
 export function decodeAdminResponse(bytes: Uint8Array): AdminResponse {
   const value = parse(bytes, ADMIN_RESPONSE_BYTES_MAX)
   const { kind, message, code, outcome, values } = value

@@ -15,7 +15,7 @@ export interface AdminTarget {
   readonly timeoutMs: number
 }
 
-/** The I/O that the admin command uses. */
+/** The network and console I/O that the `raft-admin` command uses. */
 export interface AdminWorld {
   ask(target: AdminTarget, request: AdminRequest): Promise<AdminResponse>
   out(text: string): void
@@ -25,7 +25,7 @@ export interface AdminWorld {
 export const AdminExit = { DONE: 0, FAILED: 1, USAGE: 2 } as const
 export type AdminExit = (typeof AdminExit)[keyof typeof AdminExit]
 
-/** Runs one command line, and returns the process exit code. Never throws. */
+/** Runs one `raft-admin` command line, and returns the process exit code. Never throws. */
 export async function runAdmin(args: readonly string[], world: AdminWorld): Promise<AdminExit> {
   let json = args.includes('--json')
   try {

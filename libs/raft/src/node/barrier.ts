@@ -10,12 +10,12 @@ interface Waiter {
   isAsking: boolean
 }
 
-/** Maximum number of pending barriers. Only a misbehaving caller reaches it. */
+/** Maximum number of pending read barriers (linearizable reads). Only a misbehaving caller reaches it. */
 const WAITERS_MAX = 100_000
 
 /**
- * Read barriers for linearizable reads (Raft thesis §6.4). A barrier resolves once every entry that was committed
- * before it was requested is applied on this node. It is retried across leader changes.
+ * Read barriers for linearizable reads (Raft thesis §6.4). A barrier resolves once every log entry that was committed
+ * before it was requested is applied on this node. A barrier is retried across leader changes.
  */
 export class Barriers {
   readonly #group: RaftGroup
@@ -35,7 +35,10 @@ export class Barriers {
     this.#noLeaderReason = options.noLeaderReason
   }
 
-  /** @throws CommandFailedError, always with outcome 'no', because a read changes nothing */
+  /**
+   * Resolves once every Raft log entry that was committed before the call is applied on this node.
+   * @throws CommandFailedError, always with outcome 'no' (no effect), because a read changes nothing
+   */
   async pass(signal?: AbortSignal): Promise<void> {
     if (signal?.aborted === true) throw new CommandFailedError(abortReason(signal), 'no')
     if (this.#waiters.size >= WAITERS_MAX) throw new CommandFailedError('QUEUE_FULL', 'no')
@@ -56,7 +59,10 @@ export class Barriers {
     }
   }
 
-  /** Retries or expires the pending barriers. Called on every tick and when the leader changes. */
+  /**
+   * Retries the pending read barriers, and fails those that have timed out. Called on every timer tick and when the
+   * Raft leader changes.
+   */
   changed(): void {
     const now = this.#clock.monotonic()
     for (const waiter of this.#waiters) {

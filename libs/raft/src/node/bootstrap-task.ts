@@ -14,22 +14,29 @@ import { encodeNodeRequest, NodeRequestKind } from './node-request.js'
 import type { NodeTransport } from './node-transport.js'
 
 interface BootstrapTaskParts {
-  /** Returns the node's current identity. */
+  /** Returns the node's current identity: its UUID, its address and whether it is a member of its Raft groups yet. */
   readonly identity: () => NodeIdentity
   readonly transport: NodeTransport
-  /** The nodes to query. */
+  /** The nodes to ask whether the Raft group already exists. */
   readonly contacts: readonly NodeAddress[]
-  /** Called once with the decision, on a node that started blank. */
+  /**
+   * Called once on a node that started without data, when it has found out whether the Raft group is new or already
+   * exists.
+   */
   readonly decided: (decision: BootstrapDecision) => void
   readonly failed: (error: Error) => void
 }
 
-/** Bootstrap requests are addressed to the node, not to one of its groups. */
+/**
+ * The placeholder Raft group id in bootstrap requests, which are addressed to the node and not to one of its Raft
+ * groups.
+ */
 const NO_GROUP = 0 as RaftGroupId
 const ASK_TIMEOUT_MS = 1000
 
 /**
- * Queries the initial members until this node knows whether the group already exists, and responds to their queries.
+ * Queries the initial members until this node knows whether the Raft group already exists, and responds to the same
+ * queries from them.
  */
 export class BootstrapTask {
   readonly #parts: BootstrapTaskParts
@@ -44,19 +51,25 @@ export class BootstrapTask {
     this.#isDecided = participation !== 'blank'
   }
 
-  /** The members that must still respond before this node can take part. */
+  /** The initial members that must still respond before this node knows whether the Raft group already exists. */
   get missing(): readonly string[] {
     return this.#isDecided ? [] : this.#bootstrap.missing
   }
 
-  /** Queries every connected contact that has no request in flight. Called on every tick. */
+  /**
+   * Asks every connected peer that has no request in flight whether the Raft group exists, until that is decided.
+   * Called on every timer tick.
+   */
   tick(): void {
     if (this.#isDecided) return
     this.#decide(this.#bootstrap.decision)
     for (const contact of this.#parts.contacts) if (!this.#asked.has(contact.id)) void this.#ask(contact)
   }
 
-  /** @throws NodeRequestError */
+  /**
+   * Responds to a peer that asks whether the Raft group already exists, and records what that peer knows.
+   * @throws NodeRequestError
+   */
   respond(from: NodeId, body: Uint8Array): Uint8Array {
     const contact = this.#parts.contacts.find(({ id }) => id === from)
     const view = decodeBootstrapView(body)
@@ -64,7 +77,10 @@ export class BootstrapTask {
     return encodeBootstrapView(this.#view())
   }
 
-  /** Returns the view to send to peers. It reflects a decision only once that decision is durable. */
+  /**
+   * Returns what this node tells its peers about the Raft group's bootstrap. It reflects this node's decision to
+   * bootstrap or recover only once that decision is durable.
+   */
   #view(): BootstrapView {
     const { participation, bootstrap } = this.#parts.identity()
     return participation === 'blank'
@@ -100,8 +116,8 @@ export class BootstrapTask {
 }
 
 /**
- * Decodes a response. Returns `undefined` for an older node that does not support the request, or 'none' if it must be
- * retried.
+ * Awaits and decodes a peer's response to a bootstrap request. Returns `undefined` if the peer runs an older version
+ * that does not support the request, or 'none' if the request must be retried.
  */
 async function responseOf(response: Promise<Uint8Array>): Promise<BootstrapView | undefined | 'none'> {
   try {

@@ -1,26 +1,30 @@
 import { decode, encode } from '@msgpack/msgpack'
 import { NodeRequestError } from './node-request.js'
 
-/** A node's knowledge about the bootstrap of its groups. */
+/**
+ * What a node tells its peers so that they can decide whether to bootstrap a new Raft group or recover from an existing
+ * one.
+ */
 export interface BootstrapView {
-  /** True if the node is a full member of the group, with its durable state intact. */
+  /** True if the node is a full member of the Raft group, with its durable state intact. */
   readonly isMember: boolean
   /**
-   * The UUIDs of the initial members that are known to be blank, by address, including the node itself. On a member,
-   * these are the UUIDs that the group was bootstrapped with. Empty on a node that is recovering or has recovered.
+   * The UUIDs of the initial members that are known to be blank (to have no Raft data yet), by address, including the
+   * node itself. On a member, these are the UUIDs that the Raft group was bootstrapped with. Empty on a node that is
+   * recovering or has recovered.
    */
   readonly blank: Readonly<Record<string, string>>
 }
 
 export type BootstrapDecision =
-  /** No initial member has ever taken part, so all of them bootstrap a new group. */
+  /** No initial member has ever taken part in the Raft group, so they all bootstrap it as a new group. */
   | { readonly kind: 'begins'; readonly blank: Readonly<Record<string, string>> }
-  /** The group already exists. This node may have voted or acknowledged entries in it before losing its data. */
+  /** The Raft group already exists. This node may have voted or acknowledged entries in it before losing its data. */
   | { readonly kind: 'exists' }
 
 /**
- * Determines whether a node without data is an initial member of a new group, or has lost its data. An empty directory
- * looks the same in both cases, so the node asks the other initial members:
+ * Determines whether a node without data is an initial member of a new Raft group, or has lost its data. An empty
+ * directory looks the same in both cases, so the node asks the other initial members:
  *
  * - If any initial member is already taking part, the group exists.
  * - The group is new once every initial member reports the same UUIDs for all of them. Each has then heard from all the
@@ -36,21 +40,24 @@ export class Bootstrap {
   readonly #views = new Map<string, BootstrapView>()
   #knowsGroup = false
 
-  /** @param members the group's initial members, including this node. Empty on a node that joins later. */
+  /** @param members the Raft group's initial members, including this node. Empty on a node that joins later. */
   constructor(parts: { readonly self: string; readonly uuid: string; readonly members: readonly string[] }) {
     this.#self = parts.self
     this.#uuid = parts.uuid
     this.#members = parts.members
   }
 
-  /** The view that this node sends to its peers. */
+  /**
+   * What this node tells its peers during bootstrap: the UUIDs of the initial members that it knows to have no Raft
+   * data, including its own.
+   */
   get view(): BootstrapView {
     const blank: Record<string, string> = { [this.#self]: this.#uuid }
     for (const [address, view] of this.#views) blank[address] = view.blank[address]!
     return { isMember: false, blank }
   }
 
-  /** Members that have not responded yet. */
+  /** The Raft group's initial members that have not yet reported that they have no data. */
   get missing(): readonly string[] {
     return this.#members.filter((member) => member !== this.#self && !this.#views.has(member))
   }
@@ -65,7 +72,10 @@ export class Bootstrap {
   }
 
   /**
-   * @param view `undefined` if the member runs an older version without this request. It then counts as taking part.
+   * Records what a member reports about the Raft group's bootstrap, and returns whether the group is new or already
+   * exists, once that is known.
+   * @param view `undefined` if the member runs an older version without bootstrap requests. The group is then taken to
+   * exist.
    */
   hear(member: string, view: BootstrapView | undefined): BootstrapDecision | undefined {
     if (view?.isMember === false) {
@@ -99,7 +109,10 @@ export function encodeBootstrapView({ isMember, blank }: BootstrapView): Uint8Ar
   return encode([VERSION, isMember, blank])
 }
 
-/** @throws NodeRequestError */
+/**
+ * Decodes what a peer reports about the Raft group's bootstrap.
+ * @throws NodeRequestError
+ */
 export function decodeBootstrapView(bytes: Uint8Array): BootstrapView {
   let value: unknown
   try {
@@ -111,12 +124,12 @@ export function decodeBootstrapView(bytes: Uint8Array): BootstrapView {
     }
     value = decode(bytes, limits)
   } catch (cause) {
-    throw new NodeRequestError('cannot decode the bootstrap view', { cause })
+    throw new NodeRequestError("cannot decode a peer's Raft bootstrap message", { cause })
   }
   const [version, isMember, blank] = Array.isArray(value) ? (value as readonly unknown[]) : []
   if (version !== VERSION || typeof isMember !== 'boolean' || typeof blank !== 'object' || blank === null)
-    throw new NodeRequestError('the bootstrap view has an unsupported format')
+    throw new NodeRequestError("a peer's Raft bootstrap message has an unsupported format")
   if (!Object.values(blank).every((uuid) => typeof uuid === 'string'))
-    throw new NodeRequestError('the bootstrap view contains a UUID that is not a string')
+    throw new NodeRequestError("a peer's Raft bootstrap message contains a UUID that is not a string")
   return { isMember, blank: blank as Record<string, string> }
 }

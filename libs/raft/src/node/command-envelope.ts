@@ -2,20 +2,24 @@ import { invariant } from '@sluice/foundation'
 import type { OutgoingCommand } from './pending-commands.js'
 
 /**
- * A command as it is stored in the log. The envelope lets the submitting node recognise its own command when it is
+ * A command as it is stored in the Raft log. The envelope lets the submitting node recognise its own command when it is
  * applied, and gives every node the same timestamp.
  */
 export interface CommandEnvelope {
-  /** Id of the submitting process: 48 random bits, generated at each start. */
+  /** Id of the process that submitted the command: 48 random bits, generated at each start. */
   readonly instance: number
-  /** Sequence number of the command within that process. */
+  /** Sequence number of the command within the process that submitted it. */
   readonly sequence: number
-  /** The leader's wall-clock time when it accepted the command, in milliseconds since the epoch. Never decreases. */
+  /**
+   * The Raft leader's wall-clock time when it accepted the command, in milliseconds since the epoch. Never decreases.
+   */
   readonly timeMs: number
   readonly payload: Uint8Array
 }
 
-/** The bytes are not a valid command in this format version. */
+/**
+ * The bytes are not a valid Raft log command, batch of forwarded commands or response to one, in this format version.
+ */
 export class EnvelopeError extends Error {
   override readonly name = 'EnvelopeError'
 }
@@ -46,7 +50,7 @@ export function encodeEnvelope(envelope: CommandEnvelope): Uint8Array {
 }
 
 /**
- * Decodes an envelope. The payload is a view of `bytes`.
+ * Decodes a Raft log entry into a command with its submitter and timestamp. The payload is a view of `bytes`.
  * @throws EnvelopeError
  */
 export function decodeEnvelope(bytes: Uint8Array): CommandEnvelope {
@@ -61,10 +65,10 @@ export function decodeEnvelope(bytes: Uint8Array): CommandEnvelope {
   }
 }
 
-/** A batch of commands that a node forwards to the leader. */
+/** A batch of commands that a node forwards to the Raft leader. */
 export interface ForwardedCommands {
   readonly instance: number
-  /** The leader accepts the commands only in this term. */
+  /** The only Raft term in which the leader may append the forwarded commands. */
   readonly term: number
   readonly commands: readonly OutgoingCommand[]
 }
@@ -88,7 +92,7 @@ export function encodeForwarded({ instance, term, commands }: ForwardedCommands)
 }
 
 /**
- * Decodes a forwarded batch. The payloads are views of `bytes`.
+ * Decodes a batch of commands that a node forwarded to the Raft leader. The payloads are views of `bytes`.
  * @throws EnvelopeError if any part of the batch is invalid
  */
 export function decodeForwarded(bytes: Uint8Array): ForwardedCommands {

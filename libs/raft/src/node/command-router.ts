@@ -5,12 +5,15 @@ import { decodeForwarded, encodeEnvelope, encodeForwarded, EnvelopeError, U48 } 
 import { TransportError } from '../transport/transport-error.js'
 import type { OutgoingCommand, PendingCommands } from './pending-commands.js'
 
-/** The leader's response to forwarded commands. Either all of them were appended, or none ever will be. */
+/**
+ * The Raft leader's response to a batch of forwarded commands. Either all of them were appended to the log, or none
+ * ever will be.
+ */
 const ForwardResponse = { TAKEN: 0, NOT_LEADER: 1, OVERLOADED: 2, TRANSFERRING: 3 } as const
 type ForwardResponse = (typeof ForwardResponse)[keyof typeof ForwardResponse]
 
 interface RouterRules {
-  /** Batches the commands that are submitted in one turn of the event loop. */
+  /** If true, the commands that are submitted in one event loop iteration are sent to the Raft leader as a batch. */
   readonly batching: boolean
   readonly batchBytesMax: number
   readonly waitLeader: boolean
@@ -22,9 +25,9 @@ export interface RouterParts {
   readonly pending: PendingCommands<unknown>
   readonly rules: RouterRules
   readonly clock: Clock
-  /** Id of this process, below 2^48. */
+  /** Random id of this process, below 2^48, by which it recognises its own commands in the Raft log. */
   readonly instance: number
-  /** Forwards commands to a node, and returns its response. */
+  /** Forwards an encoded batch of commands to the Raft leader `to`, and returns the leader's response. */
   readonly forward: (to: NodeId, bytes: Uint8Array, timeoutMs: number) => Promise<Uint8Array>
   readonly isConnected: (peer: NodeId) => boolean
   readonly soon: (run: () => void) => void
@@ -32,18 +35,21 @@ export interface RouterParts {
 }
 
 const BATCH_COUNT_MAX = 10_000
-/** Maximum number of forwarded batches in flight. Further commands wait and are batched. */
+/** Maximum number of command batches in flight to the Raft leader. Further commands wait and are batched. */
 const FORWARDS_MAX = 8
 
 /**
- * Routes this node's commands to the leader, locally or over the network, and accepts the commands that other nodes
- * forward. A command is resent only if the previous leader certainly did not accept it.
+ * Routes this node's commands to the Raft leader, locally or over the network, and accepts the commands that other
+ * nodes forward. A command is resent only if the previous leader certainly did not accept it.
  */
 export class CommandRouter {
   readonly #parts: RouterParts
   #scheduled = false
   #forwards = 0
-  /** Set after the leader rejects a batch. Sending resumes on the next tick or state change. */
+  /**
+   * Set after the Raft leader rejects a batch of commands. Sending resumes on the next timer tick, or when the role,
+   * term or leader changes.
+   */
   #paused = false
   #lastTimeMs = 0
   #closed = false
@@ -52,7 +58,7 @@ export class CommandRouter {
     this.#parts = parts
   }
 
-  /** Schedules the sending of a newly queued command. */
+  /** Schedules a newly queued command to be sent to the Raft leader. */
   wanted(): void {
     if (!this.#parts.rules.batching) {
       this.#pump()
@@ -66,13 +72,13 @@ export class CommandRouter {
     })
   }
 
-  /** Resumes sending. Called on every tick and when the leader changes. */
+  /** Resumes sending queued commands to the Raft leader. Called on every timer tick and when the leader changes. */
   changed(): void {
     this.#paused = false
     if (this.#parts.pending.hasWaiting) this.#pump()
   }
 
-  /** Records the timestamp of an applied command, so that later commands never get an earlier one. */
+  /** Records the timestamp of an applied command, so that later commands never get an earlier timestamp. */
   observedTime(timeMs: number): void {
     if (timeMs > this.#lastTimeMs) this.#lastTimeMs = timeMs
   }
@@ -82,7 +88,7 @@ export class CommandRouter {
   }
 
   /**
-   * Appends the commands that another node forwarded, and returns the encoded response.
+   * Appends the commands that another node forwarded to the Raft log, and returns the encoded response.
    * @throws EnvelopeError if the bytes are invalid
    */
   receive(bytes: Uint8Array): Uint8Array {
@@ -161,7 +167,7 @@ export class CommandRouter {
     }
   }
 
-  /** Appends commands as the leader, but only in the term that the sender specified. */
+  /** Appends commands to the Raft log, but only if this node is the leader in the term that their sender specified. */
   #append(instance: number, term: Term, commands: readonly OutgoingCommand[]): ForwardResponse {
     const { group, clock } = this.#parts
     if (!group.isLeader || group.state.term !== term || this.#closed) return ForwardResponse.NOT_LEADER
@@ -191,6 +197,6 @@ const RESPONSES: ReadonlySet<unknown> = new Set(Object.values(ForwardResponse))
 function checkedResponse(bytes: Uint8Array): ForwardResponse {
   const response = bytes[0]
   if (bytes.length !== 1 || !RESPONSES.has(response))
-    throw new EnvelopeError('invalid response to forwarded commands')
+    throw new EnvelopeError('the Raft leader sent an invalid response to forwarded commands')
   return response as ForwardResponse
 }

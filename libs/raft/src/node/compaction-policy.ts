@@ -4,18 +4,24 @@ import type { LogIndex, NodeId } from '../core/types.js'
 export interface CompactionRules {
   readonly minEntries: number
   readonly minMs: number
-  /** Gives each node its own time window for snapshots. */
+  /** If true, each Raft node takes its snapshots in its own time window, so that only one is slowed down at a time. */
   readonly split: boolean
 }
 
-/** Fraction of its time slot in which a node may start a snapshot. The rest of the slot is for finishing it. */
+/**
+ * Fraction of a Raft node's snapshot time slot in which it may start a snapshot. The rest of the slot is for finishing
+ * the snapshot.
+ */
 const WINDOW = 0.3
-/** A log with this multiple of `minEntries` is truncated even outside the node's window, to bound its size. */
+/**
+ * A Raft log with this many times `minEntries` entries is snapshotted and truncated even outside the node's time window
+ * for snapshots, to bound its size.
+ */
 const OVERFULL = 4
-/** Delay after a failed snapshot, which is usually caused by a full disk. */
+/** Delay before a failed snapshot is retried. The usual cause is a full disk. */
 const RETRY_MS = 10_000
 
-/** Decides when a node takes a snapshot and truncates its log. */
+/** Decides when a node takes a snapshot and truncates its Raft log. */
 export class CompactionPolicy {
   readonly #rules: CompactionRules
   readonly #clock: Clock
@@ -29,14 +35,16 @@ export class CompactionPolicy {
     this.#lastAt = clock.monotonic()
   }
 
-  /** Makes the next `isDue` return true, if there is an entry to truncate. */
+  /** Makes a snapshot due at the next `isDue` call, if the Raft log has an entry to truncate. */
   force(): void {
     this.#forced = true
   }
 
   /**
+   * Returns true if the node should now take a snapshot and truncate its Raft log.
    * @param log.entryCount number of applied entries that are still in the log
-   * @param log.members all members of the group. If `self` is not among them, no time window applies.
+   * @param log.members all members of the Raft group, which each get a time window for snapshots. If `self` is not
+   * among them, no time window applies.
    */
   isDue(log: {
     readonly entryCount: number
@@ -57,8 +65,9 @@ export class CompactionPolicy {
   }
 
   /**
-   * Returns the index up to which the log is truncated after a snapshot at `snapshotIndex`. If a member is lagging, up
-   * to half of `minEntries` are kept, because catching up from a few entries is cheaper than a snapshot transfer.
+   * Returns the index up to which the Raft log is truncated after a snapshot at `snapshotIndex`. If a member is
+   * lagging, up to `minEntries / 2` entries are kept, because catching up from a few entries is cheaper than a snapshot
+   * transfer.
    */
   dropTo(log: { readonly snapshotIndex: LogIndex; readonly heldByAll: LogIndex }): LogIndex {
     const { snapshotIndex, heldByAll } = log
@@ -66,7 +75,7 @@ export class CompactionPolicy {
     return Math.min(snapshotIndex, Math.max(heldByAll, snapshotIndex - kept))
   }
 
-  /** Records that a snapshot has started. */
+  /** Records that a snapshot has started, which restarts the interval until the next one is due. */
   done(): void {
     this.#forced = false
     this.#lastAt = this.#clock.monotonic()
@@ -78,7 +87,10 @@ export class CompactionPolicy {
   }
 }
 
-/** Divides the period into one slot per node, in id order. A node's window is the first part of its slot. */
+/**
+ * Returns true if this node may start a snapshot now. The snapshot period is divided into one time slot per node, in id
+ * order, and a node may start in the first part of its slot.
+ */
 function isInWindow(
   nowMs: number,
   share: { readonly periodMs: number; readonly self: NodeId; readonly members: readonly NodeId[] },

@@ -4,10 +4,13 @@ import type { SnapshotSource } from '../host/state-machine.js'
 import type { SnapshotStore } from '../snapshot/snapshot-store.js'
 import type { GroupSnapshots } from './snapshot-service.js'
 
-/** Only the latest snapshot is useful, because the entries that follow an older one have been truncated. */
+/**
+ * Number of snapshots kept per Raft group. Only the latest is useful, because the log entries that follow an older one
+ * have been truncated.
+ */
 const KEEP_COUNT = 1
 
-/** The snapshots of one group in the node's snapshot store. Only the latest is kept. */
+/** The snapshots of one Raft group in the node's snapshot store. Only the latest is kept. */
 export class DurableGroupSnapshots implements GroupSnapshots {
   readonly #store: SnapshotStore
   readonly #group: RaftGroupId
@@ -19,7 +22,10 @@ export class DurableGroupSnapshots implements GroupSnapshots {
     this.#uuid = uuid
   }
 
-  /** @throws SnapshotCorruptError if the latest snapshot is corrupt, which must not be mistaken for an empty group */
+  /**
+   * The metadata of the Raft group's latest snapshot, or `undefined` if it has none.
+   * @throws SnapshotCorruptError if the latest snapshot is corrupt, which must not be mistaken for having no snapshot
+   */
   get newest(): SnapshotMeta | undefined {
     return this.#store.latest(this.#group, this.#uuid)
   }

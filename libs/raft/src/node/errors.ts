@@ -1,22 +1,25 @@
-/** Reasons why a command failed or has an unknown outcome. The names follow PySyncObj. */
+/**
+ * Reasons why a command submitted to Raft failed or has an unknown outcome. The names follow the Python library
+ * PySyncObj.
+ */
 const FAIL_REASONS = [
-  /** This node has too many pending commands, or the leader has too much uncommitted data. */
+  /** This node has too many pending commands, or the Raft leader has too much uncommitted data. */
   'QUEUE_FULL',
-  /** No leader was known before the command timed out. */
+  /** No Raft leader was known before the command timed out. */
   'MISSING_LEADER',
-  /** Another leader's entries replaced the command in the log, and it was not resent. */
+  /** Another leader's entries replaced the command in the Raft log, and the command was not resent. */
   'DISCARDED',
-  /** The contacted node is not the leader, and waiting for a leader is disabled. */
+  /** The contacted node is not the Raft leader, and waiting for a leader is disabled. */
   'NOT_LEADER',
-  /** The leader failed, or this node installed a snapshot, before the outcome was known. */
+  /** The Raft leader failed, or this node installed a snapshot, before the command's outcome was known. */
   'LEADER_CHANGED',
   /** A membership change or other request is not allowed at this time. */
   'REQUEST_DENIED',
-  /** The caller's signal was aborted. */
+  /** The caller cancelled the command through its `AbortSignal`. */
   'ABORTED',
   /** The call's `timeoutMs` or its `AbortSignal.timeout` expired. */
   'TIMEOUT',
-  /** This node was destroyed. */
+  /** This node was shut down with `destroy()`. */
   'DESTROYED',
 ] as const
 
@@ -27,12 +30,12 @@ export function isFailReason(text: string): text is FailReason {
 }
 
 /**
- * 'no' means that the command has no effect and never will. 'unknown' means that it may have been applied, or still may
- * be.
+ * Whether a failed command took effect. 'no' means that it has no effect and never will. 'unknown' means that it may
+ * have been applied, or still may be.
  */
 export type FailOutcome = 'no' | 'unknown'
 
-/** Base class of the errors that a node reports to its callers. */
+/** Base class of the errors that a Raft node reports to its callers. */
 export abstract class SyncObjectError extends Error {
   /** Stable error code. Codes are never renamed or reused. */
   abstract readonly code: string
@@ -76,7 +79,7 @@ export class CommandTooLargeError extends SyncObjectError {
 export class InvalidConfigError extends SyncObjectError {
   override readonly name = 'InvalidConfigError'
   readonly code = 'INVALID_CONFIG'
-  /** One sentence per error, each starting with the field name. */
+  /** One sentence per validation error, each starting with the name of the setting. */
   readonly mistakes: readonly string[]
 
   constructor(mistakes: readonly string[]) {
@@ -107,7 +110,7 @@ export class AddressCollisionError extends SyncObjectError {
   }
 }
 
-/** The data directory belongs to another node, or is corrupt. Nothing was changed. */
+/** The data directory belongs to another Raft node, or its identity files are corrupt. Nothing was changed. */
 export class IdentityError extends SyncObjectError {
   override readonly name = 'IdentityError'
   readonly code = 'IDENTITY'
@@ -125,7 +128,7 @@ export class AdminProtocolError extends SyncObjectError {
   readonly code = 'ADMIN_PROTOCOL'
 }
 
-/** A forced recovery was rejected. Nothing was changed. */
+/** An operator's forced recovery of a Raft group that lost its majority was rejected. Nothing was changed. */
 export class ForceRecoveryError extends SyncObjectError {
   override readonly name = 'ForceRecoveryError'
   readonly code = 'FORCE_RECOVERY'

@@ -10,37 +10,49 @@ import { addressesById, type NodeAddress, parseNodeAddress } from './node-addres
 import { type NodeIdentity, readIdentity } from './node-identity.js'
 
 /**
- * Number of terms to skip. Other nodes may have elected leaders after this node stopped. If two different entries had
- * the same index and term, Raft would treat the logs as matching.
+ * Number of Raft terms that a forced recovery skips, so that its log entry gets a term that no other node has used.
+ * Other nodes may have elected leaders after this node stopped. If two different entries had the same index and term,
+ * Raft would treat the logs as matching.
  */
 const TERMS_SKIPPED = 1_000_000
 
-/** The report that an operator sees before and after a forced recovery. */
+/** The report that an operator sees before and after the forced recovery of a Raft group that lost its majority. */
 export interface RecoveryReport {
   readonly node: string
-  /** The last position of this node's log. Recover only the survivor whose log is the most up to date. */
+  /**
+   * The last index of this node's Raft log. Force the recovery only on the surviving node whose log is the most up to
+   * date.
+   */
   readonly lastIndex: LogIndex
   readonly lastTerm: Term
-  /** Entries up to this index are known to be committed. Later entries may or may not be. */
+  /** Raft log entries up to this index are known to be committed. Later entries may or may not be. */
   readonly commitIndex: LogIndex
-  /** Current members that are not survivors. Entries that only they have are lost. */
+  /**
+   * The Raft group's current members that the operator did not list as survivors. Log entries that only they have are
+   * lost.
+   */
   readonly lost: readonly string[]
   readonly survivors: readonly string[]
-  /** Term of the entry that made the survivors the only voters, or `undefined` if nothing was changed. */
+  /**
+   * Raft term of the log entry that made the surviving nodes the only voters, or `undefined` if nothing was changed.
+   */
   readonly term: Term | undefined
 }
 
 export interface ForceRecoveryOptions {
   readonly dataDirectory: string
-  /** The new voters. They must include this node. */
+  /** The surviving nodes, which become the Raft group's only voters. They must include this node. */
   readonly survivors: readonly NodeAddress[]
-  /** Confirms that acknowledged entries may be lost. If false, the call is a dry run that only returns the report. */
+  /**
+   * Confirms that acknowledged Raft log entries may be lost. If false, the forced recovery is a dry run that only
+   * returns the report.
+   */
   readonly acceptLoss: boolean
 }
 
 /**
- * Recovers a group that has permanently lost its majority. Appends a configuration entry to the log of this stopped
- * node that makes the survivors the only voters.
+ * Recovers a Raft group that has permanently lost its majority. Appends a configuration entry to the log of this
+ * stopped node that makes the surviving nodes the only voters.
  *
  * This bypasses consensus, which is dangerous. An entry that was acknowledged by a majority without this node is lost,
  * and a lost node must never rejoin with its old data. Run it on one survivor only: the one with the most up-to-date
@@ -52,10 +64,13 @@ export interface ForceRecoveryOptions {
 export async function forceRecovery(options: ForceRecoveryOptions): Promise<RecoveryReport> {
   const identity = await readIdentity(options.dataDirectory)
   const survivors = addressesById(options.survivors)
-  if (survivors.size === 0) throw new ForceRecoveryError('at least one survivor is required')
+  if (survivors.size === 0)
+    throw new ForceRecoveryError('a forced recovery requires at least one surviving node')
   const self = [...survivors.values()].find(({ text }) => text === identity.address)
   if (self === undefined)
-    throw new ForceRecoveryError(`this node, ${identity.address}, is not among the survivors`)
+    throw new ForceRecoveryError(
+      `this node, ${identity.address}, is not among the survivors: add it to the list`,
+    )
   const failed = deferred<never>()
   failed.promise.catch(() => undefined)
   const wal = await openWal({
@@ -76,7 +91,7 @@ export async function forceRecovery(options: ForceRecoveryOptions): Promise<Reco
   }
 }
 
-/** Describes the effect of a forced recovery for the operator. */
+/** Describes, for the operator, the effect of forcing the recovery of a Raft group that lost its majority. */
 export function explainRecovery(report: RecoveryReport): string {
   const { node, lastIndex, lastTerm, commitIndex, lost, survivors } = report
   return [
@@ -112,7 +127,10 @@ function reportOf(
   }
 }
 
-/** Returns the latest configuration in the log, committed or not, or `undefined` if there is only the initial one. */
+/**
+ * Returns the latest membership configuration in the Raft log, committed or not, or `undefined` if there is only the
+ * initial one.
+ */
 function presentConfiguration(log: GroupStorage): Configuration | undefined {
   const bytes = log.configurationEntries().at(-1)?.data ?? log.baseConfiguration
   return bytes === undefined ? undefined : decodeConfiguration(bytes)

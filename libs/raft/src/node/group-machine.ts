@@ -9,18 +9,21 @@ export interface GroupMachineParts {
   readonly machine: NodeMachine
   readonly pending: PendingCommands<unknown>
   readonly snapshots: SnapshotService
-  /** Id of this process. */
+  /** Random id of this process, by which it recognises its own commands in the Raft log. */
   readonly instance: number
   readonly observedTime: (timeMs: number) => void
   readonly stateChanged: (state: GroupState) => void
   readonly applied: (entry: Entry) => void
-  /** Called when a snapshot replaces the state. This node never applies the entries that it skipped. */
+  /**
+   * Called when a snapshot replaces the state machine's state. This node never applies the log entries that the
+   * snapshot covers.
+   */
   readonly jumped: (to: SnapshotMeta) => void
 }
 
 /**
- * Connects a group's log to the replicated state. It completes each of this node's commands at the moment when its
- * effect becomes visible locally.
+ * Applies a Raft group's log to the application's state machine. Each command that this node submitted is completed at
+ * the moment when its effect becomes visible locally.
  */
 export class GroupMachine implements StateMachine {
   readonly #parts: GroupMachineParts
@@ -35,7 +38,7 @@ export class GroupMachine implements StateMachine {
     this.#timeMs = from.timeMs
   }
 
-  /** Index, term and timestamp of the last applied entry. */
+  /** Index and term of the last applied Raft log entry, and the timestamp of the last applied command. */
   get position(): { readonly index: LogIndex; readonly term: Term; readonly timeMs: number } {
     return { index: this.#appliedIndex, term: this.#appliedTerm, timeMs: this.#timeMs }
   }
@@ -79,7 +82,10 @@ export class GroupMachine implements StateMachine {
     if (instance === this.#parts.instance) this.#parts.pending.applied(sequence, result)
   }
 
-  /** Keeps command timestamps monotonic, even if a new leader's clock is behind its predecessor's. */
+  /**
+   * Advances the timestamp that applied commands see, but never backwards, even if a new Raft leader's clock lags its
+   * predecessor's.
+   */
   #observe(timeMs: number): void {
     if (timeMs <= this.#timeMs) return
     this.#timeMs = timeMs
@@ -87,7 +93,10 @@ export class GroupMachine implements StateMachine {
   }
 }
 
-/** Decodes an entry's envelope. An entry that was proposed without a valid envelope is skipped on every node. */
+/**
+ * Decodes the command in a Raft log entry. Returns `undefined` if the entry is not a valid command, so that every node
+ * skips it.
+ */
 function envelopeOf(entry: Entry): CommandEnvelope | undefined {
   try {
     return decodeEnvelope(entry.data)

@@ -3,7 +3,7 @@ import type { NodeGroup } from './node-group.js'
 import type { NodeStatus, PeerStatus } from './node-status.js'
 import type { NodeTransport } from './node-transport.js'
 
-/** Status information that comes from outside the group. */
+/** The parts of a node's status report that do not come from its Raft group. */
 export interface StatusContext {
   readonly version: string
   readonly revision: string
@@ -46,7 +46,7 @@ export function statusOf(node: NodeGroup, context: StatusContext): NodeStatus {
   }
 }
 
-/** Returns true if this node is connected to a quorum of voters, counting itself if it is a voter. */
+/** Returns true if this node is connected to a quorum of the Raft group's voters, counting itself if it is a voter. */
 export function isConnectedToQuorum(
   node: NodeGroup,
   context: { readonly self: { readonly id: NodeId }; readonly transport: NodeTransport },

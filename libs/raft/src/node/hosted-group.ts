@@ -15,12 +15,18 @@ import { OperatorService } from './operator-service.js'
 
 export interface GroupOptions {
   readonly id: RaftGroupId
-  /** At most 1024 bytes. */
+  /** The Raft group's name, of at most 1024 bytes. */
   readonly name: string
   readonly machine: NodeMachine
-  /** Sets the group's code version through a replicated command. */
+  /**
+   * Enables a version of the application's replicated methods (a code version) for the Raft group, through a replicated
+   * command.
+   */
   readonly setVersion: (version: number) => Promise<void>
-  /** Returns the highest code version that this node supports, and the version that the group has enabled. */
+  /**
+   * Returns the highest version of the application's replicated methods (code version) that this node supports, and the
+   * version that the Raft group has enabled.
+   */
   readonly versions: () => { readonly self: number; readonly enabled: number }
   readonly onStateChanged?: (state: GroupState, before: GroupState) => void
 }
@@ -28,16 +34,22 @@ export interface GroupOptions {
 export interface HostedGroupEnvironment extends GroupEnvironment {
   readonly names: NodeNames
   readonly uuid: Uint8Array
-  /** The group's initial members. */
+  /** The Raft group's initial members. */
   readonly firstMembers: readonly NodeAddress[]
-  /** True if the node may have lost its data for this group. */
+  /** True if the node may have lost its data for this Raft group. */
   readonly isRecovering: boolean
-  /** Resolves once the node is listening and has completed any recovery. Rejects if that can never happen. */
+  /**
+   * Resolves once the node is listening and has completed any recovery from data loss. Rejects if that can never
+   * happen.
+   */
   readonly started: Promise<unknown>
   readonly uptimeMs: () => number
 }
 
-/** A group on a node, with the services for local callers, operators, observers and peers. */
+/**
+ * A Raft group on a node, with the services that handle requests from local callers, operators, observers (non-voting
+ * nodes) and peers.
+ */
 export class HostedGroup {
   readonly node: NodeGroup
   readonly operators: OperatorService
@@ -98,17 +110,23 @@ export class HostedGroup {
     this.#ready.promise.catch(() => undefined)
   }
 
-  /** True once this node has applied everything that was committed when it started, and has completed any recovery. */
+  /**
+   * True once this node has applied all Raft log entries that were committed when it started, and has completed any
+   * recovery from data loss.
+   */
   get isReady(): boolean {
     return this.#isReady
   }
 
-  /** Resolves once this node is ready. Rejects if the group is closed first. */
+  /**
+   * Resolves once this node has caught up with the Raft group after its start (see `isReady`). Rejects if the group is
+   * closed first.
+   */
   get ready(): Promise<undefined> {
     return this.#ready.promise
   }
 
-  /** True if the local configuration lists this node as a member. */
+  /** True if this node's copy of the Raft group's membership lists this node as a member. */
   get knowsItself(): boolean {
     return membersOf(this.node.group.configuration).includes(this.#environment.names.id)
   }
@@ -121,7 +139,10 @@ export class HostedGroup {
     return statusOf(this.node, this.#statusContext())
   }
 
-  /** Starts waiting for readiness. Called when the node starts. */
+  /**
+   * Starts catching up with the Raft group in the background, after which `ready` resolves. Called when the node
+   * starts.
+   */
   start(): void {
     void this.#becomeReady()
   }
@@ -132,7 +153,10 @@ export class HostedGroup {
     this.#observers.tick()
   }
 
-  /** Handles a request from another node. */
+  /**
+   * Handles another node's request to this Raft group: forwarded commands, an admin request, or a request to be added
+   * as a non-voting observer.
+   */
   respond(from: NodeId, request: NodeRequest): Promise<Uint8Array> {
     switch (request.kind) {
       case NodeRequestKind.COMMANDS:
@@ -143,14 +167,14 @@ export class HostedGroup {
         return this.#observers.respond(from)
       case NodeRequestKind.BOOTSTRAP:
         return Promise.reject(
-          new NodeRequestError('a bootstrap request must be sent to the node, not to a group'),
+          new NodeRequestError('a bootstrap request must be sent to the node, not to a Raft group'),
         )
       default:
         return unreachable(request.kind)
     }
   }
 
-  /** If this node is the leader, transfers leadership to the most up-to-date active voter before shutdown. */
+  /** If this node is the Raft leader, transfers leadership to the most up-to-date active voter before shutdown. */
   async handOver(): Promise<void> {
     const { group } = this.node
     const { names, config } = this.#environment

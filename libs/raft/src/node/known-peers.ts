@@ -7,9 +7,12 @@ import { uuidText } from './node-identity.js'
 const FILE = 'known-peers.json'
 const FORMAT = 1
 const UUID_HEX = /^[0-9a-f]{32}$/
-/** Maximum number of remembered peers. No real cluster has more. */
+/** Maximum number of peers whose UUID a node remembers. No real cluster has more. */
 const PEERS_MAX = 4096
-/** Maximum number of remembered replaced UUIDs. A node without a data directory gets a new UUID at each start. */
+/**
+ * Maximum number of remembered UUIDs of data directories that peers have since replaced. A limit is needed because a
+ * node without a data directory gets a new UUID at each start.
+ */
 const REPLACED_MAX = 4096
 
 interface Known {
@@ -18,9 +21,9 @@ interface Known {
 }
 
 /**
- * Remembers the UUID of each peer's data directory. A peer that presents a different UUID under the same id has lost
- * its disk, including its votes and acknowledged entries. It must recover before it takes part again (etcd #13509). A
- * replaced directory is never accepted again.
+ * Remembers the UUID of each Raft peer's data directory. A peer that presents a different UUID under the same id has
+ * lost its disk, including its votes and acknowledged entries. That peer must recover before it takes part again (etcd
+ * #13509). A replaced directory is never accepted again.
  */
 export class KnownPeers {
   readonly #directory: string | undefined
@@ -35,7 +38,8 @@ export class KnownPeers {
   }
 
   /**
-   * @param directory the data directory, or `undefined` to keep the peers in memory only
+   * Loads the remembered UUIDs of the peers' data directories.
+   * @param directory this node's data directory, or `undefined` to remember the peers in memory only
    * @throws IdentityError if the file is invalid
    */
   static async open(directory: string | undefined): Promise<KnownPeers> {
@@ -50,7 +54,10 @@ export class KnownPeers {
     return this.#uuids.size
   }
 
-  /** Classifies a peer without recording it. 'known' and 'new' peers may take part, and a 'replaced' peer may not. */
+  /**
+   * Compares the UUID of a peer's data directory with the remembered one, without recording it. 'known' and 'new' peers
+   * may take part in Raft. A 'replaced' peer, whose UUID has changed, may not.
+   */
   check(peer: NodeId, uuid: Uint8Array): 'known' | 'new' | 'replaced' {
     const known = this.#uuids.get(peer)
     if (known === undefined) return 'new'
@@ -58,9 +65,10 @@ export class KnownPeers {
   }
 
   /**
-   * Records a new peer. Its messages must not be processed until the promise resolves, when the record is durable.
+   * Records the UUID of a peer's data directory. The peer's messages must not be processed until the promise resolves,
+   * when the record is durable.
    *
-   * @param recovers true if the peer runs the recovery protocol before it takes part
+   * @param recovers true if the peer, after losing its data, runs the recovery protocol before it takes part in Raft
    * @returns false if the peer's UUID changed and it cannot recover, or if the peer limit is reached
    */
   async remember(peer: NodeId, uuid: Uint8Array, recovers = false): Promise<boolean> {
@@ -77,7 +85,10 @@ export class KnownPeers {
     return isTaken || found === 'known'
   }
 
-  /** Forgets all peers except the given ones, so that a new node can be added under the id of a removed one. */
+  /**
+   * Forgets the UUIDs of all peers except the given ones, so that a new node can be added under the id of a removed
+   * one.
+   */
   async retain(peers: ReadonlySet<NodeId>): Promise<void> {
     const gone = [...this.#uuids.keys()].filter((id) => !peers.has(id))
     for (const id of gone) this.#uuids.delete(id)
@@ -91,7 +102,10 @@ export class KnownPeers {
     if (this.#replaced.size > REPLACED_MAX && oldest !== undefined) this.#replaced.delete(oldest)
   }
 
-  /** Writes the file after any earlier write has finished. Each write includes all changes made so far. */
+  /**
+   * Writes the known peers to their file, after any earlier write has finished. Each write includes all changes made so
+   * far.
+   */
   async #write(): Promise<void> {
     await this.#writing
     if (this.#directory === undefined) return

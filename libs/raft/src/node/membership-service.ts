@@ -8,7 +8,7 @@ import { addressesById, type NodeAddress } from './node-address.js'
 
 export type ChangeOutcome =
   | { readonly kind: 'done'; readonly index: LogIndex }
-  /** This node is not the leader, and nothing was changed. */
+  /** This node is not the Raft leader, and the membership was not changed. */
   | { readonly kind: 'not-leader'; readonly leader: NodeId | 0 }
   | { readonly kind: 'failed'; readonly error: CommandFailedError }
 
@@ -18,10 +18,10 @@ interface Waiting {
   readonly done: (outcome: ChangeOutcome) => void
 }
 
-/** Provides a group's membership, and tracks the membership changes that this node started as leader. */
+/** Provides a Raft group's membership, and tracks the membership changes that this node started as leader. */
 export class MembershipService {
   readonly #group: RaftGroup
-  /** Addresses of the initial members, which are not recorded in any log entry. */
+  /** Addresses of the Raft group's initial members, which are not recorded in any log entry. */
   readonly #first: readonly NodeAddress[]
   #waiting: Waiting[] = []
 
@@ -30,13 +30,16 @@ export class MembershipService {
     this.#first = first
   }
 
-  /** Returns the members with their addresses. An observer has no address. */
+  /**
+   * Returns the Raft group's members with their addresses. An observer (a non-voting node that accepts no connections)
+   * has no address.
+   */
   members(configuration: Configuration = this.#group.configuration): Map<NodeId, NodeAddress | undefined> {
     const known = this.addresses(configuration)
     return new Map(membersOf(configuration).map((id) => [id, known.get(id)]))
   }
 
-  /** Returns the addresses of the members, and of the nodes that are about to join. */
+  /** Returns the addresses of the Raft group's members, and of the nodes that are about to join. */
   addresses(configuration: Configuration = this.#group.configuration): Map<NodeId, NodeAddress> {
     return addressesById([...this.#first, ...decodeAddressBook(configuration.context).values()])
   }
@@ -47,13 +50,13 @@ export class MembershipService {
   }
 
   /**
-   * Adds a node as a learner, which the leader promotes to voter once it has caught up. `done` is called when the
-   * configuration with the learner is committed.
+   * Adds a node to the Raft group as a learner, which the leader promotes to voter once it has caught up. `done` is
+   * called when the configuration with the learner is committed.
    */
   add(address: NodeAddress, done: (outcome: ChangeOutcome) => void): void {
     const { configuration } = this.#group
     if (membersOf(configuration).includes(address.id)) {
-      done(denied(`${address.text} is already a member`))
+      done(denied(`${address.text} is already a member of the Raft group`))
       return
     }
     const { voters, learners, promotable } = configuration
@@ -68,18 +71,18 @@ export class MembershipService {
     )
   }
 
-  /** Removes a node. `done` is called when the configuration without the node is committed. */
+  /** Removes a node from the Raft group. `done` is called when the configuration without the node is committed. */
   remove(address: NodeAddress, done: (outcome: ChangeOutcome) => void): void {
     const { configuration } = this.#group
     if (!membersOf(configuration).includes(address.id)) {
-      done(denied(`${address.text} is not a member`))
+      done(denied(`${address.text} is not a member of the Raft group`))
       return
     }
     const book = this.#presentBook().filter(({ id }) => id !== address.id)
     this.#change({ ...without(configuration, address.id), context: encodeAddressBook(book) }, done)
   }
 
-  /** Adds a node without an address as a learner that is never promoted. */
+  /** Adds an observer, a node without an address, to the Raft group as a learner that is never promoted to voter. */
   addObserver(id: NodeId, done: (outcome: ChangeOutcome) => void): void {
     const { voters, learners, promotable } = this.#group.configuration
     if (learners.includes(id)) {
@@ -93,7 +96,10 @@ export class MembershipService {
     this.#change(without(this.#group.configuration, id), done)
   }
 
-  /** Completes the pending changes whose outcome is decided by this applied entry. */
+  /**
+   * Completes the pending membership changes whose outcome is decided now that the Raft log entry with this index and
+   * term is applied.
+   */
   applied(index: LogIndex, term: Term): void {
     if (this.#waiting.length === 0) return
     const decided = this.#waiting.filter((waiting) => waiting.index <= index || waiting.term < term)
@@ -106,7 +112,7 @@ export class MembershipService {
       )
   }
 
-  /** Fails all pending changes with an unknown outcome, after a shutdown or a snapshot installation. */
+  /** Fails all pending membership changes with an unknown outcome, after a shutdown or a snapshot installation. */
   abandon(reason: 'DESTROYED' | 'LEADER_CHANGED'): void {
     const waiting = this.#waiting
     this.#waiting = []
@@ -133,7 +139,7 @@ export class MembershipService {
         done(denied('a leadership transfer is in progress'))
         return
       case 'unchanged':
-        done(denied('the configuration would not change'))
+        done(denied('the Raft group already has the requested membership'))
         return
       case 'invalid':
         done(denied(outcome.reason))
@@ -143,7 +149,7 @@ export class MembershipService {
     }
   }
 
-  /** Returns the addresses of the current members. */
+  /** Returns the addresses of the Raft group's current members. */
   #presentBook(): NodeAddress[] {
     return [...this.members().values()].filter((address) => address !== undefined)
   }

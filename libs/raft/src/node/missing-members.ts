@@ -2,15 +2,24 @@ import type { Clock } from '@sluice/foundation'
 import type { NodeEvent } from './node-event.js'
 
 interface MissingMembersParts {
-  /** Returns the addresses of the members that this node is waiting for before it can take part. */
+  /**
+   * Returns the addresses of the members that must respond before this node, which has no data, can take part in its
+   * Raft groups.
+   */
   readonly missing: () => readonly string[]
   readonly clock: Clock
-  /** How long the node waits for the same members before it reports them, in milliseconds. */
+  /**
+   * How long a node without data waits for the same Raft members to respond before it reports them in an event, in
+   * milliseconds.
+   */
   readonly toldAfterMs: number
   readonly onEvent: (event: NodeEvent) => void
 }
 
-/** Reports the members that a node without data is waiting for, once for each set of members. */
+/**
+ * Emits an event that lists the Raft members whose response a node without data is waiting for, once for each set of
+ * members.
+ */
 export class MissingMembers {
   readonly #parts: MissingMembersParts
   #names = ''
@@ -21,7 +30,10 @@ export class MissingMembers {
     this.#parts = parts
   }
 
-  /** Explains which members this node is waiting for, for use in errors. `undefined` if it waits for none. */
+  /**
+   * A sentence for error messages that names the Raft members whose response this node is waiting for. `undefined` if
+   * it waits for none.
+   */
   get reason(): string | undefined {
     const members = this.#parts.missing()
     return members.length === 0 ? undefined : reasonOf(members)
@@ -44,7 +56,7 @@ export class MissingMembers {
 
 function reasonOf(members: readonly string[]): string {
   return (
-    `this node has no data and cannot take part until it gets the state of the group from ${members.join(', ')}; ` +
+    `this node has no data and cannot take part until it gets the state of the Raft group from ${members.join(', ')}; ` +
     'a member that has also lost its data cannot provide it'
   )
 }

@@ -9,7 +9,10 @@ export interface NodeAddress {
   /** The host, without IPv6 brackets. */
   readonly host: string
   readonly port: number
-  /** CRC-32 of `text`, so that every process derives the same id without coordination. */
+  /**
+   * The node id: the CRC-32 of the canonical `host:port`, so that every process derives the same id without
+   * coordination.
+   */
   readonly id: NodeId
 }
 
@@ -37,7 +40,9 @@ export function parseNodeAddress(text: string): NodeAddress {
   return { text: spelt, host, port, id: nodeIdOf(spelt) }
 }
 
-/** Derives a node id from a canonical address, or from the name of an observer. */
+/**
+ * Derives a Raft node id from a canonical `host:port`, or from the random name of an observer, which has no address.
+ */
 export function nodeIdOf(name: string): NodeId {
   const id = crc32(name) >>> 0
   return (id === 0 ? 1 : id) as NodeId

@@ -27,7 +27,7 @@ import { type CommandOutcome, PendingCommands } from './pending-commands.js'
 import { SnapshotService, type GroupSnapshots } from './snapshot-service.js'
 import type { SyncObjectConfig } from './sync-object-config.js'
 
-/** The services that a node provides to a group. */
+/** The services that a node provides to each of its Raft groups. */
 export interface GroupEnvironment {
   readonly nodeId: NodeId
   readonly host: RaftHost
@@ -35,16 +35,19 @@ export interface GroupEnvironment {
   readonly config: SyncObjectConfig
   readonly clock: Clock
   readonly store: GroupSnapshots
-  /** Random id of this process, below 2^48. */
+  /** Random id of this process, below 2^48, by which it recognises its own commands in the Raft log. */
   readonly instance: number
-  /** Returns the reason why no leader is known, if this node can tell. */
+  /** Returns the reason why no Raft leader is known, if this node can tell. */
   readonly noLeaderReason: () => string | undefined
   readonly failed: (error: Error) => void
-  /** Called when a snapshot could not be created. It is retried, and the log keeps growing until then. */
+  /**
+   * Called when a snapshot could not be created. The snapshot is retried, and the Raft log keeps growing until it
+   * succeeds.
+   */
   readonly snapshotFailed: (error: Error) => void
-  /** Called when the active configuration may have changed. */
+  /** Called when the Raft group's latest membership, committed or not, may have changed. */
   readonly membersChanged: () => void
-  /** Called when the committed configuration may have changed. */
+  /** Called when the Raft group's committed membership may have changed. */
   readonly membersSettled: () => void
 }
 
@@ -53,16 +56,19 @@ export interface NodeGroupSettings {
   readonly uuid: Uint8Array
   readonly name: string
   readonly machine: NodeMachine
-  /** The group's initial voters. */
+  /** The Raft group's initial voters. */
   readonly members: readonly NodeAddress[]
-  /** Other nodes whose addresses are known. */
+  /** The other nodes whose addresses this node was given at startup. */
   readonly contacts: readonly NodeAddress[]
-  /** True if the node may have lost its data for this group. */
+  /** True if the node may have lost its data for this Raft group. */
   readonly isRecovering: boolean
   readonly onStateChanged?: (state: GroupState, before: GroupState) => void
 }
 
-/** Minimum timeout for forwarded commands, so that a busy leader is not mistaken for a failed one. */
+/**
+ * Minimum timeout for commands that are forwarded to the Raft leader, so that a busy leader is not mistaken for a
+ * failed one.
+ */
 const FORWARD_TIMEOUT_MS_MIN = 1000
 
 /** One Raft group on a node. It handles commands and their results, membership, snapshots and log truncation. */
@@ -83,12 +89,12 @@ export class NodeGroup {
   #committedMembers: readonly NodeId[]
   #closed = false
 
-  /** Restores the latest snapshot, and opens the group on its log. */
+  /** Restores the state machine from the latest snapshot, and opens the Raft group on its stored log. */
   static async open(settings: NodeGroupSettings, environment: GroupEnvironment): Promise<NodeGroup> {
     // The components refer to the group through this reference, and do not use it before the group exists.
     const late: { group?: NodeGroup } = {}
     const self = (): NodeGroup => {
-      invariant(late.group !== undefined, 'the group must be open before it is used')
+      invariant(late.group !== undefined, 'the Raft group must be open before it is used')
       return late.group
     }
     const snapshots = new SnapshotService({
@@ -193,7 +199,9 @@ export class NodeGroup {
     this.#committedMembers = membersIn(this.group.configurationAt(Math.max(applied, log.compactedIndex)))
   }
 
-  /** The members of both the last committed configuration and the active one. */
+  /**
+   * The nodes that are in the Raft group's last committed membership or in its latest one. A node may be listed twice.
+   */
   get members(): readonly NodeId[] {
     return [...this.#committedMembers, ...membersOf(this.group.configuration)]
   }
@@ -203,7 +211,7 @@ export class NodeGroup {
   }
 
   /**
-   * Submits a command, and resolves with the result of applying it on this node's state machine.
+   * Submits a command to the Raft group, and resolves with the result of applying it on this node's state machine.
    * @throws CommandFailedError, CommandTooLargeError
    */
   submit(payload: Uint8Array, signal?: AbortSignal): Promise<unknown> {
@@ -228,7 +236,11 @@ export class NodeGroup {
     })
   }
 
-  /** @throws CommandFailedError if no leader confirms the read in time */
+  /**
+   * Resolves once every Raft log entry that was committed before the call is applied on this node, so that a read is
+   * linearizable.
+   * @throws CommandFailedError if no leader confirms the read in time
+   */
   barrier(signal?: AbortSignal): Promise<void> {
     return this.#closed
       ? Promise.reject(new CommandFailedError('DESTROYED', 'no'))
@@ -236,19 +248,22 @@ export class NodeGroup {
   }
 
   /**
-   * Handles commands that another node forwarded.
+   * Appends the commands that another node forwarded to the Raft log, if this node is the leader. Returns the encoded
+   * response.
    * @throws EnvelopeError
    */
   receiveForwarded(bytes: Uint8Array): Uint8Array {
     return this.#router.receive(bytes)
   }
 
-  /** Takes a snapshot now, and truncates the whole log up to it. Resolves with the snapshot's index. */
+  /**
+   * Takes a snapshot now, and truncates the whole Raft log up to the snapshot. Resolves with the snapshot's log index.
+   */
   forceCompaction(): Promise<LogIndex> {
     return this.#compact((snapshotIndex) => snapshotIndex)
   }
 
-  /** Runs timeouts, retries and the snapshot policy. Called on every tick. */
+  /** Expires and retries pending commands and reads, and takes a snapshot if one is due. Called on every timer tick. */
   tick(): void {
     if (this.#closed) return
     this.#pending.expire()
@@ -264,7 +279,7 @@ export class NodeGroup {
     if (isDue && !this.#snapshots.isMaking) this.#compactByPolicy()
   }
 
-  /** Closes the group. Pending and later operations are rejected. */
+  /** Closes the Raft group on this node. Pending and later operations are rejected. */
   async close(): Promise<void> {
     if (this.#closed) return
     this.#closed = true
@@ -341,7 +356,8 @@ export class NodeGroup {
 }
 
 /**
- * Returns the members of an encoded configuration, or none for the empty configuration of a node that has not joined.
+ * Returns the members of an encoded Raft configuration, or none for the empty configuration of a node that has not
+ * joined.
  */
 function membersIn(encoded: Uint8Array): readonly NodeId[] {
   try {

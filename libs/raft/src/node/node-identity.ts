@@ -5,36 +5,39 @@ import { makeDirectoryDurably, readIfPresent, writeDurably } from '@sluice/found
 import { IdentityError } from './errors.js'
 
 /**
- * Identifies the owner of a data directory. The UUID is generated when the directory is created. A node that lost its
- * disk returns with a new UUID, so its peers can tell it apart from the node that voted and acknowledged entries under
- * the same id.
+ * Identifies the Raft node that owns a data directory. The UUID is generated when the directory is created. A node that
+ * lost its disk returns with a new UUID, so its peers can tell it apart from the node that voted and acknowledged
+ * entries under the same id.
  */
 export interface NodeIdentity {
-  /** 16 bytes. */
+  /** 16 random bytes that identify the node's data directory. */
   readonly uuid: Uint8Array
   /** 16 bytes, the same for all nodes of a cluster. */
   readonly clusterId: Uint8Array
-  /** `host:port`, or the name of an observer. */
+  /** The node's `host:port`, or its random name if it is an observer, which has no address. */
   readonly address: string
   /**
-   * Addresses of the group's initial members, as given at the first start. Empty on a node that joined later. They are
-   * permanent: different arguments at a later start do not change the group.
+   * Addresses of the Raft group's initial members, as given at this node's first start. Empty on a node that joined
+   * later. The list is permanent: different arguments at a later start do not change the group.
    */
   readonly members: readonly string[]
-  /** Number of starts of this node, from 1. It is a counter because the clock can go backwards. */
+  /**
+   * Number of times that this node has started, from 1. A counter is used instead of the start time because the clock
+   * can go backwards.
+   */
   readonly bootEpoch: number
-  /** True if the directory was empty at this start, or if the node has no data directory. */
+  /** True if the data directory was empty at this start, or if the node has no data directory. */
   readonly isNew: boolean
   readonly participation: Participation
   /**
-   * The UUIDs that the initial members had at bootstrap, by address. Empty on a node that joined later, has recovered,
-   * or was created by an older version.
+   * The UUIDs that the initial members had when the Raft group was bootstrapped, by address. Empty on a node that
+   * joined later, has recovered from data loss, or was created by an older version.
    */
   readonly bootstrap: Readonly<Record<string, string>>
 }
 
 /**
- * The node's participation in its groups:
+ * How far a node has joined its Raft groups. A `blank` node has no data, and does not know yet whether they exist.
  *
  *     blank ──── all initial members are blank ──────────────────────▶ member
  *       └─────── a group exists ──▶ recovering ── has recovered ──────────▲
@@ -44,7 +47,7 @@ export interface NodeIdentity {
  */
 type Participation = 'blank' | 'recovering' | 'member'
 
-/** The part of its identity that a node provides at startup. */
+/** The fields of a node's identity that come from its startup options, and not from its data directory. */
 export type NodeOwner = Pick<NodeIdentity, 'clusterId' | 'address' | 'members'>
 
 const FILE = 'identity.json'
@@ -56,7 +59,7 @@ export function clusterIdOf(name: string): Uint8Array {
   return Uint8Array.from(createHash('sha256').update(`sluice raft cluster ${name}`).digest().subarray(0, 16))
 }
 
-/** Creates a new identity that is not persisted. */
+/** Creates a node identity with a new random UUID, without writing it to disk. */
 export function volatileIdentity(owner: NodeOwner): NodeIdentity {
   return {
     ...owner,
@@ -69,8 +72,8 @@ export function volatileIdentity(owner: NodeOwner): NodeIdentity {
 }
 
 /**
- * Reads the identity of a data directory, or creates it if the directory is empty or missing. The incremented boot
- * epoch is durable before it is returned.
+ * Reads the node identity stored in a data directory, or creates one if the directory is empty or missing. The node's
+ * start counter (`bootEpoch`) is incremented, and is durable before the identity is returned.
  *
  * @throws IdentityError if the directory belongs to another node or cluster, contains data but no identity, or has an
  * invalid identity file
@@ -95,8 +98,8 @@ export async function openIdentity(directory: string, owner: NodeOwner): Promise
 }
 
 /**
- * Reads the identity of a stopped node's data directory.
- * @throws IdentityError if the directory has no identity
+ * Reads the identity file in a stopped node's data directory.
+ * @throws IdentityError if the directory has no identity file
  */
 export async function readIdentity(directory: string): Promise<NodeIdentity> {
   const path = join(directory, FILE)
@@ -105,7 +108,7 @@ export async function readIdentity(directory: string): Promise<NodeIdentity> {
   return parseIdentity(path, text)
 }
 
-/** Durably replaces the identity in a data directory. */
+/** Durably replaces the node identity file in a data directory. */
 export function saveIdentity(directory: string, identity: NodeIdentity): Promise<void> {
   return writeIdentity(join(directory, FILE), identity)
 }

@@ -3,41 +3,49 @@ import type { NodeId } from '../core/types.js'
 import { InvalidConfigError } from './errors.js'
 import { addressesById, type NodeAddress, nodeIdOf, parseNodeAddress } from './node-address.js'
 
-/** A node's own name and the addresses that it knows at startup. */
+/** A Raft node's own name, and the addresses of other nodes that it knows at startup. */
 export interface NodeNames {
   readonly id: NodeId
-  /** `host:port`, or a random name for an observer. */
+  /** The node's `host:port`, or a random name if it is an observer, which has no address. */
   readonly name: string
-  /** `undefined` for an observer, which accepts no connections. */
+  /**
+   * The address that the node listens on. `undefined` for an observer, a non-voting node that accepts no connections.
+   */
   readonly address: NodeAddress | undefined
-  /** The group's initial members. Empty for a node that joins later, and for an observer. */
+  /**
+   * The Raft group's initial members. Empty for a node that joins later, and for an observer (a non-voting node without
+   * an address).
+   */
   readonly members: readonly NodeAddress[]
-  /** All given addresses except this node's own. */
+  /** The addresses of all other nodes that were given at startup. */
   readonly contacts: readonly NodeAddress[]
 }
 
 export interface NamesGiven {
   /**
-   * This node's `host:port`. Pass `undefined` for an observer, which receives the log and can submit commands, but
+   * This node's `host:port`. Pass `undefined` for an observer, which receives the Raft log and can submit commands, but
    * never votes.
    */
   readonly self: string | undefined
   /** The other nodes, as `host:port`. This node's own address is ignored if it is listed. */
   readonly others: readonly string[]
-  /** Set this if the node is not an initial member, and will be added to an existing group. */
+  /** Set this if the node is not an initial member, and will be added to an existing Raft group. */
   readonly join?: boolean
 }
 
 /**
+ * Parses the addresses given at startup, and derives this node's id and name and the Raft group's initial members.
  * @throws InvalidAddressError, AddressCollisionError
- * @throws InvalidConfigError if an observer or a joining node has no other node to contact
+ * @throws InvalidConfigError if an observer (a node without an address) or a joining node has no other node to contact
  */
 export function namesOf({ self, others, join = false }: NamesGiven): NodeNames {
   const address = self === undefined ? undefined : parseNodeAddress(self)
   const contacts = others.map(parseNodeAddress).filter(({ text }) => text !== address?.text)
   const all = addressesById(address === undefined ? contacts : [address, ...contacts])
   if (contacts.length === 0 && (address === undefined || join))
-    throw new InvalidConfigError(['others must list at least one node for an observer or a joining node'])
+    throw new InvalidConfigError([
+      'others must list at least one node to contact if self is undefined or join is set',
+    ])
   if (address === undefined) {
     const name = `observer-${randomBytes(16).toString('hex')}`
     return { id: nodeIdOf(name), name, address, members: [], contacts }

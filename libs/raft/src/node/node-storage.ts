@@ -19,19 +19,19 @@ import {
   volatileIdentity,
 } from './node-identity.js'
 
-/** A node's storage, either on disk or in memory. */
+/** A Raft node's storage, either on disk or in memory: its identity, known peers, logs and snapshots. */
 export interface NodeStorage {
   readonly identity: NodeIdentity
   readonly peers: KnownPeers
   readonly store: LogStore
   readonly snapshots: SnapshotStore
-  /** Replaces the identity. The change is durable if the node has a data directory. */
+  /** Replaces the node's stored identity. The change is durable if the node has a data directory. */
   saveIdentity(identity: NodeIdentity): Promise<void>
 }
 
 /**
- * Opens a node's storage. The identity is checked first, so that another node's directory is rejected early. Everything
- * that is opened is registered with `closers`, even if a later step fails.
+ * Opens a Raft node's storage. The identity file is checked first, so that another node's directory is rejected early.
+ * Everything that is opened is registered with `closers` for cleanup, even if a later step fails.
  *
  * @throws IdentityError, WalLockedError, WalForeignError, WalCorruptError
  */
@@ -83,8 +83,9 @@ export async function openNodeStorage(options: {
 }
 
 /**
- * Marks a member whose log is missing as recovering. This is persisted before an empty log is created, which the next
- * start would otherwise mistake for a log that was never written to.
+ * Marks this node as recovering from data loss if it is a Raft member whose write-ahead log is missing. The new
+ * identity is persisted before an empty log is created, which the next start would otherwise mistake for a log that was
+ * never written to.
  *
  * @throws IdentityError if there is no other member to recover from
  */

@@ -10,10 +10,16 @@ export interface ObserverServiceParts {
   readonly transport: NodeTransport
   readonly clock: Clock
   readonly self: NodeId
-  /** True if this node is an observer. It then asks the nodes in `contacts` to add it. */
+  /**
+   * True if this node is an observer: a non-voting node without an address. It then asks the nodes in `contacts` to add
+   * it to the Raft group.
+   */
   readonly isObserver: boolean
   readonly contacts: readonly NodeId[]
-  /** How long an observer may be disconnected before it is removed, in milliseconds. */
+  /**
+   * How long an observer (a non-voting node without an address) may be disconnected before it is removed from the Raft
+   * group, in milliseconds.
+   */
   readonly goneMs: number
 }
 
@@ -23,13 +29,13 @@ const NOT_TAKEN = Uint8Array.of(1)
 const ASK_TIMEOUT_MS = 5000
 
 /**
- * Manages the observers of a group, on both sides. An observer asks its connected contacts in turn to add it. The
- * leader adds it as a learner, and removes it after it has been disconnected for a while, so that the group does not
- * retain log entries for nodes that never return.
+ * Manages a Raft group's observers, which are non-voting nodes without an address. An observer asks the nodes that it
+ * is connected to, one after another, to add it. The leader adds it as a learner, and removes it after it has been
+ * disconnected for a while, so that the group does not retain log entries for nodes that never return.
  */
 export class ObserverService {
   readonly #parts: ObserverServiceParts
-  /** Monotonic time at which this leader first saw each observer disconnected. */
+  /** Monotonic time at which this Raft leader first saw each observer (non-voting node) disconnected. */
   readonly #missedSince = new Map<NodeId, number>()
   #isBusy = false
   #nextContact = 0
@@ -46,7 +52,7 @@ export class ObserverService {
     else this.#missedSince.clear()
   }
 
-  /** Handles an observer's request to receive the log. */
+  /** Handles the request of an observer (a non-voting node) to be added to the Raft group and receive its log. */
   respond(observer: NodeId): Promise<Uint8Array> {
     return new Promise((resolve) => {
       this.#parts.group.membership.addObserver(observer, ({ kind }) =>

@@ -19,12 +19,12 @@ import type { NodeTransport } from './node-transport.js'
 export interface OperatorServiceParts {
   readonly group: NodeGroup
   readonly transport: NodeTransport
-  /** This node's address, or `undefined` for an observer. */
+  /** This node's address, or `undefined` if it is an observer, a non-voting node that accepts no connections. */
   readonly address: NodeAddress | undefined
   readonly status: () => NodeStatus
   readonly setVersion: (version: number) => Promise<void>
   readonly dynamicMembership: boolean
-  /** If true, a request waits for a leader to be elected, as commands do. */
+  /** If true, an admin request waits for a Raft leader to be elected, instead of failing immediately. */
   readonly waitLeader: boolean
   /** A membership change or leadership transfer that takes longer than this is reported with an unknown outcome. */
   readonly timeoutMs: number
@@ -35,10 +35,12 @@ interface Transfer {
   readonly done: (reached: boolean) => void
 }
 
-/** Maximum number of attempts when the leader changes during a request. */
+/** Maximum number of attempts at an admin request when the Raft leader changes during the request. */
 const HOPS_MAX = 3
 
-/** Handles admin requests from operators and from `SyncObject`, and forwards leader-only requests to the leader. */
+/**
+ * Handles admin requests from operators and from `SyncObject`, and forwards leader-only requests to the Raft leader.
+ */
 export class OperatorService {
   readonly #parts: OperatorServiceParts
   readonly #transfers = new Set<Transfer>()
@@ -47,7 +49,10 @@ export class OperatorService {
     this.#parts = parts
   }
 
-  /** Handles a request from an operator's connection. Never rejects. */
+  /**
+   * Handles an admin request from an operator's connection. The promise never rejects: an error is encoded in the
+   * response.
+   */
   async respondToOperator(payload: Uint8Array): Promise<Uint8Array> {
     try {
       const request = decodeAdminRequest(payload)
@@ -64,7 +69,10 @@ export class OperatorService {
     }
   }
 
-  /** Handles a request that another node forwarded to the leader. Never rejects. */
+  /**
+   * Handles an admin request that another node forwarded to the Raft leader. The promise never rejects: an error is
+   * encoded in the response.
+   */
   async respondToPeer(payload: Uint8Array): Promise<Uint8Array> {
     try {
       return encodeAdminResponse(await this.#performHere(decodeAdminRequest(payload)))
@@ -74,7 +82,7 @@ export class OperatorService {
   }
 
   /**
-   * Performs a request, on the leader if necessary.
+   * Performs an admin request, and forwards it to the Raft leader if only the leader can perform it.
    * @throws CommandFailedError, AddressCollisionError, InvalidAddressError
    */
   async perform(request: AdminRequest): Promise<AdminResponse> {
@@ -92,7 +100,7 @@ export class OperatorService {
     }
   }
 
-  /** Completes pending leadership transfers after a change of role, term or leader. */
+  /** Completes pending leadership transfers after this node's Raft role, term or leader has changed. */
   stateChanged(): void {
     const { leader, role } = this.#parts.group.group.state
     for (const transfer of this.#transfers) {
@@ -108,7 +116,7 @@ export class OperatorService {
   async #performAtLeader(request: AdminRequest & { readonly address: string }): Promise<AdminResponse> {
     const { group, waitLeader } = this.#parts
     for (let hop = 0; hop < HOPS_MAX; hop++) {
-      // Once a barrier has passed, this node knows a leader.
+      // Once a read barrier has resolved, this node knows a leader.
       if (group.group.state.leader === 0 && waitLeader) await group.barrier()
       const { leader, role } = group.group.state
       if (role !== Role.LEADER && leader === 0)
@@ -140,25 +148,29 @@ export class OperatorService {
         return { kind: 'ok', message: 'status', values: statusValues(status()) }
       case 'compact': {
         const index = await group.forceCompaction()
-        return { kind: 'ok', message: `compacted up to entry ${index}`, values: { index } }
+        return {
+          kind: 'ok',
+          message: `took a snapshot and truncated the Raft log up to entry ${index}`,
+          values: { index },
+        }
       }
       case 'set-version':
         await this.#parts.setVersion(request.version)
         return {
           kind: 'ok',
-          message: `code version ${request.version} is set`,
+          message: `code version ${request.version} is now enabled`,
           values: { version: request.version },
         }
       case 'add':
         return this.#change(
           request.address,
-          'is a learner, and a voter once it has caught up',
+          'was added as a learner, and becomes a voter once it has caught up',
           (address, done) => {
             group.membership.add(address, done)
           },
         )
       case 'remove':
-        return this.#change(request.address, 'is removed', (address, done) => {
+        return this.#change(request.address, 'was removed from the Raft group', (address, done) => {
           group.membership.remove(address, done)
         })
       case 'transfer':
@@ -178,7 +190,11 @@ export class OperatorService {
     const address = parseNodeAddress(text)
     const outcome = await withLimit<ChangeOutcome>(this.#parts.timeoutMs, (done) => start(address, done), {
       kind: 'failed',
-      error: new CommandFailedError('LEADER_CHANGED', 'unknown', 'the change is not committed yet'),
+      error: new CommandFailedError(
+        'LEADER_CHANGED',
+        'unknown',
+        'the membership change is not committed yet',
+      ),
     })
     switch (outcome.kind) {
       case 'done':
@@ -194,7 +210,7 @@ export class OperatorService {
 
   async #transfer(address: NodeAddress): Promise<AdminResponse> {
     const { group } = this.#parts.group
-    const done = { kind: 'ok', message: `${address.text} leads`, values: {} } as const
+    const done = { kind: 'ok', message: `${address.text} is the leader`, values: {} } as const
     if (group.state.leader === address.id || (group.isLeader && this.#parts.address?.id === address.id))
       return done
     if (!group.isLeader) throw new CommandFailedError('NOT_LEADER', 'no')
@@ -215,7 +231,8 @@ export class OperatorService {
   }
 
   /**
-   * Resolves with true once `to` is the leader, or with false if another node becomes leader or the timeout expires.
+   * Resolves with true once node `to` is the Raft leader, or with false if another node becomes leader or the timeout
+   * expires.
    */
   async followed(to: NodeId, limitMs: number): Promise<boolean> {
     let transfer: Transfer | undefined
@@ -229,7 +246,7 @@ export class OperatorService {
   }
 }
 
-/** Resolves with the value that `start` reports, or with `late` after the timeout. */
+/** Resolves with the value that `start` passes to its callback, or with the fallback value `late` after `limitMs`. */
 function withLimit<T>(limitMs: number, start: (done: (value: T) => void) => void, late: T): Promise<T> {
   return new Promise((resolve) => {
     const timer = setTimeout(() => resolve(late), limitMs)

@@ -16,7 +16,10 @@ interface ParticipationParts {
   readonly transport: NodeTransport
   readonly clock: Clock
   readonly groups: () => readonly HostedGroup[]
-  /** How long the node waits for the same members before it reports them, in milliseconds. */
+  /**
+   * How long a node without data waits for the same Raft members to respond before it reports them in an event, in
+   * milliseconds.
+   */
   readonly toldAfterMs: number
   /** Called when the node may start sending and receiving Raft messages. */
   readonly takePart: () => void
@@ -25,8 +28,8 @@ interface ParticipationParts {
 }
 
 /**
- * Brings a node without data into its groups, either by bootstrapping them or by recovery. Every step is durable before
- * the node acts on it. See `docs/lost-data.md`.
+ * Brings a node without data into its Raft groups, either by bootstrapping new groups or by recovering from the other
+ * members. Every step is durable before the node acts on it. See `docs/lost-data.md`.
  */
 export class Participation {
   readonly #parts: ParticipationParts
@@ -50,20 +53,25 @@ export class Participation {
     this.#missing = new MissingMembers({ missing: () => this.waitsFor, clock, toldAfterMs, onEvent })
   }
 
-  /** Resolves once this node has completed bootstrap or recovery. */
+  /**
+   * Resolves once this node is a full member of its Raft groups: it has bootstrapped them, has recovered from data
+   * loss, or needed neither.
+   */
   get whole(): Promise<undefined> {
     return this.#whole.promise
   }
 
   /**
-   * True if this node started without data and has not completed bootstrap or recovery, so it cannot lead and withholds
-   * its vote. Always false for an observer, which never votes and has a new name at each start.
+   * True if this node started without data and has not completed bootstrap or recovery, so it cannot be the Raft leader
+   * and withholds its vote. Always false for an observer, which never votes and has a new name at each start.
    */
   get mayHaveLost(): boolean {
     return this.#parts.names.address !== undefined && this.#identity.participation !== 'member'
   }
 
-  /** The members that must respond before this node, which has no data, can take part. */
+  /**
+   * Addresses of the members that must respond before this node, which has no data, can take part in its Raft groups.
+   */
   get waitsFor(): readonly string[] {
     if (!this.mayHaveLost) return []
     if (this.#identity.participation === 'blank') return this.#bootstrap.missing
@@ -74,12 +82,18 @@ export class Participation {
     return [...new Set(missing)].sort()
   }
 
-  /** Explains which members this node is waiting for. `undefined` if it waits for none. */
+  /**
+   * A sentence for error messages that names the Raft members whose response this node is waiting for. `undefined` if
+   * it waits for none.
+   */
   get missingReason(): string | undefined {
     return this.#missing.reason
   }
 
-  /** Starts taking part, unless the node must first find out whether its groups are new. */
+  /**
+   * Starts sending and receiving Raft messages, unless the node has no data and must first find out whether its Raft
+   * groups are new.
+   */
   start(): void {
     if (!this.mayHaveLost || this.#identity.participation === 'recovering') this.#parts.takePart()
   }
@@ -90,14 +104,14 @@ export class Participation {
   }
 
   /**
-   * Handles another node's bootstrap request.
+   * Responds to another node that asks whether the Raft groups are new or already exist.
    * @throws NodeRequestError
    */
   respond(from: NodeId, body: Uint8Array): Uint8Array {
     return this.#bootstrap.respond(from, body)
   }
 
-  /** Marks the node as a member once all its groups have recovered. */
+  /** Durably marks the node as a full member once all its Raft groups have recovered from data loss. */
   async groupRecovered(): Promise<void> {
     if (this.#parts.groups().some(({ node }) => node.group.isRecovering)) return
     await this.#note({ participation: 'member' })

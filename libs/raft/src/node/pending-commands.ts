@@ -2,14 +2,14 @@ import { type Clock, invariant } from '@sluice/foundation'
 import type { Term } from '../core/types.js'
 import { CommandFailedError, type FailReason } from './errors.js'
 
-/** The outcome of a command. `result` is the value that this node's state machine returned. */
+/** The outcome of a command submitted to Raft. `result` is the value that this node's state machine returned. */
 export type CommandOutcome<Result> =
   | { readonly kind: 'applied'; readonly result: Result }
   | { readonly kind: 'failed'; readonly error: CommandFailedError }
 
-/** A command that this node sends to a leader. */
+/** A command that this node sends to a Raft leader. */
 export interface OutgoingCommand {
-  /** Sequence number, starting at 1 and unique within this process. */
+  /** Sequence number of the command, starting at 1 and unique within this process. */
   readonly sequence: number
   readonly payload: Uint8Array
 }
@@ -17,7 +17,10 @@ export interface OutgoingCommand {
 interface Pending<Result> extends OutgoingCommand {
   readonly done: (outcome: CommandOutcome<Result>) => void
   readonly expiresAt: number
-  /** 0 while the command waits for a leader. Otherwise the only term in which it can be appended. */
+  /**
+   * The Raft term in which the command was sent to the leader, which is the only term in which it can be appended. 0
+   * while the command waits for a leader.
+   */
   term: Term
 }
 
@@ -25,12 +28,15 @@ interface PendingBounds {
   readonly countMax: number
   readonly bytesMax: number
   readonly waitMs: number
-  /** Resends a command to the next leader if it certainly had no effect under the previous one. Default false. */
+  /**
+   * If true, a command is resent to the next Raft leader if it certainly had no effect under the previous one. Default
+   * false.
+   */
   readonly repeats?: boolean
 }
 
 /**
- * Tracks this node's commands until their outcome is known.
+ * Tracks the commands that this node submits to Raft until their outcome is known.
  *
  *     add ──▶ waiting ──take(term)──▶ sent in a term ──▶ applied locally                 → its result
  *                ▲                        │        ├──▶ a later term's entry is applied  → resent
@@ -48,12 +54,12 @@ export class PendingCommands<Result> {
   readonly #bounds: PendingBounds
   /** All pending commands in submission order, which is also the order of their deadlines. */
   readonly #bySequence = new Map<number, Pending<Result>>()
-  /** The commands that are waiting to be sent, in order. */
+  /** The commands that are waiting to be sent to the Raft leader, in order. */
   #waiting = new Map<number, Pending<Result>>()
   #bytes = 0
   #nextSequence = 1
   #appliedTerm: Term = 0
-  /** A lower bound on the terms in which pending commands were sent. */
+  /** A lower bound on the Raft terms in which the pending commands were sent to a leader. */
   #oldestTerm: Term = 0
 
   constructor(
@@ -79,7 +85,8 @@ export class PendingCommands<Result> {
   }
 
   /**
-   * Queues a command. `done` is called exactly once, never before this method returns, and must not throw.
+   * Queues a command to be sent to the Raft leader. `done` is called exactly once, never before this method returns,
+   * and must not throw.
    * @returns the command's sequence number, or `undefined` if the queue is full
    */
   add(payload: Uint8Array, done: (outcome: CommandOutcome<Result>) => void): number | undefined {
@@ -94,7 +101,10 @@ export class PendingCommands<Result> {
     return sequence
   }
 
-  /** Returns true if no command from an earlier term is pending, so that sending more preserves the order. */
+  /**
+   * Returns true if no command sent in an earlier Raft term is still pending, so that sending more commands preserves
+   * their order.
+   */
   maySend(term: Term): boolean {
     if (this.#bounds.repeats !== true || this.#oldestTerm === 0 || this.#oldestTerm >= term) return true
     let oldest = 0
@@ -104,12 +114,15 @@ export class PendingCommands<Result> {
     return oldest === 0 || oldest >= term
   }
 
-  /** Takes waiting commands for the leader of `term`: as many as fit the limits, and at least one if any is waiting. */
+  /**
+   * Dequeues a batch of commands to send to the Raft leader of `term`: as many as fit the limits, and at least one if
+   * any is waiting.
+   */
   take(
     term: Term,
     bounds: { readonly countMax: number; readonly bytesMax: number },
   ): readonly OutgoingCommand[] {
-    invariant(term > 0, 'commands must be sent in a positive term')
+    invariant(term > 0, 'commands must be sent in a Raft term above 0')
     if (this.#oldestTerm === 0) this.#oldestTerm = term
     const taken: Pending<Result>[] = []
     let bytes = 0
@@ -123,7 +136,7 @@ export class PendingCommands<Result> {
     return taken
   }
 
-  /** Requeues commands that the leader did not append and never will. They keep their original order. */
+  /** Requeues commands that the Raft leader did not append and never will. They keep their original order. */
   refused(commands: readonly OutgoingCommand[]): void {
     const waiting = [...this.#waiting.values()]
     for (const { sequence } of commands) {
@@ -136,17 +149,20 @@ export class PendingCommands<Result> {
     this.#waiting = new Map(waiting.map((pending) => [pending.sequence, pending]))
   }
 
-  /** Fails commands that had no effect and never will. */
+  /** Fails the given commands, which had no effect and never will. */
   fail(commands: readonly OutgoingCommand[], reason: FailReason): void {
     for (const { sequence } of commands) this.#fail(sequence, reason, 'no')
   }
 
-  /** Fails all commands that are waiting for a leader. */
+  /** Fails all commands that have not been sent to a Raft leader yet. */
   failWaiting(reason: FailReason): void {
     this.fail([...this.#waiting.values()], reason)
   }
 
-  /** Records that an entry of `term` was applied, and resends or fails the pending commands of earlier terms. */
+  /**
+   * Records that a log entry of Raft term `term` was applied. Commands that are still pending from earlier terms can no
+   * longer be committed, so they are resent or failed.
+   */
   reachedTerm(term: Term): void {
     if (term <= this.#appliedTerm) return
     this.#appliedTerm = term
@@ -156,21 +172,27 @@ export class PendingCommands<Result> {
     else this.fail(discarded, 'DISCARDED')
   }
 
-  /** Completes a command of this node that was applied locally. Returns false if it is no longer pending. */
+  /**
+   * Completes a command that this node submitted, once it is applied locally. Returns false if the command is no longer
+   * pending.
+   */
   applied(sequence: number, result: Result): boolean {
     const pending = this.#remove(sequence)
     pending?.done({ kind: 'applied', result })
     return pending !== undefined
   }
 
-  /** Fails the commands that a snapshot ending in `term` may contain, because their outcome cannot be observed. */
+  /**
+   * Fails the pending commands that an installed snapshot, whose last entry has Raft term `term`, may contain, because
+   * this node cannot observe their outcome.
+   */
   skippedTo(term: Term): void {
     for (const { sequence, term: sentIn } of [...this.#bySequence.values()])
       if (sentIn > 0 && sentIn <= term) this.#fail(sequence, 'LEADER_CHANGED', 'unknown')
     this.#appliedTerm = Math.max(this.#appliedTerm, term)
   }
 
-  /** Fails one command early at its caller's request. */
+  /** Fails a pending command because its caller cancelled it or the caller's timeout expired. */
   abort(sequence: number, reason: 'ABORTED' | 'TIMEOUT' = 'ABORTED'): void {
     const pending = this.#bySequence.get(sequence)
     if (pending !== undefined) this.#fail(sequence, reason, pending.term === 0 ? 'no' : 'unknown')
@@ -186,7 +208,7 @@ export class PendingCommands<Result> {
     }
   }
 
-  /** Fails all commands on shutdown. */
+  /** Fails all pending commands on shutdown. */
   destroy(): void {
     for (const { sequence, term } of [...this.#bySequence.values()])
       this.#fail(sequence, 'DESTROYED', term === 0 ? 'no' : 'unknown')
@@ -197,7 +219,9 @@ export class PendingCommands<Result> {
     this.#remove(sequence)?.done({ kind: 'failed', error: new CommandFailedError(reason, outcome, detail) })
   }
 
-  /** Removes a command before its callback runs, so that it completes only once. */
+  /**
+   * Removes a command from the pending ones. Called before the command's callback runs, so that it completes only once.
+   */
   #remove(sequence: number): Pending<Result> | undefined {
     const pending = this.#bySequence.get(sequence)
     if (pending === undefined) return undefined

@@ -30,7 +30,7 @@ import { DurableGroupSnapshots } from './durable-group-snapshots.js'
 import { TickScheduler } from './tick-scheduler.js'
 
 export interface RaftNodeOptions extends NamesGiven {
-  /** A configuration returned by `validateConfig`. */
+  /** The node's settings, as returned by `validateConfig`. */
   readonly config: SyncObjectConfig
   readonly onEvent?: (event: NodeEvent) => void
   /**
@@ -40,13 +40,13 @@ export interface RaftNodeOptions extends NamesGiven {
   readonly onFatal?: (error: Error) => void
   readonly clock?: Clock
   readonly random?: Random
-  /** Replaces the TCP transport. */
+  /** Creates a custom network transport, to use instead of the default TCP transport. */
   readonly openTransport?: OpenNodeTransport
 }
 
 /**
- * A Raft node: a data directory, connections to the other nodes, and replicas of one or more groups. Call `open` to
- * read the data directory, then `openGroup` for each group, then `start` to connect.
+ * A Raft node: a data directory, connections to the other nodes, and replicas of one or more Raft groups. Call `open`
+ * to read the data directory, then `openGroup` for each group, then `start` to connect.
  */
 export class RaftNode {
   readonly names: NodeNames
@@ -65,16 +65,16 @@ export class RaftNode {
   readonly #startedAt: number
   readonly #afterTick: (() => void)[] = []
   readonly #participation: Participation
-  /** Resolves once the node is listening. Rejects when it stops retrying. */
+  /** Resolves once the node is listening on its address. Rejects when the node stops retrying to bind the address. */
   readonly #bound: Deferred<undefined> = deferred<undefined>()
   readonly #started: Promise<unknown>
   #bindError: Error | undefined
-  /** True once the node sends and processes Raft frames. */
+  /** True once the node sends and processes Raft messages. */
   #takesPart = false
   #failure: Error | undefined
 
   /**
-   * Opens the data directory, and creates it if necessary.
+   * Opens a Raft node on its data directory, and creates the directory if necessary.
    * @throws InvalidConfigError, InvalidAddressError, AddressCollisionError, IdentityError, WalError
    */
   static async open(options: RaftNodeOptions): Promise<RaftNode> {
@@ -166,12 +166,17 @@ export class RaftNode {
     })
   }
 
-  /** See `Participation`. */
+  /**
+   * True if this node started without data and has not completed bootstrap or recovery, so it cannot be the Raft leader
+   * and withholds its vote.
+   */
   get mayHaveLost(): boolean {
     return this.#participation.mayHaveLost
   }
 
-  /** See `Participation`. */
+  /**
+   * Addresses of the members that must respond before this node, which has no data, can take part in its Raft groups.
+   */
   get waitsFor(): readonly string[] {
     return this.#participation.waitsFor
   }
@@ -180,7 +185,7 @@ export class RaftNode {
     return this.#groups.get(id)
   }
 
-  /** Opens a group from its stored state. Must be called before `start`. */
+  /** Opens a Raft group from its stored snapshot and log. Must be called before `start`. */
   async openGroup(options: GroupOptions): Promise<HostedGroup> {
     const { identity } = this.#storage
     invariant(!this.#groups.has(options.id), `Raft group ${options.id} is already open`)
@@ -217,7 +222,10 @@ export class RaftNode {
     return group
   }
 
-  /** Starts ticking, listening and connecting. Resolves once the address is bound, or rejects with a BindError. */
+  /**
+   * Starts the node's timers, listens on its address and connects to its peers. Resolves once the address is bound, or
+   * rejects with a BindError.
+   */
   async start(): Promise<void> {
     invariant(!this.#isEnding(), 'a destroyed node cannot be started')
     this.#setPeers()
@@ -246,7 +254,10 @@ export class RaftNode {
     this.#bindError = error
   }
 
-  /** Handles a peer's report that this node's data directory has been replaced by another one. */
+  /**
+   * Handles a peer's report that it knows this node with a newer data directory. Stops the node with an IdentityError,
+   * unless the node is recovering or has no address.
+   */
   replaced(by: string): void {
     // Peers that run an older version also reject a recovering node. It keeps waiting for them instead of failing.
     if (!this.mayHaveLost && this.names.address !== undefined)
@@ -263,17 +274,17 @@ export class RaftNode {
     return this.#bindError?.message ?? this.#participation.missingReason
   }
 
-  /** Registers a callback that runs at the end of each tick. */
+  /** Registers a callback that runs at the end of each timer tick (every `tickMs`). */
   onTick(run: () => void): void {
     this.#afterTick.push(run)
   }
 
-  /** Runs one tick manually, for use when `autoTick` is off. */
+  /** Advances the node's Raft timers by one tick manually, for use when `autoTick` is off. */
   tick(): void {
     this.#scheduler.tick()
   }
 
-  /** Rejects pending operations, and closes storage and connections. Idempotent. */
+  /** Shuts the node down: rejects pending operations, and closes storage and connections. Idempotent. */
   async destroy(): Promise<void> {
     this.#ending.abort()
     for (const group of this.#groups.values()) await group.close()
@@ -281,7 +292,7 @@ export class RaftNode {
     await this.#closers.closeAll()
   }
 
-  /** Handles a request from another node. */
+  /** Handles an encoded request from another Raft node, and returns the encoded response. */
   async respond(from: NodeId, payload: Uint8Array): Promise<Uint8Array> {
     const request = decodeNodeRequest(payload)
     if (request.kind === NodeRequestKind.BOOTSTRAP) return this.#participation.respond(from, request.body)
@@ -291,14 +302,14 @@ export class RaftNode {
   }
 
   /**
-   * Handles a frame from another node. Frames that arrive before the bootstrap decision are dropped, which Raft
-   * tolerates.
+   * Handles a frame of Raft messages from another node. Frames are dropped until this node knows whether its Raft
+   * groups are new or already exist. Raft tolerates the loss.
    */
   receive(from: NodeId, frame: Uint8Array): void {
     if (this.#takesPart) this.host.receive(from, frame)
   }
 
-  /** Handles an operator's request. It always applies to the first group. */
+  /** Handles an operator's admin request, which always applies to the first Raft group that was opened on this node. */
   async respondToOperator(payload: Uint8Array): Promise<Uint8Array> {
     const [group] = this.#groups.values()
     if (group === undefined) throw new Error('no Raft group is open on this node')
@@ -330,7 +341,10 @@ export class RaftNode {
     return this.#ending.signal.aborted
   }
 
-  /** Forgets peers that are no longer in any group, so that they can be added again with a new disk. */
+  /**
+   * Forgets the data directory UUIDs of peers that are no longer in any Raft group, so that those peers can be added
+   * again with a new disk.
+   */
   #retainPeers(): void {
     const groups = [...this.#groups.values()]
     if (!groups.every((group) => group.knowsItself)) return
@@ -365,7 +379,10 @@ export class RaftNode {
     for (const run of this.#afterTick) run()
   }
 
-  /** Connects to the members of all groups, and to the configured contacts until this node is in each configuration. */
+  /**
+   * Connects to the members of all Raft groups. Until every group lists this node as a member, it also connects to the
+   * nodes given at startup.
+   */
   #setPeers(): void {
     const peers = new Map<NodeId, NodeAddress | undefined>()
     for (const group of this.#groups.values()) {
@@ -387,7 +404,10 @@ function timingsOf(config: SyncObjectConfig): Partial<RaftTimings> {
   }
 }
 
-/** Creates the handlers for a transport that is constructed before its node. */
+/**
+ * Creates the event handlers for a network transport that is constructed before its Raft node. They look the node up in
+ * `late` when they are called.
+ */
 function handlersOf(late: { readonly node?: RaftNode }): NodeTransportHandlers {
   const node = (): RaftNode => {
     invariant(late.node !== undefined, 'the transport must not deliver events before the node exists')

@@ -4,12 +4,12 @@ import type { SnapshotSource } from '../host/state-machine.js'
 import type { NodeMachine } from './node-machine.js'
 import type { CustomSnapshots } from './sync-object-config.js'
 
-/** The stored snapshots of a group. At least the latest one is kept. */
+/** The stored snapshots of a Raft group. At least the latest one is kept. */
 export interface GroupSnapshots {
   readonly newest: SnapshotMeta | undefined
   /** Writes a snapshot, and resolves once it is as durable as the store allows. Older snapshots may then be deleted. */
   write(meta: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<void>
-  /** Durably stores a snapshot received from another node. The source stays open. */
+  /** Durably stores a snapshot received from another node. The caller must still close `source`. */
   adopt(source: SnapshotSource): Promise<void>
   /** Opens the latest snapshot. It remains readable until it is closed, even if a newer one replaces it. */
   open(): Promise<SnapshotSource>
@@ -24,9 +24,14 @@ export interface SnapshotServiceParts {
   readonly machine: NodeMachine
   readonly store: GroupSnapshots
   readonly custom: CustomSnapshots | undefined
-  /** Returns the position of the last applied entry. Called at the moment of the capture. */
+  /**
+   * Returns the index, term, membership and timestamp at the last applied Raft log entry. Called at the moment when the
+   * state is copied for a snapshot.
+   */
   readonly position: () => SnapshotMeta & { readonly timeMs: number }
-  /** Returns the log's truncation point. A snapshot before that index is useless to a follower. */
+  /**
+   * Returns the last index that was truncated from the Raft log. A snapshot before that index is useless to a follower.
+   */
   readonly compactedIndex: () => LogIndex
 }
 
@@ -37,7 +42,7 @@ const VERSION = 1
 const HEAD_BYTES = 9
 const READ_BYTES_MAX = 256 * 1024
 
-/** Takes snapshots of a group's state, one at a time, and restores them. */
+/** Takes snapshots of a Raft group's state machine, one at a time, and restores them. */
 export class SnapshotService {
   readonly #parts: SnapshotServiceParts
   #making: Promise<LogIndex> | undefined
@@ -50,7 +55,9 @@ export class SnapshotService {
     return this.#making !== undefined
   }
 
-  /** Takes a snapshot now, unless one is in progress. Resolves with its index once it is durable. */
+  /**
+   * Takes a snapshot now, unless one is in progress. Resolves with the snapshot's Raft log index once it is durable.
+   */
   make(): Promise<LogIndex> {
     this.#making ??= this.#make().finally(() => {
       this.#making = undefined
@@ -63,14 +70,17 @@ export class SnapshotService {
     await this.#making?.catch(() => undefined)
   }
 
-  /** Opens the latest snapshot. Takes a new one first if none reaches the start of the log. */
+  /**
+   * Opens the latest snapshot. Takes a new one first if no snapshot covers all entries that were truncated from the
+   * Raft log.
+   */
   async open(): Promise<SnapshotSource> {
     const { store, compactedIndex } = this.#parts
     while (store.newest === undefined || store.newest.index < compactedIndex()) await this.make()
     return store.open()
   }
 
-  /** Restores the newest snapshot when the node starts, if there is one. */
+  /** Restores the state machine from the newest stored snapshot, if there is one. Called when the node starts. */
   async recover(): Promise<{ readonly meta: SnapshotMeta; readonly timeMs: number } | undefined> {
     const { store } = this.#parts
     if (store.newest === undefined) return undefined
@@ -82,7 +92,7 @@ export class SnapshotService {
     }
   }
 
-  /** Stores and restores a snapshot from another node, and closes the source. */
+  /** Stores a snapshot from another node, restores the state machine from it, and closes `source`. */
   async restore(source: SnapshotSource): Promise<{ readonly timeMs: number }> {
     try {
       // Let a snapshot of the old state finish before that state is replaced.
@@ -138,7 +148,7 @@ async function* chunksOf(source: SnapshotSource): AsyncIterable<Uint8Array> {
   let at = HEAD_BYTES
   while (at < source.sizeBytes) {
     const chunk = await source.read(at, READ_BYTES_MAX)
-    invariant(chunk.length > 0, 'a snapshot source must return bytes up to its size')
+    invariant(chunk.length > 0, 'a read before the end of a snapshot must return at least one byte')
     yield chunk
     at += chunk.length
   }
@@ -149,7 +159,7 @@ async function readFully(source: SnapshotSource, offset: number, lengthBytes: nu
   let have = 0
   while (have < lengthBytes) {
     const chunk = await source.read(offset + have, lengthBytes - have)
-    invariant(chunk.length > 0, 'a snapshot source must return bytes up to its size')
+    invariant(chunk.length > 0, 'a read before the end of a snapshot must return at least one byte')
     bytes.set(chunk, have)
     have += chunk.length
   }

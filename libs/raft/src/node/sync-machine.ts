@@ -1,9 +1,10 @@
 import type { NodeMachine } from './node-machine.js'
 
-/** Submits the commands of replicated objects to their group's log. */
+/** Submits the commands of replicated objects to their Raft group's log. */
 export interface SyncCommandSink {
   /**
-   * Submits a command, and resolves with the value that `apply` returned on this node.
+   * Submits a command to the Raft log, and resolves with the value that the state machine's `apply` returned on this
+   * node.
    * @throws CommandFailedError, CommandTooLargeError
    */
   submit(payload: Uint8Array, options?: { readonly signal?: AbortSignal }): Promise<unknown>
@@ -11,19 +12,25 @@ export interface SyncCommandSink {
   barrier(options?: { readonly signal?: AbortSignal }): Promise<void>
 }
 
-/** The replicated objects of a node, as one state machine. */
+/** The objects that a node replicates through Raft, combined into one state machine. */
 export interface SyncMachine extends NodeMachine {
-  /** Called once, before any other method. */
+  /**
+   * Gives the state machine the interface through which it submits commands to Raft. Called once, before any other
+   * method.
+   */
   attach(sink: SyncCommandSink): void
-  /** The highest code version that this node supports. */
+  /** The highest version of the application's replicated methods that this node supports. */
   readonly selfCodeVersion: number
-  /** The code version that the group has enabled. */
+  /** The version of the application's replicated methods that the Raft group has enabled. */
   readonly codeVersion: number
   /**
-   * Enables a code version through a replicated command. Rejects if this node lacks the version, or if it is a
-   * downgrade.
+   * Enables a version of the application's replicated methods on all nodes, through a replicated command. Rejects if
+   * this node lacks the version, or if it is lower than the enabled one.
    */
   setCodeVersion(version: number): Promise<void>
-  /** Called when a command or a snapshot changes the group's code version. */
+  /**
+   * Called when a command or a snapshot changes the version of the application's replicated methods that the Raft group
+   * has enabled.
+   */
   onCodeVersionChanged?: ((version: number, before: number) => void) | undefined
 }

@@ -4,32 +4,42 @@ import { ConfigMistakes } from './config-mistakes.js'
 type AddressFamily = 'ipv4' | 'ipv6' | 'any'
 
 /**
- * A custom snapshot format, for example to add compression. As with PySyncObj's serializer, `deserialize` must return
- * exactly the bytes that `serialize` received. The stored form may contain additional data.
+ * A custom format for Raft snapshots, for example to add compression. As with PySyncObj's serializer, `deserialize`
+ * must return exactly the bytes that `serialize` received. The stored form may contain additional data.
  */
 export interface CustomSnapshots {
-  /** @param state the state machine's captured state */
+  /** Converts the bytes of the state machine's state into the form in which the snapshot is stored. */
   serialize(state: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array>
   /**
-   * Returns the state from the output of `serialize`. A failure stops the node, because its state may be incomplete.
+   * Converts a stored snapshot, the output of `serialize`, back into the state machine's state. A failure stops the
+   * node, because its state may be incomplete.
    */
   deserialize(stored: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array>
 }
 
 /**
- * The settings of a node with replicated objects: PySyncObj's 37 options, renamed to include their units. Times are in
- * milliseconds and sizes in bytes. `docs/pysyncobj.md` maps them to PySyncObj's names.
+ * The settings of a Raft node with replicated objects: the 37 options of the Python library PySyncObj, renamed to
+ * include their units. Times are in milliseconds and sizes in bytes. `docs/pysyncobj.md` maps them to PySyncObj's
+ * names.
  */
 export interface SyncObjectConfig {
   /** Name of the cluster. Nodes with a different cluster name are rejected. Default 'default'. */
   readonly clusterName: string
   /** Shared secret of this cluster, at least 8 bytes. Peers without it are rejected. Default none. */
   readonly secret: string | Uint8Array | undefined
-  /** Encrypts every connection, and verifies the certificates of both ends. Default none. */
+  /**
+   * TLS certificates. If set, every connection is encrypted, and the certificates of both ends are verified. Default
+   * none.
+   */
   readonly tls: TransportTls | undefined
-  /** Runs ticks on a timer. If false, the application must call `tick()` every `tickMs`. Default true. */
+  /**
+   * If true, the node advances its Raft timers automatically. If false, the application must call `tick()` every
+   * `tickMs`. Default true.
+   */
   readonly autoTick: boolean
-  /** Tick interval, which is the resolution of the Raft timeouts below. Default 50. */
+  /**
+   * Interval of the node's timer tick, which is the resolution of the Raft election and heartbeat timeouts. Default 50.
+   */
   readonly tickMs: number
   /** Maximum number of pending commands on this node. Further commands fail with QUEUE_FULL. Default 100,000. */
   readonly commandsQueueCountMax: number
@@ -45,7 +55,7 @@ export interface SyncObjectConfig {
    */
   readonly electionMinMs: number
   readonly electionMaxMs: number
-  /** Heartbeat interval of the leader. Must be less than a third of `electionMinMs`. Default 100. */
+  /** Heartbeat interval of the Raft leader. Must be less than a third of `electionMinMs`. Default 100. */
   readonly heartbeatMs: number
   /** A connection that receives nothing for this long is closed. Must be at least `electionMaxMs`. Default 3500. */
   readonly connectionTimeoutMs: number
@@ -54,15 +64,16 @@ export interface SyncObjectConfig {
   /** Maximum reconnect delay. Default 5000. */
   readonly connectionRetryMaxMs: number
   /**
-   * How long a command waits for a leader before it fails with MISSING_LEADER. Independently of this setting, a leader
-   * that loses contact with a majority steps down after one election timeout. Default 30,000.
+   * How long a command waits for a Raft leader before it fails with MISSING_LEADER. Independently of this setting, a
+   * leader that loses contact with a majority steps down after one election timeout. Default 30,000.
    */
   readonly quorumTimeoutMs: number
   /**
-   * Batches the commands of one event loop turn for higher throughput. If false, each is sent separately. Default true.
+   * If true, the commands submitted in one event loop iteration are sent to the Raft leader as a batch, for higher
+   * throughput. If false, each is sent separately. Default true.
    */
   readonly appendBatching: boolean
-  /** Maximum size of a batch of commands. A larger command is sent alone. Default 64 KiB. */
+  /** Maximum size of a batch of commands sent to the Raft leader. A larger command is sent alone. Default 64 KiB. */
   readonly appendBatchBytesMax: number
   /**
    * Address to listen on, if it differs from the advertised one (for example behind NAT). Default: the node's own host.
@@ -71,36 +82,45 @@ export interface SyncObjectConfig {
   /** Preferred address family when a host name is resolved. Default 'any'. */
   readonly addressFamily: AddressFamily
   /**
-   * Bytes that a connection passes to the kernel at a time. Urgent frames can overtake the queued rest. Default 256
-   * KiB.
+   * Number of bytes that a connection passes to the kernel at a time. Further data stays queued in the process, where
+   * urgent messages such as heartbeats can overtake it. Default 256 KiB.
    */
   readonly sendBufferBytes: number
   /** How long a successful DNS lookup is cached. Default 600,000. */
   readonly dnsCacheMs: number
   /** How long a failed DNS lookup is cached. Default 30,000. */
   readonly dnsFailureCacheMs: number
-  /** Number of log entries that triggers a snapshot and log truncation. At least 2. Default 5000. */
+  /** Number of Raft log entries that triggers a snapshot and log truncation. At least 2. Default 5000. */
   readonly logCompactionMinEntries: number
-  /** Time since the last snapshot that triggers another one, if the log has entries. Default 300,000. */
+  /** Time since the last snapshot after which another one is taken, if the Raft log has entries. Default 300,000. */
   readonly logCompactionMinMs: number
-  /** Gives each node its own time window for snapshots, so that only one is slowed down at a time. Default false. */
+  /**
+   * If true, each Raft node takes its snapshots in its own time window, so that only one is slowed down at a time.
+   * Default false.
+   */
   readonly logCompactionSplit: boolean
   /** Chunk size for snapshot transfers, at most 128 KiB. Default 64 KiB. */
   readonly snapshotChunkBytesMax: number
-  /** Commands wait for a leader to be elected, instead of failing immediately with MISSING_LEADER. Default true. */
+  /**
+   * If true, commands wait for a Raft leader to be elected, instead of failing immediately with MISSING_LEADER. Default
+   * true.
+   */
   readonly commandsWaitLeader: boolean
   /**
-   * Directory for this node's log, snapshots and identity. It is created if necessary, and must not be shared. Default
-   * none: the node keeps its state in memory, and must recover from its peers after a restart.
+   * Directory for this node's Raft log, snapshots and identity. It is created if necessary, and must not be shared.
+   * Default none: the node keeps its state in memory, and must recover from its peers after a restart.
    */
   readonly dataDirectory: string | undefined
   /** Delay between attempts to listen on an address that is in use. Default 1000. */
   readonly bindRetryMs: number
-  /** Maximum number of bind retries after the first attempt. Default Infinity. */
+  /** Maximum number of retries after the first attempt to listen on the node's address. Default Infinity. */
   readonly bindRetriesMax: number
   /** Allows nodes to be added and removed while the cluster is running. Default false. */
   readonly dynamicMembership: boolean
-  /** Custom snapshot format. Requires `dataDirectory`. Default none: snapshots contain the captured state unchanged. */
+  /**
+   * Custom format for Raft snapshots. Requires `dataDirectory`. Default none: snapshots contain the state machine's
+   * bytes unchanged.
+   */
   readonly snapshots: CustomSnapshots | undefined
   /** Idle time before the kernel sends TCP keepalive probes. 0 disables them. Default 16,000. */
   readonly tcpKeepAliveIdleMs: number

@@ -18,12 +18,15 @@ export interface SyncObjectOptions extends NamesGiven {
   readonly machine: SyncMachine
   /** Settings that override the defaults. */
   readonly config?: Partial<SyncObjectConfig>
-  /** Called once, when this node has applied everything that was committed when it started. */
+  /** Called once, when this node has applied all Raft log entries that were committed when it started. */
   readonly onReady?: () => void
   readonly onStateChanged?: (role: RoleName, before: RoleName) => void
   readonly onCodeVersionChanged?: (version: number, before: number) => void
   readonly onEvent?: (event: NodeEvent) => void
-  /** See RaftNodeOptions. */
+  /**
+   * Called on an unrecoverable error. The node then rejects all operations, and the process should exit. Without this
+   * handler, the error is thrown as an uncaught exception.
+   */
   readonly onFatal?: (error: Error) => void
   readonly clock?: Clock
   readonly random?: Random
@@ -35,9 +38,9 @@ export interface WaitOptions {
 }
 
 /**
- * Replicates objects across the nodes of a cluster, with an API modelled on PySyncObj. A replicated method can be
- * called on any node. Every node applies the calls in the same order, and the caller gets the result from its own node.
- * `docs/pysyncobj.md` maps the API to PySyncObj's names.
+ * Replicates objects across the nodes of a cluster through Raft, with an API modelled on the Python library PySyncObj.
+ * A replicated method can be called on any node. Every node applies the calls in the same order, and the caller gets
+ * the result from its own node. `docs/pysyncobj.md` maps the API to PySyncObj's names.
  */
 export class SyncObject {
   readonly #node: RaftNode
@@ -47,7 +50,7 @@ export class SyncObject {
   readonly #onTick = new Set<() => void>()
 
   /**
-   * Opens the data directory, and starts listening and connecting in the background.
+   * Opens a node on its data directory, and starts listening and connecting to its peers in the background.
    * @throws InvalidConfigError, InvalidAddressError, AddressCollisionError, IdentityError, WalError
    */
   static async open(options: SyncObjectOptions): Promise<SyncObject> {
@@ -93,17 +96,17 @@ export class SyncObject {
     return this.#node.config
   }
 
-  /** `host:port`, or the name of an observer. */
+  /** This node's `host:port`, or its random name if it is an observer, which has no address. */
   get selfNode(): string {
     return this.#node.names.name
   }
 
-  /** Addresses of the other members, excluding observers. */
+  /** Addresses of the Raft group's other members, excluding observers (non-voting nodes without an address). */
   get otherNodes(): readonly string[] {
     return this.#peers('node')
   }
 
-  /** Names of the group's observers, excluding this node. */
+  /** Names of the Raft group's observers (non-voting nodes without an address), excluding this node. */
   get readonlyNodes(): readonly string[] {
     return this.#peers('observer')
   }
@@ -112,7 +115,7 @@ export class SyncObject {
     return this.#hosted.node.group.isLeader
   }
 
-  /** Address of the leader, or `undefined` if it is unknown. */
+  /** Address of the Raft leader, or `undefined` if it is unknown. */
   get leader(): string | undefined {
     return this.status().leader
   }
@@ -125,7 +128,7 @@ export class SyncObject {
     return this.#hosted.node.group.state.term
   }
 
-  /** Number of entries in the log that have not been truncated. */
+  /** Number of entries in the Raft log that have not been truncated. */
   get logSize(): number {
     const { log } = this.#hosted.node.group
     return log.lastIndex - log.compactedIndex
@@ -139,19 +142,19 @@ export class SyncObject {
     return this.#hosted.node.group.commit
   }
 
-  /** True if this node is connected to a majority of the voters, counting itself if it is a voter. */
+  /** True if this node is connected to a majority of the Raft group's voters, counting itself if it is a voter. */
   get hasQuorum(): boolean {
     return this.#hosted.hasQuorum
   }
 
-  /** True once this node has applied everything that was committed when it started. It then stays true. */
+  /** True once this node has applied all Raft log entries that were committed when it started. It then stays true. */
   get isReady(): boolean {
     return this.#hosted.isReady
   }
 
   /**
    * A sentence that explains why this node is not ready: its address is in use, or it has no data and is waiting for
-   * other members. `undefined` if the node is ready, or is only waiting for a leader.
+   * other members. `undefined` if the node is ready, or is only waiting for a Raft leader.
    */
   get notReadyReason(): string | undefined {
     return this.isReady ? undefined : this.#node.notReadyReason
@@ -164,7 +167,8 @@ export class SyncObject {
   }
 
   /**
-   * Waits until this node is ready. If the wait fails, `notReadyReason` may have details.
+   * Waits until this node has applied all Raft log entries that were committed when it started. If the wait fails,
+   * `notReadyReason` may have details.
    * @throws CommandFailedError DESTROYED, BindError, or the signal's reason
    */
   waitReady(options: WaitOptions = {}): Promise<void> {
@@ -172,7 +176,7 @@ export class SyncObject {
   }
 
   /**
-   * Waits until this node is listening. Resolves immediately on an observer.
+   * Waits until this node is listening on its address. Resolves immediately on an observer, which has no address.
    * @throws BindError, or the signal's reason
    */
   waitBound(options: WaitOptions = {}): Promise<void> {
@@ -180,7 +184,7 @@ export class SyncObject {
   }
 
   /**
-   * Submits a command, and resolves with the result of applying it on this node.
+   * Submits a command to the Raft group, and resolves with the result of applying it on this node.
    * @throws CommandFailedError, CommandTooLargeError
    */
   submit(payload: Uint8Array, options: WaitOptions = {}): Promise<unknown> {
@@ -189,24 +193,30 @@ export class SyncObject {
 
   /**
    * Resolves once every command that completed on any node before this call is applied on this node.
-   * @throws CommandFailedError, always with outcome 'no'
+   * @throws CommandFailedError, always with outcome 'no' (no effect)
    */
   barrier(options: WaitOptions = {}): Promise<void> {
     return this.#hosted.node.barrier(options.signal)
   }
 
-  /** Performs a linearizable read: waits for a barrier, and then runs `view` on this node's state. */
+  /**
+   * Performs a linearizable read: waits until this node has applied every command that completed before the call, and
+   * then runs `view` on this node's state.
+   */
   async read<T>(view: () => T, options: WaitOptions = {}): Promise<T> {
     await this.barrier(options)
     return view()
   }
 
-  /** Runs one tick manually, for use when `autoTick` is off. The work that it starts continues asynchronously. */
+  /**
+   * Advances the node's Raft timers by one tick manually, for use when `autoTick` is off. The work that this starts
+   * continues asynchronously.
+   */
   tick(): void {
     this.#node.tick()
   }
 
-  /** Registers a callback that runs at the end of each tick. The callback must not throw. */
+  /** Registers a callback that runs at the end of each timer tick (every `tickMs`). The callback must not throw. */
   addOnTickCallback(run: () => void): void {
     this.#onTick.add(run)
   }
@@ -216,8 +226,8 @@ export class SyncObject {
   }
 
   /**
-   * Adds a node as a learner, which is promoted to voter once it has caught up. Resolves when the configuration with
-   * the learner is committed. Start the new node with `join`.
+   * Adds a node to the Raft group as a learner, which is promoted to voter once it has caught up. Resolves when the
+   * configuration with the learner is committed. Start the new node with the `join` option.
    * @throws CommandFailedError REQUEST_DENIED if another change is in progress, or dynamicMembership is disabled
    */
   async addNode(address: string): Promise<void> {
@@ -225,28 +235,29 @@ export class SyncObject {
   }
 
   /**
-   * Removes a node, and resolves when the configuration without it is committed.
-   * @throws CommandFailedError in the same cases as `addNode`
+   * Removes a node from the Raft group, and resolves when the configuration without the node is committed.
+   * @throws CommandFailedError REQUEST_DENIED if another change is in progress, or dynamicMembership is disabled
    */
   async removeNode(address: string): Promise<void> {
     await this.#perform({ kind: 'remove', address })
   }
 
   /**
-   * Transfers leadership, and resolves when the given node is the leader.
+   * Transfers Raft leadership, and resolves when the given node is the leader.
    * @throws CommandFailedError
    */
   async transferLeadership(address: string): Promise<void> {
     await this.#perform({ kind: 'transfer', address })
   }
 
-  /** The code version that the group has enabled. */
+  /** The version of the application's replicated methods that the Raft group has enabled. */
   get codeVersion(): number {
     return this.#machine.codeVersion
   }
 
   /**
-   * Enables a code version for the group. Every node must support it.
+   * Enables a version of the application's replicated methods for the whole Raft group. Every node must support that
+   * version.
    * @throws CommandFailedError
    */
   setCodeVersion(version: number): Promise<void> {
@@ -257,25 +268,28 @@ export class SyncObject {
     return this.#hosted.status()
   }
 
-  /** Prints the status with PySyncObj's keys, one per line. */
+  /** Prints the node's status, one key per line, with the key names of the Python library PySyncObj. */
   printStatus(out: (line: string) => void): void {
     for (const [name, value] of Object.entries(statusValues(this.status())))
       out(`${name}: ${value ?? 'none'}`)
   }
 
-  /** Takes a snapshot, and truncates the log up to it. */
+  /** Takes a snapshot, and truncates the Raft log up to the snapshot. */
   async forceLogCompaction(): Promise<void> {
     await this.#hosted.node.forceCompaction()
   }
 
-  /** @throws InvalidAddressError */
+  /**
+   * Returns true if this node has an open connection to the node at `address`.
+   * @throws InvalidAddressError
+   */
   isNodeConnected(address: string): boolean {
     return this.#node.transport.link(parseNodeAddress(address).id) === 'connected'
   }
 
   /**
-   * Rejects pending operations, and closes storage and connections. Unless `handOver` is false, a leader first
-   * transfers leadership, which takes at most one election timeout. Idempotent.
+   * Shuts the node down: rejects pending operations, and closes storage and connections. Unless `handOver` is false, a
+   * Raft leader first transfers leadership, which takes at most one election timeout. Idempotent.
    */
   async destroy(options: { readonly handOver?: boolean } = {}): Promise<void> {
     if (options.handOver ?? true) await this.#hosted.handOver()

@@ -19,12 +19,18 @@ import type { PeerLink } from './node-status.js'
 import type { NodeTransport, NodeTransportParts, OpenNodeTransport } from './node-transport.js'
 import type { SyncObjectConfig } from './sync-object-config.js'
 
-/** Generous upper bound on the entry, request and frame overhead of a command. */
+/**
+ * Generous upper bound on the header bytes that a Raft log entry, a forwarding request and a network frame add to a
+ * command.
+ */
 const COMMAND_OVERHEAD_BYTES = 64 * 1024
-/** Number of ping intervals in one connection timeout. */
+/** Number of keepalive ping intervals in one connection timeout. */
 const PINGS_BEFORE_SILENCE = 4
 
-/** Opens the node's TCP or TLS transport. It rejects peers whose disk was replaced, unless they run recovery. */
+/**
+ * Opens a Raft node's TCP or TLS transport. It rejects peers whose disk was replaced, unless they support recovery from
+ * data loss.
+ */
 export const openTcpNodeTransport: OpenNodeTransport = (parts) => new TcpNodeTransport(parts)
 
 class TcpNodeTransport implements NodeTransport {
@@ -88,8 +94,8 @@ class TcpNodeTransport implements NodeTransport {
   }
 
   /**
-   * Rejects a peer that lost its disk and cannot recover, because it has lost votes and acknowledged entries (etcd
-   * #13509).
+   * Checks a peer's handshake (hello). Rejects a peer that lost its disk and cannot recover, because that peer has
+   * forgotten its Raft votes and acknowledged entries (etcd #13509).
    */
   async #admit(hello: PeerHello): Promise<AdmitResponse> {
     if (hello.role !== 'node') return undefined
@@ -97,7 +103,7 @@ class TcpNodeTransport implements NodeTransport {
     if (await this.#parts.peers.remember(hello.id, hello.uuid, recovers)) return undefined
     return {
       code: 'NODE_REPLACED',
-      message: `${hello.address} previously had a different data directory: remove it from the group, then add it again`,
+      message: `${hello.address} previously had a different data directory: remove the node from the Raft group, then add it again`,
     }
   }
 
@@ -176,7 +182,7 @@ function timingsOf(config: SyncObjectConfig): Partial<TransportTimings> {
   }
 }
 
-/** Returns transport limits that allow a frame with the largest permitted command. */
+/** Returns transport size limits that are large enough for a network frame with the largest permitted command. */
 function limitsOf(config: SyncObjectConfig): Partial<TransportLimits> {
   const { frameBytesMax, queueBytesMax } = DEFAULT_TRANSPORT_LIMITS
   const needed = config.commandBytesMax + config.appendBatchBytesMax + COMMAND_OVERHEAD_BYTES

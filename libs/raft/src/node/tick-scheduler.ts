@@ -1,6 +1,6 @@
 import type { TurnScheduler } from '../host/turn-scheduler.js'
 
-/** Drives all ticks of a node, either with timers or manually. */
+/** Runs a Raft node's periodic callbacks (ticks), either on interval timers or when the application calls `tick()`. */
 export class TickScheduler implements TurnScheduler {
   readonly #auto: boolean
   readonly #runs = new Set<() => void>()
@@ -22,7 +22,7 @@ export class TickScheduler implements TurnScheduler {
     }
   }
 
-  /** Runs every registered callback once. */
+  /** Runs every periodic callback that was registered with `every` once. */
   tick(): void {
     for (const run of [...this.#runs]) run()
   }

@@ -1,11 +1,14 @@
 import { invariant, type Random, SeededRandom } from '@sluice/foundation'
 
-/** Deterministic inputs for a replicated method. They are the same on every node. */
+/** Deterministic inputs for a method that is replicated through Raft. They are the same on every node. */
 export interface ApplyContext {
-  /** Log index of the call. */
+  /** Raft log index of the replicated method call. */
   readonly index: number
   readonly term: number
-  /** The leader's wall-clock time when it accepted the call, in milliseconds since the epoch. Never decreases. */
+  /**
+   * The Raft leader's wall-clock time when it accepted the method call, in milliseconds since the epoch. Never
+   * decreases.
+   */
   readonly timeMs: number
   /** A random number generator that yields the same sequence on every node. */
   readonly random: Random
@@ -14,8 +17,8 @@ export interface ApplyContext {
 let current: ApplyContext | undefined
 
 /**
- * Returns the context of the running replicated method. Use it instead of the clock and `Math.random`, which differ
- * between nodes.
+ * Returns the log position, timestamp and random number generator of the replicated method that is running. Use them
+ * instead of the clock and `Math.random`, which differ between nodes.
  * @throws InvariantError outside a replicated method
  */
 export function applyContext(): ApplyContext {
@@ -23,7 +26,10 @@ export function applyContext(): ApplyContext {
   return current
 }
 
-/** Runs one call with its context. Replicated methods are synchronous, so only one call runs at a time. */
+/**
+ * Runs one replicated method call, during which `applyContext()` returns the given log position and timestamp.
+ * Replicated methods are synchronous, so only one call runs at a time.
+ */
 export function withContext<T>(
   at: { readonly index: number; readonly term: number; readonly timeMs: number },
   run: () => T,

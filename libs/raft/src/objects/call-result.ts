@@ -1,7 +1,8 @@
 import { ReplicatedMethodError, SessionExpiredError } from './errors.js'
 
 /**
- * The outcome of a call, which is the same on every node. A thrown error is a result, and does not stop the replica.
+ * The outcome of a replicated method call, which is the same on every node. A thrown error is a result, and does not
+ * stop the replica.
  */
 export type CallResult =
   | { readonly kind: 'value'; readonly value: unknown }
@@ -14,7 +15,7 @@ export function thrownResult(error: unknown): CallResult {
 }
 
 /**
- * Returns the value of a call, or throws its error.
+ * Returns the return value of a replicated method call, or throws the call's error.
  * @throws ReplicatedMethodError, SessionExpiredError
  */
 export function valueOf(result: CallResult): unknown {
@@ -24,6 +25,8 @@ export function valueOf(result: CallResult): unknown {
     case 'thrown':
       throw new ReplicatedMethodError(result)
     case 'session-expired':
-      throw new SessionExpiredError('the session has expired, so it is unknown whether the call was applied')
+      throw new SessionExpiredError(
+        'the client session has expired, so it is unknown whether the call was applied',
+      )
   }
 }

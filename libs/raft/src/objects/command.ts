@@ -1,7 +1,7 @@
 import { ReplicatedDecodeError } from './errors.js'
 import { decodeValue, encodeValue } from './value-codec.js'
 
-/** A command for replicated objects, as stored in the log. */
+/** A command for replicated objects, as stored in the Raft log. */
 export type ReplicatedCommand =
   | { readonly kind: 'call'; readonly method: number; readonly args: readonly unknown[] }
   | { readonly kind: 'version'; readonly version: number }
@@ -9,9 +9,12 @@ export type ReplicatedCommand =
   | {
       readonly kind: 'session-call'
       readonly session: number
-      /** Sequence number of the call within its session, starting at 1. */
+      /** Sequence number of the method call within its client session, starting at 1. */
       readonly sequence: number
-      /** The session's oldest call that is still in flight. Cached results of earlier calls can be discarded. */
+      /**
+       * Sequence number of the client session's oldest call that is still in flight. Cached results of earlier calls
+       * can be discarded.
+       */
       readonly unansweredFrom: number
       readonly method: number
       readonly args: readonly unknown[]
@@ -52,7 +55,10 @@ export function encodeCommand(command: ReplicatedCommand): Uint8Array {
   }
 }
 
-/** @throws ReplicatedDecodeError */
+/**
+ * Decodes a command for replicated objects from a Raft log entry's payload.
+ * @throws ReplicatedDecodeError
+ */
 export function decodeCommand(bytes: Uint8Array): ReplicatedCommand {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   if (bytes.length < 2 || view.getUint8(0) !== VERSION)

@@ -1,31 +1,36 @@
 import { ReplicatedDefinitionError } from './errors.js'
 
-/** One version of a replicated method. */
+/** One version of a method whose calls are replicated through Raft. */
 export interface MethodDefinition {
-  /** The name that callers use. */
+  /** The method name that callers use, which is the same for all versions of the replicated method. */
   readonly name: string
-  /** Name of the method that implements this version. */
+  /** Name of the class method that implements this version of the replicated method. */
   readonly implementation: string
-  /** The code version that introduced this implementation. */
+  /** The version of the application's code that introduced this implementation of the replicated method. */
   readonly version: number
 }
 
 export interface ReplicatedOptions {
-  /** The code version that introduces this method. Default 0. */
+  /** The version of the application's code that introduces this replicated method. Default 0. */
   readonly version?: number
-  /** Name of the method that this one is a newer version of. Callers keep using that name. Default: its own name. */
+  /**
+   * Name of the replicated method that the decorated method is a newer version of. Callers keep using that name.
+   * Default: the decorated method's own name.
+   */
   readonly of?: string
 }
 
 type AnyMethod = (this: never, ...args: never[]) => unknown
 
-/** Method definitions by object, or by prototype with TypeScript's `experimentalDecorators`. */
+/**
+ * The definitions of replicated methods, keyed by object, or by prototype with TypeScript's `experimentalDecorators`.
+ */
 const definitions = new WeakMap<object, Map<string, MethodDefinition>>()
 
 /**
- * Marks a method that changes replicated state. When it is called through a handle, every node applies it in
- * log order. The method must be synchronous, and depend only on its arguments, the object's state and
- * `applyContext()`.
+ * Marks a method that changes replicated state. When it is called through the proxy that `ReplicatedMachine.add`
+ * returns, every node applies it in Raft log order. The method must be synchronous, and depend only on its arguments,
+ * the object's state and `applyContext()`.
  *
  *     class Counter {
  *       value = 0
@@ -48,7 +53,9 @@ export function replicated(
     mark(of, at, first as ReplicatedOptions)
 }
 
-/** A decorator that supports both standard decorators and `experimentalDecorators`. */
+/**
+ * The decorator that `@replicated(options)` returns. It supports both standard decorators and `experimentalDecorators`.
+ */
 export interface ReplicatedDecorator {
   (method: AnyMethod, context: ClassMethodDecoratorContext): void
   (prototype: object, name: string, descriptor: PropertyDescriptor): void

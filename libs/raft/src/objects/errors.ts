@@ -1,9 +1,9 @@
 /** A replicated method threw an error, identically on every node. The message is that of the original error. */
 export class ReplicatedMethodError extends Error {
   override readonly name = 'ReplicatedMethodError'
-  /** The `name` of the original error. */
+  /** The `name` of the error that the replicated method threw. */
   readonly thrownName: string
-  /** The call was applied up to the point where it threw, and must not be retried. */
+  /** Always false: the replicated method ran up to the point where it threw, so the call must not be retried. */
   readonly retriable = false
 
   constructor(thrown: { readonly name: string; readonly message: string }) {
@@ -13,8 +13,8 @@ export class ReplicatedMethodError extends Error {
 }
 
 /**
- * The group has discarded the session, so it is unknown whether the call was applied. A retry in another session may
- * apply it twice.
+ * The Raft group has discarded the client session that deduplicates retries, so it is unknown whether the call was
+ * applied. A retry in another session may apply the call twice.
  */
 export class SessionExpiredError extends Error {
   override readonly name = 'SessionExpiredError'
@@ -22,17 +22,20 @@ export class SessionExpiredError extends Error {
   readonly retriable = false
 }
 
-/** A code version is unavailable. If the group has enabled a version that this node lacks, the node must stop. */
+/**
+ * A version of the application's replicated methods is not supported by this node, or is not enabled. If the Raft group
+ * has enabled a version that this node lacks, the node must stop.
+ */
 export class CodeVersionError extends Error {
   override readonly name = 'CodeVersionError'
 }
 
-/** A value cannot be serialised without changing it. Nothing was submitted. */
+/** A value cannot be replicated, because serialising it would change it. Nothing was submitted to the Raft log. */
 export class UnsupportedValueError extends Error {
   override readonly name = 'UnsupportedValueError'
 }
 
-/** The bytes are not a valid command, value or snapshot in this format version. */
+/** The bytes are not a valid command, value or snapshot of replicated objects in this format version. */
 export class ReplicatedDecodeError extends Error {
   override readonly name = 'ReplicatedDecodeError'
 }

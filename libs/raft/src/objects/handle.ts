@@ -1,40 +1,40 @@
 import type { SessionClient } from './session-client.js'
 
 export interface CallOptions {
-  /** Cancels the wait. The call may still be applied. */
+  /** Stops waiting for the method call's result when aborted. The call may still be applied. */
   readonly signal?: AbortSignal
-  /** Timeout for the call, in milliseconds. The call may still be applied after it. */
+  /** Timeout for the method call, in milliseconds. The call may still be applied after the timeout. */
   readonly timeoutMs?: number
-  /** Retries the call automatically, and ensures that it is applied at most once. */
+  /** A client session in which the method call is retried automatically, and applied at most once. */
   readonly session?: SessionClient
 }
 
-/** The asynchronous form of a method, as a handle exposes it. */
+/** The promise-returning form of a method, as the proxy of a replicated object exposes it. */
 type Asynchronous<F> = F extends (...args: infer A) => infer R ? (...args: A) => Promise<Awaited<R>> : never
 
 type MethodNames<T> = { [K in keyof T]: T[K] extends (...args: never[]) => unknown ? K : never }[keyof T]
 
 /**
- * A handle to a replicated object. Methods that are marked as replicated are applied on all nodes. All other methods
- * are linearizable reads: they run on this node once it has applied everything that completed before the call. `local`
- * is the object itself, for immediate reads that may be stale.
+ * A proxy (handle) for a replicated object. Methods that are marked as replicated are applied on all nodes. All other
+ * methods are linearizable reads: they run on this node once it has applied everything that completed before the call.
+ * `local` is the object itself, for immediate reads that may be stale.
  */
 export type Replicated<T> = {
   readonly [K in Exclude<MethodNames<T>, 'capture' | 'restore'>]: Asynchronous<T[K]>
 } & {
   readonly local: T
-  /** Returns a handle to the same object whose calls use these options. */
+  /** Returns a proxy for the same replicated object whose method calls use these options. */
   with(options: CallOptions): Replicated<T>
 }
 
-/** Executes the calls made through a handle. */
+/** Executes the method calls made through the proxy of a replicated object. */
 export interface Caller {
   call(object: string, method: string, args: readonly unknown[], options: CallOptions): Promise<unknown>
 }
 
 /**
- * Names that a handle does not expose: `then`, which `await` looks for, and the methods that only the state machine
- * calls.
+ * Method names that the proxy of a replicated object does not expose: `then`, which `await` looks for, and the snapshot
+ * methods that only the state machine calls.
  */
 const NO_CALLS: ReadonlySet<string> = new Set(['then', 'capture', 'restore'])
 

@@ -6,14 +6,14 @@ export interface TableMethod extends MethodDefinition {
 }
 
 /**
- * Assigns an id to each replicated method of all objects. Methods are ordered by version first, so adding methods in a
- * later code version does not change the ids of existing ones.
+ * Assigns an id to each replicated method of all objects, by which Raft log entries name it. Methods are ordered by
+ * version first, so adding methods in a later code version does not change the ids of existing ones.
  */
 export class MethodTable {
   readonly #methods: readonly TableMethod[]
   readonly #ids = new Map<string, { readonly version: number; readonly id: number }[]>()
 
-  /** @param methods in the order in which the objects were added */
+  /** @param methods the replicated methods, in the order in which their objects were added to the state machine */
   constructor(methods: readonly TableMethod[]) {
     const order = new Map<string, number>()
     for (const { object } of methods) if (!order.has(object)) order.set(object, order.size)
@@ -31,20 +31,23 @@ export class MethodTable {
     }
   }
 
-  /** The highest version of any method. */
+  /** The highest code version of any replicated method. */
   get version(): number {
     return this.#methods.at(-1)?.version ?? 0
   }
 
   /**
-   * Returns the method with this id, or `undefined`. A running node has every method that the group may use, so an
-   * unknown id is unknown on every node.
+   * Returns the replicated method with this id, or `undefined`. A running node has every method that its Raft group may
+   * use, so an id that is unknown here is unknown on every node.
    */
   at(id: number): TableMethod | undefined {
     return this.#methods[id]
   }
 
-  /** Returns the id of a method's latest implementation up to `version`, or `undefined` if there is none. */
+  /**
+   * Returns the id of a replicated method's latest implementation up to code version `version`, or `undefined` if there
+   * is none.
+   */
   idOf(object: string, name: string, version: number): number | undefined {
     return this.#ids.get(keyOf(object, name))?.findLast((candidate) => candidate.version <= version)?.id
   }

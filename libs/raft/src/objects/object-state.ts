@@ -5,28 +5,31 @@ import { privateFieldOf } from './private-fields.js'
 import { copyOf } from './value-codec.js'
 
 /**
- * An object that serialises its own state as a series of parts. Each part must be a value that `encodeValue` accepts,
- * and small enough to encode in a few milliseconds. `capture` must return a point-in-time copy that is unaffected by
- * later changes to the object.
+ * A replicated object that serialises its own state for snapshots, as a series of parts. Each part must be a value that
+ * `encodeValue` accepts, and small enough to encode in a few milliseconds. `capture` must return a point-in-time copy
+ * that is unaffected by later changes to the object.
  */
 export interface Capturable {
   capture(): Iterable<unknown>
-  /** Replaces the state. It must validate all parts before it changes anything. */
+  /**
+   * Replaces the object's state with the snapshot parts that `capture` returned. This method must validate all parts
+   * before it changes anything.
+   */
   restore(parts: readonly unknown[]): void
 }
 
-/** Captures and restores the state of one object. */
+/** Copies the state of one replicated object into a snapshot, and restores it from one. */
 export interface ObjectState {
-  /** Captures the current state. The parts may be iterated later. */
+  /** Returns a point-in-time copy of the object's state, as snapshot parts that may be iterated later. */
   capture(): Iterable<unknown>
-  /** Validates the parts, and returns a function that installs them. */
+  /** Validates an object's snapshot parts, and returns a function that replaces the object's state with them. */
   prepare(parts: readonly unknown[]): () => void
 }
 
 /**
- * Returns the state accessor of an object. An object without `capture` and `restore` is captured as one value that
- * holds all its own fields. The fields must hold plain data, and a value that two fields share is duplicated by a
- * restore.
+ * Returns the functions that snapshot and restore a replicated object. An object without `capture` and `restore`
+ * methods is stored as one value that holds all its own fields. The fields must hold plain data, and a value that two
+ * fields share is duplicated by a restore.
  *
  * @throws ReplicatedDefinitionError if the object has state that a snapshot would miss
  */
@@ -42,7 +45,9 @@ export function stateOf(object: object): ObjectState {
     prepare: (parts) => {
       const [fields] = parts
       if (parts.length !== 1 || fields === null || typeof fields !== 'object')
-        throw new ReplicatedDecodeError('the snapshot state of an object is not a record of fields')
+        throw new ReplicatedDecodeError(
+          "the snapshot is corrupt: a replicated object's state is not a single plain object",
+        )
       return () => {
         for (const key of fieldsOf(object)) if (!(key in fields)) Reflect.deleteProperty(object, key)
         Object.assign(object, fields)
@@ -52,16 +57,17 @@ export function stateOf(object: object): ObjectState {
 }
 
 /**
- * Checks that a snapshot captures all state. Anything that it misses would differ on a node restored from the snapshot.
+ * Checks that all of the object's state is in public fields that a snapshot can copy. Any other state would differ on a
+ * node restored from the snapshot.
  */
 function checkAllIsSeen(object: object): void {
   const hidden = privateFieldOf(object) ?? hiddenPropertyOf(object) ?? contentOf(object)
   if (hidden !== undefined) throw notCaptured(`${hidden} would be missing from snapshots`)
-  if (fieldsOf(object).length === 0) throw notCaptured('the object has no fields to capture')
+  if (fieldsOf(object).length === 0) throw notCaptured('the object has no fields to store in snapshots')
   try {
     copiedFieldsOf(object)
   } catch (cause) {
-    throw notCaptured(`a field cannot be captured: ${messageOf(cause)}`, { cause })
+    throw notCaptured(`a field cannot be stored in snapshots: ${messageOf(cause)}`, { cause })
   }
 }
 
@@ -72,7 +78,10 @@ function notCaptured(why: string, options?: ErrorOptions): ReplicatedDefinitionE
   )
 }
 
-/** Finds an own data property that `Object.keys` does not list. */
+/**
+ * Describes, for an error message, an own data property that `Object.keys` does not list. Returns `undefined` if there
+ * is none.
+ */
 function hiddenPropertyOf(object: object): string | undefined {
   const seen = new Set<string | symbol>(Object.keys(object))
   const hidden = Reflect.ownKeys(object).find(
@@ -81,7 +90,10 @@ function hiddenPropertyOf(object: object): string | undefined {
   return hidden === undefined ? undefined : `the property ${String(hidden)}`
 }
 
-/** Describes the internal contents of an object whose class extends a built-in such as Map. */
+/**
+ * Describes, for an error message, the internal contents of an object whose class extends a built-in such as Map.
+ * Returns `undefined` for any other object.
+ */
 function contentOf(object: object): string | undefined {
   const hasContent =
     types.isMap(object) || types.isSet(object) || types.isDate(object) || types.isBoxedPrimitive(object)

@@ -1,13 +1,16 @@
 import type * as Inspector from 'node:inspector'
 import { createRequire } from 'node:module'
 
-/** A private member as reported by the V8 inspector. An accessor has no value. */
+/** A `#private` class member as reported by the V8 inspector. An accessor has no value. */
 interface PrivateMember {
   readonly name: string
   readonly value?: { readonly type: string }
 }
 
-/** Patterns of private fields that were compiled to WeakMap entries for older engines. */
+/**
+ * Source code patterns that reveal `#private` fields which a compiler turned into WeakMap entries for older JavaScript
+ * engines.
+ */
 const COMPILED_FIELDS = [
   /\b_\w+\.set\(this, /, // TypeScript
   /\b__privateAdd\(this, (?!\w+_instances\))/, // esbuild
@@ -39,7 +42,7 @@ function classSourcesOf(object: object): readonly string[] {
   return sources
 }
 
-/** Returns the private fields and accessors, or `undefined` if the inspector is unavailable. */
+/** Returns an object's `#private` fields and accessors, or `undefined` if the V8 inspector is unavailable. */
 function inspectedMembersOf(object: object): readonly PrivateMember[] | undefined {
   try {
     const inspector = createRequire(import.meta.url)('node:inspector') as typeof Inspector

@@ -12,9 +12,12 @@ import { DEFAULT_SESSION_LIMITS, type SessionLimits, SessionTable } from './sess
 import { withDeadline } from '../transport/deadline.js'
 import { decodeRecords, encodeRecords, RecordKind, type SnapshotRecord } from './snapshot-records.js'
 
-/** Submits commands to the group's log, and provides barriers for linearizable reads. */
+/** Submits commands to the Raft group's log, and provides barriers for linearizable reads. */
 export interface CommandSink {
-  /** Submits a command, and resolves with the value that `apply` returned on this node. */
+  /**
+   * Submits a command to the Raft log, and resolves with the value that the state machine's `apply` returned on this
+   * node.
+   */
   submit(payload: Uint8Array, options?: { readonly signal?: AbortSignal }): Promise<unknown>
   barrier(options?: { readonly signal?: AbortSignal }): Promise<void>
 }
@@ -44,7 +47,10 @@ export class ReplicatedMachine implements Caller {
   #sink: CommandSink | undefined
   #sessions: SessionTable
   #codeVersion = 0
-  /** Called when a command or a snapshot changes the group's code version. */
+  /**
+   * Called when a command or a snapshot changes the version of the application's replicated methods that the Raft group
+   * has enabled.
+   */
   onCodeVersionChanged: ((version: number, before: number) => void) | undefined
 
   constructor(options: { readonly sessions?: Partial<SessionLimits> } = {}) {
@@ -53,7 +59,7 @@ export class ReplicatedMachine implements Caller {
   }
 
   /**
-   * Registers an object under a name, and returns the handle through which to call it.
+   * Registers a replicated object under a name, and returns the proxy through which to call its methods.
    * @throws ReplicatedDefinitionError
    */
   add<T extends object>(name: string, target: T): Replicated<T> {
@@ -65,24 +71,30 @@ export class ReplicatedMachine implements Caller {
     return handleOf(this, name, target)
   }
 
-  /** Called once, when the node is opened. */
+  /**
+   * Gives the state machine the interface through which it submits commands to Raft. Called once, when the node is
+   * opened.
+   */
   attach(sink: CommandSink): void {
-    invariant(this.#sink === undefined, 'a machine can be attached to only one node')
+    invariant(this.#sink === undefined, 'a ReplicatedMachine can be attached to only one node')
     this.#table = new MethodTable(this.#methods)
     this.#sink = sink
   }
 
-  /** The highest code version that this node supports. */
+  /** The highest version of the application's replicated methods that this node supports. */
   get selfCodeVersion(): number {
     return this.#methodTable.version
   }
 
-  /** The code version that the group has enabled. */
+  /** The version of the application's replicated methods that the Raft group has enabled. */
   get codeVersion(): number {
     return this.#codeVersion
   }
 
-  /** Enables a code version for the group. Every node must already support it. */
+  /**
+   * Enables a version of the application's replicated methods for the whole Raft group. Every node must already support
+   * that version.
+   */
   async setCodeVersion(version: number): Promise<void> {
     if (!Number.isInteger(version) || version < 0 || version > this.selfCodeVersion)
       throw new CodeVersionError(
@@ -91,7 +103,9 @@ export class ReplicatedMachine implements Caller {
     valueOf((await this.#theSink.submit(encodeCommand({ kind: 'version', version }))) as CallResult)
   }
 
-  /** Opens a client session. Calls in a session are retried automatically, and applied at most once. */
+  /**
+   * Opens a client session. Replicated method calls in a session are retried automatically, and applied at most once.
+   */
   async openSession(options: CallOptions & RetryOptions = {}): Promise<SessionClient> {
     // Retrying is safe: a session whose id never reached the caller expires eventually.
     const payload = encodeCommand({ kind: 'open-session' })
@@ -103,7 +117,8 @@ export class ReplicatedMachine implements Caller {
   }
 
   /**
-   * Executes a call for a handle. A replicated method goes through the log, and any other method runs after a barrier.
+   * Executes a method call made through a replicated object's proxy. A replicated method goes through the Raft log, and
+   * any other method runs locally as a linearizable read.
    */
   async call(object: string, name: string, args: readonly unknown[], options: CallOptions): Promise<unknown> {
     const sink = this.#theSink
@@ -131,7 +146,8 @@ export class ReplicatedMachine implements Caller {
   }
 
   /**
-   * Applies a committed command. An invalid command produces the same error result on every node.
+   * Applies a committed command to the replicated objects. An invalid command produces the same error result on every
+   * node.
    * @throws CodeVersionError if the command enables a code version that this node lacks. The node must then stop.
    */
   apply(
@@ -155,7 +171,7 @@ export class ReplicatedMachine implements Caller {
     }
   }
 
-  /** Captures the current state. */
+  /** Returns a point-in-time copy of all replicated objects and client sessions, for a snapshot. */
   capture(): { chunks(): AsyncIterable<Uint8Array>; release(): void } {
     const head = { format: 1, codeVersion: this.#codeVersion, sessions: this.#sessions.toState() }
     const objects = [...this.#objects].map(([name, { state }]) => ({ name, parts: state.capture() }))
@@ -171,7 +187,8 @@ export class ReplicatedMachine implements Caller {
   }
 
   /**
-   * Replaces the state, after the whole snapshot has been read and validated.
+   * Replaces the state of all replicated objects and client sessions with a snapshot, after the whole snapshot has been
+   * read and validated.
    * @throws ReplicatedDecodeError, CodeVersionError
    */
   async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {
@@ -190,7 +207,7 @@ export class ReplicatedMachine implements Caller {
         parts.set(String(value), present)
       } else if (kind === RecordKind.PART) {
         if (present === undefined)
-          throw new ReplicatedDecodeError('the snapshot has a part that belongs to no object')
+          throw new ReplicatedDecodeError('the snapshot has object state before the first object name')
         present.push(value)
       } else {
         isWhole = true
@@ -215,7 +232,10 @@ export class ReplicatedMachine implements Caller {
     this.#enableVersion(head.codeVersion)
   }
 
-  /** Installs all states atomically. If one object rejects its parts, the others are rolled back. */
+  /**
+   * Installs the snapshot state of all replicated objects atomically. If one object rejects its state, the others are
+   * rolled back.
+   */
   #putAll(puts: readonly (() => void)[]): void {
     const before = [...this.#objects.values()].map(({ state }) => state.prepare([...state.capture()]))
     try {
@@ -263,13 +283,13 @@ export class ReplicatedMachine implements Caller {
   #enableVersion(version: number): CallResult {
     if (version > this.selfCodeVersion)
       throw new CodeVersionError(
-        `the group has enabled code version ${version}, but this node only supports up to ${this.selfCodeVersion}`,
+        `the Raft group has enabled code version ${version}, but this node only supports up to ${this.selfCodeVersion}: upgrade this node`,
       )
     if (version < this.#codeVersion)
       return {
         kind: 'thrown',
         name: 'CodeVersionError',
-        message: `cannot downgrade: the group has already enabled code version ${this.#codeVersion}`,
+        message: `cannot downgrade: the Raft group has already enabled code version ${this.#codeVersion}`,
       }
     const before = this.#codeVersion
     this.#codeVersion = version
@@ -278,17 +298,23 @@ export class ReplicatedMachine implements Caller {
   }
 
   get #methodTable(): MethodTable {
-    invariant(this.#table !== undefined, 'the machine must be attached to an open node')
+    invariant(
+      this.#table !== undefined,
+      'the ReplicatedMachine is not attached to a node: open the node first',
+    )
     return this.#table
   }
 
   get #theSink(): CommandSink {
-    invariant(this.#sink !== undefined, 'the machine must be attached to an open node')
+    invariant(
+      this.#sink !== undefined,
+      'the ReplicatedMachine is not attached to a node: open the node first',
+    )
     return this.#sink
   }
 }
 
-/** Runs a call with the caller's signal and timeout. */
+/** Calls `run` with a signal that aborts when the caller's signal does, or when the caller's timeout expires. */
 function withinLimits<T>(
   { signal, timeoutMs }: CallOptions,
   run: (limits: { readonly signal?: AbortSignal }) => Promise<T>,

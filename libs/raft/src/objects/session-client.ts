@@ -1,6 +1,9 @@
 import { SessionExpiredError } from './errors.js'
 
-/** The position of a call in its session. */
+/**
+ * Identifies a method call for deduplication: its client session, its sequence number, and the sequence number of the
+ * session's oldest call in flight.
+ */
 export interface SessionPosition {
   readonly session: number
   readonly sequence: number
@@ -30,8 +33,9 @@ export class SessionClient {
   }
 
   /**
-   * Sends a call, and retries it with the same sequence number until it is applied or the retries are exhausted.
-   * @param send must reject with an error that has an `outcome` if the command may not have been applied
+   * Sends a replicated method call, and retries it with the same sequence number until it is applied or the retries are
+   * exhausted.
+   * @param send must reject with an error that has an `outcome` property if the command may not have been applied
    * @throws SessionExpiredError, or the error of the last attempt
    */
   async call<T>(send: (at: SessionPosition) => Promise<T>): Promise<T> {
@@ -64,7 +68,9 @@ export async function withRetries<T>(run: () => Promise<T>, options: RetryOption
   }
 }
 
-/** Returns true for a command that was rejected or whose response was lost, unless the caller aborted it. */
+/**
+ * Returns true if a retry may help: the command was rejected or its response was lost, and the caller did not abort it.
+ */
 function mayHelp(error: unknown): boolean {
   if (!(error instanceof Error) || error instanceof SessionExpiredError || !('outcome' in error)) return false
   return !('reason' in error) || error.reason !== 'ABORTED'

@@ -3,16 +3,19 @@ import { ReplicatedDecodeError } from './errors.js'
 import { decodeValue, encodeValue } from './value-codec.js'
 
 export interface SessionLimits {
-  /** Maximum number of sessions. Opening one more evicts the least recently used. Default 10,000. */
+  /** Maximum number of client sessions. Opening one more evicts the least recently used. Default 10,000. */
   readonly sessionsMax: number
-  /** A session expires after it has been idle for this many milliseconds, by the leader's clock. Default one hour. */
+  /**
+   * A client session expires after it has been idle for this many milliseconds, by the Raft leader's clock. Default one
+   * hour.
+   */
   readonly idleMsMax: number
   /**
-   * Maximum number of cached results per session. A retry of a call whose result was evicted fails with
-   * SessionExpiredError. Default 1000.
+   * Maximum number of call results cached per client session to deduplicate retries. A retry of a call whose result was
+   * evicted fails with SessionExpiredError. Default 1000.
    */
   readonly answersMax: number
-  /** Maximum encoded size of the cached results per session. Default 1 MiB. */
+  /** Maximum total encoded size of the call results cached per client session to deduplicate retries. Default 1 MiB. */
   readonly answerBytesMax: number
 }
 
@@ -26,9 +29,9 @@ export const DEFAULT_SESSION_LIMITS: SessionLimits = {
 interface Session {
   readonly id: number
   lastActiveMs: number
-  /** Results of calls below this sequence number have been discarded. */
+  /** The session's cached results of calls below this sequence number have been discarded. */
   knownFrom: number
-  /** Encoded results by sequence number. */
+  /** The cached, encoded results of the client session's calls, by sequence number. */
   readonly answers: Map<number, Uint8Array>
   answerBytes: number
 }
@@ -40,7 +43,7 @@ interface Session {
  */
 export class SessionTable {
   readonly #limits: SessionLimits
-  /** Sessions in least-recently-used order. */
+  /** The client sessions by id, least recently used first. */
   #sessions = new Map<number, Session>()
 
   constructor(limits: SessionLimits = DEFAULT_SESSION_LIMITS) {
@@ -51,7 +54,10 @@ export class SessionTable {
     return this.#sessions.size
   }
 
-  /** @param index index of the log entry that opens the session, which becomes the session id */
+  /**
+   * Opens a client session, and returns its id.
+   * @param index index of the Raft log entry that opens the session, which becomes the session id
+   */
   open(index: number, timeMs: number): number {
     this.#expire(timeMs)
     if (this.#sessions.size >= this.#limits.sessionsMax) this.#forgetOldest()
@@ -65,7 +71,7 @@ export class SessionTable {
     return index
   }
 
-  /** Applies a call, or returns its cached result if it was applied before. */
+  /** Applies a client session's method call, or returns its cached result if it was applied before. */
   call(
     call: { readonly session: number; readonly sequence: number; readonly unansweredFrom: number },
     timeMs: number,
@@ -95,7 +101,10 @@ export class SessionTable {
     ])
   }
 
-  /** @throws ReplicatedDecodeError */
+  /**
+   * Rebuilds the table of client sessions from a snapshot.
+   * @throws ReplicatedDecodeError
+   */
   static fromState(state: unknown, limits: SessionLimits): SessionTable {
     const table = new SessionTable(limits)
     if (!Array.isArray(state))

@@ -14,7 +14,10 @@ export type RecordKind = (typeof RecordKind)[keyof typeof RecordKind]
 
 const HEAD_BYTES = 5
 const CHUNK_BYTES = 256 * 1024
-/** Maximum size of a record. Parts are normally small, but an object that is captured by its fields is one part. */
+/**
+ * Maximum size of one record in a snapshot. Records are normally small, but an object without its own `capture` method
+ * is stored whole in one record.
+ */
 const RECORD_BYTES_MAX = 1024 * 1024 * 1024
 
 export interface SnapshotRecord {
@@ -22,7 +25,7 @@ export interface SnapshotRecord {
   readonly value: unknown
 }
 
-/** Encodes records into chunks of at most 256 KiB, and yields to the event loop as it goes. */
+/** Encodes snapshot records into chunks of at most 256 KiB, and yields to the event loop as it goes. */
 export async function* encodeRecords(records: Iterable<SnapshotRecord>): AsyncIterable<Uint8Array> {
   let gathered: Uint8Array[] = []
   let bytes = 0
@@ -39,7 +42,10 @@ export async function* encodeRecords(records: Iterable<SnapshotRecord>): AsyncIt
   if (bytes > 0) yield* cut(Buffer.concat(gathered))
 }
 
-/** @throws ReplicatedDecodeError */
+/**
+ * Decodes the records of a snapshot from chunks of any size.
+ * @throws ReplicatedDecodeError
+ */
 export async function* decodeRecords(chunks: AsyncIterable<Uint8Array>): AsyncIterable<SnapshotRecord> {
   let waiting: Uint8Array[] = []
   let have = 0
@@ -64,7 +70,10 @@ export async function* decodeRecords(chunks: AsyncIterable<Uint8Array>): AsyncIt
   if (have > 0) throw new ReplicatedDecodeError('the snapshot ends inside a record')
 }
 
-/** Returns the first record, or the number of bytes needed to decode it. */
+/**
+ * Decodes the first snapshot record in `bytes`. If the record is incomplete, returns the number of bytes needed
+ * instead.
+ */
 function takeRecord(bytes: Buffer): { readonly record: SnapshotRecord; readonly sizeBytes: number } | number {
   if (bytes.length < HEAD_BYTES) return HEAD_BYTES
   const kind = bytes.readUInt8(0)

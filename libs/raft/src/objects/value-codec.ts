@@ -16,12 +16,15 @@ import { BIGINT_BYTES_MAX, Extension, scanValue, VALUE_DEPTH_MAX } from './value
 const NOTHING = new Uint8Array(0)
 const UNDEFINED = new ExtData(Extension.UNDEFINED, NOTHING)
 const NEGATIVE_ZERO = new ExtData(Extension.NEGATIVE_ZERO, NOTHING)
-/** An encoder retains its buffer, so it is replaced after it has encoded more than this. */
+/**
+ * Size of an encoded value above which the shared MessagePack encoder is replaced, because an encoder never shrinks its
+ * buffer.
+ */
 const KEPT_BYTES_MAX = 1024 * 1024
 let encoder = newEncoder()
 
 /**
- * Encodes a value into a new buffer.
+ * Encodes a value as MessagePack into a new buffer.
  * @throws UnsupportedValueError
  */
 export function encodeValue(value: unknown): Uint8Array {
@@ -31,7 +34,7 @@ export function encodeValue(value: unknown): Uint8Array {
 }
 
 /**
- * Validates the bytes, and then decodes them. The value shares no memory with `bytes`.
+ * Validates MessagePack bytes, and then decodes them. The value shares no memory with `bytes`.
  * @throws ReplicatedDecodeError
  */
 export function decodeValue(bytes: Uint8Array): unknown {
@@ -123,7 +126,7 @@ function encodableRecord(value: object, depth: number): object {
   return copy ?? value
 }
 
-/** Returns the class name for error messages. An object may not expose one. */
+/** Returns the name of an object's class for error messages, or 'a class' if the object exposes none. */
 function classNameOf(value: object): string {
   const { constructor } = value as { constructor?: unknown }
   return typeof constructor === 'function' && constructor.name !== '' ? constructor.name : 'a class'

@@ -1,9 +1,9 @@
 import { isUtf8 } from 'node:buffer'
 import { ReplicatedDecodeError } from './errors.js'
 
-/** Maximum nesting depth. A Map or a Set counts as two levels. */
+/** Maximum nesting depth of a replicated value. A Map or a Set counts as two levels. */
 export const VALUE_DEPTH_MAX = 64
-/** Maximum size of a bigint's magnitude. */
+/** Maximum size in bytes of the absolute value of a replicated bigint. */
 export const BIGINT_BYTES_MAX = 1024
 
 /** MessagePack extension types for values that JSON cannot represent. */
@@ -17,8 +17,8 @@ export const Extension = {
 } as const
 
 /**
- * Checks that the bytes are exactly one well-formed value, without allocating memory for it. The decoder allocates as
- * many elements as a header declares, so this first verifies that they exist.
+ * Checks that the bytes are exactly one well-formed MessagePack value, without allocating memory for it. The decoder
+ * allocates as many elements as a header declares, so this first verifies that they exist.
  *
  * @throws ReplicatedDecodeError
  */
@@ -133,7 +133,8 @@ class ValueScan {
     switch (type) {
       case Extension.UNDEFINED:
       case Extension.NEGATIVE_ZERO:
-        if (sizeBytes !== 0) throw new ReplicatedDecodeError('an encoded constant has a payload')
+        if (sizeBytes !== 0)
+          throw new ReplicatedDecodeError('an encoded undefined or -0 has unexpected payload bytes')
         return
       case Extension.BIGINT:
         if (sizeBytes < 2 || sizeBytes > BIGINT_BYTES_MAX + 1 || this.#bytes[start]! > 1)
@@ -152,7 +153,9 @@ class ValueScan {
     }
   }
 
-  /** Scans the content of a Map or Set, which is one array. In a Map, keys and values alternate. */
+  /**
+   * Validates the encoded content of a Map or Set, which is one MessagePack array. In a Map, keys and values alternate.
+   */
   #elements(start: number, end: number, depth: number, inPairs: boolean): void {
     this.at = start
     const head = this.#unsigned(1, end)
@@ -190,5 +193,5 @@ function checkDepth(depth: number): void {
   if (depth > VALUE_DEPTH_MAX) throw new ReplicatedDecodeError('a value is nested too deeply')
 }
 
-/** The largest magnitude of a Date that ECMAScript allows. */
+/** The largest distance from the Unix epoch, in milliseconds, that ECMAScript allows for a Date. */
 const DATE_MS_MAX = 8.64e15

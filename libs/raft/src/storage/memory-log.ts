@@ -8,14 +8,14 @@ import {
   type Term,
 } from '../core/types.js'
 
-/** A change to a log. The fields are applied in order. */
+/** A change to a Raft log: a reset to a snapshot, a discarded suffix and appended entries, applied in that order. */
 export interface LogChange {
   readonly snapshot?: SnapshotMeta | undefined
   readonly truncateFrom?: LogIndex | undefined
   readonly entries?: readonly Entry[] | undefined
 }
 
-/** An in-memory log that implements the core's `LogView`. */
+/** A Raft log that is kept in memory only. */
 export class MemoryLog implements LogView {
   #entries: Entry[] = []
   #configurations: Entry[] = []
@@ -56,7 +56,7 @@ export class MemoryLog implements LogView {
 
   sizeBytes(index: LogIndex): number {
     const entry = this.entry(index)
-    invariant(entry !== undefined, `entry ${index} must exist`)
+    invariant(entry !== undefined, `log entry ${index} must exist`)
     return entry.data.length
   }
 
@@ -64,9 +64,9 @@ export class MemoryLog implements LogView {
     return this.#entries[index - this.#compactedIndex - 1]
   }
 
-  /** Returns the entries from `from` to `to`, inclusive. All of them must exist. */
+  /** Returns the Raft log entries from index `from` to `to`, inclusive. All of them must exist. */
   slice(from: LogIndex, to: LogIndex): readonly Entry[] {
-    invariant(from > this.#compactedIndex && to <= this.lastIndex, `entries ${from} to ${to} must exist`)
+    invariant(from > this.#compactedIndex && to <= this.lastIndex, `log entries ${from} to ${to} must exist`)
     return this.#entries.slice(from - this.#compactedIndex - 1, to - this.#compactedIndex)
   }
 
@@ -94,7 +94,7 @@ export class MemoryLog implements LogView {
     this.#compactedTerm = term
   }
 
-  /** Returns a copy in which all entries count as changed. */
+  /** Returns a copy of the log, for which `takeChangedFrom` reports all entries as changed. */
   clone(): MemoryLog {
     const copy = new MemoryLog()
     copy.#entries = [...this.#entries]
@@ -106,7 +106,9 @@ export class MemoryLog implements LogView {
     return copy
   }
 
-  /** Returns the lowest index that was written or discarded since the last call, or Infinity. */
+  /**
+   * Returns the lowest Raft log index that was written or discarded since the last call, or Infinity if there is none.
+   */
   takeChangedFrom(): number {
     const from = this.#changedFrom
     this.#changedFrom = Number.POSITIVE_INFINITY
@@ -123,7 +125,7 @@ export class MemoryLog implements LogView {
   }
 
   #truncate(from: LogIndex): void {
-    invariant(from > this.#compactedIndex, 'a discarded suffix must not reach into the truncated prefix')
+    invariant(from > this.#compactedIndex, 'the Raft log can only discard entries after its truncation point')
     this.#entries.length = Math.min(this.#entries.length, from - this.#compactedIndex - 1)
     this.#configurations = this.#configurations.filter((entry) => entry.index < from)
     this.#changedFrom = Math.min(this.#changedFrom, from)

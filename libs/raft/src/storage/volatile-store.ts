@@ -3,7 +3,7 @@ import type { Entry, HardState, LogIndex, RaftGroupId, Term } from '../core/type
 import type { GroupStorage, LogStore, LogWrite } from './log-store.js'
 import { MemoryLog } from './memory-log.js'
 
-/** One group's log in memory. */
+/** One Raft group's log, term and vote, kept in memory only. */
 export class VolatileLog implements GroupStorage {
   readonly id: RaftGroupId
   readonly uuid: Uint8Array
@@ -64,8 +64,8 @@ export class VolatileLog implements GroupStorage {
 }
 
 /**
- * Keeps logs in memory only. A group that uses it loses nothing while a majority of its nodes keeps running. A
- * restarted process has lost its log, and must not rejoin as the same node without recovery.
+ * Keeps Raft logs in memory only. A Raft group that uses this store loses nothing while a majority of its nodes keeps
+ * running. A restarted process has lost its log, and must not rejoin as the same node without recovery.
  */
 export class VolatileStore implements LogStore {
   readonly stalledMs: number = 0
@@ -90,7 +90,7 @@ export class VolatileStore implements LogStore {
 
   append(writes: readonly LogWrite[], done?: () => void): void {
     for (const write of writes) this.#known(write.group).write(write)
-    // Call back asynchronously, so that the caller's turn finishes first.
+    // Call back asynchronously, so that the caller finishes its current batch of work first.
     if (done !== undefined) this.#soon(done)
   }
 

@@ -36,7 +36,7 @@ export class ReplicatedDict<K extends Key, V> {
   }
 
   /**
-   * Removes a key, and returns its value. Returns `otherwise`, if given, for a missing key.
+   * Removes a key, and returns its value. For a missing key, returns the default value `otherwise`, if given.
    * @throws MissingError if the key is missing and there is no default
    */
   @replicated pop(key: K, ...otherwise: readonly [V?]): V {

@@ -3,7 +3,10 @@ import { ArgumentError } from './bounded.js'
 /** The allowed types of dictionary keys and set members: primitives, which are compared by value. */
 export type Key = string | number | bigint | boolean | null
 
-/** @throws ArgumentError */
+/**
+ * Returns a valid dictionary key or set member, with -0 normalised to 0.
+ * @throws ArgumentError if the key is NaN or does not have an allowed primitive type
+ */
 export function checkedKey(key: unknown): Key {
   if (key === null || typeof key === 'string' || typeof key === 'boolean' || typeof key === 'bigint')
     return key

@@ -15,7 +15,7 @@ export class ReplicatedList<T> {
     this.#items = [...items]
   }
 
-  /** @throws MissingError */
+  /** @throws MissingError if the index is out of range */
   @replicated set(index: number, item: T): void {
     this.#items[this.#position(index)] = item
   }
@@ -38,7 +38,7 @@ export class ReplicatedList<T> {
   }
 
   /**
-   * Removes the first equal item.
+   * Removes the first list item that equals `item`.
    * @throws MissingError
    */
   @replicated remove(item: T): void {
@@ -60,7 +60,7 @@ export class ReplicatedList<T> {
   }
 
   /**
-   * Returns the index of the first equal item.
+   * Returns the index of the first list item that equals `item`.
    * @throws MissingError
    */
   index(item: T): number {
@@ -73,7 +73,7 @@ export class ReplicatedList<T> {
     return this.#items.filter((candidate) => Object.is(candidate, item)).length
   }
 
-  /** @throws MissingError */
+  /** @throws MissingError if the index is out of range */
   get(index: number): T {
     return this.#items[this.#position(index)]!
   }

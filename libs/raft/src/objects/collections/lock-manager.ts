@@ -12,7 +12,10 @@ export interface LockManagerOptions {
   readonly onLost?: (names: readonly string[], error: Error | undefined) => void
 }
 
-/** Manages one owner's locks. It renews them while they are held, and reports them as lost if renewal is too late. */
+/**
+ * Manages one owner's distributed locks. It renews the locks while they are held, and reports them as lost if renewal
+ * is too late.
+ */
 export class LockManager {
   readonly owner: string
   readonly #table: Replicated<ReplicatedLockTable>
@@ -31,8 +34,8 @@ export class LockManager {
   }
 
   /**
-   * Tries to acquire a lock. If that takes more than half the lock's timeout, the lock is released and the attempt
-   * fails.
+   * Tries to acquire a distributed lock. If that takes more than half the lock's expiry time, the lock is released and
+   * the attempt fails.
    */
   async tryAcquire(name: string, options: CallOptions = {}): Promise<LockAnswer> {
     const askedMs = this.#clock.monotonic()
@@ -46,7 +49,10 @@ export class LockManager {
     return response
   }
 
-  /** Returns true if the lock was acquired or renewed within its timeout. This is a local check. */
+  /**
+   * Returns true if this owner acquired or renewed the lock recently enough that it has not expired. No other node is
+   * contacted.
+   */
   isAcquired(name: string): boolean {
     const renewedMs = this.#held.get(name)
     return renewedMs !== undefined && this.#clock.monotonic() - renewedMs < this.#table.local.autoUnlockMs
@@ -57,7 +63,7 @@ export class LockManager {
     return this.#table.with(options).release(name, this.owner)
   }
 
-  /** Stops renewing. The locks that are still held expire after their timeout. */
+  /** Stops renewing this owner's locks. The locks that are still held expire after their timeout. */
   destroy(): void {
     this.#stop()
     this.#held.clear()

@@ -5,8 +5,8 @@ import { ArgumentError, checkRoom, ITEMS_MAX, itemsOf, partsOf } from './bounded
 export interface LockAnswer {
   readonly acquired: boolean
   /**
-   * Increases with every acquisition of any lock. The protected resource should reject a request whose token is lower
-   * than one it has seen, so that a paused former owner cannot do harm.
+   * A number that increases with every acquisition of any lock. The protected resource should reject a request whose
+   * token is lower than one it has seen, so that a paused former owner cannot do harm.
    */
   readonly fencingToken: number
 }
@@ -18,15 +18,15 @@ interface Lock {
 }
 
 /**
- * Replicated locks that expire unless their owner renews them. Expiry uses the leader's timestamp on each call, so all
- * nodes agree on the owner of each lock, regardless of the owners' clocks.
+ * Replicated locks that expire unless their owner renews them. Expiry uses the Raft leader's timestamp on each call, so
+ * all nodes agree on the owner of each lock, regardless of the owners' clocks.
  */
 export class ReplicatedLockTable {
   #locks = new Map<string, Lock>()
   #lastToken = 0
   readonly #autoUnlockMs: number
 
-  /** @param autoUnlockMs time after which a lock expires unless it is renewed, by the leader's clock */
+  /** @param autoUnlockMs time after which a lock expires unless it is renewed, by the Raft leader's clock */
   constructor(autoUnlockMs: number) {
     if (!(autoUnlockMs > 0)) throw new ArgumentError('autoUnlockMs must be positive')
     this.#autoUnlockMs = autoUnlockMs
@@ -71,7 +71,10 @@ export class ReplicatedLockTable {
     return true
   }
 
-  /** Returns true if the owner holds the lock at leader time `timeMs`. Without a time, expiry is not checked. */
+  /**
+   * Returns true if the owner holds the lock at `timeMs` on the Raft leader's clock. Without a time, expiry is not
+   * checked.
+   */
   isHeld(name: string, owner: string, timeMs = 0): boolean {
     const lock = this.#locks.get(name)
     return lock?.owner === owner && timeMs < lock.untilMs

@@ -16,7 +16,7 @@ export class ReplicatedSet<T extends Key> {
     this.#members = new Set(members.map(checkedKey))
   }
 
-  /** Adds a member. Returns false if it was already in the set. */
+  /** Adds an element to the set. Returns false if it was already in the set. */
   @replicated add(member: T): boolean {
     if (this.#members.has(checkedKey(member))) return false
     checkRoom(this.#members.size, 1, this.#itemsMax)
@@ -24,19 +24,19 @@ export class ReplicatedSet<T extends Key> {
     return true
   }
 
-  /** @throws MissingError */
+  /** @throws MissingError if the element is not in the set */
   @replicated remove(member: T): void {
     if (!this.#members.delete(checkedKey(member))) throw new MissingError('the set has no such member')
   }
 
-  /** Removes a member. Returns false if it was not in the set. */
+  /** Removes an element from the set. Returns false if it was not in the set. */
   @replicated discard(member: T): boolean {
     return this.#members.delete(checkedKey(member))
   }
 
   /**
-   * Removes and returns the oldest member.
-   * @throws MissingError
+   * Removes and returns the element that was added to the set first.
+   * @throws MissingError if the set is empty
    */
   @replicated pop(): T {
     for (const member of this.#members) {

@@ -39,7 +39,10 @@ export class AccessControl {
     return this.isOnBySettings || this.#parts.metadata.state.hasAccessKeys
   }
 
-  /** Like `isOn`, but `undefined` until this process has received the metadata. */
+  /**
+   * Whether requests need an access key, or `undefined` if that is unknown until this process receives the cluster
+   * metadata.
+   */
   get requiresKey(): boolean | undefined {
     if (this.isOn) return true
     return this.#parts.metadata.state.clusterId === '' ? undefined : false

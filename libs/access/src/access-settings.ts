@@ -4,7 +4,7 @@ import { hashOfKey } from './key-text.js'
 import { KeyFileError } from './token-keys.js'
 import { TokenVerifier } from './token-verifier.js'
 
-/** The access control settings of a manager. */
+/** The access control settings of a read manager or write manager. */
 export interface AccessSettings {
   /** Hash of the admin key, which allows everything. Absent if no admin key is configured. */
   readonly adminKeyHash: string | undefined

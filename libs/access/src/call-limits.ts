@@ -18,7 +18,8 @@ interface Bucket {
 }
 
 /**
- * At this number of buckets, all are discarded. That loses little, because the bucket of an idle key is full anyway.
+ * The maximum number of rate limit buckets. When it is reached, all buckets are discarded. That loses little, because
+ * the bucket of an idle access key is full anyway.
  */
 const BUCKETS_MAX = 10_000
 
@@ -36,7 +37,10 @@ export class CallLimits {
     this.#clock = clock
   }
 
-  /** @param managerCount the number of managers that share this kind of request, including this one */
+  /**
+   * Divides the sustained rate of each access key evenly among the read managers or write managers.
+   * @param managerCount the number of managers that serve this kind of request, including this one
+   */
   shareAmong(managerCount: number): void {
     this.#managerCount = Math.max(1, managerCount)
   }

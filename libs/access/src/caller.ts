@@ -6,7 +6,7 @@ export interface Caller {
   /** The caller's name in the audit trail and in errors, such as `key 3fa9c1d20b7e`. */
   readonly name: string
   readonly grants: Grants
-  /** The access key in the metadata. Absent for a token and for the admin key. */
+  /** The caller's access key, as stored in the cluster metadata. Absent for a JSON Web Token and for the admin key. */
   readonly key?: AccessKey
   /** Expiry time in milliseconds since the epoch. Absent if the credential does not expire. */
   readonly expiresAt?: number

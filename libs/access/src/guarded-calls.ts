@@ -19,7 +19,10 @@ export function callerOf({ raw }: Pick<FastifyRequest, 'raw'>): Caller | undefin
   return callers.get(raw)
 }
 
-/** Names the author of a change in the audit trail: the request id, which logs and the response have too, and the access key. */
+/**
+ * Describes the author of a change for the audit trail: the caller's access key, if any, and the request id, which also
+ * appears in the logs and in the response.
+ */
 export function askerOf(request: Pick<FastifyRequest, 'headers' | 'raw'>): string {
   const call = `request ${readCallFacts(request.headers).requestId ?? randomBytes(16).toString('hex')}`
   const caller = callerOf(request)
@@ -27,8 +30,8 @@ export function askerOf(request: Pick<FastifyRequest, 'headers' | 'raw'>): strin
 }
 
 /**
- * These paths do not count towards rate limits. Load balancers request them with a client's key, for requests that they
- * serve themselves.
+ * The paths that do not count towards rate limits. A load balancer requests them from the managers with a client's
+ * access key, to build its own response to that client.
  */
 const UNCOUNTED: ReadonlySet<string | undefined> = new Set(['/clock', '/broker-clocks'])
 
@@ -65,10 +68,11 @@ function needsOf({ method, routeOptions }: FastifyRequest): ReturnType<typeof ne
 }
 
 /**
- * Authenticates a relayed request and applies the rate limit of its key, before its body is parsed.
- * @param responseHeaders receives alternating names and values of headers to add to the response, whether it succeeds or
- * fails
- * @returns the scope check, which needs the parsed fields
+ * Authenticates a request that a load balancer relayed, and applies the rate limit of its access key, before its body
+ * is parsed.
+ * @param responseHeaders receives alternating names and values of headers to add to the response, whether it succeeds
+ * or fails
+ * @returns a function that checks the key's scopes against the parsed fields of the request
  */
 export function admitRelayedCall(
   access: AccessControl,

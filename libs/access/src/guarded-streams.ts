@@ -4,7 +4,10 @@ import type { Caller } from './caller.js'
 
 const LOOK_MS = 1000
 
-/** Closes the connection of a stream when its key expires or is revoked. */
+/**
+ * Closes the connection of a message stream (server-sent events or WebSocket) when its access key expires or is
+ * revoked.
+ */
 export class GuardedStreams {
   readonly #access: Pick<AccessControl, 'isValid'>
   readonly #open = new Map<Socket, Caller>()
@@ -16,7 +19,10 @@ export class GuardedStreams {
     this.#timer.unref()
   }
 
-  /** @param caller `undefined` without access control */
+  /**
+   * Watches the connection of a stream, and closes it once the caller's access key is no longer valid.
+   * @param caller `undefined` without access control
+   */
   add(connection: Socket, caller: Caller | undefined): void {
     if (caller === undefined) return
     this.#open.set(connection, caller)

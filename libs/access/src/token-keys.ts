@@ -17,7 +17,10 @@ export interface TokenKeys {
   readonly algorithms: string[]
 }
 
-/** A key file cannot be used. The message says why, and quotes nothing of the file. */
+/**
+ * The file with the keys that verify JSON Web Tokens cannot be used. The message says why, and quotes nothing from the
+ * file.
+ */
 export class KeyFileError extends Error {
   override readonly name = 'KeyFileError'
 }
@@ -83,7 +86,10 @@ function keysOfJson(json: object): TokenKeys {
   return { getKey, algorithms: ['RS256', 'ES256'] }
 }
 
-/** Accepts text around the blocks, indentation, and line breaks that became spaces or `\n`. */
+/**
+ * Parses a public key or certificate in PEM format. Tolerates text around the PEM blocks, indentation, and line breaks
+ * that became spaces or `\n`.
+ */
 function keyOfPem(text: string): KeyObject | undefined {
   const blocks = [...text.matchAll(PEM_BLOCK)].map(([, label = '', body = '']) => {
     const base64 = body.replace(/\\[nr]|[\\\s]/g, '').replace(/.{64}(?=.)/g, '$&\n')
@@ -126,7 +132,9 @@ function secretKeys(secret: Buffer, length: number): TokenKeys {
   return { getKey: () => key, algorithms: ['HS256'] }
 }
 
-/** Parsers throw for content of another format, and their messages may quote it. */
+/**
+ * Runs a key parser, and returns undefined if it throws. The error is dropped, because its message may quote a secret.
+ */
 function attempt<T>(parse: () => T): T | undefined {
   try {
     return parse()

@@ -12,7 +12,7 @@ export class TokenVerifier {
 
   /**
    * @param keyFile the content of a file with a secret, a public key or a JWKS
-   * @throws KeyFileError when it is none of these
+   * @throws KeyFileError when the file contains no usable secret or key
    */
   constructor(keyFile: string | Buffer, audience: string) {
     this.#keys = parseTokenKeys(Buffer.from(keyFile))

@@ -90,7 +90,7 @@ export interface ErrorDetails {
   readonly outcome: 'no' | 'unknown'
   readonly retryAfterMs?: number | undefined
   readonly response?: Readonly<Record<string, unknown>> | undefined
-  /** The name of `response` in earlier releases. */
+  /** The name that the `response` property had in earlier releases. */
   readonly answer?: Readonly<Record<string, unknown>> | undefined
   readonly cause?: unknown
 }
@@ -101,7 +101,8 @@ export class SluiceError extends Error {
   /** Identifies the kind of failure. */
   readonly code: ErrorCode
   /**
-   * Whether the same request may succeed later. The library has already retried it until `timeoutMs`, if that was safe.
+   * Whether the same request may succeed later. The library has already retried it until `timeoutMs` expired, if
+   * retrying was safe.
    */
   readonly retriable: boolean
   /** Whether the request took effect. `no`: nothing was changed. `unknown`: it may have taken effect. */
@@ -110,7 +111,7 @@ export class SluiceError extends Error {
   readonly retryAfterMs: number
   /** The body of the cluster's error response, or an empty object if there was no response. */
   readonly response: Readonly<Record<string, unknown>>
-  /** The name of `response` in earlier releases. */
+  /** The name that the `response` property had in earlier releases. It holds the same error response body. */
   declare readonly answer: Readonly<Record<string, unknown>>
 
   constructor(code: ErrorCode, message: string, details: ErrorDetails) {

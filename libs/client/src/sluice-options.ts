@@ -48,7 +48,10 @@ export interface SluiceOptions {
   readonly onRetry?: ((error: SluiceError) => void) | undefined
 }
 
-/** The cluster recognizes a retried request for ten minutes. */
+/**
+ * The largest allowed `timeoutMs`. It stays well below the ten minutes for which the cluster deduplicates a retried
+ * request.
+ */
 const TIMEOUT_MS_MAX = 300_000
 const CLOCK_OFFSET_MS_MAX = 86_400_000
 
@@ -91,7 +94,7 @@ export function checkSluiceOptions(options: SluiceOptions): SluiceOptions {
   return Object.fromEntries(Object.keys(CHECKS).map((name) => [name, given[name] ?? undefined]))
 }
 
-/** The message leaves out the value, which is a secret. */
+/** Validates the access key option. The error message omits the value, which is a secret. */
 function checkAccessKey(value: unknown, name: string): void {
   if (typeof value !== 'string' || !/^[ -~]*$/.test(value.trim()))
     throw new TypeError(`${name} must be an access key: a string of printable ASCII characters on one line.`)

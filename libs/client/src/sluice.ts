@@ -124,7 +124,10 @@ export class Sluice {
     return work(this.#openConsumers(), topic, ...optionsAndHandler(given))
   }
 
-  /** Like `work`, but the handler receives up to `batchSize` messages, and may return a result for each. */
+  /**
+   * Starts a worker that calls a handler with batches of up to `batchSize` messages. The handler may return a result
+   * for each message. Retries and shutdown are the same as for `work`.
+   */
   workBatch(topic: string, ...given: WorkArguments<BatchOptions, BatchHandler>): Promise<void> {
     return workBatch(this.#openConsumers(), topic, ...optionsAndHandler(given))
   }
@@ -171,8 +174,9 @@ export class Sluice {
   }
 
   /**
-   * Shuts down gracefully: stops fetching, releases prefetched messages, waits for running handlers and loop bodies, which may
-   * still publish, and flushes. A handler must not await it without a `timeoutMs`, because it would wait for itself.
+   * Shuts down gracefully: stops fetching, releases prefetched messages, waits for running handlers and loop bodies,
+   * which may still publish, and flushes the publish queue. A handler must not await `close()` without a `timeoutMs`,
+   * because it would wait for itself.
    */
   async close(options: CloseOptions = {}): Promise<void> {
     await this.#consumers.close(closeTimeoutOf(options))

@@ -11,7 +11,7 @@ import { type StandardSchema, validate } from './standard-schema.js'
 
 /** A message whose value has been validated against the schema of its topic. */
 export interface TypedMessage<Value> extends Message {
-  /** The output of the schema for the message's JSON. */
+  /** The message's value, parsed as JSON and then validated and transformed by the topic's schema. */
   readonly value: Value
 }
 
@@ -28,15 +28,23 @@ export interface TypedSubscribeOptions extends SubscribeOptions {
 export interface Topic<Input, Output = Input> {
   /** The name of the topic. */
   readonly name: string
-  /** Like `sluice.publish`, but validates the value first. */
+  /** Validates a value against the topic's schema, and publishes it as JSON. */
   publish(value: Input, options?: PublishOptions): Promise<Published>
-  /** Like `sluice.publishAll`, but validates each value first. */
+  /** Publishes an iterable of messages with backpressure, and validates each value against the topic's schema first. */
   publishAll(messages: Messages<Input>): Promise<number>
-  /** Like `sluice.subscribe`, but each message has a `value`, which is the output of the schema. */
+  /**
+   * Returns an async iterator over the topic's messages. Each has a `value`, which is the output of the topic's schema.
+   */
   subscribe(options?: TypedSubscribeOptions): AsyncGenerator<TypedMessage<Output>, void, undefined>
-  /** Like `sluice.work`. A message that does not match the schema fails as if its handler had thrown. */
+  /**
+   * Starts a worker that calls a handler for every message. A message that does not match the topic's schema fails as
+   * if its handler had thrown.
+   */
   work(...given: WorkArguments<WorkOptions, Handler<TypedMessage<Output>>>): Promise<void>
-  /** Like `sluice.workBatch`. A message that does not match the schema fails, and is left out of the batch. */
+  /**
+   * Starts a worker that calls a handler with batches of messages. A message that does not match the topic's schema
+   * fails, and is left out of the batch.
+   */
   workBatch(...given: WorkArguments<BatchOptions, BatchHandler<TypedMessage<Output>>>): Promise<void>
 }
 

@@ -7,9 +7,12 @@ export interface OptionNames {
   readonly hints: Readonly<Record<string, string>>
 }
 
-/** A program that passes arbitrary objects as options must not fill memory or the terminal. */
+/**
+ * The maximum number of distinct option warnings, so that a program that passes arbitrary objects as options cannot
+ * fill memory or the terminal.
+ */
 const WARNINGS_MAX = 100
-/** A name with more typos than this gets no suggestion. */
+/** The maximum edit distance at which a known option is suggested for a misspelt option name. */
 const TYPOS_MAX = 2
 
 const warned = new Set<string>()

@@ -15,7 +15,10 @@ const IDEMPOTENCY_KEY = {
   schema: { type: 'string', minLength: 1, maxLength: 200 },
 }
 
-/** Every response to a key with a rate limit has the first two headers. */
+/**
+ * The OpenAPI description of a 429 response. Every response to an access key with a rate limit has the
+ * `RateLimit-Policy` and `RateLimit` headers, not only this one.
+ */
 const RATE_LIMITED = {
   description: 'RATE_LIMITED: the clients of this access key have exceeded its rate limit',
   headers: {
@@ -106,7 +109,10 @@ function operationObject(operation: Operation): object {
   }
 }
 
-/** A query parameter is never marked as required, because most operations also accept it in a body or under an alias. */
+/**
+ * Builds the OpenAPI parameters for an operation's query or path fields. A query parameter is never marked as required,
+ * because most operations also accept it in a body or under an alias.
+ */
 function parameters(
   place: 'query' | 'path',
   fields: Fields = {},

@@ -82,7 +82,11 @@ export interface FailureBody {
   readonly leaderId?: number
 }
 
-/** @param component the responding component, which is reported unless the error names another one */
+/**
+ * Builds the JSON body of an error response.
+ * @param component the kind of process that responds. It is reported as the source of the error, unless the error names
+ * another one.
+ */
 export function errorBody(error: BrokerError, component: Component): FailureBody {
   return {
     status: 'failure',

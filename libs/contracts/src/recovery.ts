@@ -7,15 +7,18 @@ import { BrokerError } from '@sluice/domain'
  */
 export const RECOVERY_FORMAT = 1
 
-/** Maximum number of Raft groups in one request, and of partitions in one metadata command. */
+/**
+ * Maximum number of Raft groups in one forced recovery request, and of partitions in one metadata command that records
+ * the recovery.
+ */
 export const RECOVERY_GROUPS_MAX = 100
 
 /** A replica of a Raft group, as its broker sees it. */
 export interface GroupView {
   readonly group_id: number
-  /** `metadata`, or the partition's name. */
+  /** The name of the Raft group: `metadata`, or the name of its partition. */
   readonly name: string
-  /** The id of the leader as far as this broker knows, or 0 if there is none. */
+  /** The broker id of the Raft group's leader as far as this broker knows, or 0 if there is none. */
   readonly leader: number
   /** How long the Raft group has had no leader, in milliseconds. 0 while it has one. */
   readonly leaderless_ms: number
@@ -26,20 +29,26 @@ export interface GroupView {
    * before version 0.2.
    */
   readonly unsettled?: string | null
-  /** The Raft group is in the broker's log, but not yet in its copy of the metadata. */
+  /** True if the Raft group is in the broker's write-ahead log, but not yet in its copy of the cluster metadata. */
   readonly is_unnamed?: boolean
   readonly term: number
-  /** The highest log index that this replica knows to be committed. */
+  /** The highest Raft log index that this replica knows to be committed. */
   readonly commit: number
   readonly last_index: number
-  /** The terms of the log entries from `commit` onwards. */
+  /**
+   * The Raft terms of the replica's log entries from the commit index onwards, as pairs of a first log index and a
+   * term.
+   */
   readonly tail: readonly (readonly [from: number, term: number])[]
   readonly voters: readonly number[]
   readonly voters_outgoing: readonly number[]
   readonly learners: readonly number[]
-  /** Id of the replica move that the configuration belongs to. */
+  /** The id of the replica move that produced the Raft group's current membership configuration. */
   readonly move_id: number
-  /** The offset after the last message that this replica knows to be committed. Null for the metadata. */
+  /**
+   * The offset after the last message that this replica knows to be committed. Null for the metadata Raft group, which
+   * has no messages.
+   */
   readonly end: number | null
   /** Timestamp of the replica's newest message in milliseconds since the epoch, or null if it has none. */
   readonly newest_at: number | null
@@ -59,7 +68,8 @@ export interface RecoveryView {
   readonly broker_id: number
   readonly node_uuid: string
   /**
-   * How long a Raft group must be leaderless, and a lost broker silent, before a recovery is allowed. In milliseconds.
+   * How long a Raft group must be leaderless, and a lost broker unreachable, before a forced recovery is allowed, in
+   * milliseconds.
    */
   readonly quiet_ms: number
   /**
@@ -79,7 +89,10 @@ export interface RecoveryView {
   readonly recoveries: readonly string[]
 }
 
-/** The forced configuration of one Raft group. It is sent to the broker whose log the other replicas will adopt. */
+/**
+ * The membership that a forced recovery imposes on one Raft group. It is sent to the broker whose Raft log the other
+ * replicas will adopt.
+ */
 export interface GroupOrder {
   readonly group_id: number
   readonly name: string
@@ -90,7 +103,10 @@ export interface GroupOrder {
   readonly last_term: number
 }
 
-/** `POST /recovery/groups` */
+/**
+ * The body of `POST /recovery/groups`, which forces a new membership on Raft groups that have permanently lost their
+ * quorum.
+ */
 export interface ForceRequest {
   readonly format: number
   readonly plan_id: string
@@ -102,8 +118,8 @@ export interface ForceRequest {
 }
 
 /**
- * `done`: this request or an earlier one applied the order. `wait`: the broker's copy of the metadata does not reflect
- * it yet.
+ * The result of forcing a new membership on one Raft group. `done`: this request or an earlier one applied it. `wait`:
+ * the broker's copy of the cluster metadata does not reflect it yet. `refused`: the broker rejected it.
  */
 export type ForceOutcome = 'done' | 'wait' | 'refused'
 
@@ -115,7 +131,10 @@ export interface ForceResponse {
   }[]
 }
 
-/** `POST /recovery/record`, at the broker that leads the metadata. */
+/**
+ * The body of `POST /recovery/record`, which records one step of a forced recovery in the cluster metadata. It is sent
+ * to the leader of the metadata Raft group.
+ */
 export interface RecordRequest {
   readonly format: number
   readonly plan_id: string

@@ -10,7 +10,10 @@ export interface Bounds {
  * field of their models.
  */
 export class RequestFields {
-  /** Most lookups are for absent names, which are much faster in a map than in an object. */
+  /**
+   * The request's fields by name. Most lookups are for absent fields, and those lookups are much faster in a map than
+   * in an object.
+   */
   readonly #fields = new Map<string, unknown>()
 
   /** @throws BrokerError INVALID_REQUEST if `body` is not an object, or has a field that is not in `allowed` */
@@ -28,7 +31,10 @@ export class RequestFields {
     }
   }
 
-  /** Returns the first spelling that is present and its value, or the first spelling if none is present. */
+  /**
+   * Looks up a field that has several accepted names. Returns the first name that the request contains and its value,
+   * or the first name and `undefined` if it contains none.
+   */
   pick(spellings: readonly string[]): { readonly field: string; readonly value: unknown } {
     for (const field of spellings) {
       const value = this.value(field)
@@ -41,7 +47,7 @@ export class RequestFields {
     return this.#fields.get(field) ?? undefined
   }
 
-  /** Tells `null` from an absent field, for the settings that `null` resets. */
+  /** Returns whether the request set a field to `null` explicitly, which resets some settings to their defaults. */
   isNull(field: string): boolean {
     return this.#fields.get(field) === null
   }
@@ -56,7 +62,7 @@ export class RequestFields {
     return value === undefined ? undefined : toInteger(value, field, bounds)
   }
 
-  /** Returns false for an absent field. */
+  /** Reads a boolean field. An absent field is false. */
   boolean(field: string): boolean {
     return toBoolean(this.value(field) ?? false, field)
   }
@@ -75,7 +81,7 @@ export const TOPIC_SPELLINGS = ['topic_name', 'topic'] as const
 /** Every field that can name a topic in any request. Only `POST /topics` accepts `name`. */
 export const TOPIC_SPELLINGS_ALL = [...TOPIC_SPELLINGS, 'name'] as const
 
-/** Accepts a number or a string of digits. */
+/** Parses an integer field within the given bounds, from a number or a string of digits. */
 export function toInteger(value: unknown, field: string, { min, max }: Bounds): number {
   const number = typeof value === 'string' && /^-?[0-9]{1,16}$/.test(value) ? Number(value) : value
   if (typeof number !== 'number' || !Number.isSafeInteger(number) || number < min || number > max)

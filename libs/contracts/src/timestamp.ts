@@ -1,7 +1,7 @@
 import { BrokerError } from '@sluice/domain'
 import { shown } from './request-fields.js'
 
-/** The end of the year 9999. */
+/** The largest accepted timestamp: the end of the year 9999, in milliseconds since the epoch. */
 export const TIMESTAMP_MAX = 253_402_300_799_999
 
 /**
@@ -25,7 +25,10 @@ export function toTimestamp(value: unknown, field: string): number {
   return ms
 }
 
-/** Returns NaN if the string is not a valid time. */
+/**
+ * Parses a string of digits or an ISO 8601 time to milliseconds since the epoch. Returns NaN if the string is not a
+ * valid time.
+ */
 function parsed(text: string): number {
   if (/^\d{1,15}$/.test(text)) return Number(text)
   const match = TIME.exec(text)

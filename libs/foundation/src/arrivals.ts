@@ -1,10 +1,10 @@
-/** The callers from the current turn of the event loop. */
+/** The promise resolvers of the `arrivalsSeen` calls in the current event loop iteration. */
 let asking: (() => void)[] = []
 
 /**
  * Resolves once the event loop has processed all I/O that had arrived before the call. After a stall, a process reads a
- * connection's requests one turn before it sees that the client has disconnected, and this waits for that turn. All
- * callers in one turn share the same wait.
+ * connection's requests one event loop iteration before it sees that the client has disconnected, and this function
+ * waits for that iteration. All calls in one iteration share the same wait.
  */
 export function arrivalsSeen(): Promise<void> {
   return new Promise((resolve) => {

@@ -4,7 +4,10 @@ interface Backoff {
   readonly maxMs: number
 }
 
-/** More doublings than this would exceed any delay of a timer. */
+/**
+ * The maximum number of times that a backoff delay is doubled. More would exceed the longest delay that a timer
+ * supports.
+ */
 const DOUBLINGS_MAX = 31
 
 /**

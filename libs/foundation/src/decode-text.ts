@@ -12,7 +12,10 @@ export function hasByteOrderMark([first, second, third]: Uint8Array): boolean {
   return isUtf16 || (first === 0xef && second === 0xbb && third === 0xbf)
 }
 
-/** UTF-16 without a byte-order mark is recognised by the zero byte in its first character. */
+/**
+ * Detects the encoding of a text file from its first two bytes. UTF-16 without a byte-order mark is recognised by the
+ * zero byte in its first character.
+ */
 function encodingOf([first, second]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
   if (first === undefined || second === undefined) return 'utf-8'
   if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le'

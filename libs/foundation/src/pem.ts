@@ -4,12 +4,12 @@ import { messageOf } from './errors.js'
 const CERTIFICATE_BEGIN = /(?=-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----)/
 
 /**
- * Parses every certificate of a PEM text. Node's TLS does not check this: it skips what it cannot parse, and trusts the public
- * roots in place of an empty CA.
+ * Parses and validates every certificate in a PEM string. Node's TLS module does not validate them: it skips what it
+ * cannot parse, and trusts the public root CAs if the CA file is empty.
  *
  * @param name what the error calls the text, such as its path
  * @returns at least one certificate
- * @throws Error when there is none, or one is damaged or cut off
+ * @throws Error when there is no certificate, or one is damaged or truncated
  */
 export function parseCertificates(pem: string, name: string): readonly X509Certificate[] {
   const blocks = `\n${pem}`.split(CERTIFICATE_BEGIN).slice(1)
@@ -24,10 +24,11 @@ export function parseCertificates(pem: string, name: string): readonly X509Certi
 }
 
 /**
- * Checks that a private key belongs to a certificate. Node's TLS accepts an empty key, and a key of another algorithm.
+ * Checks that a private key belongs to a certificate. Node's TLS module would accept an empty key, or a key of another
+ * algorithm.
  *
  * @param name what the error calls the key, such as its path
- * @throws Error when it does not
+ * @throws Error when the key cannot be parsed or does not match the certificate
  */
 export function checkPrivateKey(certificate: X509Certificate, pem: string, name: string): void {
   let matches: boolean

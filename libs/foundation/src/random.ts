@@ -1,12 +1,15 @@
 /** An injectable source of random numbers, so that a seed can reproduce a run. */
 export interface Random {
-  /** Uniform in [0, 1). */
+  /** Returns a uniformly distributed number in [0, 1). */
   next(): number
-  /** Uniform integer in [0, bound). */
+  /** Returns a uniformly distributed integer in [0, bound). */
   below(bound: number): number
 }
 
-/** xoshiro128** (Blackman and Vigna 2018), seeded through splitmix32: the same seed gives the same run. */
+/**
+ * A deterministic random number generator: the same seed gives the same sequence. It is xoshiro128** (Blackman and
+ * Vigna 2018), seeded through splitmix32.
+ */
 export class SeededRandom implements Random {
   #a: number
   #b: number

@@ -1,16 +1,21 @@
 import { type Clock, systemClock } from './clock.js'
 
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const
-/** Under npm, one Ctrl-C arrives twice: from the terminal and from npm. Signals this close together count as one. */
+/**
+ * Stop signals within this many milliseconds of the first count as one, because under npm one Ctrl-C arrives twice:
+ * from the terminal and from npm.
+ */
 const REPEAT_AFTER_MS = 500
 
 interface StopSignalOptions {
   /**
-   * What SIGHUP does. By default it kills the process. A process without a terminal should ignore it, because Node resets the
-   * disposition that `nohup` sets.
+   * Whether SIGHUP starts a graceful shutdown or is ignored. By default it kills the process. A process without a
+   * terminal should ignore it, because Node undoes the effect of `nohup`.
    */
   readonly onHangUp?: 'stop' | 'ignore'
-  /** Called for each repeated signal. Without it, the default action returns, so a repeated signal kills the process. */
+  /**
+   * Called for each further stop signal during the shutdown. Without this callback, a second signal kills the process.
+   */
   readonly onRepeat?: () => void
   readonly clock?: Clock
 }

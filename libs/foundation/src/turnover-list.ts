@@ -1,6 +1,6 @@
 /**
- * An unordered collection for thousands of short-lived objects, such as waiting callers. A `Set` would keep them in
- * memory after their removal: see `TurnoverMap`.
+ * An unordered collection for thousands of short-lived objects, such as waiting callers. With a `Set`, V8 would keep
+ * removed objects in memory until the next full garbage collection, as `TurnoverMap` explains.
  */
 export class TurnoverList<T extends object> {
   readonly #items: (T | undefined)[] = []

@@ -14,11 +14,14 @@ export interface BrowserGuardOptions {
 }
 
 /**
- * Names that no DNS server can point elsewhere. `0.0.0.0` reaches loopback too, but browsers send it no `Sec-Fetch`
- * headers.
+ * Matches the loopback host names, which no DNS server can point elsewhere. `0.0.0.0` reaches loopback too, but is
+ * excluded because browsers send no `Sec-Fetch` headers to it.
  */
 const LOOPBACK_NAME = /^(?:(?:.+\.)?localhost|127(?:\.\d+){3}|\[::1\])$/
-/** Routes that another site may link to. They change nothing. */
+/**
+ * Matches the routes that another website may link to: the console, the documentation and the OpenAPI document. They
+ * change nothing.
+ */
 const PAGE = /^\/(?:openapi\.json|(?:console|docs)\/?)?$/
 /** Routes on which a GET consumes messages. */
 const CONSUMING: ReadonlySet<string | undefined> = new Set(['/consumer/consume', '/consumer/stream'])
@@ -33,12 +36,12 @@ const PREFLIGHT_MAX_AGE_SECONDS = 600
 export class BrowserGuard {
   readonly #origins: ReadonlySet<string | undefined>
   /**
-   * The host names accepted in addition to loopback names. Undefined accepts all: the process listens on a public
-   * address.
+   * The `Host` names that are accepted in addition to loopback names. Undefined if the process listens on a public
+   * address, where every name is accepted.
    */
   readonly #hostNames: ReadonlySet<string | undefined> | undefined
   readonly #isProtected: BrowserGuardOptions['isProtected']
-  /** Nearly every request has the same `Host` as the previous one, which saves parsing it. */
+  /** The last `Host` header that was accepted. Nearly every request has the same one, so caching it avoids parsing. */
   #lastListedHost: string | undefined
 
   private constructor({ settings, hosts, isProtected }: BrowserGuardOptions, isOnLoopback: boolean) {
@@ -52,7 +55,10 @@ export class BrowserGuard {
     return new BrowserGuard(options, !(await isPublicHost(options.hosts[0])))
   }
 
-  /** Checks every request that the framework routes, and serves CORS. Call it before adding other access checks. */
+  /**
+   * Adds the origin and host checks, and CORS handling, to every Fastify route. Call it before adding other access
+   * checks.
+   */
   attach(app: FastifyInstance): void {
     app.addHook('onRequest', (request, reply, done) => {
       const { method, headers } = request
@@ -72,12 +78,16 @@ export class BrowserGuard {
     })
   }
 
-  /** True for a request that is allowed on every route and needs no CORS headers, so that it may bypass the framework. */
+  /**
+   * True for a request whose origin and host are allowed on every route and that needs no CORS headers, so that it may
+   * take the fast path that bypasses Fastify.
+   */
   isPlain(headers: IncomingHttpHeaders): boolean {
     return headers.origin === undefined && sourceOf(headers) === 'own' && this.#acceptsHost(headers.host)
   }
 
   /**
+   * Rejects a request whose `Host` header or browser origin is not allowed.
    * @param route the registered route pattern, or undefined if no route matches
    * @throws BrokerError HOST_NOT_ALLOWED, ORIGIN_NOT_ALLOWED; NOT_READY while it is unknown whether access control is
    * on
@@ -89,7 +99,10 @@ export class BrowserGuard {
       throw originError(origin)
   }
 
-  /** A page behind a proxy that rewrites `Host` names its origin only in `Referer` when it sends a GET. */
+  /**
+   * True if a request has no `Origin` header and its `Referer` is an allowed origin. A page behind a proxy that
+   * rewrites `Host` sends its GET requests that way.
+   */
   #isReferredByAllowed({ origin, referer }: IncomingHttpHeaders): boolean {
     if (origin !== undefined || referer === undefined || !URL.canParse(referer)) return false
     return this.#origins.has(new URL(referer).origin)
@@ -122,7 +135,10 @@ export class BrowserGuard {
   }
 }
 
-/** True for a request that needs no allowed origin. */
+/**
+ * True for a request that is accepted even though its origin is not in `SLUICE_ALLOWED_ORIGINS`, because it is not
+ * cross-origin or cannot do harm.
+ */
 function isSafe(
   { method, headers }: Pick<IncomingMessage, 'method' | 'headers'>,
   route: string | undefined,
@@ -145,7 +161,10 @@ function originError(origin: string | undefined): BrokerError {
   return new BrokerError('ORIGIN_NOT_ALLOWED', message, { field: 'Origin', outcome: 'no' })
 }
 
-/** Credentials are never allowed: a page sends its key in `Authorization` itself. */
+/**
+ * Builds the headers of a CORS preflight response. They never allow browser credentials: a page sends its access key in
+ * `Authorization` itself.
+ */
 function preflightHeaders(headers: IncomingHttpHeaders): Record<string, string | number> {
   return {
     'access-control-allow-methods': 'GET, POST, PATCH, DELETE',

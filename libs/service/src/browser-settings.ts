@@ -5,7 +5,7 @@ import type { EnvReader } from './env-reader.js'
 export interface BrowserSettings {
   /** `SLUICE_ALLOWED_ORIGINS`, spelt as browsers send them in `Origin`. */
   readonly allowedOrigins: readonly string[]
-  /** `SLUICE_ALLOWED_HOSTS`, spelt as `hostNameOf` returns them. */
+  /** The host names in `SLUICE_ALLOWED_HOSTS`, in lower case and without a port or final dot. */
   readonly allowedHosts: readonly string[]
 }
 

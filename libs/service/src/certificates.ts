@@ -26,7 +26,7 @@ interface LoadedCertificate {
   readonly authorities: readonly X509Certificate[] | undefined
 }
 
-/** How often the files are checked for changes, in milliseconds. */
+/** How often the TLS certificate files are checked for changes, in milliseconds. */
 const LOOK_MS = 60_000
 
 /** The TLS certificate of this process. It is reloaded when its files change, so a renewal needs no restart. */
@@ -61,7 +61,7 @@ export class Certificates implements RpcTls {
     this.#listeners.push(listener)
   }
 
-  /** Starts polling the files for changes. Returns a function that stops the polling. */
+  /** Starts polling the TLS certificate files for changes. Returns a function that stops the polling. */
   watch(logger: Logger, everyMs = LOOK_MS): () => void {
     const reason = problemOf(this.#current)
     if (reason !== undefined)
@@ -71,7 +71,7 @@ export class Certificates implements RpcTls {
     return () => clearInterval(timer)
   }
 
-  /** Reloads the files. If they are invalid, it logs a warning and keeps the current certificate. */
+  /** Reloads the TLS certificate files. If they are invalid, it logs a warning and keeps the current certificate. */
   look(logger: Logger): void {
     try {
       const texts = readAll(this.#files)
@@ -97,7 +97,7 @@ export class Certificates implements RpcTls {
   }
 }
 
-/** The names of the settings for a certificate. */
+/** The names of the environment variables that hold the paths of a certificate, its key and the CA file. */
 interface CertificateSettings {
   readonly cert: string
   readonly key: string

@@ -7,7 +7,10 @@ import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Logger } from 'pino'
 
 export interface FailureParts {
-  /** The component named in error responses that do not name another one. */
+  /**
+   * The kind of process, such as `write-manager`, that error responses name as their source, unless the error names
+   * another one.
+   */
   readonly component: Component
   readonly logger: Logger
   readonly bodyLimitBytes: number
@@ -69,7 +72,10 @@ interface FrameworkError {
 export interface LoggedIds {
   /** The request id that the client sees in the response. */
   readonly requestId: string
-  /** The id that the brokers see, if it differs: see `CallIdentities` of the load balancer. */
+  /**
+   * The id under which brokers log the request, if it differs from the id that the client sees. The load balancer's
+   * `CallIdentities` assigns both.
+   */
   readonly callId?: string
 }
 
@@ -78,8 +84,8 @@ export function loggedIds(requestId: string, callId = requestId): LoggedIds {
 }
 
 /**
- * Converts any error into the BrokerError for the client. Fastify's errors are translated, and a bug's details are only
- * logged.
+ * Converts any error into the BrokerError that the client receives. Fastify's errors get matching codes. An unexpected
+ * error becomes INTERNAL, and its details are only logged.
  */
 export function toFailure(
   error: unknown,

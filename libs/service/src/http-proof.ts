@@ -7,7 +7,8 @@ import type { FastifyInstance, FastifyRequest } from 'fastify'
 /** The authentication scheme in the `www-authenticate` and `authorization` headers. */
 const SCHEME = 'Sluice'
 /**
- * The maximum number of issued, unused nonces. The oldest is evicted first, and its client has to request a new one.
+ * The maximum number of unused authentication nonces that a server remembers. The oldest is evicted first, and its
+ * client has to request a new one.
  */
 const NONCES_MAX = 10_000
 
@@ -52,7 +53,10 @@ export function requireProof(
   })
 }
 
-/** False when a server with these credentials serves every client. */
+/**
+ * Returns whether a server with these credentials requires clients to present the cluster secret or a cluster
+ * certificate.
+ */
 export function isProofRequired({ secrets, tls }: RpcCredentials): boolean {
   return !secrets.acceptsNone || (tls?.isMutual === true && !tls.takesPlain)
 }
@@ -71,7 +75,8 @@ function newNonce(nonces: Set<string>): string {
 export type HttpCall = Omit<RequestInit, 'headers'> & { readonly headers?: Readonly<Record<string, string>> }
 
 /**
- * A `fetch` between cluster processes. It uses TLS if the cluster does, and proves the cluster secret when challenged.
+ * Sends an HTTP request to another process of the cluster. It uses TLS if the cluster does, and responds to an
+ * authentication challenge with a proof that it knows the cluster secret.
  */
 export async function fetchWithProof(
   address: string,

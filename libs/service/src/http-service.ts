@@ -17,7 +17,10 @@ import { serveMetrics } from './metrics/serve-metrics.js'
 import type { Tracing } from './tracing/tracing.js'
 
 export interface HttpServiceOptions {
-  /** The component named in error responses that do not name another one. */
+  /**
+   * The kind of process, such as `write-manager`, that error responses name as their source, unless the error names
+   * another one.
+   */
   readonly component: Component
   readonly logger: Logger
   readonly bodyLimitBytes: number
@@ -32,7 +35,7 @@ export interface HttpServiceOptions {
 /** The timeout for receiving a complete request, in milliseconds. */
 const REQUEST_TIMEOUT_MS = 300_000
 
-/** Enough for any name in a path, even if every character is percent-encoded. */
+/** The maximum length of a URL path parameter. It fits any valid name, even if every character is percent-encoded. */
 const PATH_PARAMETER_CHARACTERS_MAX = 1000
 
 /**
@@ -110,7 +113,10 @@ function rejectUnknownRoutes(app: FastifyInstance, component: Component): void {
 }
 
 const REAP_MS = 20
-/** How long a newly connected client has to send its request during shutdown, and so to receive SHUTTING_DOWN. */
+/**
+ * How long a newly connected client has to send its request during shutdown, in milliseconds. It then receives
+ * SHUTTING_DOWN instead of a closed connection.
+ */
 const SILENT_GRACE_MS = 500
 
 /**
@@ -152,7 +158,10 @@ function rejectWhileClosing(app: FastifyInstance, component: Component): void {
   })
 }
 
-/** Routes that need no key take no fields either. Some clients send `{}` with every request. */
+/**
+ * The body size limit of the routes that need no access key, in bytes. They take no fields, but some clients send `{}`
+ * with every request.
+ */
 const OPEN_BODY_BYTES_MAX = 1024
 
 /** Accepts only JSON bodies. Invalid JSON is MALFORMED_JSON, and an empty body counts as absent. */

@@ -1,8 +1,11 @@
 import { BrokerError } from '@sluice/domain'
 
-/** No request of the API nests deeper than five levels. */
+/** The maximum nesting depth of a JSON request body. No valid API request nests deeper than five levels. */
 const DEPTH_MAX = 64
-/** Arrays and objects in one text. The largest produce request has about 20,000. */
+/**
+ * The maximum number of arrays and objects in one JSON request body. The largest valid produce request has about
+ * 20,000.
+ */
 const CONTAINERS_MAX = 100_000
 
 const QUOTE = 0x22
@@ -11,7 +14,10 @@ const ARRAY_START = 0x5b
 const ARRAY_END = 0x5d
 const OBJECT_START = 0x7b
 const OBJECT_END = 0x7d
-/** Matches up to the closing quote. The repetition is bounded because each one takes space on the matcher's stack. */
+/**
+ * Matches the content of a JSON string up to its closing quote, or up to 1000 escapes. The limit is needed because each
+ * escape takes space on the regular expression engine's stack.
+ */
 const STRING_CONTENT = /[^"\\]*(?:\\.[^"\\]*){0,1000}/sy
 
 /**

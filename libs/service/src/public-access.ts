@@ -23,14 +23,15 @@ export function readPublicAccess(reader: EnvReader): PublicAccess {
 }
 
 /**
- * How a cluster is protected. `guarded`: clients need keys. `older`: a version without keys created it. `open`: no
- * keys.
+ * The access control states of a cluster. `guarded`: clients need access keys. `open`: they do not. `older`: they do
+ * not, and the cluster was created by a version that had no access keys.
  */
 export const OPENNESS = ['guarded', 'older', 'open'] as const
 export type Openness = (typeof OPENNESS)[number]
 
 /**
- * A process may not listen on its configured address, because any client on that network could use it without a key.
+ * The error of a process that is not allowed to listen on its configured address, because any client on that network
+ * could use it without an access key.
  */
 export class PublicAccessError extends Error {
   override readonly name = 'PublicAccessError'
@@ -68,11 +69,12 @@ export async function openAddressProblem(
 }
 
 /**
- * Decides whether a stateless process may stay reachable from other machines. A cluster that was created by a version
- * without access keys keeps running, with a warning. Until it reaches a cluster, the process has nothing to expose.
+ * Decides whether a manager or load balancer that other machines can reach has to exit, because its cluster requires no
+ * access key. It keeps running, with a warning, if the cluster was created by a version without access keys. It also
+ * runs until it first reaches a cluster, because it has nothing to expose before that.
  *
  * @param problem the result of `openAddressProblem`
- * @param askCluster rejects only when the process stops
+ * @param askCluster returns the cluster's access control state, and rejects only when the process stops
  * @returns the error with which the process must exit. The promise never resolves if there is none.
  */
 export async function reasonToEnd(

@@ -13,13 +13,16 @@ import type { Tracing } from './tracing/tracing.js'
 export interface RelayedSuccess {
   /** The response body as JSON. */
   readonly body: Uint8Array
-  /** Opaque data that is returned to the manager if the response does not reach the client. */
+  /**
+   * An opaque record of the delivered messages. The load balancer sends it back to a manager if the response does not
+   * reach the client, so that they are requeued.
+   */
   readonly receipt?: Uint8Array
 }
 
 /**
- * Handles a relayed request. `input` is its JSON body, or else its query. An exception becomes an error response as
- * over HTTP.
+ * Handles a request that a load balancer relayed to a manager. `input` is its JSON body, or else its query. An
+ * exception becomes the same error response as over plain HTTP.
  */
 export type RelayedRoute = (
   input: unknown,
@@ -38,7 +41,10 @@ export type Authorize = (input: unknown) => void
  */
 type Admit = (call: RelayedCall, responseHeaders: string[]) => Authorize | Promise<Authorize>
 
-/** Serves relayed requests with exactly the responses that the HTTP server would send. */
+/**
+ * Creates the handler for requests that a load balancer relays as binary frames. It sends exactly the responses that
+ * the HTTP server would send.
+ */
 export function relayedCalls(
   routes: ReadonlyMap<string, RelayedRoute>,
   parts: FailureParts & { readonly metrics: Metrics; readonly tracing?: Tracing | undefined },

@@ -2,12 +2,16 @@ import { type Operation, type ResponseBody, withClientSpelling } from '@sluice/c
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 
 /**
- * A handler returns the documented response without its `status`, or a whole response that it has already encoded as JSON.
- * A stream, whose documented response is a string, writes its response itself.
+ * What the handler of an API operation returns: the documented response without its `status` field, or a complete
+ * response that is already encoded as JSON. The handler of a stream, whose documented response is a string, writes the
+ * response itself and returns undefined.
  */
 type Result<Body> = Body extends string ? undefined : Omit<Body, 'status'> | Uint8Array
 
-/** Registers the route of an operation. The handler receives the validated request, and the HTTP exchange for anything else. */
+/**
+ * Registers the HTTP route of an API operation. The handler receives the validated request, followed by Fastify's
+ * request and reply objects.
+ */
 export function serve<Request, Response extends Operation['response']>(
   app: FastifyInstance,
   { method, route, request }: Operation<Request, Response>,

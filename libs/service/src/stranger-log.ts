@@ -1,7 +1,10 @@
 import type { RpcPeer } from '@sluice/rpc'
 import type { Logger } from 'pino'
 
-/** The minimum interval between warnings, in milliseconds. A rejected process reconnects every second. */
+/**
+ * The minimum interval between warnings about processes that lack the cluster secret, in milliseconds. A rejected
+ * process reconnects every second.
+ */
 const PAUSE_MS = 60_000
 
 /** Returns a function that logs peers without the cluster secret, at most once a minute. */

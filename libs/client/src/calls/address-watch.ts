@@ -3,7 +3,9 @@ import { SluiceError } from '../sluice-error.js'
 
 /** How long a request waits for its response before the address gets a liveness check, in milliseconds. */
 const TIMEOUT_MS = 1500
-/** A busy load balancer may miss one check. */
+/**
+ * The number of failed liveness checks after which an address counts as unreachable. A busy load balancer may miss one.
+ */
 const FAILURES_MAX = 2
 
 interface WaitingCall {

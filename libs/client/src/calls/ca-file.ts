@@ -4,7 +4,8 @@ import { readFileSync } from 'node:fs'
 const CERTIFICATE_BEGIN = /(?=-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----)/
 
 /**
- * Reads the certificates of a CA file. Node would trust the public roots in place of an empty one.
+ * Reads and validates the certificates of a CA file. Given an empty file, Node would silently trust the public root CAs
+ * instead.
  * @returns at least one certificate, in PEM
  * @throws Error when the file cannot be read, has no certificate, or has a damaged one
  */

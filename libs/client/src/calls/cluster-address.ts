@@ -19,6 +19,7 @@ export function parseAddresses(addresses: unknown, key: string | undefined): rea
 }
 
 /**
+ * Parses the URL of a cluster, and builds the Authorization header for requests to it.
  * @param key the access key. Default: the user name and password in the URL, or else SLUICE_KEY
  * @throws TypeError when the text is not an HTTP or HTTPS URL
  */

@@ -15,21 +15,21 @@ export interface CallOptions {
   /** How long the cluster may wait for messages before it responds (long polling), in milliseconds. */
   readonly waitMs?: number
   readonly signal?: AbortSignal | undefined
-  /** Lets the caller retry a POST later. Default: a new key. */
+  /** The idempotency key of a POST request. Pass one to be able to retry the request later. Default: a new key. */
   readonly idempotencyKey?: string
   /** Called with the error of every failed attempt, including attempts that are retried. */
   readonly onFailure?: (error: SluiceError) => void
 }
 
 /**
- * The response timeout in milliseconds. It exceeds the load balancer's default of 15 s, so that its error arrives
- * first.
+ * How long the client waits for a response, in milliseconds. It exceeds the load balancer's default timeout of 15 s, so
+ * that the client receives the load balancer's error first.
  */
 const RESPONSE_MS = 30_000
 const CONNECT_MS = 5000
 /**
- * How long a cluster that has never responded is retried, in milliseconds. It is short, because the address may be
- * wrong.
+ * How long requests to a cluster that has never responded are retried, in milliseconds. The limit is short, because the
+ * address may be wrong.
  */
 const FIRST_CONTACT_MS = 10_000
 /** Error codes after which the client fails over to the next address. */

@@ -1,6 +1,6 @@
 /**
- * Calls `run` with a signal that aborts `graceMs` after `signal` does. Use it for a request that has to be undone when
- * it is cancelled, which requires its response.
+ * Calls `run` with a signal that aborts `graceMs` after `signal` does. The delay lets a cancelled request receive its
+ * response, so that the caller can undo the request.
  * @throws the abort reason of `signal`, if it has already aborted
  */
 export async function withLateAbort<T>(

@@ -8,7 +8,7 @@ export interface ConsumerIdentity {
 
 interface Lag {
   readonly partitions: readonly { readonly partition: string; readonly end: number; readonly lag: number }[]
-  /** Messages that were never delivered. Clusters before 0.4.0 do not report it. */
+  /** The number of messages that were never delivered to the consumer. Clusters before 0.4.0 do not report it. */
   readonly undelivered?: number
   readonly leased?: number
   readonly backing_off?: number

@@ -25,15 +25,20 @@ export interface ConsumerParts {
 /** The deliveries of one handler call or loop iteration. */
 export type Batch = readonly Delivery[]
 
-/** The longest pause of CPU-bound handlers while acks and lease extensions complete, in milliseconds. */
+/**
+ * The maximum time for which CPU-bound handlers are paused so that acks and lease extensions can complete, in
+ * milliseconds.
+ */
 const CATCH_UP_MS_MAX = 1000
 /**
- * The poll interval of a worker that defers a last attempt, in milliseconds. Long polls return at once while one is
- * waiting.
+ * The pause between fetches while a worker postpones a message's last delivery attempt, in milliseconds. Without the
+ * pause it would spin, because long polls return immediately while such a message is waiting.
  */
 const DEFERRING_POLL_MS = 200
 
-/** Moves deliveries through their states: it fetches them, hands them to user code, and settles them. */
+/**
+ * Fetches the messages of one worker or `subscribe()` loop, hands them to user code, and acks, nacks or releases them.
+ */
 export class Consumer implements DeliveryOwner {
   readonly topic: string
   /** Resolves when `close` has completed. */
@@ -45,11 +50,11 @@ export class Consumer implements DeliveryOwner {
   readonly #leases: Leases | undefined
   readonly #settlements: Settlements
   readonly #slice = new TimeSlice()
-  /** Cancels acks, nacks, releases and extensions. */
+  /** Aborts the ack, nack, release and lease extension requests that are in flight. */
   readonly #cancelling = new AbortController()
   #prefetched: Delivery[] = []
   readonly #running = new Set<Batch>()
-  /** The batch of a last attempt. No other batch starts while it runs. */
+  /** The batch that holds a message on its last delivery attempt. No other batch starts while it runs. */
   #lastAttempt: Batch | undefined
   readonly #lastAttemptWait = new LastAttemptWait(this.#running, () => {
     this.#policy.reset()
@@ -57,7 +62,10 @@ export class Consumer implements DeliveryOwner {
   })
   /** With `order: 'partition'`: the running batch of each partition. */
   readonly #busyPartitions = new Map<string, Batch>()
-  /** `ending`: nothing more is fetched. `stopped`: prefetched messages are released too. `closing`: nothing more is taken. */
+  /**
+   * The consumer's shutdown phase. `ending`: it no longer fetches. `stopped`: it has also released its prefetched
+   * messages. `closing`: it hands no more messages to user code.
+   */
   #phase: 'open' | 'ending' | 'stopped' | 'closing' = 'open'
   #failure: { readonly error: unknown } | undefined
   #isFetching = false
@@ -92,10 +100,10 @@ export class Consumer implements DeliveryOwner {
   }
 
   /**
-   * Returns the next batch as soon as user code has capacity for it. The caller settles the messages and then calls
-   * `finish`.
+   * Returns the next batch of messages as soon as user code has capacity for it. The caller acks or nacks the messages,
+   * and then calls `finish`.
    * @returns undefined when the consumer has ended
-   * @throws the error that ended the consumer, after all messages fetched before it have been taken
+   * @throws the error that ended the consumer, after all messages fetched before that error have been returned
    */
   async take(): Promise<Batch | undefined> {
     for (;;) {
@@ -172,7 +180,7 @@ export class Consumer implements DeliveryOwner {
     if (this.#failure !== undefined) throw this.#failure.error
   }
 
-  /** Stops fetching and releases the prefetched messages. Running ones continue. */
+  /** Stops fetching and releases the prefetched messages. Handlers that are already running continue. */
   stop(): void {
     if (this.#isStopped()) return
     this.#phase = 'stopped'
@@ -180,7 +188,10 @@ export class Consumer implements DeliveryOwner {
     this.#releasePrefetched(() => true)
   }
 
-  /** Stops, waits for running batches and their settlements, and leaves the group. */
+  /**
+   * Stops fetching, waits until the running handlers have finished and their acks and nacks are sent, and leaves the
+   * consumer group.
+   */
   close(): Promise<void> {
     this.stop()
     this.#phase = 'closing'
@@ -206,7 +217,7 @@ export class Consumer implements DeliveryOwner {
     this.finish(batch)
   }
 
-  /** Resolves when no fetch or settlement is in flight. */
+  /** Resolves when no fetch, ack, nack or release request is in flight. */
   async flush(): Promise<void> {
     while (!this.#isQuiet()) await this.#change()
   }
@@ -218,7 +229,10 @@ export class Consumer implements DeliveryOwner {
     await leave(this.#registration)
   }
 
-  /** Moves the next prefetched messages that may run to `running`. */
+  /**
+   * Forms the next batch from the prefetched messages that may be handled now, and marks it as running. Returns
+   * undefined if there are none.
+   */
   #start(now: number): Batch | undefined {
     const { batchSize } = this.#parts.capacity
     const batch: Delivery[] = []
@@ -254,8 +268,8 @@ export class Consumer implements DeliveryOwner {
   }
 
   /**
-   * Yields to the event loop. A request takes several turns, so this periodically also waits for the requests in
-   * flight.
+   * Yields to the event loop between CPU-bound handlers. An HTTP request needs several event loop iterations, so this
+   * periodically also waits for the acks and lease extensions in flight.
    */
   async #yield(now: number): Promise<void> {
     await nextTurn()
@@ -325,7 +339,11 @@ export class Consumer implements DeliveryOwner {
     return delivery_count > 1 && delivery_count >= leases.deliveriesMax
   }
 
-  /** @param wasIdle the consumer held nothing when the empty fetch began */
+  /**
+   * After an empty fetch with `follow: false`, ends the consumer if no messages remain, and otherwise schedules the
+   * next fetch.
+   * @param wasIdle the consumer held no messages when the empty fetch began
+   */
   async #endIfDrained(empty: Fetched, wasIdle: boolean): Promise<void> {
     if (this.#leases === undefined) this.#end()
     // The messages that the consumer holds may unblock other messages, or be redelivered.
@@ -334,7 +352,10 @@ export class Consumer implements DeliveryOwner {
     else this.#policy.pollForRest()
   }
 
-  /** Ends a running delivery. Returns whether the cluster has to be notified. */
+  /**
+   * Moves a running delivery to its final state, and stops extending its lease. Returns whether the cluster has to be
+   * notified: false if the delivery was not running or has no lease.
+   */
   #settle(delivery: Delivery, state: 'acked' | 'nacked' | 'released' | 'lost'): boolean {
     if (delivery.state !== 'running') return false
     delivery.state = state
@@ -342,7 +363,10 @@ export class Consumer implements DeliveryOwner {
     return delivery.ackId !== undefined
   }
 
-  /** With `order: 'partition'`, requeues the messages that follow a message that will be redelivered. */
+  /**
+   * With `order: 'partition'`: when a message will be redelivered, requeues the later messages of its partition too, so
+   * that they stay in order.
+   */
   #holdBackPartition({ message: { partition, offset }, followsFailure }: Delivery): void {
     if (!this.#registration.isPartitionOrdered || followsFailure) return
     for (const other of this.#busyPartitions.get(partition) ?? [])
@@ -378,8 +402,8 @@ export class Consumer implements DeliveryOwner {
   }
 
   /**
-   * Replaces a release on an older cluster. It only has nack, which would dead-letter a final delivery unprocessed, so
-   * such a message stays here and runs.
+   * Requeues messages with a nack, on a cluster that is too old to release them. A nack would dead-letter a message on
+   * its final delivery unprocessed, so such a message is kept and handled instead.
    */
   #keepOrNack(deliveries: readonly Delivery[]): void {
     const now = performance.now()

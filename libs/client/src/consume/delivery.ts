@@ -2,15 +2,17 @@ import type { NackOptions } from './message.js'
 import { type MessageDelivery, type MessageFields, ReceivedMessage } from './received-message.js'
 
 /**
+ * The state of a message that was delivered to this process.
  * ```
  * prefetched ──▶ running ──▶ acked | nacked | lost
  *      └────────────┴──────▶ released
  * ```
- * Only `running` is an attempt. The lease is extended while a delivery is `prefetched` or `running`, and never afterwards.
+ * Only `running` counts as a delivery attempt. The lease is extended while a delivery is `prefetched` or `running`, and
+ * never afterwards.
  */
 type DeliveryState = 'prefetched' | 'running' | 'acked' | 'nacked' | 'released' | 'lost'
 
-/** Implements the methods of a message. */
+/** The consumer that carries out `ack`, `nack`, `release` and `extend` for the messages that it fetched. */
 export interface DeliveryOwner {
   readonly topic: string
   ack(delivery: Delivery): void
@@ -24,17 +26,20 @@ export class Delivery implements MessageDelivery {
   state: DeliveryState = 'prefetched'
   readonly message: ReceivedMessage
   readonly ackId: string | undefined
-  /** A last attempt must run alone, because a crash of the process would dead-letter the message. */
+  /**
+   * Whether this is the last attempt at a message that has failed before. No other handler may run beside it, because a
+   * crash of the process would dead-letter the message.
+   */
   readonly isLastAttempt: boolean
   /** When the lease may expire, in monotonic milliseconds. */
   expiresAt = Number.POSITIVE_INFINITY
-  /** The extension request in flight. It never rejects. */
+  /** The lease extension request that is in flight for this message, if any. The promise never rejects. */
   extension: Promise<void> | undefined
   wasStarted = false
   /** An earlier message of the same batch and partition failed, so this message must be redelivered after it. */
   followsFailure = false
   readonly #owner: DeliveryOwner
-  /** Created on first use, because most handlers never read the signal. */
+  /** Controls `message.signal`. It is created on first use, because most handlers never read the signal. */
   #controller: AbortController | undefined
 
   constructor(owner: DeliveryOwner, fields: MessageFields, isLastAttempt: boolean) {
@@ -52,7 +57,7 @@ export class Delivery implements MessageDelivery {
     return (this.#controller ??= new AbortController()).signal
   }
 
-  /** Whether user code has read the signal. */
+  /** Whether user code has accessed `message.signal`, and so may notice when it aborts. */
   get isWatched(): boolean {
     return this.#controller !== undefined
   }

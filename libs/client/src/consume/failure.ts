@@ -1,6 +1,9 @@
 import { inspect, types } from 'node:util'
 
-/** A process may load both the ES module and the CommonJS build, and `instanceof` would tell their classes apart. */
+/**
+ * The symbol that marks an `UnrecoverableError`. `instanceof` would fail in a process that loads both the ES module and
+ * the CommonJS build.
+ */
 const UNRECOVERABLE = Symbol.for('sluice.UnrecoverableError')
 /** The cluster stores at most this many characters of an error message and a stack trace. */
 const ERROR_LENGTH_MAX = 200
@@ -15,14 +18,14 @@ export class UnrecoverableError extends Error {
   }
 }
 
-/** Why an attempt failed, in a form that the cluster accepts. */
+/** Why a handler failed to process a message, in the form that a nack request sends to the cluster. */
 export interface Failure {
   readonly error: string
   readonly stack?: string | undefined
   readonly isUnrecoverable?: boolean
 }
 
-/** Describes any thrown value, and never throws itself. */
+/** Converts any value that a handler threw to the error message and stack trace of a nack. Never throws. */
 export function failureOf(thrown: unknown): Failure {
   try {
     if (!isError(thrown)) return { error: textOf(thrown, ERROR_LENGTH_MAX) }
@@ -37,7 +40,7 @@ export function failureOf(thrown: unknown): Failure {
   }
 }
 
-/** Also true for an error of another realm, as under Jest. */
+/** Returns whether a value is an `Error`, including one from another JavaScript realm, as under Jest. */
 export function isError(value: unknown): value is Error {
   return value instanceof Error || types.isNativeError(value)
 }

@@ -2,14 +2,19 @@ import { MESSAGES_MAX } from './options.js'
 import type { Registration } from './registration.js'
 
 export interface Capacity {
-  /** Batches that user code runs at the same time. */
+  /** The maximum number of batches that handlers process concurrently. */
   readonly concurrency: number
   readonly batchSize: number
-  /** Messages to prefetch. */
+  /** The maximum number of messages to prefetch. */
   readonly aheadMax: number
-  /** The caller chose `aheadMax`, so it also applies with a single attempt. */
+  /**
+   * Whether the user set the prefetch limit `aheadMax` explicitly. Otherwise a group with `maxDeliveries: 1` prefetches
+   * nothing.
+   */
   readonly isAheadChosen: boolean
-  /** False when the consumer ends once everything has been read. */
+  /**
+   * Whether the consumer keeps waiting for new messages. If false, it ends when it has consumed all existing messages.
+   */
   readonly follows: boolean
 }
 
@@ -18,7 +23,7 @@ export interface Load {
   readonly prefetched: number
   /** The number of running batches. */
   readonly running: number
-  /** Acks, nacks or releases have not been confirmed yet. */
+  /** Whether an ack, nack or release request is queued or in flight. */
   readonly isSettling: boolean
 }
 
@@ -63,13 +68,13 @@ export class FetchPolicy {
     return isStarved ? Math.max(Math.min(aheadMax, MESSAGES_MAX - load.prefetched), 0) : 0
   }
 
-  /** Ends `fetchWhenIdle` and `pollForRest`. Call it for every response. */
+  /** Restores normal fetching after `fetchWhenIdle` or `pollForRest`. Call it for every fetch response. */
   reset(): void {
     this.#waitsForIdle = false
     this.#drainPollMs = 0
   }
 
-  /** The next fetch starts only when the consumer holds nothing. */
+  /** Delays the next fetch until the consumer has no prefetched, running or unacknowledged messages. */
   fetchWhenIdle(): void {
     this.#waitsForIdle = true
   }

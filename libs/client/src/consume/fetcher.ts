@@ -5,17 +5,19 @@ import { postWithNewerFields } from './newer-fields.js'
 import type { MessageFields } from './received-message.js'
 import { cleanupOptions, type Registration } from './registration.js'
 
-/** Messages that retention deleted before they were handled, by partition. */
+/** The number of messages that retention deleted before they were handled, by partition name. */
 export type Skipped = Readonly<Record<string, number>>
 
 /** A response of POST /consumer/consume. */
 export interface Fetched {
   readonly messages: readonly MessageFields[]
   readonly skipped?: Skipped
-  /** The next message is a last attempt. It was held back, because the consumer would have other messages beside it. */
+  /**
+   * Set if the cluster held back a message on its last delivery attempt, because this consumer holds other messages.
+   */
   readonly last_attempt_waits?: boolean
   readonly lease_ms?: number
-  /** Messages are waiting in the window of `order: 'time'`. */
+  /** With `order: 'time'`: set if messages are being held back until their reordering window ends. */
   readonly held?: boolean
   readonly paused?: boolean
 }
@@ -43,14 +45,15 @@ export class Fetcher {
     this.#onFailure = ({ response }) => onSkipped(response['skipped'] as Skipped | undefined)
   }
 
-  /** Ends the request in flight. It may still return messages, which the caller has to release. */
+  /** Aborts the fetch request in flight. `fetch` may still return messages, which the caller has to release. */
   stop(): void {
     this.#stopping.abort()
   }
 
   /**
-   * @param holding request fields that stop the cluster from delivering a last attempt while the consumer holds other
-   * messages
+   * Fetches up to `countMax` messages, and long-polls for up to `waitMs` if there are none.
+   * @param holding request fields that stop the cluster from delivering a message's last attempt while the consumer
+   * holds other messages
    * @throws SluiceError
    */
   async fetch(countMax: number, waitMs: number, holding: object): Promise<Fetched> {

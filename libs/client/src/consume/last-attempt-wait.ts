@@ -1,10 +1,14 @@
-/** How long a worker first waits for its handlers to finish, in milliseconds. */
+/**
+ * How long a worker initially stops fetching so that its running handlers can finish before a message's last delivery
+ * attempt, in milliseconds.
+ */
 const FIRST_WAIT_MS = 2000
 const WAIT_MS_MAX = 600_000
 
 /**
- * Bounds how long a worker fetches nothing so that a last attempt can run alone. When handlers outlast the wait, the worker defers
- * last attempts until those handlers have finished, and waits twice as long the next time.
+ * A message's last delivery attempt must run alone, so the worker stops fetching until its handlers have finished. This
+ * class limits that pause. When it times out, the worker resumes fetching, postpones last attempts until the slow
+ * handlers have finished, and doubles the next timeout.
  */
 export class LastAttemptWait<Batch> {
   readonly #running: ReadonlySet<Batch>
@@ -33,7 +37,9 @@ export class LastAttemptWait<Batch> {
     }, this.#waitMs)
   }
 
-  /** Ends the wait, because the worker no longer holds any messages. */
+  /**
+   * Cancels the timeout of the fetch pause and resets its duration, because the worker no longer holds any messages.
+   */
   end(): void {
     if (this.#timer === undefined) return
     clearTimeout(this.#timer)

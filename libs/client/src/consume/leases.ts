@@ -13,7 +13,10 @@ export interface LeasesParts {
 }
 
 const CHECKS_PER_LEASE = 10
-/** A lease is extended when this fraction of it has passed. The request is retried for the same length of time. */
+/**
+ * The fraction of a lease's duration after which the lease is extended. A failed extension request is retried for the
+ * same length of time.
+ */
 const EXTEND_AFTER = 0.25
 
 /** Extends the leases of prefetched and running messages, with one timer for all of them. */
@@ -35,7 +38,9 @@ export class Leases {
   }
 
   /**
-   * Starts extending the leases of new deliveries. @param leaseMs their duration, which follows the group's settings
+   * Starts extending the leases of newly fetched messages.
+   * @param leaseMs the lease duration that the fetch response reported, which changes with the consumer group's
+   * settings
    */
   deliver(deliveries: readonly Delivery[], leaseMs = this.#leaseMs): void {
     if (leaseMs !== this.#leaseMs) {
@@ -64,8 +69,8 @@ export class Leases {
   }
 
   /**
-   * Extends the leases that are due, and resolves when no extension is in flight. It never rejects: the next check
-   * retries.
+   * Extends the leases that are due, and resolves when no extension is in flight. It never rejects: a failed extension
+   * is retried at the next periodic check.
    */
   async extendDue(): Promise<void> {
     const now = performance.now()
@@ -81,7 +86,10 @@ export class Leases {
     await extensionsOf(this.#held)
   }
 
-  /** @throws SluiceError */
+  /**
+   * Extends the lease of one message now, to `leaseMs` or the consumer group's lease duration, whichever is longer.
+   * @throws SluiceError
+   */
   async extend(delivery: Delivery, leaseMs = 0): Promise<void> {
     // An automatic extension that arrived later would shorten this one.
     while (delivery.extension !== undefined) await delivery.extension

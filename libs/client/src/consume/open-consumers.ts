@@ -20,12 +20,13 @@ interface Entry {
 }
 
 /**
- * How long `close()` without a timeout waits for a loop body, in milliseconds. A body that awaits `close()` itself, and an
- * abandoned iterator, look like a slow body, so the wait needs a limit. It is below the 5 s that test frameworks give a hook.
+ * How long `close()` without a timeout waits for the body of a `subscribe()` loop, in milliseconds. The wait needs a
+ * limit, because a body that awaits `close()` itself, or an abandoned iterator, would never finish. The limit is below
+ * the 5 s that test frameworks give a hook.
  */
 const LOOP_WAIT_MS = 4000
 
-/** The workers and loops of one client, from their registration until they have closed. */
+/** Tracks the workers and `subscribe()` loops of one client, from their registration until they have closed. */
 export class OpenConsumers {
   readonly #calls: ClusterCalls
   readonly #timeoutMs: number
@@ -47,8 +48,8 @@ export class OpenConsumers {
   }
 
   /**
-   * Registers a consumer, which the caller has to close.
-   * @returns undefined when it was stopped before it was registered
+   * Registers a consumer with the cluster. The caller has to close it.
+   * @returns undefined if the client was closed, or the user's signal aborted, before the registration completed
    * @throws SluiceError
    */
   async open({ kind, topic, options, capacity, onLost }: OpenRequest): Promise<Consumer | undefined> {
@@ -77,7 +78,10 @@ export class OpenConsumers {
     }
   }
 
-  /** Stops all consumers, and waits for them as `CloseOptions` describes. */
+  /**
+   * Stops all consumers, and waits for their running handlers and loop bodies. After `timeoutMs`, the unfinished
+   * messages are nacked.
+   */
   async close(timeoutMs: number | undefined): Promise<void> {
     this.#isClosing = true
     await Promise.all(Array.from(this.#entries, (entry) => closeEntry(entry, timeoutMs)))

@@ -3,10 +3,13 @@ import { type Check, checker, hintsFor, integer, mustBe, ofType, oneOf } from '.
 import { type CloseOptions, type ConsumerOptions, MESSAGES_MAX } from './options.js'
 
 const DAY_MS = 86_400_000
-/** The longest delay of a timer. */
+/** The longest delay that `setTimeout` supports, in milliseconds. */
 const TIMER_MS_MAX = 2 ** 31 - 1
 
-/** The API also accepts digits in a string, and released programs may pass them from the environment. */
+/**
+ * Validates an integer option that may also be a string of digits. The API accepts such strings, and existing programs
+ * may pass them from environment variables.
+ */
 function integerOrDigits(min: number, max: number): Check {
   const check = integer(min, max)
   return (value, name) =>
@@ -143,7 +146,10 @@ const checkClose = checker(
   hintsFor({ '"timeoutMs"': ['timeout', 'force', 'graceful'] }),
 )
 
-/** Ignores anything but an object, such as the signal's name when `close` itself is a listener of the process. */
+/**
+ * Returns `timeoutMs` from the argument of `close()`. An argument that is not an object is ignored, such as the signal
+ * name that `process.on('SIGTERM', close)` passes.
+ */
 export function closeTimeoutOf(options: unknown): number | undefined {
   // It must not throw: `process.on('exit', close)` passes a number.
   if (typeof options === 'number' && options > 255)

@@ -74,7 +74,7 @@ export interface ConsumerOptions extends GroupOptions {
 
 /** The options of `subscribe()`. */
 export interface SubscribeOptions extends ConsumerOptions {
-  /** Ends the loop after its current message. */
+  /** When this signal aborts, the `subscribe()` loop ends after its current message. */
   readonly signal?: AbortSignal | undefined
   /** `false` ends the loop when all messages have been consumed. By default the loop waits for new messages. */
   readonly follow?: boolean | undefined
@@ -95,7 +95,10 @@ export interface WorkOptions extends ConsumerOptions {
    * starts, even for the same key, so the handler should stop on that signal. Default: no timeout.
    */
   readonly handlerTimeoutMs?: number | undefined
-  /** Stops the worker. Its promise resolves when the running handlers have finished. */
+  /**
+   * When this signal aborts, the worker stops. The promise of `work()` resolves when the running handlers have
+   * finished.
+   */
   readonly signal?: AbortSignal | undefined
   /**
    * Called for every message whose handler failed, and without a message when an acknowledgement or nack failed.
@@ -122,5 +125,5 @@ export interface CloseOptions {
   readonly timeoutMs?: number | undefined
 }
 
-/** The maximum number of messages that one request may publish, fetch or settle. */
+/** The maximum number of messages that one request may publish, fetch, ack, nack or release. */
 export const MESSAGES_MAX = 10_000

@@ -24,7 +24,9 @@ export interface MessageFields {
 /** The lease state behind a received message, through which its methods ack, nack, release and extend it. */
 export interface MessageDelivery {
   readonly topic: string
-  /** Undefined for a consumer without leases. */
+  /**
+   * The id with which this delivery is acked or nacked. Undefined for a consumer without per-message acknowledgement.
+   */
   readonly ackId: string | undefined
   readonly signal: AbortSignal
   ack(): void

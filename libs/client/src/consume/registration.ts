@@ -15,7 +15,10 @@ import { startAtOffset } from './start-at-offset.js'
 interface LeaseSettings {
   readonly leaseMs: number
   readonly deliveriesMax: number
-  /** The cluster is older than 0.4.0: it has no release and no `last_attempt`, and rejects newer fields. */
+  /**
+   * Whether the cluster is older than 0.4.0. Such a cluster cannot release messages, does not send `last_attempt`, and
+   * rejects newer request fields.
+   */
   readonly isLegacy: boolean
 }
 
@@ -26,10 +29,13 @@ export interface Registration {
   readonly timeoutMs: number
   readonly identity: ConsumerIdentity
   readonly isGroup: boolean
-  /** This member's name. Only a group with `order: 'partition'` has named members. */
+  /** The name of this consumer group member. Only a group with `order: 'partition'` has named members. */
   readonly member: string | undefined
   readonly isPartitionOrdered: boolean
-  /** Undefined for a consumer that only has a position. */
+  /**
+   * The lease settings at the time of registration. Undefined for a consumer without per-message acknowledgement, which
+   * only tracks an offset.
+   */
   readonly leases: LeaseSettings | undefined
 }
 
@@ -42,10 +48,16 @@ export interface RegistrationRequest {
 
 /** The timeout of a cleanup request after a consumer has stopped, in milliseconds. */
 export const CLEANUP_MS = 2000
-/** The defaults of clusters that do not report a group's settings. */
+/**
+ * The lease duration and delivery limit to assume on clusters before 0.4.0, which do not report a consumer group's
+ * settings.
+ */
 const LEGACY_DEFAULTS = { leaseMs: 30_000, deliveriesMax: 5 }
 
-/** @throws SluiceError; the reason of `signal` */
+/**
+ * Registers a consumer, or joins a consumer group. For a group, it creates the topic if it does not exist.
+ * @throws SluiceError, or the abort reason of `signal`
+ */
 export async function register(request: RegistrationRequest, signal: AbortSignal): Promise<Registration> {
   const { calls, timeoutMs, topic, options } = request
   const { group } = options
@@ -91,8 +103,8 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
 }
 
 /**
- * Leaves the group, or deregisters a consumer without one. Failures are ignored: a silent member is removed when its
- * lease expires, and an unused consumer costs only a row.
+ * Leaves the consumer group, or deregisters a consumer that has no group. Failures are ignored: an inactive member is
+ * removed when its lease expires, and an unused consumer costs only a database row.
  */
 export async function leave({ calls, identity, isGroup, member }: Registration): Promise<void> {
   if (isGroup && member === undefined) return
@@ -104,7 +116,7 @@ export function cleanupOptions(): CallOptions {
   return { deadline: performance.now() + CLEANUP_MS, signal: AbortSignal.timeout(CLEANUP_MS) }
 }
 
-/** @throws TypeError when a group is to start at an offset */
+/** @throws TypeError if the options ask a consumer group to start at an offset */
 export function checkStart({ group, from }: ConsumerOptions): void {
   if (group !== undefined && isOffset(from ?? 'earliest'))
     throw new TypeError(
@@ -129,7 +141,10 @@ function leaseSettingsOf(reported: ReportedSettings | undefined, options: Consum
   }
 }
 
-/** Returns only the settings that the caller passed, so that the group's values apply to the rest. */
+/**
+ * Builds the consumer group settings of a registration request. Settings that the user did not pass are omitted, so
+ * that they keep the group's values.
+ */
 function groupFields(options: ConsumerOptions): object {
   const hasBackoff = Boolean(options.backoffMs)
   return {

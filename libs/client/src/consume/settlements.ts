@@ -11,19 +11,28 @@ export interface SettlementsParts {
   readonly registration: Registration
   /** Aborts the requests in flight. */
   readonly signal: AbortSignal
-  /** Called when a request failed, so that its messages are redelivered when their leases expire. */
+  /**
+   * Called when an ack, nack or release request has failed permanently. Its messages are redelivered when their leases
+   * expire.
+   */
   readonly onLost: (error: SluiceError) => void
-  /** Called with deliveries that the cluster is too old to release. */
+  /** Called with the deliveries that could not be released, because the cluster's version has no release operation. */
   readonly onUnreleased: (deliveries: readonly Delivery[]) => void
   readonly onIdle: () => void
 }
 
 type Send = (deliveries: readonly Delivery[]) => Promise<void>
 
-/** Sends acks, nacks and releases. Settlements of one kind that accumulate while a request is in flight are batched. */
+/**
+ * Sends acks, nacks and releases. Those of one kind that accumulate while a request is in flight are batched into the
+ * next request.
+ */
 export class Settlements {
   readonly #parts: SettlementsParts
-  /** The waiting deliveries, by kind of settlement. A queue exists until its last request has ended. */
+  /**
+   * The deliveries that are waiting to be sent, in one queue each for acks, releases and each distinct nack. A queue
+   * exists until its last request has completed.
+   */
   readonly #queues = new Map<string, Delivery[]>()
 
   constructor(parts: SettlementsParts) {
@@ -42,7 +51,10 @@ export class Settlements {
     this.#enqueue('release', delivery, this.#sendRelease)
   }
 
-  /** @param delayMs undefined for the group's retry delay */
+  /**
+   * Queues a nack for a message.
+   * @param delayMs the delay before redelivery, or undefined for the consumer group's retry delay
+   */
   nack(delivery: Delivery, failure: Failure | undefined, delayMs: number | undefined): void {
     const fields = { error: failure?.error, delay_ms: delayMs }
     const newer = { stack: failure?.stack }
@@ -109,6 +121,6 @@ async function isSupported(request: Promise<void>): Promise<boolean> {
 
 function asSluiceError(cause: unknown): SluiceError {
   if (cause instanceof SluiceError) return cause
-  const text = 'A request that settles messages was cancelled, so they may be redelivered.'
+  const text = 'An ack, nack or release request was cancelled, so its messages may be redelivered.'
   return new SluiceError('CLOSED', text, { retriable: false, outcome: 'unknown', cause })
 }

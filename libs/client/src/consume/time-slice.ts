@@ -9,7 +9,10 @@ export class TimeSlice {
     this.#endsAt = undefined
   }
 
-  /** The first call in a turn of the event loop starts the slice. */
+  /**
+   * Returns whether handlers have blocked the event loop for 10 ms or more, counted from the first call in the current
+   * event loop iteration.
+   */
   isUsedUp(now: number): boolean {
     if (this.#endsAt !== undefined) return now >= this.#endsAt
     this.#endsAt = now + SLICE_MS

@@ -18,7 +18,7 @@ export type Handler<Received extends Message = Message> = (message: Received) =>
  */
 export type BatchHandler<Received extends Message = Message> = (messages: Received[]) => unknown
 
-/** The arguments of `work` and `workBatch` after the topic. The options are optional. */
+/** The arguments of `work` and `workBatch` after the topic: a handler, or options and a handler. */
 export type WorkArguments<Options, Callback> = [handler: Callback] | [options: Options, handler: Callback]
 
 const GROUP = 'workers'
@@ -78,7 +78,7 @@ interface Job {
   readonly batchSize: number
 }
 
-/** Calls user code and settles the batch. It never rejects. */
+/** Calls the user's handler for a batch, and acks or nacks each message. It never rejects. */
 type Handle = (consumer: Consumer, batch: Batch) => Promise<void>
 
 function start(consumers: OpenConsumers, job: Job, handle: Handle): Promise<void> {

@@ -22,13 +22,13 @@ export interface Published {
    */
   readonly duplicate?: true
   /**
-   * `quorum`: a majority of the partition's replicas has the message on disk. `leader`: possibly only the leader has
-   * it.
+   * How durably the message was stored when the publish resolved. `quorum`: a majority of the partition's replicas has
+   * it on disk. `leader`: possibly only the partition's leader has it.
    */
   readonly durability: 'quorum' | 'leader'
 }
 
-/** A message that is ready to be queued. */
+/** A message that is encoded as JSON, ready for the publish queue. */
 export interface EncodedMessage {
   /** An entry of `messages` in a produce request. */
   readonly json: string
@@ -37,9 +37,9 @@ export interface EncodedMessage {
 }
 
 /**
- * Strings and bytes are sent as they are, and everything else as JSON.
- * @param options have passed `checkPublishOptions`
- * @param commonHeaders apply unless the message has a header of the same name
+ * Encodes a message for a produce request. String and binary values are sent unchanged, and any other value as JSON.
+ * @param options must have passed `checkPublishOptions`
+ * @param commonHeaders headers to add, unless the message has a header of the same name
  * @throws SluiceError INVALID_MESSAGE
  */
 export function encodeMessage(

@@ -9,17 +9,18 @@ export type Messages<Value = unknown> =
 
 export interface PublishAllParts {
   readonly encode: (message: OutgoingMessage) => EncodedMessage
-  /** Queues the message before it returns. */
+  /** Publishes a message. It adds the message to the publish queue synchronously, before it returns the promise. */
   readonly publish: (message: EncodedMessage) => Promise<Published>
   readonly queueBytes: QueueBytes
-  /** The source is paused while this many of its messages are in flight. */
+  /** The maximum number of unconfirmed messages. At this number, `publishAll` stops reading from its iterable. */
   readonly inFlightMax: number
 }
 
 /**
- * Publishes an iterable of any length, with backpressure. Settles when none of its messages is in flight.
+ * Publishes an iterable of any length, with backpressure. The promise settles only when none of the messages is in
+ * flight.
  * @returns the number of messages that were published
- * @throws the first error of a message or of the source
+ * @throws the first error from publishing a message or from reading the iterable
  */
 export async function publishAll(messages: Messages, parts: PublishAllParts): Promise<number> {
   const { encode, publish, queueBytes, inFlightMax } = parts

@@ -82,8 +82,8 @@ export const PUBLISH_ALL_OPTIONS: OptionNames = {
 }
 
 /**
- * Rejects option values that would reach the cluster changed, or not at all. `null` counts as absent. The cluster checks ranges
- * and lengths.
+ * Rejects publish options whose values JSON would alter or drop. `null` counts as absent. Ranges and lengths are left
+ * for the cluster to check.
  * @throws SluiceError INVALID_MESSAGE
  */
 export function checkPublishOptions(options: unknown, names: OptionNames): void {

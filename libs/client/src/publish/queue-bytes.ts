@@ -10,7 +10,10 @@ export class QueueBytes {
     this.#bytesMax = bytesMax
   }
 
-  /** Reserves bytes. A message above the limit is accepted if the queues are empty. @throws SluiceError QUEUE_FULL */
+  /**
+   * Reserves space in the publish queue for a message. A message above the limit is accepted if the queue is empty.
+   * @throws SluiceError QUEUE_FULL
+   */
   take(bytes: number): void {
     if (this.#usedBytes > 0 && this.#usedBytes + bytes > this.#bytesMax)
       throw new SluiceError(
@@ -26,13 +29,16 @@ export class QueueBytes {
     for (const wake of this.#waiters.splice(0)) wake()
   }
 
-  /** True when `publishAll` may queue a message. It stops at half of the limit, which leaves room for `publish`. */
+  /**
+   * Returns whether `publishAll` may queue a message of this size. `publishAll` stops at half of the queue's limit, to
+   * leave room for `publish` calls.
+   */
   hasRoomFor(bytes: number): boolean {
     if (this.#usedBytes === 0) return true
     return this.#usedBytes <= this.#bytesMax / 2 && this.#usedBytes + bytes <= this.#bytesMax
   }
 
-  /** Resolves when bytes are next freed. */
+  /** Resolves the next time that space in the publish queue is freed. */
   freed(): Promise<void> {
     return new Promise((resolve) => this.#waiters.push(resolve))
   }

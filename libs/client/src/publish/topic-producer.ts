@@ -19,9 +19,12 @@ export interface TopicProducerParts {
   readonly calls: ClusterCalls
   readonly queueBytes: QueueBytes
   readonly limits: BatchLimits
-  /** If undefined, a producer is registered for the first message and deregistered on close. */
+  /**
+   * The id of an existing producer to publish as. If undefined, a producer is registered for the first message and
+   * deregistered on close.
+   */
   readonly producerId: number | undefined
-  /** See `SluiceOptions`. */
+  /** The correction to add to this machine's clock, in milliseconds. It is sent with every produce request. */
   readonly clockOffsetMs: number | undefined
 }
 
@@ -58,7 +61,7 @@ export class TopicProducer {
   #queuedCount = 0
   #settledCount = 0
   #isRunning = false
-  /** Ends the wait for more messages. */
+  /** Sends the pending batch now, without waiting for `batchWaitMs`. */
   #hurry: (() => void) | undefined
   #flushes: { readonly upTo: number; readonly resolve: () => void }[] = []
 
@@ -67,7 +70,10 @@ export class TopicProducer {
     this.#producerId = parts.producerId
   }
 
-  /** Queues the message at once. @throws SluiceError QUEUE_FULL */
+  /**
+   * Adds a message to the publish queue synchronously, and resolves when the cluster has stored it.
+   * @throws SluiceError QUEUE_FULL
+   */
   publish({ json, sizeBytes, acks }: EncodedMessage): Promise<Published> {
     const { queueBytes, limits } = this.#parts
     queueBytes.take(sizeBytes)
@@ -142,7 +148,7 @@ export class TopicProducer {
     return this.#queue.splice(0, count)
   }
 
-  /** Settles every message of the batch; never throws. */
+  /** Sends a batch, and resolves or rejects the publish promise of each message in it. Never throws. */
   async #send(batch: readonly Waiting[], mayRegister = true): Promise<void> {
     try {
       const places = await this.#call(batch)

@@ -8,7 +8,10 @@ interface Loss {
 }
 
 const BINARY_ADVICE = 'Publish the bytes as the value, or encode them as base64.'
-/** By `Symbol.toStringTag`, which also identifies the objects of other realms. */
+/**
+ * Advice for the types that JSON cannot represent. The keys are `Symbol.toStringTag` values, which also identify
+ * objects from other JavaScript realms.
+ */
 const ADVICE: Readonly<Record<string, string>> = {
   Map: 'Convert it with Object.fromEntries(map).',
   Set: 'Convert it with [...set].',
@@ -18,7 +21,7 @@ const ADVICE: Readonly<Record<string, string>> = {
   ArrayBuffer: BINARY_ADVICE,
   DataView: BINARY_ADVICE,
 }
-/** JSON writes these as the primitives that they wrap. */
+/** The wrapper object types, which JSON serialises as the primitives that they wrap. */
 const BOXED = new Set(['String', 'Number', 'Boolean'])
 
 /**
@@ -88,7 +91,10 @@ function findHiddenContent(instance: object): Loss | undefined {
   return lost(`an instance of ${name}`, 'Convert it to a plain object, an array or a string.')
 }
 
-/** A class with getters and no public fields keeps its content in private fields. */
+/**
+ * Returns whether an object's class, or a base class, defines a getter. If such an object has no public fields, its
+ * content is in private fields, which JSON would lose.
+ */
 function hasGetters(instance: object): boolean {
   const prototype = Object.getPrototypeOf(instance) as object | null
   if (prototype === null || Object.getPrototypeOf(prototype) === null) return false

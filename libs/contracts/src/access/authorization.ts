@@ -5,8 +5,9 @@ import { isNavigation, sourceOf } from './request-source.js'
 export const CHALLENGE = 'Bearer realm="sluice", Basic realm="sluice"'
 
 /**
- * The `Authorization` header of a request, unless it may be a password that the browser cached and added to a request of another
- * origin's page. This holds for allowed origins too: their pages send a key as `Bearer`.
+ * Returns the `Authorization` header of a request. Basic credentials are ignored if a page of another origin may have
+ * caused the request, because browsers add cached passwords automatically. This includes allowed origins, whose pages
+ * send a key as `Bearer`.
  */
 export function authorizationOf(headers: IncomingHttpHeaders): string | undefined {
   const { authorization } = headers

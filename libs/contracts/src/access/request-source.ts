@@ -9,7 +9,10 @@ import type { IncomingHttpHeaders } from 'node:http'
  */
 export type RequestSource = 'own' | 'foreign' | 'unknown'
 
-/** A page cannot change `User-Agent` without a preflight. Tools that only begin with `Mozilla`, such as PowerShell, do not match. */
+/**
+ * Matches the `User-Agent` of a browser, which a page cannot change without a CORS preflight. Tools whose `User-Agent`
+ * only begins with `Mozilla`, such as PowerShell, do not match.
+ */
 const BROWSER = /^Mozilla\/5\.0 .*(?:AppleWebKit|Gecko)\//
 const JSON_TYPE = /^application\/json\s*(?:;|$)/i
 const BEARER = /^bearer\s/i
@@ -24,14 +27,17 @@ export function sourceOf(headers: IncomingHttpHeaders): RequestSource {
   return headers.referer === undefined ? 'unknown' : sourceAt(headers.referer, headers)
 }
 
-/** True when a browser loads the response as a page. Scripts cannot set either header on a request to another origin. */
+/**
+ * True when a browser loads the response as a page, according to `Sec-Fetch-Mode` or `Upgrade-Insecure-Requests`.
+ * Scripts cannot set either header on a request to another origin.
+ */
 export function isNavigation(headers: IncomingHttpHeaders): boolean {
   return headers['sec-fetch-mode'] === 'navigate' || headers['upgrade-insecure-requests'] !== undefined
 }
 
 /**
- * True for a request that another origin could only send with CORS, and so with `Origin`. That includes every request that a load
- * balancer forwards, which has `X-Request-ID` beside the client's `User-Agent`.
+ * True for a request that a page of another origin could only send after a CORS preflight, and therefore with an
+ * `Origin` header. That includes every request that a load balancer forwards, because it adds `X-Request-ID`.
  */
 function needsPreflight(headers: IncomingHttpHeaders): boolean {
   return (
@@ -41,7 +47,10 @@ function needsPreflight(headers: IncomingHttpHeaders): boolean {
   )
 }
 
-/** Compares hosts and ports but not schemes, because a reverse proxy may have terminated TLS. */
+/**
+ * Returns `own` if a page's URL has the host and port that the request was sent to, and `foreign` otherwise. Schemes
+ * are not compared, because a reverse proxy may have terminated TLS.
+ */
 function sourceAt(pageUrl: string, headers: IncomingHttpHeaders): RequestSource {
   if (!URL.canParse(pageUrl)) return 'foreign'
   const { protocol, host } = new URL(pageUrl)

@@ -5,7 +5,10 @@ import type { Need } from './scopes.js'
 
 /** Paths that need no key: health probes and a process's description of itself. */
 export const OPEN_PATHS: ReadonlySet<string> = new Set(['/', '/access', '/health/live', '/health/ready'])
-/** Paths of managers that are not part of the API. Load balancers and Prometheus read them. */
+/**
+ * The paths that managers serve outside the public API, for load balancers and Prometheus. They require the `view`
+ * scope.
+ */
 const VIEW_PATHS = ['/clock', '/broker-clocks', '/metrics']
 
 /** Required scopes by path, then by method. */
@@ -32,8 +35,8 @@ export function needsAt(method: string, path: string): readonly Need[] {
 }
 
 /**
- * The method of the route that serves a relayed request. The relay does not carry the client's method, and fields in the query do
- * not imply GET: a path that only has a POST route is a POST wherever its fields are.
+ * Returns the HTTP method of a request that a load balancer relayed without its method. It is GET if the fields are in
+ * the query string and the path has a GET route, and POST otherwise.
  */
 export function relayedMethodOf({ path, isQuery }: Pick<RelayedCall, 'path' | 'isQuery'>): 'GET' | 'POST' {
   return isQuery && NEEDS.get(path)?.has('GET') === true ? 'GET' : 'POST'

@@ -1,7 +1,7 @@
 import { BrokerError } from '@sluice/domain'
 import { shown } from '../request-fields.js'
 
-/** The actions that a scope can allow on its topics. `admin` includes the other two. */
+/** The actions that an access key's scope can allow on topics. `admin` includes `publish` and `consume`. */
 const VERBS = ['publish', 'consume', 'admin'] as const
 type Verb = (typeof VERBS)[number]
 
@@ -56,7 +56,10 @@ export class Grants {
     this.#views = scopes.includes('view') || this.#topics.admin.hasAll
   }
 
-  /** @param topics the topics that the request names. A topic scope needs at least one, and must allow all of them. */
+  /**
+   * Returns whether the scopes of this key or token include the scope that an operation requires.
+   * @param topics the topics that the request names. A topic scope needs at least one, and must allow all of them.
+   */
   allow(need: Need, topics: readonly string[]): boolean {
     switch (need) {
       case 'view':

@@ -10,7 +10,10 @@ import { topicNameField, type TopicRequest } from './shared/topic.js'
 
 export interface AlterGroupRequest {
   readonly groupName: string
-  /** If absent, the change applies to every topic that the group consumes. */
+  /**
+   * The topic in which to change the consumer group's settings. If absent, they change in every topic that the group
+   * consumes.
+   */
   readonly topic: TopicName | undefined
   readonly settings: NamedSettings
 }

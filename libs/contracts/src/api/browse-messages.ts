@@ -8,7 +8,10 @@ import { invalidField } from '../request-fields.js'
 import { deliveredMessage } from './shared/message.js'
 import { topicParams } from './shared/topic.js'
 
-/** Selects the messages from an offset or a time onwards, or the newest messages before an offset or the end. */
+/**
+ * Which messages a browse request returns: those from an offset or a time onwards, or the newest ones before an offset
+ * or before the end of the partition.
+ */
 export type BrowsePlace =
   | { readonly kind: 'offset'; readonly offset: number }
   | { readonly kind: 'time'; readonly ms: number }
@@ -17,7 +20,7 @@ export type BrowsePlace =
 
 export interface BrowseRequest {
   readonly topic: TopicName
-  /** If absent, all partitions are read. */
+  /** The number of the partition to read. If absent, all partitions are read. */
   readonly partition: number | undefined
   readonly place: BrowsePlace
   /** Only messages with this key are returned. */

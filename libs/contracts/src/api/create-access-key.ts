@@ -12,7 +12,7 @@ export interface CreateAccessKeyRequest {
   readonly name: string | undefined
   /** Expiry time in milliseconds since the epoch. If absent, the key does not expire. */
   readonly expiresAt: number | undefined
-  /** The rate limit of the key, if it has one. */
+  /** The rate limit of the access key in requests per second, and its burst size. Undefined if the key has no limit. */
   readonly limit: { readonly perSecond: number; readonly burst: number } | undefined
 }
 

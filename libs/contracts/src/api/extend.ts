@@ -16,7 +16,7 @@ import {
 export interface ExtendRequest extends SettleMessagesRequest {
   /** The new duration of the leases, counted from now. If absent, the consumer's setting applies. */
   readonly leaseMs: number | undefined
-  /** The worker's name, in a group that assigns each partition to one member. */
+  /** The worker's name, in a consumer group that assigns each partition to one member. */
   readonly member: string | undefined
 }
 

@@ -10,11 +10,11 @@ export interface AuditQuery {
   readonly subject: string | undefined
   /** The inclusive start of the time range, in milliseconds since the epoch. */
   readonly since: number
-  /** The exclusive end of the time range. */
+  /** The exclusive end of the time range, in milliseconds since the epoch. */
   readonly until: number
   readonly newestFirst: boolean
   readonly limit: number
-  /** Id of the last event of the previous page. */
+  /** The pagination cursor: the id of the last audit event on the previous page of results. */
   readonly after: number | undefined
 }
 

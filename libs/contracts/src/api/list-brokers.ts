@@ -14,9 +14,11 @@ const Broker = Strict({
   last_seen: DateTime('When the broker was last active.'),
   state: Text('`joining`, `active`, `maintenance`, `removing` or `evicted`.'),
   replicas: Count('Number of replicas that the broker holds.'),
-  preferred: Count('Number of partitions whose preferred leader it is.'),
-  leads: Nullable(Count('Number of partitions that it leads.')),
-  appended: Nullable(Count('Total number of messages ever appended to the partitions that it leads.')),
+  preferred: Count('Number of partitions for which the broker is the preferred leader.'),
+  leads: Nullable(Count('Number of partitions that the broker leads.')),
+  appended: Nullable(
+    Count('Total number of messages ever appended to the partitions that the broker leads.'),
+  ),
   lag: Count('Replication lag: the number of committed log entries that the broker does not have yet.'),
   version: Nullable(Text('The version of Sluice that the broker runs.')),
   disk: Nullable(

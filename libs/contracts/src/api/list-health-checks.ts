@@ -11,7 +11,7 @@ export interface HealthQuery {
   readonly type: ActorType | undefined
   readonly status: (typeof ACTOR_STATUSES)[number] | undefined
   readonly limit: number
-  /** The last row of the previous page. */
+  /** The pagination cursor: the last broker, producer or consumer on the previous page of results. */
   readonly after: { readonly type: ActorType; readonly id: number } | undefined
 }
 
@@ -47,12 +47,16 @@ export const listHealthChecks = defineOperation({
   response: Success({
     health_checks: List(
       Strict({
-        type: Type.Enum(ACTOR_TYPES, { description: 'What the row is about.' }),
+        type: Type.Enum(ACTOR_TYPES, {
+          description: 'Whether the row describes a broker, a producer or a consumer.',
+        }),
         id: Positive('Id of the broker, producer or consumer.'),
-        last_seen_at: DateTime('When it was last active.'),
-        status: Type.Enum(ACTOR_STATUSES, { description: 'Its current status.' }),
+        last_seen_at: DateTime('When the broker, producer or consumer was last active.'),
+        status: Type.Enum(ACTOR_STATUSES, {
+          description: 'Whether the broker, producer or consumer is alive or dead.',
+        }),
         since: DateTime('When the status last changed.'),
-        reason: Text('Why it has this status.'),
+        reason: Text('The reason for the current status.'),
         flush_stall: FlushStall,
       }),
       'One page of health checks.',

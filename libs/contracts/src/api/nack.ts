@@ -8,13 +8,16 @@ import { RETRY_DELAY } from './shared/consumer-settings.js'
 import { ackIdsField, consumerFields, consumerOf, EXAMPLE_LEASES, LEASE_ERRORS } from './shared/consumer.js'
 
 export interface NackRequest extends SettleMessagesRequest {
-  /** If absent, the consumer's retry settings apply. */
+  /**
+   * The delay before the nacked messages are redelivered, in milliseconds. If absent, the consumer's retry settings
+   * apply.
+   */
   readonly delayMs: number | undefined
-  /** Why the attempt failed. It is stored with the message. */
+  /** Why the worker failed to process the messages. It is stored with each message. */
   readonly error: string
   /** The stack trace of the error. It is kept only for the final attempt. */
   readonly stack: string
-  /** The messages get no further attempt. */
+  /** Whether to move the messages to the dead-letter topic now, without another delivery attempt. */
   readonly isDeadLetter: boolean
 }
 

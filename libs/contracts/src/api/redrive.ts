@@ -16,9 +16,13 @@ import {
 
 export interface RedriveRequest {
   readonly topic: TopicName
-  /** If absent, the target is `group` when the feature level allows it, and `topic` otherwise. */
+  /**
+   * Where dead letters are redriven: `group` redelivers them only to the consumer group that failed, and `topic`
+   * republishes them to their original topic. The default is `group` if the cluster's feature level allows it, and
+   * `topic` otherwise.
+   */
   readonly to: 'group' | 'topic' | undefined
-  /** If absent, all dead letters are redriven, the oldest first. */
+  /** The position of a single dead letter to redrive. If absent, all dead letters are redriven, the oldest first. */
   readonly only: DeadLetterPosition | undefined
   readonly isDryRun: boolean
   readonly messagesMax: number

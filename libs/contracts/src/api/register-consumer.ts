@@ -19,7 +19,10 @@ export interface RegisterConsumerRequest extends TopicRequest {
   readonly start: ConsumerStart
   readonly ack: 'auto' | 'manual' | 'each'
   readonly settings: NamedSettings
-  /** The group whose members share the consumer. If absent, the client gets a consumer of its own. */
+  /**
+   * The consumer group to join, whose members share one consumer id. If absent, the client gets a consumer id of its
+   * own.
+   */
   readonly groupName: string | undefined
 }
 

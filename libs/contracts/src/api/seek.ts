@@ -16,7 +16,7 @@ import {
 } from './shared/consumer.js'
 
 export interface SeekRequest extends ConsumerCall {
-  /** If absent, the seek applies to every partition. */
+  /** The number of the partition to seek in. If absent, the seek applies to every partition. */
   readonly partition: number | undefined
   readonly target: ConsumerStart | { readonly kind: 'offset'; readonly offset: number }
 }

@@ -15,7 +15,7 @@ import {
 export interface StreamRequest extends ConsumerCall {
   /** Maximum number of unacknowledged messages that the client may hold. If absent, the read manager applies the default. */
   readonly messagesMax: number | undefined
-  /** The worker's name, in a group that assigns each partition to one member. */
+  /** The worker's name, in a consumer group that assigns each partition to one member. */
   readonly member: string | undefined
 }
 

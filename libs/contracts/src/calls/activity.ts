@@ -5,7 +5,10 @@ type SeenPair = readonly [id: number, at: number]
 
 /** Tells the metadata leader which producers, consumers and brokers were active. */
 export interface ActivityReport {
-  /** The sender's time when it sent the report. The receiver's clock may differ. */
+  /**
+   * The sender's time when it sent the activity report, in milliseconds since the epoch. The receiver's clock may
+   * differ.
+   */
   readonly now: number
   readonly producers: readonly SeenPair[]
   readonly consumers: readonly SeenPair[]

@@ -1,16 +1,20 @@
 import { BinaryReader, BinaryWriter } from './binary.js'
 
 /**
- * Requests the arrival times of a consumer's undelivered messages. Messages leased to an earlier attempt of the request
- * are released first.
+ * Asks a partition's leader for the arrival times of a consumer's undelivered messages, so that they can be merged in
+ * timestamp order. If the consume request is a retry, the messages that were leased to its earlier attempt are released
+ * first.
  */
 export interface ArrivalsRequest {
   readonly consumerId: number
-  /** 32 hex digits. */
+  /** The id of the consume request, as 32 hex digits. */
   readonly requestId: string
   /** The attempt number of the request. A later attempt has a higher number. */
   readonly attempt: number
-  /** An earlier attempt may still be in flight. It must receive no messages from now on. */
+  /**
+   * Whether the consume request is a retry. Its earlier attempt may still be in flight, and must receive no more
+   * messages.
+   */
   readonly isRetry: boolean
   /** Maximum number of messages that the consume request accepts. */
   readonly messagesMax: number
@@ -32,24 +36,27 @@ export interface Arrival {
   readonly appendedAt: number
   /** The message's timestamp, corrected by the clock offset that its producer reported. */
   readonly time: number
-  /** Number of deliveries so far. */
+  /** How many times the message has been delivered to the consumer so far. */
   readonly deliveries: number
-  /** Approximate size in bytes. */
+  /** Approximate size of the message, in bytes. */
   readonly size: number
 }
 
 export interface ArrivalsResponse {
   /** The available messages in offset order. */
   readonly arrivals: readonly Arrival[]
-  /** The watermark: no other available message has, or will have, an append time before this time. */
+  /**
+   * The watermark, in milliseconds since the epoch: this response lists every available message that was appended
+   * before this time, and no future message will have an earlier append time.
+   */
   readonly completeTo: number
   /** The latest timestamp of any message that was delivered to the consumer, or 0 if there is none. */
   readonly newest: number
-  /** Current time on the leader, whose clock sets the append times. */
+  /** Current time on the partition's leader, whose clock sets the append times, in milliseconds since the epoch. */
   readonly now: number
   /**
-   * Retention deleted messages, and the consumer has not been told yet. A LEASE_CHOSEN request without ranges reports
-   * them. Needs feature level 5.
+   * Set if retention deleted unread messages and the consumer has not been told yet. A LEASE_CHOSEN request without
+   * offset ranges returns their number. Needs feature level 5.
    */
   readonly hasSkipped?: true
 }

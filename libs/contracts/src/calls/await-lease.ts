@@ -5,7 +5,10 @@ export interface AwaitLeaseCall {
   readonly groupId: number
   readonly consumerId: number
   readonly waitMs: number
-  /** The consumer keeps partition order, so nothing is available while it holds other messages of the partition. */
+  /**
+   * Whether the consumer has `order: partition`. If so, no message can be leased while other messages of the partition
+   * are leased.
+   */
   readonly isOrdered: boolean
 }
 

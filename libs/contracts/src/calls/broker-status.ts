@@ -1,9 +1,12 @@
 import { BrokerError } from '@sluice/domain'
 
-/** A flush that has failed, or has been running for too long. Its data is safe in the log meanwhile. */
+/**
+ * A broker's flush to PostgreSQL that has failed, or has been running for too long. Meanwhile, the data is safe in the
+ * write-ahead log.
+ */
 export interface FlushStall {
   readonly durationMs: number
-  /** The error of the last attempt. */
+  /** The error of the last attempt to flush to the database. */
   readonly reason: string
   /** Names of the partitions whose rows the database rejects, at most 100. Empty when no partition is at fault. */
   readonly partitions: readonly string[]
@@ -12,7 +15,7 @@ export interface FlushStall {
 /** The status that a broker reports for operators and for rebalance planning. */
 export interface BrokerStatus {
   readonly version: string
-  /** The file system that holds the write-ahead log. */
+  /** The free and total space of the file system that holds the broker's write-ahead log. */
   readonly disk: { readonly freeBytes: number; readonly totalBytes: number }
   /** The Raft groups that the broker leads, each with the approximate size of its partition in the database. */
   readonly led: readonly (readonly [groupId: number, bytes: number])[]
@@ -20,7 +23,7 @@ export interface BrokerStatus {
   readonly appended?: number
   /** The replication lag of each follower broker in log entries, summed over the Raft groups that this broker leads. */
   readonly behind: readonly (readonly [brokerId: number, entries: number])[]
-  /** Absent while flushes succeed, and before version 0.4.0. */
+  /** Describes a failing or overdue flush to PostgreSQL. Absent while flushes succeed, and before version 0.4.0. */
   readonly flushStall?: FlushStall
 }
 

@@ -2,13 +2,13 @@ import { BrokerError } from '@sluice/domain'
 
 /** The state of a process's clock. Times are in milliseconds since the epoch. */
 export interface ClockReport {
-  /** Current time on the corrected clock. */
+  /** Current time on the process's NTP-corrected clock, in milliseconds since the epoch. */
   readonly now: number
   /** False if the process has no NTP server configured. */
   readonly isCompared: boolean
   /**
-   * The correction to add to the system clock. This field and the next three are `null` before the first NTP
-   * measurement.
+   * The correction to add to the system clock, in milliseconds. It is `null` before the first NTP measurement, as are
+   * `roundTripMs`, `server` and `lastSuccess`.
    */
   readonly offsetMs: number | null
   readonly roundTripMs: number | null
@@ -22,7 +22,7 @@ export interface ClockReport {
 
 /** A clock report, with the skew relative to the process that requested it. */
 export interface ComparedClock extends ClockReport {
-  /** How far the reported clock is ahead, in milliseconds. */
+  /** How far the reporting process's clock is ahead of the requesting process's clock, in milliseconds. */
   readonly skewMs: number
 }
 

@@ -2,7 +2,8 @@ import { BrokerError } from '@sluice/domain'
 import { BinaryReader, BinaryWriter } from './binary.js'
 
 /**
- * A consumer and a partition with messages that have exhausted their attempts. FIND_DEAD returns a JSON array of these.
+ * Identifies a partition and a consumer whose messages there have exhausted their delivery attempts, and must be moved
+ * to the dead-letter topic. The FIND_DEAD RPC returns a JSON array of these objects.
  */
 export interface DeadBacklog {
   readonly groupId: number
@@ -15,8 +16,8 @@ const ACTIONS = ['redrive', 'discard'] as const
 export interface ResolveDeadRequest {
   readonly consumerId: number
   /**
-   * `redrive` redelivers the messages to this consumer only, with a fresh set of attempts. `discard` drops parked
-   * messages.
+   * `redrive` redelivers the dead-lettered messages to this consumer only, with a fresh set of attempts. `discard`
+   * drops the dead-lettered messages that block their key or partition.
    */
   readonly action: (typeof ACTIONS)[number]
   readonly offsets: readonly number[]
@@ -27,12 +28,13 @@ export interface ResolveDeadCall extends ResolveDeadRequest {
 }
 
 /**
- * The response of RESOLVE_DEAD is a JSON list with one outcome for each offset. `deleted`: retention or compaction has removed
- * the message. `full`: the consumer has as many unfinished messages as a partition tracks. Only a redrive has those two.
+ * The result of redriving or discarding one dead letter. The RESOLVE_DEAD RPC returns a JSON array with one result per
+ * offset. Only a redrive can fail: with `deleted` if retention or compaction has removed the original message, or with
+ * `full` if the consumer has reached the partition's limit of unacknowledged messages.
  */
 export type ResolveDeadOutcome = 'done' | 'deleted' | 'full'
 
-/** Maximum number of offsets in one request. */
+/** Maximum number of offsets in one RPC that redrives or discards dead letters. */
 export const RESOLVED_DEAD_MAX = 1000
 
 export function encodeResolveDeadCall({ groupId, consumerId, action, offsets }: ResolveDeadCall): Uint8Array {

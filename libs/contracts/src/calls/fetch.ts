@@ -4,15 +4,18 @@ import { BinaryReader, BinaryWriter } from './binary.js'
 /** Asks the leader of a partition for a consumer's next messages. */
 export interface FetchRequest {
   readonly consumerId: number
-  /** 32 hex digits. A retry with the same id receives the same messages. */
+  /** The id of the consume request, as 32 hex digits. A retry with the same id receives the same messages. */
   readonly requestId: string
   readonly messagesMax: number
   readonly bytesMax: number
   /** The attempt number of the request that will receive the messages. A later attempt has a higher number. */
   readonly attempt: number
-  /** Advances the cursor past the delivered messages. */
+  /** Whether delivery acknowledges the messages, by advancing the consumer's offset (cursor) past them. */
   readonly autoAck: boolean
-  /** Returns only the messages that were already delivered to this request id. */
+  /**
+   * If true, no new messages are delivered: the response has only those that an earlier attempt with this request id
+   * received.
+   */
   readonly lookupOnly: boolean
   /**
    * Skips messages that were deleted before the consumer received them, instead of failing with OFFSET_OUT_OF_RANGE.
@@ -32,11 +35,14 @@ export interface FetchResponse {
   readonly cursor: number
   readonly end: number
   readonly logStart: number
-  /** True when the cursor was advanced for this request, now or earlier. */
+  /** True if the consumer's offset (cursor) was advanced for this request id, by this attempt or an earlier one. */
   readonly delivered: boolean
   /** Number of messages before `from` that were deleted before the consumer received them. */
   readonly skipped: number
-  /** The batches that contain the messages. They may also contain messages outside [from, to). */
+  /**
+   * The record batches that contain the delivered messages. They may also contain messages outside the offset range
+   * [from, to).
+   */
   readonly batches: readonly Uint8Array[]
 }
 

@@ -1,8 +1,8 @@
 import { BinaryReader, BinaryWriter } from './binary.js'
 
 /**
- * The heartbeat or departure of a group member. The leader of the topic's first partition responds with the member's
- * partitions.
+ * The heartbeat or departure of a consumer group member. The leader of the topic's first partition acts as the group
+ * coordinator, and responds with the partitions that are assigned to the member.
  */
 export interface MemberCall {
   /** The Raft group of the topic's first partition. */

@@ -7,8 +7,8 @@ export interface HeldRequest {
   /** The ids of the consume requests, 32 hex digits each. */
   readonly requestIds: readonly string[]
   /**
-   * The broker delays its response while the requests hold at least this many messages and none of their leases has
-   * expired.
+   * The long poll's threshold: the broker delays its response while at least this many messages are leased to the given
+   * consume requests and none of those leases has expired.
    */
   readonly whileCount: number
   /** Maximum time to wait, in milliseconds. With 0 the broker responds immediately. */
@@ -19,7 +19,10 @@ export interface HeldCall extends HeldRequest {
   readonly groupId: number
 }
 
-/** Messages that a consume request still holds: they are neither settled nor redelivered to another request. */
+/**
+ * A range of messages that are still leased to a consume request: they have not been acked, nacked or released, or
+ * redelivered to another request.
+ */
 export interface HeldRange extends LeasedRange {
   /** Remaining duration of the lease in milliseconds, or 0 if it has expired. */
   readonly leftMs: number

@@ -1,13 +1,16 @@
 import { BinaryReader, BinaryWriter } from './binary.js'
 
-/** Asks whether FETCH or LEASE would return nothing to the consumer now. It delivers no messages. */
+/**
+ * Asks a partition's leader whether it has no messages to deliver to a consumer right now. The request itself delivers
+ * nothing.
+ */
 export interface IsEmptyRequest {
   readonly consumerId: number
   /** The consumer uses per-message acknowledgement. */
   readonly isLeased: boolean
   /**
-   * If false, messages that were deleted unread make the partition non-empty, because the consumer must be told about
-   * them.
+   * Whether the consumer skips messages that retention deleted unread. If false, such messages make the partition count
+   * as non-empty, because the consumer must receive an error for them.
    */
   readonly skipDeleted: boolean
 }
@@ -17,7 +20,10 @@ export interface IsEmptyCall extends IsEmptyRequest {
 }
 
 export interface IsEmptyResponse {
-  /** True is as reliable as an empty response to FETCH or LEASE. False does not guarantee that there is a message. */
+  /**
+   * Whether the partition has nothing to deliver to the consumer. True is as reliable as an empty fetch. False does not
+   * guarantee that there is a message.
+   */
   readonly isEmpty: boolean
   /**
    * The partition's end offset. If the partition is empty for the consumer, its next new message will have this offset.

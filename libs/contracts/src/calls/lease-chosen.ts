@@ -7,18 +7,23 @@ export interface ChosenRange {
 }
 
 /**
- * Leases specific messages. The response, a `LeaseResponse`, omits messages that were leased to another worker in the
- * meantime, and messages that are due for their final attempt unless `isAlone` is set.
+ * Leases the messages at specific offsets to a worker. The `LeaseResponse` omits messages that were leased to another
+ * worker in the meantime. Unless `isAlone` is set, it also omits messages that are due for their final delivery
+ * attempt.
  */
 export interface LeaseChosenRequest {
   readonly consumerId: number
-  /** 32 hex digits. Messages leased to an earlier attempt of the request are released first. */
+  /**
+   * The id of the consume request, as 32 hex digits. Messages that were leased to an earlier attempt of that request
+   * are released first.
+   */
   readonly requestId: string
   readonly attempt: number
   readonly leaseMs: number
   readonly deliveriesMax: number
   /**
-   * The request chose only one message across all partitions. A message's final attempt is only leased in that case.
+   * Whether the consume request takes only one message across all partitions. A message on its final delivery attempt
+   * is leased only in that case.
    */
   readonly isAlone: boolean
   /** The latest timestamp among the messages that this request delivers, in milliseconds since the epoch. */

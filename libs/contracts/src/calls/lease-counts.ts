@@ -1,13 +1,22 @@
-/** The unfinished messages of a consumer in one partition, by state. The response of LEASE_COUNTS, as JSON. */
+/**
+ * The number of a consumer's unacknowledged messages in one partition, by state. The LEASE_COUNTS RPC returns it as
+ * JSON.
+ */
 export interface LeaseCounts {
-  /** Never delivered: blocked messages, and those that the consumer has not reached or has only released. */
+  /**
+   * The number of messages that no worker has attempted: those that the consumer has not reached, that were only
+   * released, or that are blocked by an earlier message.
+   */
   readonly undelivered: number
-  /** Held by workers, including leases that have expired and were not redelivered yet. */
+  /**
+   * The number of messages that are leased to workers, including those whose lease has expired and that were not
+   * redelivered yet.
+   */
   readonly leased: number
-  /** Nacked and not redelivered yet. */
+  /** The number of messages that were nacked and have not been redelivered yet. */
   readonly backingOff: number
-  /** Waiting for an earlier message with the same key. */
+  /** The number of messages that are waiting for an earlier message with the same key. */
   readonly blocked: number
-  /** Dead letters that block their key or partition until they are redriven or discarded. */
+  /** The number of dead letters that block their key or partition until they are redriven or discarded. */
   readonly parked: number
 }

@@ -1,10 +1,16 @@
 import { BrokerError, type LeaseOrder } from '@sluice/domain'
 import { BinaryReader, BinaryWriter } from './binary.js'
 
-/** Leases messages to one worker. No other worker receives them before they are settled or their lease expires. */
+/**
+ * Asks a partition's leader to lease messages to one worker. No other worker receives them until they are nacked or
+ * released, or their lease expires.
+ */
 export interface LeaseRequest {
   readonly consumerId: number
-  /** 32 hex digits. Messages leased to an earlier attempt of the request are released first. */
+  /**
+   * The id of the consume request, as 32 hex digits. Messages that were leased to an earlier attempt of that request
+   * are released first.
+   */
   readonly requestId: string
   /** The attempt number of the request that will receive the messages. A later attempt has a higher number. */
   readonly attempt: number
@@ -15,24 +21,30 @@ export interface LeaseRequest {
   /** The worker holds other messages, so it must not receive the final attempt at a message. */
   readonly hasOthers: boolean
   /**
-   * With `hasOthers`: later messages overtake a message that is waiting for its final attempt, where the order allows
-   * it.
+   * With `hasOthers`: while a message waits for its final delivery attempt, later messages are leased before it, if the
+   * consumer's order allows that.
    */
   readonly defersLast?: boolean
-  /** Only releases the messages that were leased to an earlier attempt of the request. */
+  /** If true, no new messages are leased: the request only releases those that were leased to its earlier attempt. */
   readonly lookupOnly: boolean
   /**
    * Skips messages that were deleted before the consumer received them, instead of failing with OFFSET_OUT_OF_RANGE.
    */
   readonly skipDeleted: boolean
   readonly order: LeaseOrder
-  /** A dead letter blocks its key or partition, so no later message of the partition is leased together with it. */
+  /**
+   * Whether dead letters block their key or partition (`on_dead_letter: block`). With `order: partition`, a message that
+   * must be dead-lettered is then the last one in the response.
+   */
   readonly parksDead?: boolean
 }
 
 export interface LeaseCall extends LeaseRequest {
   readonly groupId: number
-  /** The read manager is of version 0.3.0, which rejects a response with `hasMore` and `death`. Set by the decoder. */
+  /**
+   * Set by the decoder if the request came from a read manager of version 0.3.0, which rejects a response with the
+   * fields `hasMore` and `death`.
+   */
   readonly isLegacy?: boolean
 }
 
@@ -50,8 +62,8 @@ export interface LeasedPart extends DeliveryHistory {
   readonly from: number
   readonly to: number
   /**
-   * Details of messages that belong in the dead-letter topic, which are those with `deliveries` above the request's
-   * `deliveriesMax`. Absent from brokers of version 0.3.0.
+   * The number of attempts and the stack trace, for messages that must move to the dead-letter topic because
+   * `deliveries` exceeds the request's `deliveriesMax`. Brokers of version 0.3.0 do not send it.
    */
   readonly death?: { readonly attempts: number; readonly stack: string }
 }
@@ -62,9 +74,12 @@ export interface LeaseResponse {
   readonly skipped: number
   /** The next message is due for its final attempt, and is waiting for a worker that holds no other messages. */
   readonly lastWaits: boolean
-  /** The broker reached its work limit while skipping blocked messages, so the partition may not be empty. */
+  /**
+   * True if the broker reached its per-request work limit while skipping messages that wait for an earlier one with the
+   * same key. The partition may have more messages to lease.
+   */
   readonly hasMore?: boolean
-  /** The batches that contain the messages, in order and without duplicates. */
+  /** The record batches that contain the leased messages, in order and without duplicates. */
   readonly batches: readonly Uint8Array[]
 }
 
@@ -129,7 +144,11 @@ export function decodeLeaseCall(bytes: Uint8Array): LeaseCall {
   }
 }
 
-/** @param isLegacy omits `hasMore` and `death`, which are encoded after the batches */
+/**
+ * Encodes a broker's response to a lease request.
+ * @param isLegacy omits `hasMore` and `death`, which follow the record batches and which read managers of version 0.3.0
+ * reject
+ */
 export function encodeLeaseResponse(response: LeaseResponse, isLegacy = false): Uint8Array {
   const { parts, skipped, lastWaits, hasMore = false, batches } = response
   const deaths = parts.flatMap(({ death }, part) => (death === undefined ? [] : [{ part, ...death }]))

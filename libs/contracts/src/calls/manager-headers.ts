@@ -5,13 +5,16 @@ import type { IncomingHttpHeaders } from 'node:http'
  * client's header with one of these names.
  */
 export const ManagerHeader = {
-  /** The attempt number. A later attempt has a higher number. */
+  /** The header with the load balancer's attempt number for the request. A retry has a higher number. */
   TRY: 'x-sluice-try',
-  /** `1` if another manager may already have executed the request. */
+  /** The header that is `1` if the request is a retry, which another manager may already have executed. */
   RETRY: 'x-sluice-retry',
-  /** `client` if the client chose the request id and may retry with it. */
+  /** The header that is `client` if the client chose the request id, and so may retry with the same id. */
   ID_ORIGIN: 'x-sluice-id-origin',
-  /** The id of the request in logs, if that differs from its request id. */
+  /**
+   * The header with the id under which the request is logged, if that differs from the request id that deduplicates
+   * retries.
+   */
   LOG_ID: 'x-sluice-log-id',
   /** Makes a write manager's readiness check succeed only if messages can be published. */
   PUBLISH_CHECK: 'x-sluice-publish-check',
@@ -21,13 +24,19 @@ export const ManagerHeader = {
   ACCESS_CONTROL: 'x-sluice-access-control',
 } as const
 
-/** The request metadata that the internal headers carry. A relayed request has the same data as fields. */
+/**
+ * The request id and retry information that a load balancer sends to a manager in internal HTTP headers. A request that
+ * is relayed as a binary frame carries the same data as fields.
+ */
 export interface CallFacts {
-  /** `undefined` if the request has no id, or if the id is not 32 hex digits. */
+  /**
+   * The id that identifies retries of the request. `undefined` if the request has no id, or if the id is not 32 hex
+   * digits.
+   */
   readonly requestId: string | undefined
   /** The id of the request in logs. It defaults to `requestId`. */
   readonly logId: string | undefined
-  /** `undefined` if the sender does not number its attempts. */
+  /** The load balancer's attempt number for the request, or `undefined` if the sender does not number its attempts. */
   readonly tryNumber: number | undefined
   readonly isRetry: boolean
   readonly isClientsId: boolean

@@ -1,11 +1,11 @@
 import { BrokerError } from '@sluice/domain'
 
 /**
- * A long poll for metadata changes. The response is decoded in `@sluice/broker-client`, which can import the type of a
- * change.
+ * A long poll for changes to the cluster metadata. Its response is decoded in `@sluice/broker-client`, because this
+ * package cannot import the metadata types.
  */
 export interface MetadataFollowCall {
-  /** The metadata version that the follower already has. */
+  /** The version of the cluster metadata that the requesting process already has. */
   readonly from: number
   /** How long the broker may wait for a first change, in milliseconds. */
   readonly waitMs: number

@@ -1,8 +1,8 @@
 /** The identity and state of a broker process, as reported to administrators and to other brokers. */
 export interface NodeInfoResponse {
-  /** Empty if the broker belongs to no cluster and is waiting to be added to one. */
+  /** The id of the broker's cluster. Empty if the broker belongs to no cluster and is waiting to be added to one. */
   readonly clusterId: string
-  /** Identifies the data directory. */
+  /** The UUID of the broker's data directory. */
   readonly nodeUuid: string
   readonly brokerId: number | null
   /**
@@ -12,14 +12,14 @@ export interface NodeInfoResponse {
   /** The bootstrap members of the cluster that this broker knows, with the ids of their data directories. */
   readonly founders: readonly { readonly id: number; readonly uuid: string }[]
   readonly state: 'waiting' | 'serving'
-  /** See `CLUSTER_PROTOCOL`. */
+  /** The version of the RPC methods and metadata commands that the broker uses (`CLUSTER_PROTOCOL`). */
   readonly protocol: number
   /** Number of partitions of which the broker holds a replica. */
   readonly groups: number
   /** The range of feature levels that this build supports. Absent in version 0.1.0. */
   readonly features: { readonly min: number; readonly max: number }
   readonly version: string
-  /** The version that created the data directory. Empty or absent if that was before 0.3.0. */
+  /** The Sluice version that created the broker's data directory. Empty or absent if that was before 0.3.0. */
   readonly since: string
   /** The cluster's feature level, as stored on the broker's disk. */
   readonly featureLevel: number

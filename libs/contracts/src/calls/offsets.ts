@@ -1,9 +1,12 @@
 import { BinaryReader, BinaryWriter } from './binary.js'
 
-/** Requests the start and end offsets of a partition, and a consumer's cursor in it. POSITION uses the same request. */
+/**
+ * Requests the start and end offsets of a partition, and a consumer's offset (cursor) in it. Both the OFFSETS and the
+ * POSITION RPC take this request.
+ */
 export interface OffsetsCall {
   readonly groupId: number
-  /** 0 if no cursor is needed. */
+  /** The id of the consumer whose offset to return, or 0 to get only the partition's start and end offsets. */
   readonly consumerId: number
 }
 

@@ -1,6 +1,9 @@
 import { BinaryReader, BinaryWriter } from './binary.js'
 
-/** Encodes the response to SEEK (the cursor) or to AWAIT (the end offset). */
+/**
+ * Encodes an RPC response that is a single offset: the consumer's new offset for SEEK, or the partition's end offset
+ * for AWAIT.
+ */
 export function encodePosition(position: number): Uint8Array {
   return new BinaryWriter(8).natural(position).bytes
 }

@@ -19,9 +19,15 @@ export interface ProduceResponse {
   readonly durability: Durability
 }
 
-/** The response when the whole batch was rejected because some of its messages had been sent before. */
+/**
+ * A broker's response when it rejects a whole record batch, because the idempotency keys of some of its messages were
+ * used before.
+ */
 export interface RepeatedResponse {
-  /** The outcome of each earlier send, by the index of its idempotency key in the batch. */
+  /**
+   * What happened to the earlier request with each reused idempotency key (stored, or fenced so that it never will be),
+   * by the key's index in the batch.
+   */
   readonly repeated: ReadonlyMap<number, KeyOutcome>
 }
 
@@ -36,7 +42,10 @@ export function decodeProduceCall(bytes: Uint8Array): ProduceCall {
 
 const DUPLICATE = 1
 const REPEATED = 2
-/** Only occurs in responses to PRODUCE_TO_LEADER. */
+/**
+ * The response flag for a batch that is only on the leader's disk so far. It only occurs in responses to the
+ * PRODUCE_TO_LEADER RPC.
+ */
 const LEADER_ONLY = 3
 
 export function encodeProduceResponse(response: ProduceResponse | RepeatedResponse): Uint8Array {

@@ -4,7 +4,7 @@ import { BinaryReader, BinaryWriter } from './binary.js'
 export interface RelayedCall {
   /** The public path, such as `/consumer/consume`. */
   readonly path: string
-  /** 32 hex digits. Retries of the request keep this id. */
+  /** The id of the request, as 32 hex digits. Retries of the request keep this id. */
   readonly requestId: string
   /**
    * The id of the request in logs and in the response to the client. It can differ from a `requestId` that the client
@@ -19,7 +19,7 @@ export interface RelayedCall {
   readonly isClientsId: boolean
   /** The client accepts errors as RFC 9457 problem details. */
   readonly wantsProblem: boolean
-  /** `body` holds the query string of the URL instead of JSON. */
+  /** Whether `body` holds the query string of the URL instead of JSON. */
   readonly isQuery: boolean
   /** The client's `Content-Type` header, or an empty string. */
   readonly contentType: string
@@ -27,7 +27,7 @@ export interface RelayedCall {
   readonly traceparent?: string | undefined
   /** The client's `Authorization` header, or an empty string. */
   readonly authorization: string
-  /** After decoding, this is a view of the received buffer. */
+  /** The body of the client's request. After decoding, it is a view of the received buffer, not a copy. */
   readonly body: Uint8Array
 }
 
@@ -40,27 +40,27 @@ export interface RelayedResponse {
   /** Additional response headers, as alternating names and values. */
   readonly headers: readonly string[]
   /**
-   * The load balancer returns this to a manager if the response does not reach the client. Empty if there is nothing to
-   * requeue.
+   * An opaque record of the messages in this response. If the response does not reach the client, the load balancer
+   * sends the record to a manager, which requeues the messages. Empty if there is nothing to requeue.
    */
   readonly receipt: Uint8Array
   /** The JSON body. After decoding, it is a view of the received buffer. */
   readonly body: Uint8Array
 }
 
-/** Request flags. */
+/** The flag bits of an encoded relayed request. */
 const RETRY = 1
 const CLIENTS_ID = 2
 const WANTS_PROBLEM = 4
 const QUERY = 8
 const OWN_LOG_ID = 16
-/** Response flags. */
+/** The flag bits of an encoded relayed response. */
 const PROBLEM = 1
 const HEADERS = 2
 const NO_HEADERS: readonly string[] = []
 /**
- * On the wire, `traceparent` is a parameter of the content type, which every version of the managers accepts. A separate field
- * would shift the body, which older managers read as the rest of the frame.
+ * Matches the W3C `traceparent` that a relayed request carries as a parameter of its content type, which managers of
+ * every version accept. A separate field would shift the body, which older managers read as the rest of the frame.
  */
 const TRACE_PARAMETER = /; sluice-trace=(00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2})$/
 

@@ -7,7 +7,7 @@ import { BinaryReader, BinaryWriter } from './binary.js'
 export interface ReleaseRequest {
   readonly consumerId: number
   readonly requestId: string
-  /** Messages before this offset did reach the client. */
+  /** The first offset to requeue. The messages before it reached the client. */
   readonly from: number
   readonly attempt: number
   /** Also requeues the messages that an earlier attempt of the request holds. */

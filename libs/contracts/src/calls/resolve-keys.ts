@@ -3,7 +3,8 @@ import { BinaryReader, BinaryWriter } from './binary.js'
 import { KEY_OUTCOME_BYTES, readKeyOutcome, writeKeyOutcome } from './key-outcome.js'
 
 /**
- * Asks whether messages with these idempotency keys were stored. Keys that were not are fenced, so they never will be.
+ * Asks a partition's leader whether messages with these idempotency keys were stored. The leader fences each key that
+ * was not stored: it rejects any message that arrives with that key later.
  */
 export interface ResolveKeysCall {
   readonly groupId: number
@@ -26,7 +27,7 @@ export function decodeResolveKeysCall(bytes: Uint8Array): ResolveKeysCall {
   return { groupId, ids }
 }
 
-/** Encodes one outcome for each key, in request order. */
+/** Encodes whether each requested idempotency key was stored (and at which offset) or fenced, in request order. */
 export function encodeResolveKeysResponse(outcomes: readonly KeyOutcome[]): Uint8Array {
   const writer = new BinaryWriter(4 + outcomes.length * KEY_OUTCOME_BYTES).u32(outcomes.length)
   for (const outcome of outcomes) writeKeyOutcome(writer, outcome)

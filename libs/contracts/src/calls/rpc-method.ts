@@ -11,7 +11,10 @@ export const RpcMethod = {
   AWAIT: 5,
   RELEASE: 6,
   RESOLVE_KEYS: 7,
-  /** Like OFFSETS, and also returns the number of undelivered messages. */
+  /**
+   * Returns a partition's start and end offsets, a consumer's offset in it, and the number of messages that were not
+   * delivered to that consumer.
+   */
   POSITION: 8,
   /** Leases messages to one worker of a consumer with per-message acknowledgement. */
   LEASE: 9,
@@ -24,10 +27,10 @@ export const RpcMethod = {
   TRIM: 15,
   /** Reads messages from an offset, independently of any consumer. */
   READ: 16,
-  /** The heartbeat of a group member. It returns the member's partitions. */
+  /** The heartbeat of a consumer group member. It returns the partitions that are assigned to the member. */
   MEMBER: 17,
   MEMBERS: 18,
-  /** Checks whether FETCH or LEASE would return nothing, without delivering a message. */
+  /** Checks whether a partition has nothing to deliver to a consumer, without delivering a message. */
   IS_EMPTY: 19,
   NODE_INFO: 20,
   NODE_JOIN: 21,
@@ -47,27 +50,39 @@ export const RpcMethod = {
   CLOCK: 31,
   /** Returns the arrival times of the messages that are available to a consumer with `order: time`. */
   ARRIVALS: 32,
-  /** Like LEASE, but for specific offsets. */
+  /** Leases the messages at specific offsets to one worker. */
   LEASE_CHOSEN: 33,
-  /** Like PRODUCE, but the leader may respond as soon as the batch is on its own disk. */
+  /**
+   * Appends a record batch to a partition. The leader may respond as soon as the batch is on its own disk, before it is
+   * replicated.
+   */
   PRODUCE_TO_LEADER: 34,
-  /** Returns the messages that are still leased to the given requests. It can wait until they hold fewer. */
+  /**
+   * Returns the messages that are still leased to the given consume requests. It can long-poll until their number drops
+   * below a threshold.
+   */
   HELD: 35,
   /** Returns the offset of the first message at or after a time. */
   TIME_OFFSET: 36,
   /** Runs a user's SQL query on the broker's database. */
   SQL: 37,
-  /** Announces that the next batch contains traced messages. It stores nothing. */
+  /** Tells a partition's leader that the next record batch contains messages of traced requests. It stores nothing. */
   TRACED_BATCH: 40,
-  /** Like LEASE, but only for messages that have exhausted their attempts. */
+  /**
+   * Leases only messages that have exhausted their delivery attempts, so that they can be moved to the dead-letter
+   * topic.
+   */
   LEASE_DEAD: 41,
-  /** Asks one broker for the partitions that it leads in which LEASE_DEAD would return messages. */
+  /** Asks a broker which of the partitions that it leads have messages that must be moved to the dead-letter topic. */
   FIND_DEAD: 42,
   /** Redrives or discards dead letters in the partition that they came from. */
   RESOLVE_DEAD: 43,
-  /** Counts the unfinished messages of a consumer by state. */
+  /** Counts a consumer's unacknowledged messages in a partition by state, such as leased or waiting for a retry. */
   LEASE_COUNTS: 44,
-  /** Looks up hashes of dedup keys, in the format of RESOLVE_KEYS. It fences nothing. */
+  /**
+   * Looks up whether messages with these deduplication key hashes were stored. It has the wire format of RESOLVE_KEYS,
+   * but does not block later messages with a key that was not found.
+   */
   FIND_DEDUP_KEYS: 50,
 } as const
 export type RpcMethod = (typeof RpcMethod)[keyof typeof RpcMethod]

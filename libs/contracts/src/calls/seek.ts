@@ -1,7 +1,10 @@
 import { BrokerError } from '@sluice/domain'
 import { BinaryReader, BinaryWriter } from './binary.js'
 
-/** The new position of a cursor. `acknowledge` never moves the cursor backwards. */
+/**
+ * The position to which a seek moves a consumer's offset (cursor) in a partition. With `acknowledge`, the offset never
+ * moves backwards.
+ */
 export type SeekTarget =
   | { readonly kind: 'offset'; readonly offset: number }
   | { readonly kind: 'earliest' }
@@ -9,7 +12,7 @@ export type SeekTarget =
   | { readonly kind: 'time'; readonly ms: number }
   | { readonly kind: 'acknowledge'; readonly offset: number }
 
-/** Moves a consumer's cursor. */
+/** Asks a partition's leader to move a consumer's offset (cursor). */
 export interface SeekCall {
   readonly groupId: number
   readonly consumerId: number

@@ -18,18 +18,18 @@ export type Settlement =
   /** A nack: the messages are redelivered after `afterMs` milliseconds. */
   | { readonly kind: 'return'; readonly afterMs: number; readonly error: string }
   /**
-   * No user code saw the messages. They are available immediately, and this delivery does not count. Needs
-   * `DELIVERY_STATES_LEVEL`.
+   * A release: the worker did not process the messages, so they can be redelivered immediately and this delivery does
+   * not count as an attempt. Needs the feature level `DELIVERY_STATES_LEVEL`.
    */
   | { readonly kind: 'release' }
   /**
-   * The messages failed and get no further attempt, so LEASE_DEAD returns them immediately. Needs
-   * `DELIVERY_STATES_LEVEL`.
+   * The messages failed and get no further attempt, so they can be moved to the dead-letter topic immediately. Needs
+   * the feature level `DELIVERY_STATES_LEVEL`.
    */
   | { readonly kind: 'reject'; readonly error: string; readonly stack: string }
   /**
-   * The messages are in the dead-letter topic, and block their key or partition until RESOLVE_DEAD. Needs
-   * `DELIVERY_STATES_LEVEL`.
+   * The messages were copied to the dead-letter topic, and block their key or partition until they are redriven or
+   * discarded. Needs the feature level `DELIVERY_STATES_LEVEL`.
    */
   | { readonly kind: 'park' }
 
@@ -90,7 +90,10 @@ export function decodeSettleCall(bytes: Uint8Array): SettleCall {
   }
 }
 
-/** Encodes the response to SETTLE: the unfinished messages that are no longer leased to the given requests. */
+/**
+ * Encodes the response to the SETTLE RPC (an ack, nack, release or extension): the unacknowledged messages for which it
+ * was rejected, because the consume request no longer holds their leases.
+ */
 export function encodeRanges(messages: readonly LeasedRange[]): Uint8Array {
   const writer = new BinaryWriter(rangesBytes(messages))
   writeRanges(writer, messages)

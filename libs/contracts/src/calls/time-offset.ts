@@ -6,7 +6,7 @@ import { BinaryReader, BinaryWriter } from './binary.js'
  */
 export interface TimeOffsetCall {
   readonly groupId: number
-  /** Milliseconds since the epoch. */
+  /** The timestamp to look up, in milliseconds since the epoch. */
   readonly ms: number
 }
 

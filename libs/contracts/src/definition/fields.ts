@@ -13,7 +13,7 @@ export interface Field<T> {
   readonly read: (input: RequestFields, name: string) => T
 }
 
-/** Fields by name. They are validated in this order. */
+/** The fields of a request, by name. They are validated in the order of their declaration. */
 export type Fields = Readonly<Record<string, Field<unknown>>>
 export type ValuesOf<F extends Fields> = { readonly [Name in keyof F]: ReturnType<F[Name]['read']> }
 
@@ -44,7 +44,10 @@ export function optional<T>({ schema, parse }: ValueType<T>, description: string
   }
 }
 
-/** @param value the default, as a client would send it */
+/**
+ * Declares an optional request field that has a default.
+ * @param value the default, as a client would send it
+ */
 export function withDefault<T>(
   type: ValueType<T>,
   value: string | number | boolean,
@@ -74,7 +77,7 @@ export function readFields<F extends Fields>(fields: F, input: RequestFields): V
   return values as ValuesOf<F>
 }
 
-/** A nested object. */
+/** Declares the type of a request field whose value is a JSON object with the given fields. */
 export function object<F extends Fields>(fields: F): ValueType<ValuesOf<F>> {
   const names = new Set(namesOf(fields))
   return {

@@ -22,7 +22,7 @@ interface Definition<Request, Response extends TSchema> {
   readonly transport?: 'relay' | 'stream'
   /** The request can wait for messages (`wait_ms`), so a late response is not a fault. */
   readonly isLongPoll?: true
-  /** The section of the reference that lists the operation. */
+  /** The section of the HTTP API reference that lists the operation. */
   readonly tag:
     | 'Topics'
     | 'Producers'
@@ -34,12 +34,18 @@ interface Definition<Request, Response extends TSchema> {
     | 'Access keys'
   readonly summary: string
   readonly description: string
-  /** Descriptions of optional request headers, by name. `Idempotency-Key` follows from `retry`. */
+  /**
+   * Descriptions of the operation's optional request headers, by name. `Idempotency-Key` is documented automatically if
+   * the operation's `retry` rule supports it.
+   */
   readonly headers?: Readonly<Record<string, string>>
   readonly request: RequestDefinition<Request>
   readonly response: Response
   readonly example?: { readonly params?: Example; readonly query?: Example; readonly body?: Example }
-  /** The error codes that are specific to this operation. A code that no operation lists can occur in any of them. */
+  /**
+   * The error codes that are specific to this operation. A code that no operation lists is general, and any operation
+   * can return it.
+   */
   readonly errors?: readonly ErrorCode[]
 }
 

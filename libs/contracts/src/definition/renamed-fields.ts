@@ -2,7 +2,10 @@ import { BrokerError } from '@sluice/domain'
 import { invalidField, shown } from '../request-fields.js'
 import type { Field } from './fields.js'
 
-/** The released names of request fields that now have a standard name. Responses and stored data keep the released name. */
+/**
+ * Maps the standard name of each renamed request field to its former name. Responses and stored data keep the former
+ * name.
+ */
 const FORMER_NAMES = { max_deliveries: 'deliveries_max', compacted: 'retention_by_key' } as const
 
 /** Declares a field that is also accepted under its former name. A request may have both if their values are equal. */

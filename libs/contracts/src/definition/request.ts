@@ -19,24 +19,30 @@ export interface RequestDefinition<Request> {
   readonly parse: (parts: RequestParts) => Request
 }
 
-/** For an operation without fields. Its query and body are ignored. */
+/** The request definition of an operation that takes no fields. The query string and the body are ignored. */
 export const NO_FIELDS: RequestDefinition<undefined> = { parse: () => undefined }
 
-/** For a GET that also accepts its fields as a JSON body, as clients of the older systems send them. */
+/**
+ * Returns a request's JSON body, or else its query. It serves GET operations to which existing clients send their
+ * fields in a body.
+ */
 export const bodyOrQuery = ({ body, query }: RequestParts): unknown => body ?? query
 
 interface Declaration<Params extends Fields, Others extends Fields> {
   readonly params?: Params
-  /** An operation declares `query` or `body`, not both. */
+  /** The fields in the query string. An operation declares `query` or `body`, not both. */
   readonly query?: Others
   readonly body?: Others
-  /** Selects the object that the fields are read from. The default is the part that declares them. */
+  /**
+   * Selects the part of the HTTP request that the fields are read from. The default is the body or the query, whichever
+   * declares the fields.
+   */
   readonly input?: (parts: RequestParts) => unknown
-  /** Names that `input` may have, but that are neither documented nor parsed. */
+  /** Additional field names that a request may contain without an error. They are neither documented nor parsed. */
   readonly tolerated?: readonly string[]
 }
 
-/** The fields of a part that the operation does not declare. */
+/** An empty set of fields, for an operation that declares no path parameters, or no query and no body. */
 // eslint-disable-next-line @typescript-eslint/no-generated-empty-object-type -- it is only intersected with other fields
 type NoFields = Readonly<Record<never, never>>
 

@@ -76,7 +76,10 @@ export function nonEmptyString(maxLength: number): ValueType<string> {
   }
 }
 
-/** @param expected completes the error message "… must be" */
+/**
+ * The type of a request field whose value is a string that matches a pattern.
+ * @param expected completes the error message "… must be"
+ */
 export function matching(pattern: RegExp, expected: string): ValueType<string> {
   return {
     schema: { type: 'string', pattern: pattern.source },
@@ -97,7 +100,7 @@ export const BASE64: ValueType<Uint8Array> = {
   },
 }
 
-/** The name of a topic. Groups and their members are named by the same rule. */
+/** The type of a request field that names a topic, a consumer group or a group member. */
 export const NAME = {
   schema: { title: 'name', type: 'string', pattern: '^[A-Za-z0-9._-]{1,200}$' },
   parse: toTopicName,
@@ -126,7 +129,9 @@ export function toPartitionNumber(value: unknown, topic: string, field: string):
   return toInteger(value, field, { min: 1, max: 1_000_000_000 })
 }
 
-/** A non-empty array. An error in an item names the array's field. */
+/**
+ * The type of a request field whose value is a non-empty array. The error for an invalid item names the array's field.
+ */
 export function list<T>(item: ValueType<T>, maxItems: number): ValueType<readonly T[]> {
   return {
     schema: { type: 'array', items: item.schema, minItems: 1, maxItems },

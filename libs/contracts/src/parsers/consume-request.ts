@@ -3,14 +3,17 @@ import { RequestFields } from '../request-fields.js'
 import { CONSUMER_CALL_FIELDS, type ConsumerCall, consumerCallOf } from './consumer-call.js'
 
 export interface ConsumeRequest extends ConsumerCall {
-  /** If absent, the response is a single message instead of a list. */
+  /** The maximum number of messages to return. If absent, the response is a single message instead of a list. */
   readonly messagesMax: number | undefined
   readonly waitMs: number
-  /** The worker holds other messages, so it must not receive a last attempt. */
+  /** The worker holds other messages, so it must not receive a message on its last delivery attempt. */
   readonly hasOthers?: true
-  /** The worker will not be idle soon, so later messages overtake a last attempt. It implies `hasOthers`. */
+  /**
+   * The worker will not be idle soon, so later messages are delivered before a message that waits for its last delivery
+   * attempt. It implies `hasOthers`.
+   */
   readonly defersLast?: true
-  /** The worker's name, in a group that assigns each partition to one member. */
+  /** The worker's name, in a consumer group that assigns each partition to one member. */
   readonly member: string | undefined
 }
 

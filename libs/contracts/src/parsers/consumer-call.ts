@@ -5,7 +5,10 @@ import { type RequestFields, TOPIC_SPELLINGS } from '../request-fields.js'
 export interface ConsumerCall {
   readonly consumerId: ConsumerId
   readonly topic: TopicName
-  /** The field in which the client named the topic. Errors name this field. */
+  /**
+   * The request field in which the client named the topic, such as `topic_name` or `topic`. Error responses use the
+   * same spelling.
+   */
   readonly topicField: string
 }
 

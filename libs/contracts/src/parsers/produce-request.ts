@@ -16,19 +16,25 @@ export interface MessageInput {
   readonly value: string | Uint8Array
   readonly key: string | Uint8Array | undefined
   readonly headers: Readonly<Record<string, string>> | undefined
-  /** Milliseconds since the epoch. */
+  /** The timestamp that the producer gave the message, in milliseconds since the epoch. */
   readonly timestamp: number | undefined
   readonly partition: number | undefined
   /** The producer's id for this message. A retry with the same id is not stored again. */
   readonly messageId: string | undefined
-  /** The topic stores one message with this key within its window, whichever producer sends it. */
+  /**
+   * The deduplication key. The topic stores only one message with this key within its deduplication window, whichever
+   * producer sends it.
+   */
   readonly dedupKey: string | undefined
 }
 
 export interface ProduceRequest {
   readonly producerId: ProducerId
   readonly topic: TopicName
-  /** The field in which the client named the topic. Errors name this field. */
+  /**
+   * The request field in which the client named the topic, such as `topic_name` or `topic`. Error responses use the
+   * same spelling.
+   */
   readonly topicField: string
   readonly messages: readonly MessageInput[]
   /** The correction that the producer reported for its timestamps, in milliseconds. */
@@ -133,7 +139,10 @@ function parseClockOffset(value: unknown): number | undefined {
   return value
 }
 
-/** Prefixes the field of an error with the message's position, such as `messages[3]`, unless it has that prefix. */
+/**
+ * Runs the parser for one message of a batch, and prefixes the field name in its error with the message's position,
+ * such as `messages[3]`, unless it already has that prefix.
+ */
 function at<T>(path: string, parse: () => T): T {
   try {
     return parse()

@@ -11,11 +11,14 @@ export interface GuardedCall {
   /** A scope that allows the request. */
   readonly scope: string
   /**
-   * Scopes that do not allow the request even in combination: every other action and role, and every action on other
-   * topics.
+   * Access key scopes that must not allow the request, even in combination: every other action on its topic, and every
+   * action on other topics.
    */
   readonly wrongScopes: readonly string[]
-  /** The same operation with its fields passed in every way. None may succeed with `wrongScopes`. */
+  /**
+   * Variants of the request that pass its fields in every possible way, such as in the query or the body. None may
+   * succeed with `wrongScopes`.
+   */
   readonly variants: readonly Variant[]
 }
 
@@ -32,7 +35,7 @@ interface Operation {
 }
 
 const PARAMETERS: Readonly<Record<string, string>> = { broker_id: '77', group: 'nobody', key_id: '77' }
-/** A topic on which the wrong scopes allow everything. */
+/** A topic that the test's under-privileged access key may use, unlike the topic under test. */
 const OWN_TOPIC = 'other.mine'
 
 /** Returns a request about `topic` for every operation of the OpenAPI document. */

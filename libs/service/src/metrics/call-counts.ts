@@ -5,7 +5,10 @@ import type { Labels } from './series.js'
 
 /** The operation label of requests outside the public API, such as those between processes. */
 const OTHER = 'other'
-/** The operation label of long-polling consume requests, whose duration is not latency. */
+/**
+ * The `operation` metric label of long-polling consume requests. They are counted separately, because their duration is
+ * waiting time, not latency.
+ */
 const WAITING = 'waitForMessages'
 
 /** The request durations of one operation by outcome, in seconds. */
@@ -48,7 +51,10 @@ export class CallCounts {
     }
   }
 
-  /** @param route the registered route pattern, such as `/topics/:topic` */
+  /**
+   * Returns the request metrics of the API operation with this method and route.
+   * @param route the registered route pattern, such as `/topics/:topic`
+   */
   of(method: string, route: string | undefined): OperationCalls {
     return this.#named(this.#names.get(route ?? '')?.get(method) ?? OTHER)
   }

@@ -19,9 +19,12 @@ interface Value {
  * only during a scrape.
  */
 export class Metrics {
-  /** The requests that this process has served. */
+  /** The latency histograms and error counts of the requests that this process has served. */
   readonly calls = new CallCounts()
-  /** A separate registry, never the global one, so that several services can run in one process. */
+  /**
+   * This service's own Prometheus registry. The global one is never used, so that several services can run in one
+   * process.
+   */
   readonly #registry = new Registry()
   readonly #logger: Logger
 
@@ -41,7 +44,10 @@ export class Metrics {
     )
   }
 
-  /** @param name ends in `_total` */
+  /**
+   * Registers a counter, whose value is read on every scrape.
+   * @param name ends in `_total`
+   */
   counter(name: string, help: string, read: Read<number>): void {
     this.#add({ name, help, type: 'counter' }, async () => valuesOf(await read()))
   }

@@ -16,17 +16,22 @@ export interface SkewChange {
 type TellSkew = (change: SkewChange) => Promise<void>
 
 const RESPONSE_MS = 2000
-/** How many times each server is queried per synchronisation, and the pause between queries that NTP servers expect. */
+/**
+ * How many times each NTP server is queried per synchronisation. The queries are `ROUND_PAUSE_MS` apart, as NTP servers
+ * expect.
+ */
 const ROUNDS = 3
 const ROUND_PAUSE_MS = 2000
 /** The delay before a failed synchronisation is retried, in milliseconds. */
 const RETRY_MS = 16_000
 /**
- * A larger offset is not corrected, because the server may be wrong. In milliseconds; this is ntpd's panic threshold.
+ * The largest clock offset that is corrected, in milliseconds (ntpd's panic threshold). With a larger one, the NTP
+ * server may be wrong.
  */
 const CORRECTION_MS_MAX = 1_000_000
 /**
- * How often the process checks whether the machine's clock was set, and the smallest jump that counts, in milliseconds.
+ * How often the process checks whether the machine's clock has jumped, in milliseconds. A jump of more than `SET_MS`
+ * starts a new NTP synchronisation.
  */
 const LOOK_MS = 1000
 const SET_MS = 50
@@ -44,7 +49,10 @@ export class ClockSync {
   #failure: string | undefined
   #isSkewed = false
   #tell: TellSkew = () => Promise.resolve()
-  /** The skew change that has not been reported yet. */
+  /**
+   * The latest change of the clock skew status (over or within the limit) that has not been reported to the audit trail
+   * yet.
+   */
   #untold: SkewChange | undefined
   /** The difference between the machine's wall clock and the monotonic clock at the last check. */
   #aheadMs = 0
@@ -56,7 +64,10 @@ export class ClockSync {
     this.clock = new CorrectedClock(parts.source)
   }
 
-  /** @param tell called when the skew exceeds the limit or returns within it, and retried if it fails */
+  /**
+   * Starts synchronising the clock periodically, if NTP servers are configured.
+   * @param tell called when the skew exceeds the limit or returns within it, and retried if it fails
+   */
   start(tell: TellSkew = () => Promise.resolve()): void {
     this.#tell = tell
     if (this.#settings.servers.length === 0) {

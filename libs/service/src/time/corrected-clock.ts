@@ -6,7 +6,10 @@ import type { Clock } from '@sluice/foundation'
  */
 export class CorrectedClock implements Clock {
   readonly #source: Clock
-  /** The corrected time at which the monotonic clock was 0. */
+  /**
+   * The NTP-corrected time at which the monotonic clock was 0, in milliseconds since the epoch. Undefined before the
+   * first correction.
+   */
   #originMs: number | undefined
 
   constructor(source: Clock) {
@@ -23,7 +26,10 @@ export class CorrectedClock implements Clock {
     return this.#source.monotonic()
   }
 
-  /** @param offsetMs the correction to add to the machine's current time */
+  /**
+   * Applies the result of an NTP measurement to this clock.
+   * @param offsetMs the correction to add to the machine's current time
+   */
   correct(offsetMs: number): void {
     this.#originMs = this.#source.now() + offsetMs - this.#source.monotonic()
   }

@@ -6,7 +6,7 @@ export interface TimeSettings {
   readonly servers: readonly HostPort[]
   /** The interval between synchronisations, in milliseconds. */
   readonly intervalMs: number
-  /** A larger clock skew is reported in the log and the audit trail. In milliseconds. */
+  /** The clock skew above which a warning is written to the log and the audit trail, in milliseconds. */
   readonly skewMsMax: number
 }
 

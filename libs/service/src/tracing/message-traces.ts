@@ -3,7 +3,7 @@
  */
 const HEADER = /"traceparent"\s*:\s*"(00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2})"/g
 const NAME = '"traceparent"'
-/** The maximum number of links on one span. */
+/** The maximum number of message traces that one tracing span links to. */
 const TRACES_MAX = 128
 
 /**

@@ -14,7 +14,7 @@ import { BUILD_VERSION, messageOf, systemClock } from '@sluice/foundation'
 import type { StepOptions, TracedStep, Tracing, TracingParts } from './tracing.js'
 
 const CLOSE_MS = 1000
-/** The minimum interval between warnings about an unreachable collector. */
+/** The minimum interval between warnings about an unreachable OpenTelemetry collector, in milliseconds. */
 const COMPLAINT_MS = 60_000
 
 /**
@@ -92,7 +92,10 @@ function linkTo(traceparent: string): readonly Link[] {
   return context === null ? [] : [{ context }]
 }
 
-/** Builds the resource attributes. Those from the environment take precedence. */
+/**
+ * Builds the OpenTelemetry resource attributes, such as the service name. Attributes from environment variables take
+ * precedence.
+ */
 function resourceOf(component: string): Resource {
   const own = { 'service.name': 'sluice', 'service.version': BUILD_VERSION, 'sluice.component': component }
   return defaultResource()

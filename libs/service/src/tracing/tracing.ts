@@ -7,7 +7,10 @@ export interface TracedStep {
   readonly traceparent: string
   /** Links this span to spans of other traces. */
   link(traceparents: readonly string[]): void
-  /** @param status the HTTP status of the response; omit it if the span failed without one */
+  /**
+   * Ends the span.
+   * @param status the HTTP status of the response; omit it if the span failed without one
+   */
   end(status?: number): void
 }
 

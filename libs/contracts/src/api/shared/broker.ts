@@ -36,7 +36,7 @@ export const forceField = withDefault(
   'Removes the broker even if partitions end up with fewer replicas than their replication factor.',
 )
 
-/** What the two operations that remove a broker have in common. */
+/** The parts of the API definition that `DELETE /broker/{broker_id}` and `DELETE /broker/remove` share. */
 export const removalOperation = {
   method: 'DELETE',
   servedBy: 'write-manager',

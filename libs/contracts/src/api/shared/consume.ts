@@ -12,7 +12,10 @@ import {
 import { CONSUMER_ERRORS, consumerFields, memberField } from './consumer.js'
 import { deliveredMessage } from './message.js'
 
-/** These fields only document the request: consuming is a hot path, and has a hand-written parser. */
+/**
+ * The fields of a consume request. They are only used for documentation, because consuming is a hot path and has a
+ * hand-written parser.
+ */
 export const consumeFields = {
   ...consumerFields,
   max_messages: optional(
@@ -32,7 +35,7 @@ export const consumeFields = {
   defer_last_attempts: withDefault(
     BOOLEAN,
     false,
-    'Implies `has_others`, and lets later messages overtake a final attempt where the order allows it.',
+    "Implies `has_others`. While a message waits for its final delivery attempt, later messages are delivered before it, if the consumer's order allows that.",
   ),
   member: memberField,
 }

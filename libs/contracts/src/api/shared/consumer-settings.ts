@@ -14,9 +14,15 @@ import { Count, Flag, Strict, Text } from '../../definition/response.js'
 import { BOOLEAN, choice, integer, NAME } from '../../definition/value-types.js'
 import { invalidField } from '../../request-fields.js'
 
-/** The settings that a request specifies. The others come from the group, or are the defaults for a new consumer. */
+/**
+ * The consumer settings that a request specifies. An omitted setting keeps the consumer group's value, or gets its
+ * default for a new consumer.
+ */
 export interface NamedSettings extends LeaseChange {
-  /** When messages were deleted before they were read, `earliest` continues after them, and `none` is an error. */
+  /**
+   * What happens when retention has deleted unread messages: `earliest` continues with the oldest remaining message,
+   * and `none` fails the request.
+   */
   readonly autoOffsetReset?: 'earliest' | 'none' | undefined
   readonly order?: LeaseOrder | undefined
 }
@@ -27,7 +33,10 @@ const DEFAULTS = { leaseMs: 30_000, deliveriesMax: 5, retryDelayMsMax: HOUR_MS, 
 export const LEASE_DURATION = integer({ min: 1000, max: 24 * HOUR_MS })
 export const RETRY_DELAY = integer({ min: 0, max: 24 * HOUR_MS })
 
-/** These fields have no default in the schema, because an absent field keeps the value that the group has. */
+/**
+ * The request fields for a consumer's settings. They have no default in the schema, because an absent field keeps the
+ * consumer group's current value.
+ */
 export const consumerSettingFields = {
   auto_offset_reset: optional(
     choice(['earliest', 'none']),
@@ -114,7 +123,7 @@ export const EffectiveSettings = Strict(
   },
 )
 
-/** The fields that need `"ack": "each"`. */
+/** The request field of each consumer setting that is only valid with `"ack": "each"`. */
 const LEASE_FIELDS = {
   leaseMs: 'lease_ms',
   deliveriesMax: 'deliveries_max',
@@ -128,7 +137,11 @@ const LEASE_FIELDS = {
   windowMs: 'window_ms',
 } as const satisfies Record<Exclude<keyof NamedSettings, 'autoOffsetReset'>, string>
 
-/** Returns the lease terms of a new consumer with per-message acknowledgement. @throws BrokerError INVALID_REQUEST */
+/**
+ * Returns the lease, retry and dead-letter settings of a new consumer with per-message acknowledgement, with defaults
+ * for those that the request omits.
+ * @throws BrokerError INVALID_REQUEST
+ */
 export function newLeaseTerms(topic: TopicName, settings: NamedSettings): LeaseTerms {
   const { order = 'any' } = settings
   checkSettings(settings, { topic, leases: { order } })

@@ -17,9 +17,12 @@ export function consumerOf({ consumer_id, topic_name }: ValuesOf<typeof consumer
   return { consumerId: consumer_id, ...topic_name }
 }
 
-/** A request that has only a consumer, in its body. */
+/** The definition of a request whose only fields are a consumer id and a topic, in the JSON body. */
 export const consumerInBody = validated({ body: consumerFields }, consumerOf)
-/** A GET that has only a consumer. */
+/**
+ * The definition of a GET request whose only fields are a consumer id and a topic, in the query string or in a JSON
+ * body.
+ */
 export const consumerInQuery = validated({ query: consumerFields, input: bodyOrQuery }, consumerOf)
 
 export const ackIdsField = required(ACK_IDS, 'The `ack_id` of each message.')
@@ -29,7 +32,7 @@ export const memberField = optional(
   'With `order: partition`: a name for this worker. The partitions are divided among the workers that have a name.',
 )
 
-/** A position that applies to every partition. */
+/** A position to start or seek a consumer at, in every partition: the oldest message, the end, or a timestamp. */
 export type ConsumerStart =
   { readonly kind: 'earliest' } | { readonly kind: 'latest' } | { readonly kind: 'time'; readonly ms: number }
 

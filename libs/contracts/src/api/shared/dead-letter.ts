@@ -4,7 +4,7 @@ import { NAME, PARTITION } from '../../definition/value-types.js'
 
 /** The position of one message in a dead-letter topic. */
 export interface DeadLetterPosition {
-  /** May be absent when the topic has one partition. */
+  /** The number of the dead letter's partition. It may be absent if the dead-letter topic has only one partition. */
   readonly partition: number | undefined
   readonly offset: number
 }

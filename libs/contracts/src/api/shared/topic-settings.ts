@@ -12,7 +12,10 @@ export interface TopicChangeRequest {
   readonly settings?: SettingsChange
 }
 
-/** `null` removes a limit or restores a default. */
+/**
+ * A change to the settings of a topic. An absent property stays as it is, and `null` removes a limit or restores a
+ * default.
+ */
 interface SettingsChange {
   readonly retentionMs?: number | null
   readonly retentionBytes?: number | null
@@ -28,7 +31,7 @@ interface SettingsChange {
 export const PARTITION_COUNT = integer({ min: 1, max: 1000 })
 const LIMIT = integer({ min: 1, max: Number.MAX_SAFE_INTEGER })
 
-/** The settings that can be given when a topic is created, and changed later. */
+/** The request fields for the topic settings that can be set at creation and changed later. */
 export const topicSettingFields = {
   growth: optional(
     choice(['off', 'messages', 'bytes', 'rate', 'default']),

@@ -8,11 +8,17 @@ import { TOPIC_SPELLINGS } from '../../request-fields.js'
 
 export interface TopicRequest {
   readonly topic: Name
-  /** The field in which the client named the topic. Errors name this field. */
+  /**
+   * The request field in which the client named the topic, such as `topic_name` or `topic`. Error responses use the
+   * same spelling.
+   */
   readonly topicField: string
 }
 
-/** Declares `topic_name` with its aliases. If a request has several of them, the first of `spellings` counts. */
+/**
+ * Declares the request field `topic_name` and its aliases. If a request has several of these fields, the one that comes
+ * first in `spellings` is used.
+ */
 export function topicNameField(spellings: readonly string[] = TOPIC_SPELLINGS): Field<TopicRequest> {
   return {
     ...required(NAME, 'Name of the topic.'),
@@ -26,13 +32,13 @@ export function topicNameField(spellings: readonly string[] = TOPIC_SPELLINGS): 
 
 export const topicParams = { topic: required(NAME, 'Name of the topic.') }
 
-/** A request that has only a topic, in its path. */
+/** The definition of a request whose only field is a topic name, in the URL path. */
 export const topicInPath = validated({ params: topicParams }, ({ topic }): TopicRequest => ({
   topic,
   topicField: 'topic',
 }))
 
-/** A request that has only a topic, in its body. */
+/** The definition of a request whose only field is a topic name, in the JSON body. */
 export const topicInBody = validated(
   { body: { topic_name: topicNameField() } },
   ({ topic_name }) => topic_name,

@@ -1,11 +1,19 @@
 import { EventEmitter, once } from 'node:events'
 import { setTimeout as delay } from 'node:timers/promises'
-import { afterEach, expect, test } from '@jest/globals'
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import { type Message, Sluice } from '../src/index.js'
+import { stopClock } from './stopped-clock.js'
 import { type Call, failure, StubCluster } from './stub-cluster.js'
 
 let stub: StubCluster | undefined
-afterEach(() => stub?.stop())
+let clock: ReturnType<typeof stopClock>
+beforeEach(() => {
+  clock = stopClock()
+})
+afterEach(async () => {
+  await stub?.stop()
+  jest.restoreAllMocks()
+})
 
 const message = (offset: number, more = {}) => ({
   partition: 't.1',
@@ -66,12 +74,13 @@ test('without release, a member that stops still runs a last attempt, which a na
 
 test('leases are prolonged while messages are worked on, and a handler is told when one was lost', async () => {
   const extensions = new EventEmitter()
-  // The first lease would be over by the fourth call.
+  // An extension is due every 300 ms, so the first lease would have expired by the fourth.
   const prolonged = once(extensions, '4')
   let count = 0
   stub = await StubCluster.start(
     given([leased(0), leased(1)], ({ path }) => {
       if (path !== '/consumer/extend') return {}
+      clock.advance(300)
       extensions.emit(String(++count))
       return failure('LEASE_EXPIRED', { ack_ids: ['id-1'] })
     }),
@@ -79,12 +88,15 @@ test('leases are prolonged while messages are worked on, and a handler is told w
   const errors: unknown[] = []
   const stop = new AbortController()
   const options = {
-    leaseMs: 3000,
+    leaseMs: 1000,
     concurrency: 2,
     signal: stop.signal,
     onError: (error: unknown) => errors.push(error),
   }
-  const working = new Sluice(stub.url).work('t', options, () => prolonged)
+  const working = new Sluice(stub.url).work('t', options, ({ offset }) => {
+    if (offset === 1) clock.advance(300)
+    return prolonged
+  })
   await prolonged
   stop.abort()
   await working

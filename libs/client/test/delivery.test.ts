@@ -1,15 +1,21 @@
 import { getEventListeners } from 'node:events'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { inspect } from 'node:util'
-import { afterEach, expect, jest, test } from '@jest/globals'
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import { type Message, Sluice, UnrecoverableError } from '../src/index.js'
+import { stopClock } from './stopped-clock.js'
 import { type Call, failure, placesOf, StubCluster } from './stub-cluster.js'
 
 let stub: StubCluster
 let sluice: Sluice
+let clock: ReturnType<typeof stopClock>
+beforeEach(() => {
+  clock = stopClock()
+})
 afterEach(async () => {
   await sluice.close({ timeoutMs: 0 })
   await stub.stop()
+  jest.restoreAllMocks()
 })
 
 const quiet = { onError: () => undefined }
@@ -189,7 +195,7 @@ test.each([
   await start([[message]], { settings: { lease_ms: 500 } })
   const errors: unknown[] = []
   void sluice.work('t', { onError: (error) => errors.push(error) }, () => {
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 550)
+    clock.advance(550)
   })
   await until(() => idsOf('ack').length > 0)
   expect(errors).toMatchObject(expected)
@@ -223,6 +229,28 @@ test('with a single attempt nothing is prefetched, and each ack precedes the nex
   expect(stub.of('/consumer/consume')[0]!.body).toMatchObject({ max_messages: 1 })
 })
 
+test.each([
+  { joined: 5, current: 1, counts: [200, 1] },
+  { joined: 1, current: 5, counts: [1, 200] },
+])(
+  'prefetching follows a change of maxDeliveries from $joined to $current',
+  async ({ joined, current, counts }) => {
+    await start([], {
+      settings: { deliveries_max: joined },
+      respond: ({ path }, nth) =>
+        path === '/consumer/consume' && nth === 1 ? { messages: [], max_deliveries: current } : undefined,
+    })
+    void sluice.subscribe('t', { group: 'g' }).next()
+    await until(() => stub.of('/consumer/consume').length >= 2)
+    expect(
+      stub
+        .of('/consumer/consume')
+        .slice(0, 2)
+        .map(({ body }) => body['max_messages']),
+    ).toEqual(counts)
+  },
+)
+
 test('a lost lease aborts the signal, and neither that message nor a prefetched one is acknowledged or extended again', async () => {
   await start([], {
     respond: ({ path, body }, nth) => {
@@ -234,6 +262,7 @@ test('a lost lease aborts the signal, and neither that message nor a prefetched 
   const errors: unknown[] = []
   const reasons: unknown[] = []
   void sluice.work('t', { onError: (error) => errors.push(error) }, async (message) => {
+    clock.advance(300)
     reasons.push(await aborted(message))
   })
   await until(() => errors.length > 0)
@@ -247,7 +276,7 @@ test('handlers that only compute let acks and extensions through', async () => {
   const seen: number[][] = []
   void sluice.work('t', { concurrency: 8 }, () => {
     seen.push([idsOf('ack').length, idsOf('extend').length])
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, seen.length < 4 ? 110 : 0)
+    if (seen.length < 4) clock.advance(110)
   })
   await until(() => seen.length >= 4)
   expect(seen[3]![0]).toBe(3)
@@ -291,13 +320,15 @@ test('at the timeout of close the signal aborts, and the message is nacked altho
 })
 
 test('a loop body may await close, and its message is still acknowledged', async () => {
+  // `close()` returns only when its wait for the loop body times out.
+  jest.mocked(setTimeout).mockRestore()
   await start([range(2)])
   for await (const { signal } of sluice.subscribe('t', { group: 'g' })) {
     await sluice.close()
     expect(signal.aborted).toBe(false)
   }
   expect([idsOf('ack'), idsOf('nack'), idsOf('release')]).toEqual([[0], [], [1]])
-}, 30_000)
+})
 
 test('follow: false continues past empty responses until nothing is undelivered, and reports skipped messages', async () => {
   await start([[], [], [], [leased(3)]], {

@@ -13,7 +13,8 @@ export function consumeResponse(
   const { count } = messages
   const { isPaused = false, leases } = consumer
   const lost = skipped.size === 0 ? '' : `,"skipped":${JSON.stringify(Object.fromEntries(skipped))}`
-  const lease = leases === undefined ? '' : `,"lease_ms":${leases.leaseMs}`
+  const lease =
+    leases === undefined ? '' : `,"lease_ms":${leases.leaseMs},"max_deliveries":${leases.deliveriesMax}`
   const waits = leased?.lastWaits === true ? ',"last_attempt_waits":true' : ''
   if (request.messagesMax !== undefined)
     return messages.finishList(

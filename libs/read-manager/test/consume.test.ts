@@ -291,7 +291,7 @@ describe('a consumer that is paused', () => {
         count: 0,
         messages: [],
         paused: true,
-        ...(ack === 'each' ? { lease_ms: 30_000 } : {}),
+        ...(ack === 'each' ? { lease_ms: 30_000, max_deliveries: 5 } : {}),
       })
       expect((await running.consume(consumer, 'A', { wait_ms: 30 })).status).toBe(404)
       const call = `consumer_id=${consumer}&topic=A`

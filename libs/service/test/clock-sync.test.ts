@@ -7,6 +7,9 @@ import { ClockSync, type SkewChange } from '../src/time/clock-sync.js'
 import { readTimeSettings } from '../src/time/time-settings.js'
 import { startNtpStub } from './ntp-stub.js'
 
+/** Long enough for the next synchronisation, in case all queries of the first one time out. */
+const WAIT_MS = 60_000
+
 let closers = new Closers()
 afterEach(async () => {
   await closers.closeAll()
@@ -23,7 +26,7 @@ async function follow(offMs: number, tell?: (change: SkewChange) => Promise<void
   sync.start(tell)
   await eventually(() => {
     if (sync.report.offsetMs === null) throw new Error('not compared yet')
-  })
+  }, WAIT_MS)
   return sync
 }
 
@@ -49,14 +52,16 @@ test('a clock past the limit is told of until somebody has heard it', async () =
   })
   await eventually(() => {
     if (told.length < 2) throw new Error('not told')
-  }, 20_000)
+  }, WAIT_MS)
   expect(told[1]).toMatchObject({ isSkewed: true, limitMs: 500 })
 })
 
 test('a clock that is half an hour off is left as it is, and said to be wrong', async () => {
   const { clock, report } = await follow(1_800_000)
   expect(errorOf(clock, 0)).toBeLessThan(20)
-  expect(report).toMatchObject({ lastSuccess: null, failure: expect.stringContaining('1800 s apart') })
+  expect(Math.abs(report.offsetMs! - 1_800_000)).toBeLessThanOrEqual(report.roundTripMs! / 2 + 20)
+  const apart = `${Math.round(report.offsetMs! / 1000)} s apart`
+  expect(report).toMatchObject({ lastSuccess: null, failure: expect.stringContaining(apart) })
 })
 
 test('without servers nothing is compared', () => {

@@ -68,6 +68,8 @@ export class Consumer implements DeliveryOwner {
    */
   #phase: 'open' | 'ending' | 'stopped' | 'closing' = 'open'
   #failure: { readonly error: unknown } | undefined
+  /** The consumer group's `maxDeliveries`, from the latest fetch response that reported it, or else from the registration. */
+  #deliveriesMax: number
   #isFetching = false
   #caughtUpAt = 0
   #waiters: (() => void)[] = []
@@ -79,6 +81,7 @@ export class Consumer implements DeliveryOwner {
     this.topic = registration.identity.topic_name
     this.#registration = registration
     this.#parts = parts
+    this.#deliveriesMax = registration.leases?.deliveriesMax ?? Infinity
     this.#fetcher = new Fetcher(registration, (skipped) => this.#reportSkipped(skipped))
     this.#policy = new FetchPolicy(parts.capacity, registration)
     this.#leases =
@@ -284,7 +287,7 @@ export class Consumer implements DeliveryOwner {
   #fetchIfWanted(isStarved: boolean): void {
     if (this.#isFetching || this.#phase !== 'open') return
     const load = this.#load()
-    const count = this.#policy.countFor(load, isStarved)
+    const count = this.#policy.countFor(load, isStarved, this.#deliveriesMax)
     if (count > 0) void this.#fetch(count, isIdle(load))
   }
 
@@ -312,7 +315,8 @@ export class Consumer implements DeliveryOwner {
     }
   }
 
-  #receive({ messages, lease_ms }: Fetched): void {
+  #receive({ messages, lease_ms, max_deliveries }: Fetched): void {
+    this.#deliveriesMax = max_deliveries ?? this.#deliveriesMax
     const deliveries = messages.map((fields) => new Delivery(this, fields, this.#isLastAttempt(fields)))
     this.#leases?.deliver(deliveries, lease_ms)
     this.#policy.reset()
@@ -334,9 +338,8 @@ export class Consumer implements DeliveryOwner {
   }
 
   #isLastAttempt({ last_attempt, delivery_count = 1 }: MessageFields): boolean {
-    const { leases } = this.#registration
-    if (leases?.isLegacy !== true) return last_attempt === true
-    return delivery_count > 1 && delivery_count >= leases.deliveriesMax
+    if (this.#registration.leases?.isLegacy !== true) return last_attempt === true
+    return delivery_count > 1 && delivery_count >= this.#deliveriesMax
   }
 
   /**
@@ -419,7 +422,7 @@ export class Consumer implements DeliveryOwner {
 
   /** Whether the message is dead-lettered if this delivery fails. */
   #isFinal({ message }: Delivery): boolean {
-    return message.deliveryCount >= (this.#registration.leases?.deliveriesMax ?? Infinity)
+    return message.deliveryCount >= this.#deliveriesMax
   }
 
   #end(): void {

@@ -35,15 +35,14 @@ const DRAIN_POLL_MS = 500
 export class FetchPolicy {
   readonly #capacity: Capacity
   readonly #isPartitionOrdered: boolean
-  /** With a single attempt, a crash dead-letters everything that the process holds. */
-  readonly #isSingleAttempt: boolean
+  readonly #isGroup: boolean
   #waitsForIdle = false
   #drainPollMs = 0
 
-  constructor(capacity: Capacity, { isPartitionOrdered, isGroup, leases }: Registration) {
+  constructor(capacity: Capacity, { isPartitionOrdered, isGroup }: Registration) {
     this.#capacity = capacity
     this.#isPartitionOrdered = isPartitionOrdered
-    this.#isSingleAttempt = isGroup && leases?.deliveriesMax === 1 && !capacity.isAheadChosen
+    this.#isGroup = isGroup
   }
 
   get waitMs(): number {
@@ -53,12 +52,14 @@ export class FetchPolicy {
   /**
    * Returns how many messages to fetch now, or 0 to fetch none.
    * @param isStarved user code has free capacity, and none of the prefetched messages can run
+   * @param deliveriesMax the consumer group's current limit on delivery attempts
    */
-  countFor(load: Load, isStarved: boolean): number {
-    const { concurrency, batchSize, aheadMax } = this.#capacity
+  countFor(load: Load, isStarved: boolean, deliveriesMax: number): number {
+    const { concurrency, batchSize, aheadMax, isAheadChosen } = this.#capacity
     if (this.#waitsForIdle && !isIdle(load)) return 0
     const room = (concurrency - load.running) * batchSize
-    if (this.#isSingleAttempt) {
+    // With a single attempt nothing is prefetched, because a crash would dead-letter every message that the process holds.
+    if (this.#isGroup && deliveriesMax === 1 && !isAheadChosen) {
       if (load.prefetched > 0 || load.isSettling) return 0
       // The messages of one fetch may share a partition, and then only one batch of them can run.
       return Math.min(room, this.#isPartitionOrdered ? batchSize : MESSAGES_MAX)

@@ -17,6 +17,8 @@ export interface Fetched {
    */
   readonly last_attempt_waits?: boolean
   readonly lease_ms?: number
+  /** The consumer group's current limit on delivery attempts. Clusters before 0.4.0 do not report it. */
+  readonly max_deliveries?: number
   /** With `order: 'time'`: set if messages are being held back until their reordering window ends. */
   readonly held?: boolean
   readonly paused?: boolean

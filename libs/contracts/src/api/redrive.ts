@@ -17,7 +17,7 @@ import {
 export interface RedriveRequest {
   readonly topic: TopicName
   /**
-   * Where dead letters are redriven: `group` redelivers them only to the consumer group that failed, and `topic`
+   * The destination of the redrive: `group` redelivers them only to the consumer group that failed, and `topic`
    * republishes them to their original topic. The default is `group` if the cluster's feature level allows it, and
    * `topic` otherwise.
    */

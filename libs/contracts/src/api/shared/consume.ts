@@ -44,6 +44,11 @@ export const parseConsume = (parts: RequestParts): ConsumeRequest => parseConsum
 
 const deliveryFields = {
   lease_ms: Type.Optional(Positive('With `ack: each`: duration of the leases, in milliseconds.')),
+  max_deliveries: Type.Optional(
+    Positive(
+      'With `ack: each`: the current delivery limit. A message whose `delivery_count` has reached it moves to the dead-letter topic if this delivery fails.',
+    ),
+  ),
   skipped: Type.Optional(
     Type.Record(Type.String(), Type.Integer({ minimum: 1 }), {
       description:

@@ -31,7 +31,8 @@ import { checkSluiceOptions, type SluiceOptions } from './sluice-options.js'
 import type { StandardSchema } from './standard-schema.js'
 import { topicFieldsOf, type TopicOptions } from './topic-options.js'
 import type { OptionNames } from './unknown-options.js'
-import { type Topic, typedTopic } from './topic.js'
+import { schemaCodec, withTombstones } from './topic-codec.js'
+import { checkTypedTopicOptions, type Topic, typedTopic, type TypedTopicOptions } from './topic.js'
 
 const TIMEOUT_MS = 60_000
 const BATCH_MESSAGES_MAX = 1000
@@ -132,9 +133,21 @@ export class Sluice {
     return workBatch(this.#openConsumers(), topic, ...optionsAndHandler(given))
   }
 
+  /**
+   * Returns a typed view of a topic whose values match a schema or, with `tombstones: true`, are `null` for a deleted key.
+   * @throws TypeError for an invalid option
+   */
+  topic<Input, Output = Input>(
+    name: string,
+    schema: StandardSchema<Input, Output>,
+    options: TypedTopicOptions,
+  ): Topic<Input | null, Output | null>
   /** Returns a typed view of a topic, which validates values against a schema when they are published and consumed. */
-  topic<Input, Output = Input>(name: string, schema: StandardSchema<Input, Output>): Topic<Input, Output> {
-    return typedTopic(this, name, schema)
+  topic<Input, Output = Input>(name: string, schema: StandardSchema<Input, Output>): Topic<Input, Output>
+  topic(name: string, schema: StandardSchema, options: Partial<TypedTopicOptions> = {}): Topic<unknown> {
+    checkTypedTopicOptions(options)
+    const codec = schemaCodec(name, schema)
+    return typedTopic(this, name, options.tombstones === true ? withTombstones(name, codec) : codec)
   }
 
   /**

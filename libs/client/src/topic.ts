@@ -5,15 +5,26 @@ import { type BatchHandler, type Handler, optionsAndHandler, type WorkArguments 
 import type { OutgoingMessage, Published } from './publish/outgoing-message.js'
 import { checkOutgoing, type Messages } from './publish/publish-all.js'
 import type { PublishOptions } from './publish/publish-options.js'
-import { jsonOf } from './publish/value-json.js'
 import { invalidMessage } from './sluice-error.js'
-import { type StandardSchema, validate } from './standard-schema.js'
+import type { TopicCodec } from './topic-codec.js'
+import { checker, oneOf } from './value-checks.js'
 
 /** A message whose value has been validated against the schema of its topic. */
 export interface TypedMessage<Value> extends Message {
   /** The message's value, parsed as JSON and then validated and transformed by the topic's schema. */
   readonly value: Value
 }
+
+/** The options of `sluice.topic()`. */
+export interface TypedTopicOptions {
+  /**
+   * Whether the value `null` stands for a tombstone: an empty message that deletes its key in a compacted topic.
+   * `publish(null, { key })` then publishes a tombstone, and consumers receive one as a message whose `value` is `null`.
+   */
+  readonly tombstones: boolean
+}
+
+export const checkTypedTopicOptions = checker('topic()', { tombstones: oneOf(true, false) }, {})
 
 /** The options of `subscribe()` on a typed topic. */
 export interface TypedSubscribeOptions extends SubscribeOptions {
@@ -57,56 +68,46 @@ export interface TopicCalls {
   workBatch(topic: string, options: BatchOptions, handler: BatchHandler): Promise<void>
 }
 
+type Decode<Output> = TopicCodec<never, Output>['decode']
+
 export function typedTopic<Input, Output>(
   calls: TopicCalls,
   name: string,
-  schema: StandardSchema<Input, Output>,
+  { encode, decode }: TopicCodec<Input, Output>,
 ): Topic<Input, Output> {
-  /** Encodes the schema's input, not its output, because consumers apply the schema themselves. */
-  const encode = (value: Input): string => {
-    const result = validate(schema, value)
-    if ('problem' in result)
-      throw invalidMessage(`the value does not match the schema of topic ${name}: ${result.problem}`)
-    const json = jsonOf(value)
-    const readBack = validate(schema, JSON.parse(json))
-    if ('value' in readBack) return json
-    throw invalidMessage(
-      `consumers of topic ${name} could not read the value, because its JSON does not match the schema: ${readBack.problem}. ` +
-        'Use a schema that accepts the JSON form, such as z.coerce.date() for a Date.',
-    )
-  }
   return {
     name,
     // Nothing is awaited before the publish, so that a later call cannot overtake this one.
-    publish: async (value, options) => calls.publish(name, encode(value), options),
+    publish: async (value, options) => calls.publish(name, encode(value, options?.key), options),
     publishAll: (messages) => calls.publishAll(name, encodeAll(messages, encode)),
     subscribe: ({ onInvalid, ...options } = {}) =>
-      typedMessages(calls.subscribe(name, options), schema, onInvalid),
+      typedMessages(calls.subscribe(name, options), decode, onInvalid),
     work: (...given) => {
       const [options, handler] = optionsAndHandler(given)
-      return calls.work(name, options, (message) => handler(typed(message, schema)))
+      return calls.work(name, options, (message) => handler(typed(message, decode)))
     },
     workBatch: (...given) => {
       const [options, handler] = optionsAndHandler(given)
-      return calls.workBatch(name, options, (messages) => typedResults(messages, schema, handler))
+      return calls.workBatch(name, options, (messages) => typedResults(messages, decode, handler))
     },
   }
 }
 
 async function* encodeAll<Value>(
   messages: Messages<Value>,
-  encode: (value: Value) => string,
+  encode: TopicCodec<Value, unknown>['encode'],
 ): AsyncGenerator<OutgoingMessage, void, undefined> {
-  for await (const message of messages) yield { ...message, value: encode(checkOutgoing(message).value) }
+  for await (const message of messages)
+    yield { ...message, value: encode(checkOutgoing(message).value, message.key) }
 }
 
 async function* typedMessages<Output>(
   messages: AsyncIterable<Message>,
-  schema: StandardSchema<unknown, Output>,
+  decode: Decode<Output>,
   onInvalid: TypedSubscribeOptions['onInvalid'],
 ): AsyncGenerator<TypedMessage<Output>, void, undefined> {
   for await (const message of messages) {
-    const result = valueOf(message, schema)
+    const result = decode(message)
     if ('value' in result) yield Object.assign(message, { value: result.value })
     else if (onInvalid === undefined) throw misfit(message, result.problem)
     else onInvalid(message, result.problem)
@@ -115,13 +116,13 @@ async function* typedMessages<Output>(
 
 async function typedResults<Output>(
   messages: readonly Message[],
-  schema: StandardSchema<unknown, Output>,
+  decode: Decode<Output>,
   handler: BatchHandler<TypedMessage<Output>>,
 ): Promise<readonly Result[]> {
   const fitting: TypedMessage<Output>[] = []
   const misfits = messages.map((message): Result | undefined => {
     try {
-      fitting.push(typed(message, schema))
+      fitting.push(typed(message, decode))
       return undefined
     } catch (reason) {
       return { status: 'rejected', reason }
@@ -133,8 +134,8 @@ async function typedResults<Output>(
 }
 
 /** @throws SluiceError INVALID_MESSAGE */
-function typed<Output>(message: Message, schema: StandardSchema<unknown, Output>): TypedMessage<Output> {
-  const result = valueOf(message, schema)
+function typed<Output>(message: Message, decode: Decode<Output>): TypedMessage<Output> {
+  const result = decode(message)
   if ('problem' in result) throw misfit(message, result.problem)
   return Object.assign(message, { value: result.value })
 }
@@ -143,17 +144,4 @@ function misfit({ offset, partition }: Message, problem: string): Error {
   return invalidMessage(
     `the message at offset ${offset} of ${partition} does not match the topic's schema: ${problem}`,
   )
-}
-
-function valueOf<Output>(
-  message: Message,
-  schema: StandardSchema<unknown, Output>,
-): ReturnType<typeof validate<Output>> {
-  let value: unknown
-  try {
-    value = message.json()
-  } catch (error) {
-    return { problem: (error as Error).message }
-  }
-  return validate(schema, value)
 }

@@ -1,0 +1,90 @@
+import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { Sluice, type SluiceError, type StandardSchema } from '@sluice/client'
+import { startTestBroker, type TestBroker } from '../src/test-broker/index.js'
+
+let broker: TestBroker
+let sluice: Sluice
+beforeAll(async () => {
+  broker = await startTestBroker()
+  sluice = new Sluice(broker.url)
+})
+afterAll(async () => {
+  await sluice.close({ timeoutMs: 0 })
+  await broker.stop()
+})
+
+const LEASE_MS = 1000
+
+test.each([
+  { joined: 1, current: 1, reports: 1 },
+  { joined: 5, current: 1, reports: 1 },
+  { joined: 1, current: 5, reports: 0 },
+])(
+  'a late ack is reported $reports times if maxDeliveries was $joined when the member joined, and is $current now',
+  async ({ joined, current, reports }) => {
+    const name = `late-${joined}-${current}`
+    const errors: SluiceError[] = []
+    const onLost = (error: SluiceError): void => void errors.push(error)
+    await sluice.publish(name, 'on time')
+    for await (const message of sluice.subscribe(name, { group: name, maxDeliveries: joined, onLost })) {
+      if (message.text === 'on time') {
+        await sluice.request('PATCH', `/groups/${name}`, { max_deliveries: current, lease_ms: LEASE_MS })
+        await sluice.publish(name, 'late')
+        continue
+      }
+      // Blocks the event loop, so that the lease is not extended.
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, LEASE_MS + 50)
+      message.ack()
+      break
+    }
+    expect(errors.filter(({ message }) => message.includes('dead-lettered'))).toHaveLength(reports)
+  },
+)
+
+const validate = (value: unknown) =>
+  typeof value === 'number' ? { value } : { issues: [{ message: 'expected a number' }] }
+const NUMBER: StandardSchema<number> = { '~standard': { version: 1, vendor: 'test', validate } }
+
+test('a typed topic publishes null as a tombstone, and its loops and workers receive null', async () => {
+  await sluice.createTopic('prices', { compacted: true, partitions: 1 })
+  const prices = sluice.topic('prices', NUMBER, { tombstones: true })
+  await prices.publish(7, { key: 'tea' })
+  await prices.publish(null, { key: 'tea' })
+  await prices.publishAll([{ value: null, key: 'rum' }])
+  await sluice.publish('prices', '', { key: 'gin' })
+  const expected = ['tea=7', 'tea=null', 'rum=null', 'gin=null']
+  const entryOf = ({ key, value }: { key?: string | Uint8Array; value: number | null }): string =>
+    `${String(key)}=${String(value)}`
+
+  const stored: string[] = []
+  for await (const { text } of sluice.subscribe('prices', { follow: false })) stored.push(text)
+  expect(stored).toEqual(['7', '', '', ''])
+
+  const read: Record<'loop' | 'single' | 'batch', string[]> = { loop: [], single: [], batch: [] }
+  for await (const message of prices.subscribe({ follow: false })) read.loop.push(entryOf(message))
+  void prices.work({ group: 'single' }, (message) => void read.single.push(entryOf(message)))
+  void prices.workBatch({ group: 'batch' }, (messages) => void read.batch.push(...messages.map(entryOf)))
+  await broker.drained('prices', 'single')
+  await broker.drained('prices', 'batch')
+  expect(read).toEqual({ loop: expected, single: expected, batch: expected })
+})
+
+test('a tombstone needs a key and the tombstones option, and other values are still validated', async () => {
+  await sluice.createTopic('stock', { partitions: 1 })
+  const plain = sluice.topic('stock', NUMBER)
+  const nullable = sluice.topic('stock', NUMBER, { tombstones: true })
+  await expect(nullable.publish(null)).rejects.toThrow('a tombstone for topic stock needs the key to delete')
+  await expect(nullable.publishAll([{ value: null }])).rejects.toThrow('needs the key')
+  await expect(nullable.publish('' as never, { key: 'a' })).rejects.toThrow('expected a number')
+  await expect(plain.publish(null as never, { key: 'a' })).rejects.toThrow('{ tombstones: true }')
+  expect(() => sluice.topic('stock', NUMBER, { tombstones: 'yes' as never })).toThrow('tombstones must be')
+
+  await sluice.publish('stock', '')
+  await nullable.publish(null, { key: 'a' })
+  await expect(nullable.subscribe().next()).rejects.toThrow(
+    /^the message at offset 0 of stock\.1 does not match the topic's schema: the value is not JSON$/,
+  )
+  const problems: string[] = []
+  await plain.subscribe({ follow: false, onInvalid: (_, problem) => problems.push(problem) }).next()
+  expect(problems).toEqual(['the value is not JSON', expect.stringContaining('{ tombstones: true }')])
+})

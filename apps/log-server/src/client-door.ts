@@ -3,7 +3,7 @@ import { browserProblem } from './browser-request.js'
 import { HeldResponse } from './held-response.js'
 import type { LogNode } from './log-node.js'
 
-/** Maximum size of one log entry. */
+/** Maximum size in bytes of a PUT request's body, which becomes one log entry. */
 const BODY_BYTES_MAX = 64 * 1024
 
 /** The actions that the HTTP handler delegates to the server process. */
@@ -11,13 +11,16 @@ export interface ProcessControl {
   /** Called after a simulated crash. Closes the connections to peers. */
   crashed(): void
   recovered(): void
-  /** Writes the log file, and resolves when the file is complete. */
+  /** Writes the node's log entries to its output file, and resolves when the file is complete. */
   writeLog(): Promise<void>
   /** Called after the response to `/exit` has been sent. The process may now exit. */
   exited(): void
 }
 
-/** Handles clients' HTTP requests. A crashed node drops the connection for all but `/crash`, `/recover` and `/exit`. */
+/**
+ * Handles clients' HTTP requests to a log server node. During a simulated crash, the node drops the connection of every
+ * request except `/crash`, `/recover` and `/exit`.
+ */
 export class ClientDoor {
   readonly #node: LogNode
   readonly #control: ProcessControl

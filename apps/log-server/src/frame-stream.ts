@@ -10,7 +10,7 @@ export class FrameError extends Error {
 
 /** Prefixes a frame with its length (u32, little endian) for sending over a connection. */
 export function framed(frame: Uint8Array): Uint8Array {
-  invariant(frame.length <= FRAME_BYTES_MAX, 'a frame is within the bound')
+  invariant(frame.length <= FRAME_BYTES_MAX, 'an outgoing frame is within the size limit')
   const bytes = new Uint8Array(LENGTH_BYTES + frame.length)
   new DataView(bytes.buffer).setUint32(0, frame.length, true)
   bytes.set(frame, LENGTH_BYTES)
@@ -22,7 +22,10 @@ export class FrameReader {
   #parts: Buffer[] = []
   #bytes = 0
 
-  /** @throws FrameError when a frame's length exceeds the limit */
+  /**
+   * Adds a chunk of the byte stream, and returns the frames that it completes.
+   * @throws FrameError when a frame's length exceeds the limit
+   */
   push(chunk: Buffer): readonly Uint8Array[] {
     this.#parts.push(chunk)
     this.#bytes += chunk.length

@@ -1,7 +1,7 @@
 import type { ServerResponse } from 'node:http'
 import type { PutOutcome } from './log-node.js'
 
-/** When to send the first keep-alive byte. Clients time out after 5 seconds without data. */
+/** Delay before a pending HTTP response sends its first keep-alive byte. Clients time out after 5 idle seconds. */
 const FIRST_BYTE_MS = 4500
 const NEXT_BYTE_MS = 2000
 

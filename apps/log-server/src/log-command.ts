@@ -1,10 +1,10 @@
 import { invariant } from '@sluice/foundation'
 
-/** A unique entry id of 14 bytes in hex: node id, boot id and sequence number. */
+/** A log entry's unique id, 14 bytes in hex: the node's id, a random id of its process, and a sequence number. */
 export type EntryId = string
 
 /**
- * A replicated command, little endian:
+ * A command in the log server's Raft log. Numbers are little endian:
  *
  *     kind u8 | node u16 | boot 8 B | number u32 | body        STORE: appends the body, unless already withdrawn
  *                                                              WITHDRAW: cancels the entry, unless already stored
@@ -22,7 +22,10 @@ const ID_BYTES = 14
 const HEAD_BYTES = 1 + ID_BYTES
 const NO_BODY = new Uint8Array(0)
 
-/** @param boot 8 random bytes, generated each time the process starts */
+/**
+ * Builds a log entry's unique id from the node's id, the id of its process and a sequence number.
+ * @param boot 8 random bytes, generated each time the process starts
+ */
 export function entryId(node: number, boot: Uint8Array, number: number): EntryId {
   invariant(boot.length === 8, 'a boot id has 8 bytes')
   const bytes = Buffer.alloc(ID_BYTES)

@@ -33,7 +33,7 @@ export class LogMachine implements StateMachine {
 
   #apply(data: Uint8Array): void {
     const command = decodeCommand(data)
-    invariant(command !== undefined, 'only commands are proposed')
+    invariant(command !== undefined, 'every command in the Raft log can be decoded')
     const { kind, id, body } = command
     if (!this.#decisions.has(id)) {
       const isStored = kind === CommandKind.STORE

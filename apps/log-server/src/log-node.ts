@@ -11,14 +11,14 @@ import {
 import { CommandKind, decodeCommand, encodeCommand, type EntryId, entryId } from './log-command.js'
 import { type Decision, LogMachine } from './log-machine.js'
 
-/** The outcome of a PUT. With `refused` and `withdrawn`, the entry never appears in any node's log. */
+/** The outcome of a PUT request that appends an entry. With `refused` and `withdrawn`, no node ever logs the entry. */
 export type PutOutcome = Decision | 'refused'
 
 export interface LogNodeOptions {
   readonly nodeId: number
   readonly nodeCount: number
   readonly groupUuid: Uint8Array
-  /** 8 random bytes, generated each time the process starts. */
+  /** The id of this process: 8 random bytes, generated at every start, which keep entry ids unique across restarts. */
   readonly boot: Uint8Array
   readonly random: Random
   readonly scheduler: TurnScheduler
@@ -26,15 +26,18 @@ export interface LogNodeOptions {
   readonly onFatal: (error: Error) => void
 }
 
-/** The interval between calls to `tick`. */
+/** The interval in milliseconds between calls to `LogNode.tick`, which drives the Raft timers. */
 export const TICK_MS = 20
 const ELECTION_TICKS = 12
 const HEARTBEAT_TICKS = 2
-/** An undecided entry is resent to the leader after this many ticks. */
+/** A client's entry whose outcome is still unknown is resent to the Raft leader after this many timer ticks. */
 const RESEND_TICKS = 10
-/** An undecided entry is withdrawn after this many ticks, because clients time out after 5 seconds. */
+/**
+ * A client's entry whose outcome is still unknown is cancelled after this many timer ticks (4 seconds), because clients
+ * time out after 5 seconds.
+ */
 const WITHDRAW_TICKS = 4000 / TICK_MS
-/** How long a node tries to catch up with the commit index before it crashes or exits. */
+/** For how many timer ticks a node tries to reach the Raft commit index before it simulates a crash or exits. */
 const CATCH_UP_TICKS = 2000 / TICK_MS
 const PENDING_MAX = 10_000
 /** Maximum total size of all entries in the log. */
@@ -52,8 +55,8 @@ interface PendingPut {
 }
 
 /**
- * One node of the log, without sockets or timers: the caller supplies frames through `receive` and time through `tick`.
- * Crashes are simulated: the node sends nothing, and ignores frames and ticks until it recovers.
+ * One node of the replicated log, without sockets or timers: the caller supplies network frames through `receive` and
+ * time through `tick`. Crashes are simulated: the node sends nothing, and ignores frames and ticks until it recovers.
  */
 export class LogNode {
   readonly #options: LogNodeOptions
@@ -64,7 +67,7 @@ export class LogNode {
   /** The queue of crash, recover and exit requests. The first one is in progress. */
   readonly #controls: (() => void)[] = []
   #barrier: { done: () => void; ticksLeft: number; isAsked: boolean } | undefined
-  /** Called once nothing is pending. */
+  /** A callback to run once every pending PUT request has an outcome. */
   #whenDecided: (() => void) | undefined
   #isClosing = false
   #isCrashed = false
@@ -154,9 +157,9 @@ export class LogNode {
   }
 
   /**
-   * Simulates a crash. First waits until all earlier PUTs are decided and, if there is a leader, until this node has
-   * all committed entries. A node that never recovers must still have every entry that was acknowledged before its
-   * crash.
+   * Simulates a crash of this node. First waits until all earlier PUT requests have an outcome and, if there is a
+   * leader, until this node has all committed entries. A node that never recovers must still have every entry that was
+   * acknowledged before its crash.
    */
   crash(done: () => void): void {
     this.#isClosing = true
@@ -181,7 +184,10 @@ export class LogNode {
     })
   }
 
-  /** Calls `done` once this node has caught up as far as it can, or immediately if it is crashed. */
+  /**
+   * Prepares this node to exit: stops accepting entries, and calls `done` once it has caught up with the Raft log as
+   * far as it can. During a simulated crash, it does not try to catch up.
+   */
   finish(done: () => void): void {
     this.#control(() => {
       this.#isClosing = true
@@ -233,7 +239,10 @@ export class LogNode {
     return true
   }
 
-  /** Submits the entry, or its withdrawal, to the current leader. Submitting twice is harmless. */
+  /**
+   * Sends a client's entry to the Raft leader or, once the entry has timed out, a command that cancels it. Sending
+   * either twice is harmless.
+   */
   #submit(put: PendingPut): void {
     put.sentTicks = put.ageTicks
     const isLate = put.ageTicks >= WITHDRAW_TICKS

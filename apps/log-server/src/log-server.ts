@@ -28,7 +28,7 @@ export interface RunningLogServer {
 }
 
 /**
- * Starts one node.
+ * Starts one node of the replicated log, with its HTTP server and its connections to peers.
  * @param parts.folder a directory that contains `output/`
  * @throws Error when `output/` is missing or the port is in use
  */

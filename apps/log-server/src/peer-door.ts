@@ -10,7 +10,10 @@ export class PeerDoor {
   readonly #nodeCount: number
   readonly #onFrame: (from: number, frame: Uint8Array) => void
   readonly #sockets = new Set<Duplex>()
-  /** The first boot id seen from each peer. A restarted peer is rejected, because it has lost its Raft state. */
+  /**
+   * The first process id (`boot`) that each peer presented. A peer with a different one has restarted, and is rejected
+   * because it has lost its Raft state.
+   */
   readonly #boots = new Map<number, string>()
   #isOpen = true
 
@@ -28,7 +31,7 @@ export class PeerDoor {
     this.#isOpen = true
   }
 
-  /** Drops all peer connections, and drops new ones until `open` is called. */
+  /** Closes all incoming peer connections, and rejects new ones until `open` is called. */
   close(): void {
     this.#isOpen = false
     for (const socket of this.#sockets) socket.destroy()
@@ -75,7 +78,7 @@ export class PeerDoor {
     if (url !== PEER_PATH || headers.upgrade !== PEER_PROTOCOL) return `only ${PEER_PROTOCOL} is supported`
     if (headers['x-log-group'] !== this.#self.group) return 'the output id or the list of nodes differs'
     if (!Number.isInteger(from) || from < 1 || from > this.#nodeCount || from === this.#self.nodeId)
-      return 'the node id is not that of a peer in this log'
+      return `node id ${from} does not belong to a peer in the list of nodes`
     const known = this.#boots.get(from)
     if (known !== undefined && known !== boot)
       return `node ${from} was restarted and has lost its log; restart all nodes`

@@ -10,7 +10,7 @@ export const PEER_PATH = '/peers'
 /** The identity that a node presents when it connects to a peer. */
 export interface PeerIdentity {
   readonly nodeId: number
-  /** A random hex id, generated each time the process starts. */
+  /** A random hex id of the node's process, generated at every start, so that peers can detect a restart. */
   readonly boot: string
   /** The hex id of the Raft group, which distinguishes the nodes of different logs. */
   readonly group: string
@@ -53,7 +53,7 @@ export class PeerLink {
     this.#onRejected = parts.onRefused
   }
 
-  /** Connects, and reconnects whenever the connection is lost. */
+  /** Connects to the peer, and reconnects whenever the connection is lost. */
   open(): void {
     if (this.#isOpen) return
     this.#isOpen = true
@@ -69,7 +69,7 @@ export class PeerLink {
     this.#socket = undefined
   }
 
-  /** Sends a frame, or drops it if the link is down or its buffer is full. */
+  /** Sends a frame to the peer, or drops it if the connection is down or its send buffer is full. */
   send(frame: Uint8Array): void {
     if (this.#socket !== undefined && this.#socket.writableLength < WAITING_BYTES_MAX)
       this.#socket.write(framed(frame))

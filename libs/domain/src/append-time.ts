@@ -3,14 +3,14 @@ import { batchHeader } from './dedup-entries.js'
 import { ATTRIBUTES_AT, CRC_AT, type RecordData, viewOf } from './record-batch.js'
 
 /**
- * The header of a batch's first record that holds the time at which the leader appended the batch (f64, little endian).
- * Using a header keeps the time invisible to code that stores or copies batches, and leaves Kafka's batch fields
- * unchanged.
+ * The name of the header, in a batch's first record, that holds the time at which the leader appended the batch (f64,
+ * little endian). Using a header keeps the time invisible to code that stores or copies batches, and leaves Kafka's
+ * batch fields unchanged.
  */
 const APPENDED_HEADER = 'sluice.appended'
 const TIME_BYTES = 8
 
-/** Adds an empty append-time header to the first record, for the leader to fill in. */
+/** Adds an empty append-time header to a batch's first record, for the partition's leader to fill in. */
 export function withAppendTime(records: readonly RecordData[]): readonly RecordData[] {
   const first = records[0]
   if (first === undefined) return records
@@ -19,7 +19,8 @@ export function withAppendTime(records: readonly RecordData[]): readonly RecordD
 }
 
 /**
- * Writes the append time (milliseconds since the epoch) into a batch that has the header, and recomputes the checksum.
+ * Writes the append time (milliseconds since the epoch) into a record batch's append-time header, and recomputes the
+ * checksum. Does nothing if the batch has no such header.
  */
 export function stampAppendTime(batch: Uint8Array, ms: number): void {
   const place = batchHeader(batch, APPENDED_HEADER)
@@ -29,8 +30,8 @@ export function stampAppendTime(batch: Uint8Array, ms: number): void {
 }
 
 /**
- * Returns a batch's append time in milliseconds since the epoch, or `undefined` if it was written below feature level
- * 4.
+ * Returns when the leader appended a record batch, in milliseconds since the epoch. Returns `undefined` for a batch
+ * written below cluster feature level 4, which has no append time.
  */
 export function appendTimeOf(batch: Uint8Array): number | undefined {
   const place = batchHeader(batch, APPENDED_HEADER)

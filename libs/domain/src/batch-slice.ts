@@ -98,7 +98,7 @@ function placesOf(bytes: Uint8Array, header: BatchHeader): Places {
   return places
 }
 
-/** Returns the record without the headers that describe the whole batch. */
+/** Returns the record without the internal headers that describe its whole batch, such as the append time. */
 export function withoutBatchHeaders(record: StoredRecord): StoredRecord {
   const { headers } = record
   if (headers.length === 0 || !headers.some(isBatchHeader)) return record

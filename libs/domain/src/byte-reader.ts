@@ -7,7 +7,7 @@ export class ByteReader {
   readonly #bytes: Uint8Array
   #at: number
   readonly #end: number
-  /** Cached, because reading `bytes.buffer` is slower than creating a view. */
+  /** The input's underlying buffer. It is cached, because reading `bytes.buffer` is slower than creating a view. */
   #buffer: ArrayBufferLike | undefined
   #byteOffset = 0
 

@@ -7,7 +7,10 @@ import type { RecordData, RecordHeader } from './record-batch.js'
 const CLOCK_OFFSET_HEADER = 'sluice.clock-offset'
 const MESSAGE_HEADERS = new Set([CLOCK_OFFSET_HEADER, ORIGIN_HEADER, DEDUP_KEY_HEADER])
 
-/** @param offsetMs the correction to add to the producer's clock */
+/**
+ * Returns the message header that records the producer's clock offset.
+ * @param offsetMs the correction to add to the producer's clock
+ */
 export function clockOffsetHeader(offsetMs: number): RecordHeader {
   return { key: CLOCK_OFFSET_HEADER, value: Buffer.from(String(offsetMs)) }
 }

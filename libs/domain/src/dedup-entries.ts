@@ -16,27 +16,33 @@ const KEYED_VERSION = 2
 const KEYED_ENTRY_BYTES = 48
 const NO_KEY_HASH = '0'.repeat(32)
 
-/** The prefix of internal headers. Clients cannot set them and never see them. */
+/** The name prefix of Sluice's internal message headers. Clients cannot set these headers and never see them. */
 export const OWN_HEADER_PREFIX = 'sluice.'
 const ENTRIES_HEADER = 'sluice.runs'
 
-/** Byte position of the first entry's time (an f64) in the packed entries, for reading it without decoding them all. */
+/**
+ * Byte position of the first entry's timestamp (an f64) in a batch's encoded deduplication entries, for reading it
+ * without decoding them all.
+ */
 export const FIRST_ENTRY_TIME_AT = 17
 
-/** A run of consecutive messages in one batch that were published under one idempotency key. */
+/** A deduplication entry: the consecutive messages of a batch that were published under one idempotency key. */
 export interface DedupEntry {
   /** The idempotency key as 32 hex digits. It is the same in every retry of the request. */
   readonly id: string
   /** The timestamp assigned to messages that were published without one, in milliseconds since the epoch. */
   readonly at: number
-  /** Index of the entry's first message in the batch. */
+  /** Index in the record batch of the first message that was published under this idempotency key. */
   readonly first: number
   readonly count: number
-  /** The hash of the dedup key of the entry's only message, as 32 hex digits. */
+  /** The hash of the message's application-chosen dedup key, as 32 hex digits. An entry with one has one message. */
   readonly keyHash?: string | undefined
 }
 
-/** Returns the records with the dedup entries added as a header of the first record. */
+/**
+ * Returns a batch's records with a header added to the first one. The header holds the deduplication entries, which say
+ * which messages were published under which idempotency key.
+ */
 export function withDedupEntries(
   records: readonly RecordData[],
   entries: readonly DedupEntry[],
@@ -47,23 +53,30 @@ export function withDedupEntries(
   return [{ ...first, headers }, ...records.slice(1)]
 }
 
-/** Size of one dedup entry in a batch without dedup keys. */
+/** Encoded size in bytes of one idempotency key's entry in a record batch whose messages have no dedup keys. */
 export const DEDUP_ENTRY_BYTES = ENTRY_BYTES
 
-/** Returns the dedup entries of a batch, which may have none. @throws BrokerError CORRUPT_BATCH */
+/**
+ * Returns a record batch's deduplication entries: its idempotency keys, each with the messages that it covers.
+ * @throws BrokerError CORRUPT_BATCH
+ */
 export function readDedupEntries(batch: Uint8Array): readonly DedupEntry[] {
   const packed = packedDedupEntries(batch)
   return packed === null ? [] : decodeDedupEntries(packed, readBatchHeader(batch).recordCount)
 }
 
-/** Returns a view of a batch's encoded dedup entries, or null if it has none. @throws BrokerError CORRUPT_BATCH */
+/**
+ * Returns a view of the header value that encodes a record batch's idempotency keys, or null if it has none.
+ * @throws BrokerError CORRUPT_BATCH
+ */
 export function packedDedupEntries(batch: Uint8Array): Uint8Array | null {
   return batchHeader(batch, ENTRIES_HEADER)
 }
 
 /**
- * Returns a view of a batch-level header in the first record, or null if it is absent. @throws BrokerError
- * CORRUPT_BATCH
+ * Returns a view of the value of the named header in a batch's first record, or null if it is absent. That record
+ * carries the headers that describe the whole batch.
+ * @throws BrokerError CORRUPT_BATCH
  */
 export function batchHeader(batch: Uint8Array, name: string): Uint8Array | null {
   // Compaction has removed all messages of this batch.
@@ -83,7 +96,10 @@ export function batchHeader(batch: Uint8Array, name: string): Uint8Array | null 
   return null
 }
 
-/** @throws BrokerError CORRUPT_BATCH when an entry refers to records beyond `recordCount` */
+/**
+ * Decodes a record batch's deduplication entries: its idempotency keys, each with the messages that it covers.
+ * @throws BrokerError CORRUPT_BATCH when an entry refers to records beyond `recordCount`
+ */
 export function decodeDedupEntries(packed: Uint8Array, recordCount: number): readonly DedupEntry[] {
   const isKeyed = packed[0] === KEYED_VERSION
   const entryBytes = isKeyed ? KEYED_ENTRY_BYTES : ENTRY_BYTES
@@ -133,6 +149,7 @@ export type KeyOutcome =
       readonly at: number
     }
   /**
-   * The partition has not stored the request and never will: a retry fenced the key here and chose another partition.
+   * The partition has not stored the produce request and never will: a retry blocked (fenced) its idempotency key here,
+   * and then chose another partition.
    */
   | { readonly kind: 'fenced' }

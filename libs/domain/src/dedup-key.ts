@@ -1,6 +1,9 @@
 import type { RecordData, RecordHeader } from './record-batch.js'
 
-/** Carries the dedup key of a message to its consumers. Partitions deduplicate by the hash in the batch's dedup entries. */
+/**
+ * The name of the header that carries a message's dedup key to consumers. Partitions do not deduplicate by this header,
+ * but by a hash of the key that is stored with the batch's idempotency keys.
+ */
 export const DEDUP_KEY_HEADER = 'sluice.dedup-key'
 
 export function dedupKeyHeader(dedupKey: string): RecordHeader {

@@ -157,7 +157,7 @@ export interface BrokerErrorDetails {
   readonly component?: Component | undefined
   /** The invalid request field, spelt as in the request. */
   readonly field?: string | undefined
-  /** For LEASE_EXPIRED: the ack ids that were rejected. The request took effect for all others. */
+  /** For LEASE_EXPIRED: the ack ids of the messages whose leases were lost. The request succeeded for all others. */
   readonly ackIds?: readonly string[] | undefined
   /** For NO_MESSAGES: the number of messages per partition that were deleted before the consumer received them. */
   readonly skipped?: Readonly<Record<string, number>> | undefined
@@ -195,7 +195,7 @@ export class BrokerError extends Error {
   }
 }
 
-/** Returns true for an error code that this version knows. A newer process may send codes that it does not. */
+/** Returns true for an error code that this version knows. A process of a newer version may send unknown codes. */
 export function isErrorCode(value: unknown): value is ErrorCode {
   return typeof value === 'string' && Object.hasOwn(ERROR_CODES, value)
 }

@@ -16,7 +16,7 @@ const TOPIC_NAME = /^[A-Za-z0-9._-]{1,200}$/
 /** The largest id of a broker, producer, consumer or Raft group. */
 export const ID_MAX = 0xffff_ffff
 
-/** @throws BrokerError INVALID_REQUEST naming `field` */
+/** Validates a topic name. @throws BrokerError INVALID_REQUEST naming `field` */
 export function toTopicName(value: unknown, field = 'topic_name'): TopicName {
   if (typeof value !== 'string' || !TOPIC_NAME.test(value) || value === '.' || value === '..')
     throw new BrokerError(
@@ -48,7 +48,7 @@ export function toGroupId(value: unknown, field = 'group_id'): GroupId {
   return toId(value, field) as GroupId
 }
 
-/** Accepts a number or a numeric string, because clients send both. */
+/** Validates a positive 32-bit id. Accepts a number or a numeric string, because clients send both. */
 function toId(value: unknown, field: string): number {
   const id = typeof value === 'string' && /^[0-9]{1,10}$/.test(value) ? Number(value) : value
   if (typeof id !== 'number' || !Number.isInteger(id) || id < 1 || id > ID_MAX)

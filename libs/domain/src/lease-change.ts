@@ -1,7 +1,10 @@
 import type { TopicName } from './ids.js'
 import type { LeaseTerms, RetryTerms } from './lease-terms.js'
 
-/** The lease terms that can change while a consumer has unfinished messages. An absent field keeps its value. */
+/**
+ * A change to a consumer's lease, retry and dead-letter settings, which is allowed even while the consumer has
+ * unacknowledged messages. An absent field keeps its value.
+ */
 export interface LeaseChange {
   readonly leaseMs?: number | undefined
   readonly deliveriesMax?: number | undefined

@@ -8,9 +8,12 @@ export interface LeaseTerms {
   readonly deliveriesMax: number
   readonly deadLetterTopic: TopicName
   readonly retry: RetryTerms
-  /** The ordering guarantee. The default is `any`. */
+  /** The order in which the consumer's messages are delivered to its workers. The default, `any`, guarantees none. */
   readonly order?: LeaseOrder
-  /** With order `time`: the reordering window. Messages that arrive within it are delivered in timestamp order. */
+  /**
+   * For a consumer in timestamp order: the reordering window. Messages that arrive within the window are delivered in
+   * timestamp order.
+   */
   readonly windowMs?: number
   /** With order `key` or `partition`: a dead letter blocks its key or partition until it is redriven or discarded. */
   readonly parksDead?: true

@@ -40,7 +40,7 @@ export interface RecordHeader {
 }
 
 export interface RecordData {
-  /** Milliseconds since the epoch. */
+  /** The message's timestamp, in milliseconds since the epoch. */
   readonly timestamp: number
   readonly key: Uint8Array | null
   readonly value: Uint8Array | null
@@ -59,10 +59,10 @@ export interface BatchHeader {
   readonly attributes: number
   readonly crc: number
   readonly lastOffsetDelta: number
-  /** Milliseconds since the epoch. */
+  /** The timestamp that the records' timestamp deltas are relative to, in milliseconds since the epoch. */
   readonly baseTimestamp: number
   readonly maxTimestamp: number
-  /** −1 when the batch is not deduplicated by producer sequence. */
+  /** The id of the batch's idempotent producer, or −1 if the batch is not deduplicated by sequence number. */
   readonly producerId: bigint
   readonly producerEpoch: number
   readonly baseSequence: number
@@ -131,7 +131,9 @@ export function isSparse({ recordCount, lastOffsetDelta }: BatchHeader): boolean
 }
 
 /**
- * Runs the checks of `decodeRecords` without allocating records. A valid checksum does not imply well-formed records.
+ * Checks that every record of a batch is well-formed, without allocating the records. A valid checksum does not
+ * guarantee that.
+ * @throws BrokerError CORRUPT_BATCH
  */
 function checkRecords(bytes: Uint8Array, header: BatchHeader): void {
   const reader = new ByteReader(bytes, BATCH_HEADER_BYTES, bytes.length)
@@ -153,7 +155,7 @@ function checkRecords(bytes: Uint8Array, header: BatchHeader): void {
   if (reader.position !== bytes.length) throw corrupt('unexpected bytes follow the last record')
 }
 
-/** Writes the base offset and leader epoch in place. The checksum does not cover these fields. */
+/** Writes a record batch's base offset and leader epoch in place. The checksum does not cover these fields. */
 export function stampBatch(bytes: Uint8Array, baseOffset: Offset, leaderEpoch: number): void {
   const view = viewOf(bytes)
   view.setBigInt64(BASE_OFFSET_AT, BigInt(baseOffset))
@@ -161,7 +163,8 @@ export function stampBatch(bytes: Uint8Array, baseOffset: Offset, leaderEpoch: n
 }
 
 /**
- * Decodes the records of up to `countMax` offsets, starting at `from`, without copying their bytes.
+ * Decodes a batch's records in the offset range that starts at `from` and spans up to `countMax` offsets, without
+ * copying their bytes.
  * @throws BrokerError CORRUPT_BATCH
  */
 export function decodeRecords(
@@ -234,7 +237,7 @@ export function isIntact(bytes: Uint8Array): boolean {
   return crc32c(bytes.subarray(ATTRIBUTES_AT)) === viewOf(bytes).getUint32(CRC_AT)
 }
 
-/** @param next the lowest offset delta that this record may have */
+/** Decodes the next record of a batch. @param next the lowest offset delta that this record may have */
 function decodeRecord(reader: ByteReader, header: BatchHeader, next: number): StoredRecord {
   reader.byte()
   const timestamp = timestampOf(header, reader.varlong())

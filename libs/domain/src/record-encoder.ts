@@ -21,26 +21,29 @@ import {
   viewOf,
 } from './record-batch.js'
 
-/** Zigzag encoding doubles a number. Above this limit the result is not exact in a double, and decoders reject it. */
+/**
+ * The largest difference in milliseconds between a record's timestamp and its batch's base timestamp. Zigzag encoding
+ * doubles a number, so a larger one would not be exact in a double, and decoders would reject it.
+ */
 const TIMESTAMP_DELTA_MAX = 2 ** 52 - 1
 
 export interface BatchInput {
-  /** Must contain at least one record. */
+  /** The batch's records. There must be at least one. */
   readonly records: readonly RecordData[]
-  /** Together with the epoch and sequence, lets the leader store a resent batch only once. */
+  /** The producer's id. With the producer epoch and sequence number, it lets the leader store a resent batch once. */
   readonly producerId?: bigint
   readonly producerEpoch?: number
   /** Sequence number of the first record. The other records are numbered consecutively. */
   readonly baseSequence?: number
 }
 
-/** A batch with fewer records than offsets. */
+/** The input for encoding a compacted record batch, which can have fewer records than offsets. */
 export interface SparseBatchInput {
   /** The records in offset order. May be empty. */
   readonly records: readonly { readonly delta: number; readonly record: RecordData }[]
   /** Number of offsets that the batch spans. */
   readonly offsetCount: number
-  /** Milliseconds since the epoch. */
+  /** Lower bound for the batch's maximum timestamp, in milliseconds since the epoch. */
   readonly maxTimestamp: number
 }
 

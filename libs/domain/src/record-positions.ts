@@ -3,19 +3,22 @@ import { ByteReader, corrupt } from './byte-reader.js'
 
 /** Byte positions of the keys and values in a batch. Each array has one element per record. */
 export interface RecordPositions {
-  /** Milliseconds from the batch's base timestamp. */
+  /** Each record's timestamp, in milliseconds after the batch's base timestamp. */
   readonly timestampDeltas: readonly number[]
   readonly keyStarts: readonly number[]
-  /** A length of −1 means that the key is null. */
+  /** Each record's key length in bytes, or −1 if the key is null. */
   readonly keyLengths: readonly number[]
   readonly valueStarts: readonly number[]
-  /** A length of −1 means that the value is null. */
+  /** Each record's value length in bytes, or −1 if the value is null. */
   readonly valueLengths: readonly number[]
-  /** Offsets relative to the base offset. Absent when every offset of the batch has a record. */
+  /** Each record's offset relative to the batch's base offset. Absent when every offset of the batch has a record. */
   readonly offsetDeltas?: readonly number[]
 }
 
-/** Computes the positions that SQL needs to extract records from a stored batch. @throws BrokerError CORRUPT_BATCH */
+/**
+ * Returns the byte positions of the keys and values in a record batch, with which SQL queries extract its records.
+ * @throws BrokerError CORRUPT_BATCH
+ */
 export function recordPositions(bytes: Uint8Array): RecordPositions {
   const header = readBatchHeader(bytes)
   const { recordCount } = header

@@ -1,7 +1,10 @@
-/** Number of marks per retention period. Message ages are known to within this fraction of the period. */
+/**
+ * How often per retention period a partition's end offset is sampled. Message ages are known to within this fraction of
+ * the period.
+ */
 const MARKS_PER_AGE = 16
 
-/** The offsets that are known to be older or newer than a given age. */
+/** The offsets that bound which messages of a partition are known to be older, or newer, than a given age. */
 export interface ArrivalBounds {
   /** Messages before this offset are older than the given age. */
   readonly olderBefore: number
@@ -10,12 +13,12 @@ export interface ArrivalBounds {
 }
 
 /**
- * Records a partition's end offset over time, on this process's monotonic clock. Messages before a mark arrived before
- * it was taken, and the others later. Retention uses the marks so that a wrong client or server clock neither keeps
- * messages forever nor deletes them early.
+ * Samples a partition's end offset over time, on this process's monotonic clock. Messages before a sampled offset
+ * arrived before the sample was taken, and the others later. Retention uses the samples so that a wrong client or
+ * server clock neither keeps messages forever nor deletes them early.
  */
 export class ArrivalMarks {
-  /** The marks, oldest first. */
+  /** Samples of the partition's end offset, each with the monotonic time at which it was taken, oldest first. */
   #marks: { readonly end: number; readonly atMs: number }[] = []
 
   /**

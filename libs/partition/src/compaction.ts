@@ -14,7 +14,7 @@ import {
 import { invariant } from '@sluice/foundation'
 import type { NewestOfKeys } from './newest-of-keys.js'
 
-/** Surviving messages are merged into batches of up to this size. A single larger batch is not split. */
+/** Compaction merges surviving messages into batches of up to this size. A single larger batch is not split. */
 const BATCH_BYTES = 256 * 1024
 /** Maximum number of batches that one compacted batch replaces, because they are replaced in one transaction. */
 const REPLACED_MAX = 4096
@@ -26,7 +26,10 @@ const WORTH_BELOW = 0.75
 const OFFSETS_MAX = 2 ** 30
 /** Maximum spread of timestamps in one batch. They are stored as deltas, and clients can send any value. */
 const TIMES_APART_MAX = 2 ** 50
-/** A placeholder idempotency key for the entry that records when a compacted batch's newest message arrived. */
+/**
+ * The placeholder idempotency key of a compacted batch. Batches store arrival times with their idempotency keys, and a
+ * compacted batch needs one for the arrival time of its newest message.
+ */
 const NO_CALL = '0'.repeat(32)
 
 /** Returns when a batch's newest messages arrived at the broker or write manager, in milliseconds since the epoch. */
@@ -39,14 +42,14 @@ interface KeptRecord {
   readonly record: RecordData
 }
 
-/** Consecutive batches that are being merged, and their surviving messages. */
+/** Consecutive record batches that compaction is merging into one, and their surviving messages. */
 interface Group {
   readonly from: number
   readonly kept: KeptRecord[]
-  /** The offset after the last batch. */
+  /** The offset after the last of the batches that are being merged. */
   to: number
   batchCount: number
-  /** The database space that the original batches take. */
+  /** The database space, in bytes, that the batches take before they are compacted. */
   roomBytes: number
   keptBytes: number
   arrivedAt: number
@@ -70,9 +73,9 @@ export class BatchCompactor {
   }
 
   /**
-   * Adds the next batch.
-   * @returns a compacted batch that replaces the preceding batches, if their group is full and compaction saves enough
-   * space
+   * Adds the partition's next record batch to the compaction.
+   * @returns a compacted batch that replaces the batches added earlier, if this one does not fit in with them and
+   * compacting them saves enough space
    */
   add(bytes: Uint8Array): Uint8Array | undefined {
     const header = readBatchHeader(bytes)
@@ -124,7 +127,7 @@ export class BatchCompactor {
     return made
   }
 
-  /** Ends the current group, and returns its compacted batch if that saves enough space. */
+  /** Compacts the batches collected so far into one batch, and returns it if that saves enough space. */
   finish(): Uint8Array | undefined {
     const group = this.#group
     this.#group = undefined

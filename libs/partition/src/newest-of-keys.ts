@@ -1,11 +1,13 @@
 import { createHash } from 'node:crypto'
 
-/** Longer keys are stored as their SHA-256 hash. */
+/** During compaction, message keys longer than this are held in memory as their SHA-256 hash. */
 const KEY_BYTES_MAX = 32
-/** The prefix of hashed keys. Short keys are Latin-1 strings, so none can start with this character. */
+/**
+ * The prefix that marks a hashed message key. Unhashed keys are Latin-1 strings, so none starts with this character.
+ */
 const HASHED = '\u0100'
 
-/** Maps each key to the offset of its newest message, for a limited number of keys. */
+/** Maps each message key to the offset of its newest message, for compaction. The number of keys is limited. */
 export class NewestOfKeys {
   readonly #keysMax: number
   readonly #offsets = new Map<string, number>()
@@ -18,7 +20,7 @@ export class NewestOfKeys {
     return this.#offsets.size >= this.#keysMax
   }
 
-  /** Records a message. Offsets must be added in ascending order. */
+  /** Records a message as the newest one with its key. Offsets must be added in ascending order. */
   add(key: Uint8Array, offset: number): void {
     this.#offsets.set(nameOf(key), offset)
   }
@@ -29,7 +31,7 @@ export class NewestOfKeys {
   }
 }
 
-/** Converts a key to a string that is unique to it. */
+/** Converts a message key to a unique string for use in a Map. A long key is hashed. */
 function nameOf(key: Uint8Array): string {
   const bytes = Buffer.from(key.buffer, key.byteOffset, key.length)
   if (bytes.length <= KEY_BYTES_MAX) return bytes.toString('latin1')

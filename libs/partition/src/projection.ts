@@ -8,19 +8,24 @@ import { type BatchIdentity, advanceSequence, judgeSequence } from './dedup/prod
 import type { CursorDelivery, SequenceRow } from './rows.js'
 import type { PartitionState } from './state.js'
 
-/** Separates dedup key hashes from idempotency keys, which clients can choose freely. */
+/**
+ * The prefix for dedup key hashes in a map that also holds idempotency keys. Clients choose idempotency keys freely, so
+ * the two could otherwise collide.
+ */
 const KEY_HASH_PREFIX = 'k'
 
 export type AppendPlan =
   | { readonly kind: 'append'; readonly baseOffset: number }
-  /** The batch is in flight in the entry at `index`, or already applied if `index` is 0. */
+  /**
+   * The batch is a retry. The original is in the pending Raft log entry at `index`, or already applied if that is 0.
+   */
   | { readonly kind: 'duplicate'; readonly baseOffset: number; readonly index: number }
   | { readonly kind: 'stale' }
   | { readonly kind: 'closed' }
 
-/** The delivery that an earlier attempt of a request received. */
+/** The messages that an earlier attempt of a consume request received. */
 export interface EarlierDelivery extends CursorDelivery {
-  /** Index of the consumer's newest entry in flight, which may be this delivery. 0 if all are applied. */
+  /** The Raft log index of the consumer's newest unapplied entry, which may be this delivery. 0 if all are applied. */
   readonly index: number
 }
 
@@ -30,17 +35,17 @@ interface Ahead<T> {
 }
 
 /**
- * A leader's view of its partition as it will be once all entries in its log are applied.
+ * A leader's view of its partition as it will be once all entries in its Raft log are applied.
  *
  * The view is exact: the leader creates it after applying the first entry of its term, adds its proposals in log order,
- * and discards it when it loses leadership. Offsets and cursors can therefore be written into a command at proposal
- * time, and are still correct when each replica applies it.
+ * and discards it when it loses leadership. Message offsets and consumer offsets can therefore be written into a
+ * command at proposal time, and are still correct when each replica applies it.
  */
 export class LeaderProjection {
   readonly #state: PartitionState
   #nextOffset: number
   #logStart: number
-  /** True once a close has been proposed or applied. */
+  /** True once closing the partition to new messages has been proposed or applied. */
   #isClosed: boolean
   readonly #cursors = new TurnoverMap<number, Ahead<Consumer>>()
   readonly #sequences = new TurnoverMap<bigint, Ahead<SequenceRow>>()
@@ -60,7 +65,7 @@ export class LeaderProjection {
     this.#isClosed = state.isClosed
   }
 
-  /** The log start offset, including trims that are in flight. */
+  /** The partition's log start offset, including deletions by retention that are proposed but not yet applied. */
   get logStart(): number {
     return this.#logStart
   }
@@ -69,7 +74,7 @@ export class LeaderProjection {
     return this.#isClosed
   }
 
-  /** Records a proposed close, after which nothing may be appended. */
+  /** Records that the leader has proposed closing the partition, after which no message may be appended. */
   closed(): void {
     this.#isClosed = true
   }
@@ -94,7 +99,10 @@ export class LeaderProjection {
     baseOffset: number,
     entries: readonly DedupEntry[] = [],
   ): void {
-    invariant(baseOffset === this.#nextOffset, 'a batch is proposed at the projected end')
+    invariant(
+      baseOffset === this.#nextOffset,
+      'a batch is proposed at the partition end offset that includes all earlier proposals',
+    )
     this.#nextOffset += batch.recordCount
     if (batch.producerId >= 0n) {
       const known = this.#sequences.get(batch.producerId)?.row ?? this.#state.sequenceRow(batch.producerId)
@@ -114,7 +122,8 @@ export class LeaderProjection {
   }
 
   /**
-   * Returns the outcome for an idempotency key, and the index of the entry in flight that decides it (0 if applied).
+   * Returns whether messages were stored under an idempotency key, with the index of the unapplied Raft log entry that
+   * decides this (0 if it is applied). Returns `undefined` for an unknown key.
    */
   keyOutcome(id: string): { readonly known: KeyOutcome; readonly index: number } | undefined {
     const ahead = this.#keys.get(id)
@@ -123,7 +132,10 @@ export class LeaderProjection {
     return known === undefined ? undefined : { known, index: 0 }
   }
 
-  /** Like `keyOutcome`, for a dedup key hash. Keys that were appended at or before `expiredAt` are ignored. */
+  /**
+   * Returns the message stored under a dedup key hash, with the index of its unapplied Raft log entry (0 if it is
+   * applied). Applied messages that were appended at or before `expiredAt` are ignored.
+   */
   dedupKeyOutcome(keyHash: string, expiredAt: number): ReturnType<LeaderProjection['keyOutcome']> {
     const ahead = this.#keys.get(KEY_HASH_PREFIX + keyHash)
     if (ahead !== undefined) return ahead
@@ -131,13 +143,13 @@ export class LeaderProjection {
     return known === undefined ? undefined : { known, index: 0 }
   }
 
-  /** Records a proposed fence of idempotency keys that were unknown. */
+  /** Records that the leader has proposed blocking unused idempotency keys, so that no message is stored under them. */
   fenced(index: number, ids: readonly string[]): void {
     for (const id of ids) this.#keys.set(id, { index, known: { kind: 'fenced' } })
     this.#pending.push({ index, consumerIds: [], producerId: -1n, ids })
   }
 
-  /** Records a proposed trim. The log start offset never decreases. */
+  /** Records that the leader has proposed deleting the messages before `logStart`. That offset never decreases. */
   trimmed(index: number, logStart: number): void {
     this.#logStart = Math.max(this.#logStart, logStart)
     const consumerIds = [
@@ -150,12 +162,15 @@ export class LeaderProjection {
     this.#pending.push({ index, consumerIds, producerId: -1n })
   }
 
-  /** Returns the consumer's next unread range, including operations in flight. */
+  /** Returns the consumer's next unread offset range, as it will be once all proposed Raft log entries are applied. */
   unread(consumerId: number): Unread {
     return unreadOf(this.#consumer(consumerId)?.row, this.#logStart)
   }
 
-  /** Returns a consumer's leases, including operations in flight. @param now in milliseconds since the epoch */
+  /**
+   * Returns a consumer's leases, as they will be once all proposed Raft log entries are applied.
+   * @param now the leader's time, in milliseconds since the epoch
+   */
   leases(consumerId: number, now: number): ConsumerLeases {
     const consumer = this.#consumer(consumerId)
     const cursor = consumer?.row.cursor ?? 0
@@ -168,19 +183,19 @@ export class LeaderProjection {
     })
   }
 
-  /** Index of the newest entry in flight, or 0 if there is none. */
+  /** The Raft log index of the newest entry that is proposed but not yet applied, or 0 if there is none. */
   get newestIndex(): number {
     return this.#pending.at(-1)?.index ?? 0
   }
 
-  /** Returns the request's earlier delivery, whether it is applied or still in flight. */
+  /** Returns the messages that an earlier attempt of a consume request received, even if that is not applied yet. */
   earlierDelivery(consumerId: number, requestId: string): EarlierDelivery | undefined {
     const delivery = deliveryOf(this.#consumer(consumerId)?.row, requestId)
     if (delivery === undefined) return undefined
     return { ...delivery, index: this.cursorIndex(consumerId) }
   }
 
-  /** Returns the index of the newest entry in flight that changes this consumer, or 0 if there is none. */
+  /** Returns the index of the newest unapplied Raft log entry that changes this consumer, or 0 if there is none. */
   cursorIndex(consumerId: number): number {
     return this.#cursors.get(consumerId)?.index ?? 0
   }
@@ -191,7 +206,7 @@ export class LeaderProjection {
     this.#pending.push({ index, consumerIds: operations.map((o) => o.consumerId), producerId: -1n })
   }
 
-  /** Drops the projected changes up to `index`, which the state now includes. */
+  /** Drops the pending changes of the Raft log entries up to `index`, which the partition's state now includes. */
   appliedTo(index: number): void {
     let done = 0
     for (const entry of this.#pending) {
@@ -214,7 +229,10 @@ export class LeaderProjection {
     return this.#cursors.get(consumerId)?.row ?? this.#state.consumer(consumerId)
   }
 
-  /** Returns this projection's own copy of a consumer, which it keeps until the entry at `index` is applied. */
+  /**
+   * Returns the leader's working copy of a consumer's state, to which proposed operations are applied. The copy is kept
+   * until the Raft log entry at `index` is applied.
+   */
   #ahead(consumerId: number, index: number): Consumer {
     const row =
       this.#cursors.get(consumerId)?.row ??

@@ -2,24 +2,27 @@ import { invariant } from '@sluice/foundation'
 import type { AppliedBatch, ResidentBatch } from './rows.js'
 
 /**
- * The memory budget for the recent batches of all partitions in a process. When it is exceeded, partitions evict their
- * oldest batches round-robin. Flushed batches are evicted first. If unflushed batches also exceed their limit, their
- * bytes are dropped from memory and read from the Raft log when needed.
+ * The memory budget for the cached recent batches of all partitions in a process. When it is exceeded, partitions evict
+ * their oldest batches round-robin. Batches that are flushed to the database are evicted first. If unflushed batches
+ * also exceed their limit, their bytes are dropped from memory and read from the Raft log when needed.
  */
 export class RecentBudget {
   readonly #bytesMax: number
   readonly #heldBytesMax: number
   readonly #batchOverheadBytes: number
   #usedBytes = 0
-  /** The partitions that have a flushed batch to evict, in round-robin order. */
+  /** The partitions that can evict a batch that is already flushed to the database, in round-robin order. */
   readonly #givers = new Set<RecentBatches>()
   /** The partitions that have batch bytes in memory. */
   readonly #attempts = new Set<RecentBatches>()
 
   constructor(bounds: {
-    /** Memory limit above which flushed batches are evicted. */
+    /** Memory limit above which record batches that are already flushed to the database are evicted. */
     readonly bytesMax: number
-    /** Memory limit above which unflushed batches are paged out. At least `bytesMax` is used. */
+    /**
+     * Memory limit above which unflushed record batches are dropped from memory too, and then read from the Raft log. A
+     * value below `bytesMax` is raised to it.
+     */
     readonly heldBytesMax: number
     /** Overhead that is counted for each batch in addition to its bytes. Defaults to 0. */
     readonly batchOverheadBytes?: number
@@ -33,7 +36,10 @@ export class RecentBudget {
     return this.#usedBytes
   }
 
-  /** Evicts batches until the limits are met. Unflushed batches are only paged out, and stay listed. */
+  /**
+   * Evicts cached record batches until the memory limits are met. An unflushed batch stays in its partition's list, and
+   * only its bytes are dropped.
+   */
   enforce(): void {
     for (const owner of this.#givers) {
       if (this.#usedBytes <= this.#bytesMax) return
@@ -60,7 +66,7 @@ export class RecentBudget {
     this.#usedBytes -= sizeBytes + this.#batchOverheadBytes
   }
 
-  /** Re-evaluates whether a partition has anything to evict. */
+  /** Re-evaluates whether a partition has any cached record batch to evict. */
   changed(owner: RecentBatches): void {
     if (owner.canDrop) this.#givers.add(owner)
     else this.#givers.delete(owner)
@@ -70,16 +76,16 @@ export class RecentBudget {
 }
 
 /**
- * A partition's newest batches, in order and without gaps, kept for up-to-date consumers and for the flusher. The bytes
- * of the oldest ones may be only in the Raft log.
+ * A cache of a partition's newest record batches, in order and without gaps, for up-to-date consumers and for flushing
+ * to the database. The bytes of the oldest batches may be only in the Raft log.
  */
 export class RecentBatches {
   readonly #budget: RecentBudget
   #batches: (AppliedBatch | undefined)[] = []
   #first = 0
-  /** Index of the first batch whose bytes are in memory. */
+  /** The array index of the oldest record batch whose bytes are in memory. */
   #resident = 0
-  /** Batches before this offset are flushed, and may be evicted. */
+  /** Record batches before this offset are flushed to the database, and may be evicted from memory. */
   #keepFrom = 0
   #isClosed = false
 
@@ -87,13 +93,13 @@ export class RecentBatches {
     this.#budget = budget
   }
 
-  /** Offset of the oldest listed message, or `undefined` if there is none. */
+  /** The offset of the oldest message in the cache of recent batches, or `undefined` if the cache is empty. */
   get firstOffset(): number | undefined {
     return this.#batches[this.#first]?.baseOffset
   }
 
   add(batch: ResidentBatch): void {
-    invariant(!this.#isClosed, 'no batch is added after close')
+    invariant(!this.#isClosed, 'no batch is added to the cache of recent batches after it is closed')
     const last = this.#batches.length > this.#first ? this.#batches.at(-1) : undefined
     invariant(
       last === undefined || last.lastOffset + 1 === batch.baseOffset,
@@ -106,14 +112,14 @@ export class RecentBatches {
     this.#budget.changed(this)
   }
 
-  /** Marks the batches before `offset` as flushed, so that they can be evicted. */
+  /** Marks the batches before `offset` as flushed to the database, so that they can be evicted from memory. */
   release(offset: number): void {
     this.#keepFrom = offset
     while (this.#first < this.#resident && this.canDrop) this.#removeOldest()
     this.#budget.changed(this)
   }
 
-  /** Drops the batches that end before `logStart`. Deleted messages are not kept even for the flusher. */
+  /** Drops the cached batches that retention has deleted, which end before `logStart`, even if they are unflushed. */
   trim(logStart: number): void {
     for (
       let oldest = this.#oldest;
@@ -126,14 +132,14 @@ export class RecentBatches {
     this.#budget.changed(this)
   }
 
-  /** Drops all batches. Those in a flush that is in flight keep their bytes. */
+  /** Empties the cache of recent batches. Batches that are being flushed to the database keep their bytes. */
   close(): void {
     while (this.#oldest !== undefined) this.#removeOldest()
     this.#budget.changed(this)
     this.#isClosed = true
   }
 
-  /** True if the oldest batch is flushed, and can be evicted. */
+  /** True if the oldest cached batch is flushed to the database, and so can be evicted. */
   get canDrop(): boolean {
     const oldest = this.#oldest
     return oldest !== undefined && oldest.lastOffset < this.#keepFrom
@@ -144,16 +150,16 @@ export class RecentBatches {
     return this.#resident < this.#batches.length
   }
 
-  /** Evicts the oldest batch. Called by `RecentBudget`. */
+  /** Evicts the oldest cached record batch, which must already be flushed to the database. */
   dropOldest(): void {
     invariant(this.canDrop, 'only flushed batches are evicted')
     this.#removeOldest()
   }
 
-  /** Drops the bytes of the oldest resident batch, which remain in the Raft log. Called by `RecentBudget`. */
+  /** Frees the bytes of the oldest record batch that is still in memory. They can be read again from the Raft log. */
   pageOutOldest(): void {
     const oldest = this.#batches[this.#resident]
-    invariant(oldest !== undefined, 'bytes of a batch are in memory')
+    invariant(oldest !== undefined, 'a partition that must free memory has a record batch in memory')
     oldest.bytes = undefined
     this.#resident++
     this.#budget.release(oldest)
@@ -173,7 +179,10 @@ export class RecentBatches {
     return this.#from(start, this.#batches.length, { offset, bytesMax, messagesMax }).filter(isResident)
   }
 
-  /** Like `read`, for batches whose bytes are only in the Raft log. Returns `undefined` if none contains `offset`. */
+  /**
+   * Returns the cached batches whose bytes are only in the Raft log, starting with the one that contains `offset`: at
+   * least one, then as many as `bytesMax` allows. Returns `undefined` if no such batch contains `offset`.
+   */
   pagedOut(offset: number, bytesMax: number): readonly AppliedBatch[] | undefined {
     const start = this.#find(offset)
     if (start === undefined || start >= this.#resident) return undefined
@@ -181,8 +190,8 @@ export class RecentBatches {
   }
 
   /**
-   * Returns the first batch that ends at or after offset `from` and has a message at or after `ms`, even if it is paged
-   * out.
+   * Returns the first cached batch that ends at or after offset `from` and has a timestamp at or after `ms`, even if
+   * its bytes are no longer in memory.
    */
   atTime(ms: number, from: number): AppliedBatch | undefined {
     for (let i = this.#first; i < this.#batches.length; i++) {

@@ -2,24 +2,24 @@ import type { DedupEntry } from '@sluice/domain'
 import type { DedupKeysDelta } from './dedup/dedup-keys.js'
 import type { Lease } from './consumer/lease.js'
 
-/** A lease in the storage format of feature level 4. */
+/** A message lease in the older storage format, which clusters at feature level 4 use. */
 interface StoredLease {
   /** When the lease or backoff expires on the leader's clock, in milliseconds since the epoch. */
   readonly until: number
   /** Number of times that the messages have been delivered. */
   readonly deliveries: number
-  /** The times of the most recent deliveries, oldest first. */
+  /** The times of the messages' most recent deliveries, oldest first, in milliseconds since the epoch. */
   readonly deliveredAt: readonly number[]
   /** The error message of the last nack. */
   readonly error?: string
   /**
-   * The key hash, for a consumer with key order. The messages wait until all earlier messages of the key are finished.
-   * Absent if they have no key, or the consumer does not use key order.
+   * The hash of the messages' key, for a consumer that is ordered by key. The messages wait until all earlier messages
+   * of the key are finished. Absent if they have no key, or the consumer is not ordered by key.
    */
   readonly key?: number
 }
 
-/** A record of one delivery to a consumer, so that a retry of the request gets the same messages. */
+/** A record of the offset range that one consume request received, so that a retry of it gets the same messages. */
 export interface CursorDelivery {
   /** The id that the caller chose for the request: 16 bytes as 32 hex digits. */
   readonly requestId: string
@@ -29,43 +29,54 @@ export interface CursorDelivery {
   /** Number of messages before `from` that were deleted before the consumer read them. */
   readonly skipped?: number
   /**
-   * The number of the request attempt that responds to the client. Later attempts have higher numbers. Only this
-   * attempt or a later one may requeue the delivery. If absent, the delivery can never be requeued.
-   * Databases and snapshots store it under this name.
+   * The number of the consume request's attempt (first try or retry) that sends the messages to the client. Later
+   * attempts have higher numbers. Only this attempt or a later one may requeue the messages. If absent, they can never
+   * be requeued. Databases and snapshots store the number under the name `holder`.
    */
   readonly holder?: number
-  /** Set if the messages were requeued. They are delivered before those at the cursor. */
+  /** Set if the messages were requeued. They are redelivered before any message that has never been delivered. */
   readonly released?: true
-  /** Only with `released`. The messages are not redelivered until this lease expires. */
+  /**
+   * The messages' lease in the older storage format. They are not redelivered until it expires. Only with `released`.
+   */
   readonly lease?: StoredLease
 }
 
-/** A consumer's position in one partition. A row with cursor 0 and no deliveries is not stored. */
+/**
+ * A consumer's offset and recent deliveries in one partition. It is not stored while the offset is 0 and there are no
+ * deliveries.
+ */
 export interface CursorRow {
   readonly consumerId: number
   /** The first offset that has never been delivered. Requeued messages lie before it, and are delivered first. */
   readonly cursor: number
-  /** A limited number of recent deliveries, oldest first, and the requeued ranges. */
+  /** The offset ranges that the most recent consume requests received, oldest first, and the requeued ranges. */
   readonly grants: readonly CursorDelivery[]
-  /** From feature level 5 on: in a snapshot, all of the consumer's leases, and in a delta, the changed ones. */
+  /**
+   * The consumer's leases: all of them in a snapshot, and only the changed ones in a flush to the database. Used from
+   * cluster feature level 5 on.
+   */
   readonly leases?: readonly Lease[]
-  /** In a delta: the first offsets of the leases to delete before `leases` are written. */
+  /** In a flush to the database: the first offsets of the stored leases to delete before `leases` are written. */
   readonly removedLeases?: readonly number[] | 'all'
 }
 
-/** One batch producer's sequence state in one partition, for duplicate suppression. */
+/** The sequence numbers of one idempotent producer in one partition, for duplicate suppression. */
 export interface SequenceRow {
   readonly producerId: bigint
   readonly epoch: number
   /** Sequence number of the last record in the newest batch. */
   readonly lastSequence: number
-  /** A limited number of recent batches, oldest first. */
+  /** The producer's most recent batches, oldest first, for recognising a retried batch. */
   readonly batches: readonly {
     readonly sequence: number
     readonly count: number
     readonly baseOffset: number
   }[]
-  /** When the newest batch arrived, in milliseconds since the epoch. The longest-idle producer is evicted first. */
+  /**
+   * When the producer's newest batch arrived, in milliseconds since the epoch. The longest-idle producer is evicted
+   * first.
+   */
   readonly at: number
 }
 
@@ -80,32 +91,35 @@ export interface StoredBatch {
   readonly bytes: Uint8Array
 }
 
-/** An applied batch, which may or may not be flushed. */
+/** A record batch whose Raft log entry has been applied. It may or may not be flushed to the database yet. */
 export interface AppliedBatch extends Omit<StoredBatch, 'bytes'> {
   readonly sizeBytes: number
-  /** `undefined` once the batch is paged out. Its bytes then stay in the Raft log at `index` until they are flushed. */
+  /**
+   * The batch's bytes, or `undefined` once they are dropped from memory. They then stay in the Raft log at `index`
+   * until they are flushed to the database.
+   */
   bytes: Uint8Array | undefined
 }
 
-/** An applied batch whose bytes are currently in memory. Check again after an `await`, since it can be paged out. */
+/** A record batch whose bytes are currently in memory. Check again after an `await`, since they can be evicted. */
 export type ResidentBatch = AppliedBatch & StoredBatch
 
 export function resident(batch: StoredBatch): ResidentBatch {
   return { ...batch, sizeBytes: batch.bytes.length }
 }
 
-/** The changes that a range of applied entries made to one partition, to be written in one transaction. */
+/** The changes that a range of Raft log entries made to one partition, to be written in one database transaction. */
 export interface PartitionDelta {
   readonly groupId: number
   readonly topic: string
   readonly number: number
-  /** The applied index that the database must have before this delta, or 0 for a new partition. */
+  /** The last Raft log index that the database must have applied before these changes, or 0 for a new partition. */
   readonly previousIndex: number
   readonly appliedIndex: number
   readonly appliedTerm: number
   readonly nextOffset: number
   readonly logStart: number
-  /** The time of the newest append or lease in milliseconds since the epoch, if any entry has recorded one. */
+  /** When the partition last appended or leased messages, in milliseconds since the epoch, if that was recorded. */
   readonly appendedAt?: number
   /** True if the partition no longer accepts messages. */
   readonly isClosed?: boolean
@@ -115,11 +129,11 @@ export interface PartitionDelta {
   readonly cursors: readonly CursorRow[]
   readonly sequences: readonly SequenceRow[]
   readonly expiredSequences: readonly bigint[]
-  /** Absent if the dedup keys did not change. */
+  /** The dedup keys that the partition added and expired. Absent if there are none. */
   readonly dedupKeys?: DedupKeysDelta
-  /** The newly fenced idempotency keys, if any. */
+  /** The idempotency keys that were newly blocked (fenced), so that no message can be stored under them, if any. */
   readonly fenced?: readonly FencedKey[]
-  /** The encoded Raft configuration, if these entries changed it. */
+  /** The encoded membership of the partition's Raft group, if it changed since the previous flush. */
   readonly configuration?: Uint8Array
 }
 
@@ -129,7 +143,7 @@ export interface PartitionSnapshot {
   readonly appliedTerm: number
   readonly nextOffset: number
   readonly logStart: number
-  /** The time of the newest append or lease in milliseconds since the epoch, if known. */
+  /** When the partition last appended or leased messages, in milliseconds since the epoch, if known. */
   readonly appendedAt?: number
   /** True if the partition no longer accepts messages. */
   readonly isClosed?: boolean
@@ -137,16 +151,16 @@ export interface PartitionSnapshot {
   readonly sequences: readonly SequenceRow[]
   /** The idempotency keys of the newest batches, oldest first, for detecting retries. */
   readonly dedupEntries?: readonly StoredDedupEntries[]
-  /** The packed dedup keys, oldest first. */
+  /** The partition's unexpired dedup keys, serialised and oldest first. */
   readonly dedupKeys?: Uint8Array
-  /** The fenced idempotency keys, oldest first. */
+  /** The blocked (fenced) idempotency keys, under which no message may be stored, oldest first. */
   readonly fenced?: readonly FencedKey[]
 }
 
 /** An idempotency key under which no message was stored, and none may be stored later. */
 export interface FencedKey {
   readonly id: string
-  /** The partition's end offset when the key was fenced, which orders the key relative to stored messages. */
+  /** The partition's end offset when the idempotency key was blocked, which orders it relative to stored messages. */
   readonly end: number
 }
 

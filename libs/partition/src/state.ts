@@ -29,7 +29,7 @@ import type {
   SequenceRow,
 } from './rows.js'
 
-/** Maximum number of producer sequences per partition. Above it, the longest-idle producer is evicted. */
+/** Maximum number of producers whose sequence numbers a partition keeps. Above it, the longest-idle one is evicted. */
 const REMEMBERED_PRODUCERS_MAX = 1000
 
 export type Applied =
@@ -37,7 +37,7 @@ export type Applied =
   | {
       readonly kind: 'cursors'
       readonly operations: readonly CursorOperation[]
-      /** One outcome per operation, in the same order. */
+      /** The result of each consumer operation in the Raft log entry, in the same order as `operations`. */
       readonly outcomes: readonly MoveOutcome[]
     }
   | { readonly kind: 'compacted' }
@@ -45,12 +45,12 @@ export type Applied =
   | { readonly kind: 'fenced' }
   | { readonly kind: 'closed' }
 
-/** A shared, read-only placeholder for consumers that have no cursor. */
+/** A shared, read-only placeholder for the state of consumers that have not read from the partition yet. */
 const NEW_CONSUMER = new Consumer(blankCursor(0))
 
 /**
- * The deterministic state machine of one partition: the same entries produce the same state on every replica. It does
- * not keep messages; `drain` hands the accumulated changes to the flusher.
+ * The deterministic state machine of one partition: the same Raft log entries produce the same state on every replica.
+ * It keeps messages only until `drain` hands the accumulated changes over for writing to the database.
  */
 export class PartitionState {
   readonly dedupKeys: DedupKeys
@@ -62,7 +62,10 @@ export class PartitionState {
   #appendedAt: number
   readonly #consumers = new Map<number, Consumer>()
   readonly #leasing = new Map<number, Consumer>()
-  /** Set by the first lease entry of feature level 5, after which no 0.3.0 broker reads this partition's rows. */
+  /**
+   * True if leases are stored in their own database rows. It is set by the first lease entry of cluster feature level
+   * 5, after which no broker of version 0.3.0 reads this partition's rows.
+   */
   #hasLeaseRows = false
   readonly #sequences = new Map<bigint, SequenceRow>()
   readonly #duplicates: DuplicateWindow
@@ -120,12 +123,12 @@ export class PartitionState {
     return this.#isClosed
   }
 
-  /** The time of the newest append or lease in milliseconds since the epoch, or 0 if none was recorded. */
+  /** When the partition last appended or leased messages, in milliseconds since the epoch, or 0 if not recorded. */
   get appendedAt(): number {
     return this.#appendedAt
   }
 
-  /** Bytes of record batches that have not been drained yet. */
+  /** Total size of the applied record batches that have not yet been handed over for writing to the database. */
   get pendingBytes(): number {
     return this.#batchBytes
   }
@@ -144,28 +147,29 @@ export class PartitionState {
     this.#duplicates.grow()
   }
 
-  /** Returns the consumer, which the caller must not change. */
+  /** Returns a consumer's offset and leases in this partition. The caller must not change them. */
   consumer(consumerId: number): Consumer | undefined {
     return this.#consumers.get(consumerId)
   }
 
-  /** Returns the consumer's next unread range. */
+  /** Returns the consumer's next unread offset range. */
   unread(consumerId: number): Unread {
     return (this.#consumers.get(consumerId) ?? NEW_CONSUMER).unread(this.#logStart)
   }
 
-  /** Returns the ids of the consumers that have a cursor. */
+  /** Returns the ids of the consumers that have an offset in this partition. */
   consumerIds(): Iterable<number> {
     return this.#consumers.keys()
   }
 
-  /** The consumers that have unfinished messages before their cursor. */
+  /** The consumers with per-message acknowledgement that have unacknowledged messages in this partition, by id. */
   get leasingConsumers(): ReadonlyMap<number, Consumer> {
     return this.#leasing
   }
 
   /**
-   * Returns the estimated size of all leases, or infinity until the log shows that every replica stores them as rows.
+   * Returns the estimated size in bytes of all consumers' leases in the partition. Returns infinity until the Raft log
+   * shows that every replica stores each lease in its own database row, which large numbers of leases require.
    */
   readonly leaseBytes = (): number => {
     if (!this.#hasLeaseRows) return Infinity
@@ -174,7 +178,7 @@ export class PartitionState {
     return bytes
   }
 
-  /** @param now the leader's time, in milliseconds since the epoch */
+  /** Returns a read-only view of a consumer's leases. @param now the leader's time, in milliseconds since the epoch */
   leases(consumerId: number, now: number): ConsumerLeases {
     const { row, table } = this.#consumers.get(consumerId) ?? NEW_CONSUMER
     return new ConsumerLeases({
@@ -197,7 +201,8 @@ export class PartitionState {
   }
 
   /**
-   * Advances past an entry that is not a partition command, such as a new leader's first entry.
+   * Advances the applied index past a Raft log entry that is not a partition command, such as a new leader's first
+   * entry.
    * @param configuration the Raft configuration in the entry, if any; it is stored in case the log is lost
    */
   skip(index: number, term: number, configuration?: Uint8Array): void {
@@ -234,7 +239,10 @@ export class PartitionState {
     }
   }
 
-  /** Returns the changes since the last call, for one transaction, or `undefined` if there are none. */
+  /**
+   * Returns the partition's changes since the last call, to be written in one database transaction, or `undefined` if
+   * there are none.
+   */
   drain(partition: {
     readonly groupId: number
     readonly topic: string
@@ -290,24 +298,27 @@ export class PartitionState {
     }
   }
 
-  /** Releases this partition's share of the idempotency key budget. The state must not be used afterwards. */
+  /** Frees this partition's share of the broker's limit on idempotency keys. The state must not be used afterwards. */
   close(): void {
     this.#duplicates.close()
   }
 
   #advance(index: number, term: number): void {
-    invariant(index === this.#appliedIndex + 1, `entry ${index} does not follow ${this.#appliedIndex}`)
+    invariant(
+      index === this.#appliedIndex + 1,
+      `Raft log entry ${index} does not follow the partition's last applied entry ${this.#appliedIndex}`,
+    )
     this.#appliedIndex = index
     this.#appliedTerm = term
   }
 
   #append(index: number, term: number, bytes: Uint8Array): ResidentBatch {
     const header = readBatchHeader(bytes)
-    invariant(!this.#isClosed, `batch at index ${index} comes after the partition was closed`)
+    invariant(!this.#isClosed, `the batch at Raft log index ${index} comes after the partition was closed`)
     // The leader computed the offset from exactly the entries that precede this one.
     invariant(
       header.baseOffset === this.#nextOffset,
-      `batch at index ${index} starts at ${header.baseOffset}, the partition continues at ${this.#nextOffset}`,
+      `the batch at Raft log index ${index} starts at offset ${header.baseOffset}, but the partition ends at ${this.#nextOffset}`,
     )
     const entries = readDedupEntries(bytes)
     const batch: ResidentBatch = {
@@ -339,8 +350,8 @@ export class PartitionState {
   }
 
   /**
-   * Queues a compacted batch for the flusher, which reads its bytes from the log. Cached batches stay valid as they
-   * are.
+   * Queues a compacted record batch for the next flush to the database, which reads its bytes from the Raft log. The
+   * original batches in the memory cache stay valid.
    */
   #compact(index: number, term: number, bytes: Uint8Array): void {
     const header = readBatchHeader(bytes)
@@ -361,7 +372,7 @@ export class PartitionState {
       this.#fenced = this.#fenced.slice(-DUPLICATE_WINDOW_CALLS)
   }
 
-  /** Refills the idempotency window in log order, because it evicts the oldest keys first. */
+  /** Reloads the remembered idempotency keys from a snapshot, in log order, because the oldest are evicted first. */
   #recall({ dedupEntries = [], fenced = [] }: Pick<PartitionSnapshot, 'dedupEntries' | 'fenced'> = {}): void {
     let next = 0
     const fenceUpTo = (end: number): void => {
@@ -380,7 +391,10 @@ export class PartitionState {
       this.#duplicates.add(id, { kind: 'stored', baseOffset: baseOffset + first, at })
   }
 
-  /** Chooses by time and then id, both of which are replicated, so that every replica evicts the same producer. */
+  /**
+   * Evicts the sequence numbers of the longest-idle producer. It is chosen by time and then id, both of which are
+   * replicated, so that every replica evicts the same producer.
+   */
   #forgetOldestProducer(): void {
     let oldest: SequenceRow | undefined
     for (const row of this.#sequences.values())
@@ -398,7 +412,7 @@ export class PartitionState {
   #trim(logStart: number): number {
     invariant(
       logStart <= this.#nextOffset,
-      `the log cannot start at ${logStart}, after its end ${this.#nextOffset}`,
+      `a partition's log start offset ${logStart} cannot be after its end offset ${this.#nextOffset}`,
     )
     this.#logStart = Math.max(this.#logStart, logStart)
     for (const consumer of this.#leasing.values()) if (consumer.trim(this.#logStart)) this.#moved(consumer)

@@ -119,7 +119,7 @@ describe('offsets', () => {
     append(state, 1, { base: 0, count: 3 })
     append(state, 2, { base: 3 })
     expect(state.nextOffset).toBe(4)
-    expect(() => append(state, 3, { base: 9 })).toThrow('continues at 4')
+    expect(() => append(state, 3, { base: 9 })).toThrow('ends at 4')
     expect(() => append(new PartitionState(), 2, { base: 0 })).toThrow('does not follow')
   })
 })

@@ -29,8 +29,8 @@ export interface ServerSetup {
 }
 
 /**
- * Writes the authentication rules and the superuser's password into a data directory, where they are missing or differ.
- * `pg_hba.conf` is left alone, so that the release that created the directory can still start on it.
+ * Writes the authentication rules and the superuser's password into a PostgreSQL data directory, where they are missing
+ * or differ. `pg_hba.conf` is left alone, so that the Sluice release that created the directory can still start on it.
  *
  * @param wanted the password to use; defaults to the stored password, or a new one if none is stored
  * @returns the password, which the server may not know yet
@@ -48,7 +48,10 @@ export async function writeAuthenticationFiles(
   return password
 }
 
-/** An unchanged file is not written, so that a server can start on a full disk. */
+/**
+ * Ensures that a file has this content and belongs to `user`, if one is given. An unchanged file is not rewritten, so
+ * that PostgreSQL can start on a full disk.
+ */
 async function ensureFile(path: string, content: string, user: ServerUser | undefined): Promise<void> {
   if ((await readIfPresent(path)) !== content) await writeDurably(path, content)
   if (user !== undefined) await lchown(path, user.uid, user.gid)

@@ -15,13 +15,13 @@ export interface Binaries {
 }
 
 export interface BinariesNeeded {
-  /** The user that the server runs as, if it differs from the user of this process. */
+  /** The OS user that PostgreSQL runs as, if it differs from the user of this process. */
   readonly user: ServerUser | undefined
-  /** The major version of the existing data, which no other version can read. */
+  /** The PostgreSQL major version that wrote the existing data directory, which no other version can read. */
   readonly major: number | undefined
-  /** Whether the server's user can reach the data directory by its path. Versions before 16 require this. */
+  /** Whether PostgreSQL's OS user can reach the data directory by its path. PostgreSQL before 16 requires this. */
   readonly reachable: boolean
-  /** A directory that contains `initdb` and `postgres`. If set, no search is made. */
+  /** A directory that contains `initdb` and `postgres`. If set, no other PostgreSQL installation is searched for. */
   readonly directory: string | undefined
   readonly onLog: (line: string) => void
 }
@@ -59,7 +59,7 @@ function openBinaries(directory: string, user: ServerUser | undefined): Binaries
   return binaries
 }
 
-/** Returns the installation in a directory, or a string that says why it is unusable. */
+/** Returns the PostgreSQL installation in a directory, or a string that says why it is unusable. */
 function tryBinaries(directory: string, user: ServerUser | undefined): Binaries | string {
   const postgres = join(directory, 'postgres')
   const initdb = join(directory, 'initdb')

@@ -35,8 +35,8 @@ import { canEnter, type ServerUser } from './server-user.js'
 import { PostgresStartError } from './start-error.js'
 
 /**
- * Returns the real location of the data directory, following a symlink. On a system without /proc, if the server's user
- * cannot reach the path, creates the directory elsewhere and leaves a symlink at the path.
+ * Returns the real location of the PostgreSQL data directory, following a symlink. On a system without /proc, if
+ * PostgreSQL's OS user cannot reach the path, creates the directory elsewhere and leaves a symlink at the path.
  *
  * @throws PostgresStartError DATA_DIRECTORY
  */
@@ -76,8 +76,8 @@ export function resolveDataDirectory(
 }
 
 /**
- * Creates the data directory if it does not exist. It is built under a temporary name and then renamed, because a
- * partly initialised directory already has a version file, and the server would start on it.
+ * Creates the PostgreSQL data directory if it does not exist. It is built under a temporary name and then renamed,
+ * because a partly initialised directory already has a version file, and PostgreSQL would start on it.
  *
  * @param fill runs `initdb`, or copies a template
  * @throws PostgresStartError DATA_DIRECTORY
@@ -119,7 +119,7 @@ async function create(
   }
 }
 
-/** @throws PostgresStartError DATA_DIRECTORY */
+/** Initialises an empty PostgreSQL data directory with `initdb`. @throws PostgresStartError DATA_DIRECTORY */
 export async function runInitdb(directory: string, { binaries, user, durable }: ServerSetup): Promise<void> {
   const { cwd, argument } = dataPlace(directory, user)
   const child = spawn(

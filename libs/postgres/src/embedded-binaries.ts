@@ -42,7 +42,10 @@ export async function embeddedDirectory(): Promise<string | undefined> {
   return join(native, 'bin')
 }
 
-/** Creates the library symlinks. The package does this in an install script, which npm may have skipped. */
+/**
+ * Creates the symlinks to the embedded PostgreSQL's shared libraries. Its npm package does this in an install script,
+ * which npm may have skipped.
+ */
 function linkLibraries(native: string): void {
   const list = join(native, 'pg-symlinks.json')
   if (!existsSync(list)) return
@@ -62,7 +65,7 @@ function linkLibraries(native: string): void {
   }
 }
 
-/** Returns the binary directory, or a copy of it if the server's user cannot reach the original. */
+/** Returns PostgreSQL's `bin` directory, or that of a copy if the OS user that runs it cannot reach the original. */
 export function reachableCopy(
   directory: string,
   user: ServerUser | undefined,

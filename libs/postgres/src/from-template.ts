@@ -4,10 +4,10 @@ import { messageOf } from '@sluice/foundation'
 import { PASSWORD_FILE, type ServerSetup } from './authentication.js'
 import { TemplateCache } from './template-cache.js'
 
-/** The initial content of a new data directory. It is built once, and then copied from a cache. */
+/** The initial content of a new PostgreSQL data directory. It is built once, and then copied from a cache. */
 export interface PostgresTemplate {
   readonly cacheDirectory: string
-  /** The cache key. It must change whenever `fill` would produce different content. */
+  /** The template's cache key. It must change whenever `fill` would create different database content. */
   readonly key: string
   fill(server: { createDatabase(name: string): Promise<string> }): Promise<void>
 }
@@ -15,12 +15,15 @@ export interface PostgresTemplate {
 export interface TemplateSteps {
   readonly template: PostgresTemplate
   readonly setup: ServerSetup
-  /** Creates the content in the empty directory, and leaves its server stopped. */
+  /** Builds the template's databases in the empty data directory, and leaves PostgreSQL stopped. */
   readonly build: () => Promise<void>
   readonly onLog: (line: string) => void
 }
 
-/** Fills an empty directory from the cache, or else builds it and caches a copy. An unusable cache only costs time. */
+/**
+ * Fills an empty PostgreSQL data directory from a cached template, or else builds its content and caches a copy. If the
+ * cache is unusable, logs a warning and builds the content.
+ */
 export async function fillFromTemplate(directory: string, steps: TemplateSteps): Promise<void> {
   const { template, setup, build, onLog } = steps
   const warn = (error: unknown): void =>

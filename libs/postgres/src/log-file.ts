@@ -19,12 +19,12 @@ export class ServerLog {
     this.#start = fstatSync(this.descriptor).size
   }
 
-  /** The current file size, which grows whenever the server logs. */
+  /** The current size of the log file in bytes, which grows whenever PostgreSQL logs. */
   get size(): number {
     return fstatSync(this.descriptor).size
   }
 
-  /** Returns the last part of the output that was written since the file was opened. */
+  /** Returns the last part of what PostgreSQL has logged since this process opened the log file. */
   tail(): string {
     const { size } = this
     const from = Math.max(this.#start, size - TAIL_BYTES)

@@ -2,11 +2,15 @@ import { accessSync, chmodSync, constants, existsSync, mkdirSync } from 'node:fs
 import { dirname } from 'node:path'
 import { PostgresStartError } from './start-error.js'
 
-/** /var/tmp is only a fallback, because some systems delete files there that have been unused for a month. */
+/**
+ * The directories to try, in order, for files that PostgreSQL's OS user must be able to reach. /var/tmp is only a
+ * fallback, because some systems delete files there that have been unused for a month.
+ */
 const CANDIDATES = ['/var/lib/sluice-postgres', '/var/tmp/sluice-postgres']
 
 /**
- * Returns a directory that every user can enter and only root can modify, for files that the server's user must reach.
+ * Returns a directory that every user can enter and only root can modify, for files that PostgreSQL's OS user must be
+ * able to reach.
  */
 export function storeOutsideHome(): string {
   for (const directory of CANDIDATES) {

@@ -8,7 +8,10 @@ export function ownedName(prefix: string): string {
   return `${prefix}${processToken(process.pid)}.${randomBytes(4).toString('hex')}`
 }
 
-/** Removes the entries with `ownedName` names whose owner process has exited. */
+/**
+ * Removes the files and folders in a directory whose names start with `prefix` and identify an owner process that has
+ * exited. `ownedName` creates such names.
+ */
 export function sweepAbandoned(directory: string, prefix: string): void {
   for (const name of readdirSync(directory)) {
     if (!name.startsWith(prefix) || tokenIsAlive(name.slice(prefix.length).split('.')[0]!)) continue

@@ -6,15 +6,15 @@ import { processState } from '@sluice/foundation'
 interface PidFile {
   readonly pid: number
   readonly port: number
-  /** Id of the shared memory segment that all of the server's processes attach to; −1 when unknown. */
+  /** Id of the shared memory segment that all of PostgreSQL's processes attach to; −1 when unknown. */
   readonly sharedMemoryId: number
   readonly ready: boolean
 }
 
-/** The processes that are using a data directory, if any. */
+/** The PostgreSQL processes that are using a data directory, if any. */
 export type DirectoryHolder =
   | { readonly kind: 'nobody' }
-  /** A server is running on the directory. */
+  /** A PostgreSQL server is running on the data directory. */
   | {
       readonly kind: 'server'
       readonly pid: number
@@ -24,7 +24,7 @@ export type DirectoryHolder =
   /** The postmaster has exited, but some of its child processes are still running. */
   | { readonly kind: 'remains'; readonly pid: number }
 
-/** A custom setting that PostgreSQL ignores. It records which process started the server. */
+/** The name of a custom setting that PostgreSQL ignores. Its value records which process started the server. */
 export const STARTER_SETTING = 'sluice.starter'
 
 export function directoryHolder(dataDirectory: string): DirectoryHolder {
@@ -38,7 +38,10 @@ export function directoryHolder(dataDirectory: string): DirectoryHolder {
   return attachedProcesses(file.sharedMemoryId) > 0 ? { kind: 'remains', pid: file.pid } : { kind: 'nobody' }
 }
 
-/** Checks that the process's working directory is the data directory. If that is unknown, checks its command line. */
+/**
+ * Returns true if a process is the PostgreSQL server of a data directory, judging by its working directory or, if that
+ * is unknown, by its command line.
+ */
 function isServerOn(dataDirectory: string, pid: number, commandLine: string): boolean {
   if (process.platform === 'linux') {
     try {
@@ -50,7 +53,7 @@ function isServerOn(dataDirectory: string, pid: number, commandLine: string): bo
   return /postgres|postmaster/.test(commandLine)
 }
 
-/** Returns true once the server accepts connections. */
+/** Returns true if postmaster.pid says that the PostgreSQL server with this pid accepts connections. */
 export function serverIsReady(dataDirectory: string, pid: number): boolean {
   const file = readPidFile(dataDirectory)
   return file?.pid === pid && file.ready
@@ -65,7 +68,10 @@ export function removeStalePidFile(dataDirectory: string): void {
     rmSync(join(dataDirectory, 'postmaster.pid'), { force: true })
 }
 
-/** Lines: pid, data directory, start time, port, socket directory, address, `key id` of shared memory, status. */
+/**
+ * Parses a data directory's postmaster.pid, or returns `undefined` if it is missing or has no pid. Its lines are: pid,
+ * data directory, start time, port, socket directory, address, `key id` of shared memory, and status.
+ */
 function readPidFile(dataDirectory: string): PidFile | undefined {
   let lines: string[]
   try {

@@ -25,9 +25,12 @@ export interface PostgresOptions {
   readonly dataDirectory: string
   /** The port on 127.0.0.1. Defaults to a free port. */
   readonly port?: number
-  /** The `password` of an earlier run, which clients still use. Defaults to the stored password, or a new one. */
+  /**
+   * The superuser's password from an earlier start, which clients still use. Defaults to the password stored in the
+   * data directory, or a new one.
+   */
   readonly password?: string
-  /** Set to false to trade crash safety for speed. Use that only for throwaway data. */
+  /** If false, PostgreSQL runs without fsync, so a crash can corrupt the data. Use that only for throwaway data. */
   readonly durable: boolean
   /** The initial content of a new data directory. Ignored if the directory already exists. */
   readonly template?: PostgresTemplate | undefined
@@ -39,14 +42,14 @@ export interface PostgresOptions {
   readonly binaryDirectory?: string
 }
 
-/** How long to wait for an orphaned server to exit. It has to write a checkpoint first. */
+/** How long to wait for a PostgreSQL server whose parent process died to exit. It has to write a checkpoint first. */
 const LEFTOVER_LIMIT_MS = 60_000
 const LEFTOVER_POLL_MS = 50
 const PORT_ATTEMPTS = 10
 const FAST_STOP_MS = 60_000
 const IMMEDIATE_STOP_MS = 10_000
 const CONNECT_TIMEOUT_MS = 15_000
-/** Creating a database copies a template, which takes a while on a slow disk. */
+/** Timeout for CREATE DATABASE, which copies a template database and takes a while on a slow disk. */
 const CREATE_TIMEOUT_MS = 120_000
 
 /**
@@ -239,8 +242,8 @@ async function launchOn(
 }
 
 /**
- * Waits until no server is using the directory. Stops an orphaned server, whose parent process has died. Throws if the
- * server's parent is still alive.
+ * Waits until no PostgreSQL server is using the data directory. Stops an orphaned server, whose parent process has
+ * died. Throws if the server's parent is still alive.
  */
 async function awaitFree(dataDirectory: string, deadline: number): Promise<void> {
   let interrupted: number | undefined

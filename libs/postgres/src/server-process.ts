@@ -13,11 +13,12 @@ export const HOST = '127.0.0.1'
 const READY_POLL_MS = 15
 const INVALID_PASSWORD = '28P01'
 /**
- * A server in crash recovery logs its progress every 10 s. A server that logs nothing for this long is considered hung.
+ * A starting PostgreSQL server that logs nothing for this long is considered hung. During crash recovery, it logs its
+ * progress every 10 s.
  */
 const SILENCE_LIMIT_MS = 120_000
 
-/** How a server's process ended. */
+/** The exit code or signal with which a PostgreSQL server's process ended. */
 export interface ServerExit {
   readonly code: number | null
   readonly signal: NodeJS.Signals | null
@@ -30,10 +31,10 @@ export interface Launch extends ServerSetup {
   readonly password: string
 }
 
-/** A launch that failed before the server accepted connections. */
+/** An attempt to start PostgreSQL that failed before the server accepted connections. */
 export interface FailedLaunch {
   readonly kind: 'failed'
-  /** The tail of the server's log. */
+  /** The last part of PostgreSQL's log, which should show why it failed to start. */
   readonly complaint: string
 }
 
@@ -42,11 +43,11 @@ export interface RunningServer {
   readonly child: ChildProcess
   readonly pid: number
   readonly exited: Promise<ServerExit>
-  /** False when the server rejects the password of the launch. */
+  /** False if the running PostgreSQL server rejects the superuser password that it was expected to have. */
   readonly acceptsPassword: boolean
 }
 
-/** Starts the server once, and waits until it accepts connections or exits. */
+/** Makes one attempt to start PostgreSQL, and waits until it accepts connections, exits or hangs. */
 export async function launchServer(launched: Launch): Promise<RunningServer | FailedLaunch> {
   const log = new ServerLog(launched.logFile)
   const token = processToken(process.pid)
@@ -83,7 +84,10 @@ export async function launchServer(launched: Launch): Promise<RunningServer | Fa
   }
 }
 
-/** A login counts as accepted only if the server on the port is this one, and not another that took the port first. */
+/**
+ * Tries to log in to a starting PostgreSQL server as the superuser. The login counts as accepted only if the server on
+ * the port is the one that this process started, and not another that took the port first.
+ */
 async function tryLogin(
   { port, dataDirectory, password }: Launch,
   token: string,
@@ -119,7 +123,7 @@ function ignore(): void {
   // The server is not ready yet. The next poll checks again.
 }
 
-/** Extracts the cause of a failure from the server's log, without timestamps and process ids. */
+/** Extracts the cause of a failure from PostgreSQL's log, without timestamps and process ids. */
 export function reasonOf(complaint: string): string {
   const lines = complaint.split('\n')
   const fatal = lines.filter((line) => /FATAL|PANIC|error while loading|could not/.test(line))

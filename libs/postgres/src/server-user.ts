@@ -9,8 +9,8 @@ export interface ServerUser {
 }
 
 /**
- * Chooses the user to run the server as, or returns `undefined` to use the current user. When this process runs as
- * root, the choice is the owner of the existing data, or else `nobody`.
+ * Chooses the OS user to run PostgreSQL as, or returns `undefined` to use the current user. When this process runs as
+ * root, the choice is the owner of the existing data, or else the user `nobody`.
  * @throws PostgresStartError NO_USER, DATA_DIRECTORY
  */
 export function serverUser(dataDirectory: string): ServerUser | undefined {
@@ -43,7 +43,7 @@ export function serverUser(dataDirectory: string): ServerUser | undefined {
   return { uid: user.uid, gid: user.gid }
 }
 
-/** Returns true if the user can enter and read the directory. It tries, so that permissions and ACLs all count. */
+/** Returns true if an OS user can enter and read a directory. It runs a shell as that user, so that ACLs count too. */
 export function canEnter(user: ServerUser | undefined, directory: string): boolean {
   const { status } = spawnSync('/bin/sh', ['-c', 'cd -- "$1" && test -r .', 'sh', directory], {
     cwd: '/',

@@ -1,15 +1,18 @@
 import { STARTER_SETTING } from './pid-file.js'
 
-/** The client authentication file in the data directory. */
+/** The name of the file in the data directory that PostgreSQL reads instead of pg_hba.conf. */
 export const HBA_FILE = 'sluice_hba.conf'
 
-/** Faster settings for tests. With them, a crash can lose or corrupt data. */
+/** Faster PostgreSQL settings for tests. With them, a crash can lose or corrupt data. */
 const CARELESS = { fsync: 'off', synchronous_commit: 'off', full_page_writes: 'off' }
-/** Keeps shared memory in the data directory, because a killed temporary server never restarts to free it. */
+/**
+ * Settings for a temporary PostgreSQL server. They keep its dynamic shared memory in the data directory, because a
+ * killed temporary server never restarts to free that memory.
+ */
 const TEMPORARY = { dynamic_shared_memory_type: 'mmap' }
 
 /**
- * Returns the server's command-line settings. The log records warnings and fatal errors, but no statements or values,
+ * Returns PostgreSQL's command-line settings. Its log records warnings and fatal errors, but no statements or values,
  * because those contain users' messages.
  */
 export function serverSettings({

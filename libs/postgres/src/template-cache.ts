@@ -19,7 +19,7 @@ import type { ServerSetup } from './authentication.js'
 import type { Binaries } from './binaries.js'
 import { ownedName, sweepAbandoned } from './owned-names.js'
 
-/** Maximum number of cached templates. The least recently used ones are evicted. */
+/** Maximum number of cached templates of PostgreSQL data directories. The least recently used ones are evicted. */
 const TEMPLATES_MAX = 8
 const TEMPLATE_PREFIX = 'postgres-'
 const DRAFT_PREFIX = 'draft.'
@@ -34,12 +34,15 @@ export class TemplateCache {
   readonly #directory: string
   readonly #template: string
 
-  /** @throws Error when the directory cannot be created, or another user could have put files there */
+  /**
+   * Opens the cache of data directory templates, and creates its directory if necessary.
+   * @throws Error when the directory cannot be created, or another user could have put files there
+   */
   constructor(directory: string, key: string, { postgres }: Binaries) {
     mkdirSync(directory, { recursive: true, mode: 0o700 })
     const { uid, mode } = statSync(directory)
     if (uid !== (process.getuid?.() ?? uid) || (mode & 0o002) !== 0)
-      throw new Error('other users can write to it')
+      throw new Error('other users can write to the cache directory')
     const { size, mtimeMs } = statSync(postgres)
     const hash = createHash('sha256').update(JSON.stringify([key, postgres, size, mtimeMs]))
     this.#directory = directory
@@ -47,7 +50,7 @@ export class TemplateCache {
   }
 
   /**
-   * Copies the template into an empty directory.
+   * Copies the cached template of a PostgreSQL data directory into an empty directory.
    * @returns false when there is no template
    * @throws Error when the copy is incomplete; the template is then removed
    */
@@ -66,7 +69,10 @@ export class TemplateCache {
     }
   }
 
-  /** Atomically stores a copy of a stopped data directory, unless another process has stored one first. */
+  /**
+   * Atomically caches a copy of a stopped PostgreSQL server's data directory, without the files in `leftOut`. Keeps the
+   * existing copy if another process has cached one first.
+   */
   async store(source: string, leftOut: readonly string[]): Promise<void> {
     sweepAbandoned(this.#directory, DRAFT_PREFIX)
     const draft = join(this.#directory, ownedName(DRAFT_PREFIX))
@@ -93,7 +99,7 @@ export class TemplateCache {
     for (const template of templates.slice(TEMPLATES_MAX)) this.#remove(template)
   }
 
-  /** Renames the template before deleting it, so that other processes never see a partial template. */
+  /** Deletes a cached template directory. Renames it first, so that other processes never see a partial template. */
   #remove(template: string): void {
     const aside = join(this.#directory, ownedName(DRAFT_PREFIX))
     try {
@@ -114,7 +120,10 @@ function manifestOf(directory: string): Manifest {
     })
 }
 
-/** Copies the files of a manifest. Even on failure, it waits until all copies in flight have finished. */
+/**
+ * Copies the files and folders that a manifest lists from one directory to another. Even on failure, it waits until all
+ * copies in flight have finished.
+ */
 async function copyTree(
   from: string,
   to: string,

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { type PostgresServer, startPostgres } from './postgres-server.js'
 import { makeTemporaryFolder } from './temporary-folder.js'
 
-/** A server whose data is deleted when it stops. */
+/** A PostgreSQL server whose data is deleted when it stops. */
 export interface TemporaryServer {
   readonly port: number
   url(database: string): string
@@ -12,8 +12,8 @@ export interface TemporaryServer {
 }
 
 /**
- * Starts a server for tests, with its data in the system's temporary directory. Removes data that killed processes left
- * there under the same name.
+ * Starts a PostgreSQL server for tests, with its data in the system's temporary directory. Removes data that killed
+ * processes left there under the same name.
  *
  * @param name letters and digits
  * @throws PostgresStartError

@@ -10,12 +10,12 @@ const SILENT_MS = 5000
 export interface ClientReport {
   readonly logged: readonly LoggedEntry[]
   readonly rejectedCount: number
-  /** For each server, the time of the crash from which it never recovered, or `undefined`. */
+  /** For each server, the monotonic time in milliseconds of the crash from which it never recovered, or `undefined`. */
   readonly crashedAtMs: readonly (number | undefined)[]
   readonly responseMs: readonly number[]
 }
 
-/** The demo client. It sends entries to random nodes, while it makes nodes crash and recover. */
+/** The demo's client. It sends log entries to random nodes, and meanwhile makes nodes crash and recover. */
 export class LogClient {
   readonly #ports: readonly number[]
   readonly #scenario: Scenario
@@ -25,10 +25,10 @@ export class LogClient {
   readonly #responseMs: number[] = []
   readonly #crashedAtMs: (number | undefined)[]
   #rejectedCount = 0
-  /** Stops the crash loops at the end of the run. */
+  /** Aborted at the end of the demo run, to stop the loops that crash and recover servers. */
   readonly #over = new AbortController()
 
-  /** @param parts.speed the factor by which every wait is shortened */
+  /** @param parts.speed the factor by which the scenario's pauses and crashes are shortened */
   constructor(parts: {
     readonly ports: readonly number[]
     readonly scenario: Scenario

@@ -60,7 +60,7 @@ async function runOnce(
     const logs = await Promise.all(
       servers.ports.map(async (port, i) => {
         const name = `${OUTPUT_ID}-server-127.0.0.1${port}.csv`
-        if (!files.includes(name)) throw new Error(`server ${port} wrote no log`)
+        if (!files.includes(name)) throw new Error(`the server on port ${port} wrote no log file`)
         const lines = (await readFile(join(folder, 'output', name), 'utf8')).split('\n').slice(0, -1)
         return { name: `server ${port}`, lines, crashedAtMs: report.crashedAtMs[i] }
       }),

@@ -13,12 +13,15 @@ export class ServerProcesses {
     this.#children = children
   }
 
-  /** @throws Error with the server's output if a server fails to start */
+  /**
+   * Starts `count` log servers on free ports, and waits until all of them listen.
+   * @throws Error with the server's output if a server fails to start
+   */
   static async start(options: {
     readonly count: number
     readonly outputId: string
     readonly folder: string
-    /** The built `main.js` of a server. */
+    /** The path of the log server's compiled `main.js`. */
     readonly program: string
   }): Promise<ServerProcesses> {
     const { count, outputId, folder, program } = options

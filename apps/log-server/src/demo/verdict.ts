@@ -4,10 +4,10 @@ export interface LastCrash {
   readonly crashedAtMs: number | undefined
 }
 
-/** An entry that was acknowledged to the client. */
+/** A log entry whose write a server acknowledged to the client. */
 export interface LoggedEntry {
   readonly text: string
-  /** When the request was sent, in milliseconds. */
+  /** When the client sent the entry's PUT request, in milliseconds on the monotonic clock. */
   readonly sentAtMs: number
   readonly respondedAtMs: number
 }

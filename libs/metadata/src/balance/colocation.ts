@@ -6,8 +6,8 @@ import type { MetadataState } from '../state/metadata-state.js'
 import { mayTake } from './layouts.js'
 
 /**
- * Returns true if a partition violates the placement rule and a plan could repair it now. This is much cheaper than
- * planning, because partitions with the same replicas are evaluated once.
+ * Returns true if some partition's replicas share a rack or host, and a rebalance could separate them now. This is much
+ * cheaper than planning the rebalance, because partitions with the same replicas are evaluated once.
  */
 export function hasColocatedReplicas(state: MetadataState): boolean {
   const takers = state.brokers().filter((broker) => mayTake(state, broker))
@@ -24,7 +24,10 @@ export function hasColocatedReplicas(state: MetadataState): boolean {
   return false
 }
 
-/** A partition with a replica on a broker that is dead, leaving or in maintenance is left as it is. */
+/**
+ * Returns true if moving one replica would spread the partition over more racks or hosts. Always false if it has a
+ * replica on a broker that is dead, being removed or in maintenance.
+ */
 function canSpread(partition: PartitionInfo, takers: readonly BrokerInfo[]): boolean {
   const { replicas } = partition
   const members = takers.filter(({ id }) => replicas.includes(id))
@@ -33,8 +36,9 @@ function canSpread(partition: PartitionInfo, takers: readonly BrokerInfo[]): boo
 }
 
 /**
- * Returns the partitions of a plan that an operator cancelled, so that they do not trigger the same plan again. Plans
- * for a dead or leaving broker are excluded: they are cancelled because the broker stays, which is unrelated to racks.
+ * Returns the Raft group ids of the partitions in a rebalance plan that an operator cancelled, so that they do not
+ * trigger the same plan again. Plans for a dead or leaving broker are excluded: they are cancelled because the broker
+ * stays, which is unrelated to racks.
  */
 function declinedGroups(plan: BalancePlan | undefined): ReadonlySet<number> {
   const isDeclined =

@@ -2,10 +2,10 @@ import type { BrokerId } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
 import { betterSpread, crowding, type FailureDomain, leastCrowded } from '../entities/failure-domain.js'
 
-/** The planner's view of a broker. */
+/** A broker as the rebalance planner sees it. */
 export interface PlanBroker extends FailureDomain {
   readonly id: BrokerId
-  /** True if the broker may receive replicas and leaderships, and is included in the balance. */
+  /** True if the broker may receive replicas and leaderships, and takes part in balancing the load. */
   readonly takes: boolean
   /** True if the broker may keep its current replicas. */
   readonly keeps: boolean
@@ -20,19 +20,22 @@ export interface PlanPartition {
   readonly replicationFactor: number
   /** Brokers that must not receive a replica of this partition. */
   readonly barred: readonly BrokerId[]
-  /** True if the planner must not change the partition, for example because a move is in progress. */
+  /** True if a rebalance must not change the partition, for example because its replicas are already being moved. */
   readonly fixed: boolean
   readonly bytes: number
 }
 
-/** The planner's working copy of the replica assignment, which tracks each broker's load as replicas are moved. */
+/** The rebalance planner's working copy of the replica assignment. It tracks each broker's load as replicas move. */
 export class Layout {
   readonly #brokers: ReadonlyMap<BrokerId, PlanBroker>
   readonly #partitions: ReadonlyMap<number, PlanPartition>
   readonly #replicas = new Map<number, BrokerId[]>()
   /** The Raft groups that each broker has a replica of. */
   readonly #held = new Map<BrokerId, Set<number>>()
-  /** The Raft groups that could be moved, by source broker and then target broker. The cheapest move is last. */
+  /**
+   * The Raft group ids of the partitions whose replica could be moved, by source broker and then destination broker.
+   * The cheapest move is last.
+   */
   readonly #candidates = new Map<BrokerId, Map<BrokerId, number[]>>()
 
   constructor(brokers: readonly PlanBroker[], partitions: readonly PlanPartition[]) {
@@ -73,7 +76,7 @@ export class Layout {
     return this.#held.get(id)?.size ?? 0
   }
 
-  /** Returns the brokers that are included in the balance, least loaded first. */
+  /** Returns the brokers that may receive replicas, those with the fewest replicas first. */
   balanced(): readonly BrokerId[] {
     return [...this.#brokers.values()]
       .filter((broker) => broker.takes)
@@ -81,7 +84,7 @@ export class Layout {
       .sort((a, b) => this.loadOf(a) - this.loadOf(b) || a - b)
   }
 
-  /** Returns the Raft groups whose replicas or preferred leader the plan has changed. */
+  /** Returns the Raft group ids of the partitions whose replicas or preferred leader the planner has changed so far. */
   changed(): readonly number[] {
     return [...this.#partitions.values()]
       .filter(({ groupId, replicas }) => {
@@ -135,7 +138,10 @@ export class Layout {
     return leastCrowded(this.#newcomers(groupId), this.#keepers(groupId, leaving))?.id
   }
 
-  /** Returns the move that best spreads the partition's replicas, if any does. The preferred leader is moved last. */
+  /**
+   * Returns the replica move that best spreads a partition over racks and hosts, if any improves the spread. On a tie,
+   * the preferred leader stays where it is.
+   */
   spreadingMove(groupId: number): { readonly from: PlanBroker; readonly to: PlanBroker } | undefined {
     const leader = this.leaderOf(groupId)
     const members = this.#keepers(groupId).sort(
@@ -151,7 +157,10 @@ export class Layout {
     return broker === undefined ? 0 : crowding(broker, this.#keepers(groupId, id, leaving))
   }
 
-  /** Returns the best replica to remove: the most crowded, then the most loaded, and never the preferred leader. */
+  /**
+   * Returns the broker whose replica of a partition is best removed: the one that shares the most racks and hosts with
+   * the other replicas, then the one with the most replicas. It is never the preferred leader.
+   */
   mostLoaded(groupId: number): BrokerId {
     const [, ...others] = this.#replicas.get(groupId)!
     return others.toSorted(
@@ -159,7 +168,10 @@ export class Layout {
     )[0]!
   }
 
-  /** Returns the cheapest partition that can move between two brokers without worsening its replica spread. */
+  /**
+   * Returns the Raft group id of the partition whose replica is cheapest to move between two brokers, among those whose
+   * spread over racks and hosts would not get worse.
+   */
   cheapestMove(from: BrokerId, to: BrokerId): number | undefined {
     const candidates = this.#candidatesOf(from, to)
     for (let groupId = candidates.pop(); groupId !== undefined; groupId = candidates.pop())
@@ -184,7 +196,10 @@ export class Layout {
     return keepers
   }
 
-  /** Returns the cached move candidates. A partition is re-evaluated only when its replicas change. */
+  /**
+   * Returns the Raft group ids of the partitions whose replica could move between two brokers, cheapest last. The list
+   * is cached, and a partition is re-evaluated only when its replicas change.
+   */
   #candidatesOf(from: BrokerId, to: BrokerId): number[] {
     let targets = this.#candidates.get(from)
     if (targets === undefined) this.#candidates.set(from, (targets = new Map<BrokerId, number[]>()))
@@ -221,7 +236,10 @@ export class Layout {
     )
   }
 
-  /** Orders moves by cost: first a move back to a broker that had the replica, then by size, then by Raft group id. */
+  /**
+   * Compares two partitions by the cost of moving a replica to broker `to`. A move back to a broker that had the
+   * replica before the rebalance is cheapest. Ties are decided by size, then by Raft group id.
+   */
   #compare(one: number, other: number, to: BrokerId): number {
     const [a, b] = [this.#partitions.get(one)!, this.#partitions.get(other)!]
     const returns = (it: PlanPartition): number => (it.replicas.includes(to) ? 0 : 1)

@@ -5,10 +5,12 @@ import type { PlanBroker, PlanPartition } from './layout.js'
 import type { Layouts } from './planner.js'
 
 /**
- * Builds the planner's view of the cluster. Dead and leaving brokers keep no replicas.
+ * Builds the rebalance planner's input from the cluster metadata. Brokers that are dead or being removed may not keep
+ * their replicas.
  *
  * @param sizes the known partition sizes in bytes, by Raft group id
- * @param now a dead broker keeps its replicas until their rebuild is due at this time; if omitted, it is always due
+ * @param now the current time, which decides whether a dead broker's replicas are due to be rebuilt elsewhere; if
+ * omitted, they always are
  */
 export function layoutsOf(
   state: MetadataState,

@@ -38,12 +38,15 @@ export function evenLeaders(layout: Layout): void {
   }
 }
 
-/** An index of the possible leadership transfers, so that the cost of a step depends on brokers, not partitions. */
+/**
+ * An index of the possible transfers of preferred leadership between brokers, so that the cost of finding a transfer
+ * depends on the number of brokers, not of partitions.
+ */
 class Leaderships {
   readonly #layout: Layout
   readonly #brokers: readonly BrokerId[]
   readonly #counts = new Map<BrokerId, number>()
-  /** Raft groups by preferred leader, then by each other broker that has a replica. */
+  /** The Raft group ids of partitions, by preferred leader and then by each other broker that has a replica. */
   readonly #shared = new Map<BrokerId, Map<BrokerId, Set<number>>>()
 
   constructor(layout: Layout, brokers: readonly BrokerId[]) {
@@ -61,7 +64,10 @@ class Leaderships {
     }
   }
 
-  /** Finds the shortest chain of transfers from a broker with many leaderships to one with at least two fewer. */
+  /**
+   * Finds the shortest chain of leadership transfers from a broker that leads many partitions to one that leads at
+   * least two fewer.
+   */
   nextWay(): { readonly steps: readonly Step[]; readonly to: BrokerId } | undefined {
     const order = this.#brokers.toSorted((a, b) => this.#countOf(b) - this.#countOf(a) || a - b)
     for (const from of order) {
@@ -80,7 +86,8 @@ class Leaderships {
   }
 
   /**
-   * Searches breadth-first. Two brokers are connected if the first leads a partition that the second has a replica of.
+   * Searches breadth-first for a chain of leadership transfers from a broker to one that leads at least two fewer
+   * partitions. A transfer is possible if one broker leads a partition that the other has a replica of.
    */
   #shortestWay(from: BrokerId): { readonly steps: readonly Step[]; readonly to: BrokerId } | undefined {
     const goal = this.#countOf(from) - 2

@@ -10,36 +10,40 @@ import { hasColocatedReplicas } from './colocation.js'
 import { isRebuildDue, layoutsOf, mayTake } from './layouts.js'
 import { planChanges, type PlanGoal } from './planner.js'
 
-/** Maximum number of concurrent moves, so that copying does not crowd out client traffic. */
+/** Maximum number of concurrent replica moves in a rebalance, so that copying does not crowd out client traffic. */
 export const MOVES_AT_ONCE = 4
-/** Base timeout of one move. Time for copying its bytes is added. */
+/** Base timeout of one replica move in a rebalance. Time for copying the partition's data is added. */
 export const MOVE_TIMEOUT_MS = 120_000
-/** Delay before a new plan is created after an incomplete one. */
+/** Delay before a new rebalance plan starts after one in which some replica moves did not succeed. */
 const RETRY_MS = 10_000
-/** A forced recovery that has not ended after this time counts as abandoned, and no longer delays plans. */
+/**
+ * A forced recovery from quorum loss that has not ended after this time counts as abandoned, and no longer delays
+ * rebalancing.
+ */
 const RECOVERY_MS_MAX = 60_000
 /**
- * Caches the topics version and brokers for which no repair was needed, so that an idle leader does not rescan
- * partitions.
+ * Remembers, for each metadata state, the version of the topics and the set of brokers for which no partition needed a
+ * replica added or moved. An idle metadata leader then does not rescan the partitions.
  */
 const soundWith = new WeakMap<MetadataState, string>()
 
 /** The metadata leader's local knowledge, which is not part of the replicated state. */
 export interface LeaderView {
   readonly now: number
-  /** True once the leader has been in office long enough to tell which brokers are dead. */
+  /** True once the metadata leader has led for long enough to tell which brokers are dead. */
   readonly knowsTheDead: boolean
   /** The brokers in the metadata Raft group. */
   readonly metadataMembers: readonly number[]
-  /** The leader's name in the audit trail. */
+  /** The name under which the audit trail records the metadata leader's commands. */
   readonly by: string
   /** Estimated partition sizes in bytes, by Raft group id. A missing partition counts as empty. */
   readonly sizes?: ReadonlyMap<number, number>
 }
 
 /**
- * Returns the next command that the metadata leader should propose, if any. It advances the running plan, starts plans
- * for new, leaving and dead brokers and for missing or colocated replicas, and removes drained brokers.
+ * Returns the next rebalancing command that the metadata leader should propose, if any. The commands advance the
+ * running rebalance plan, remove drained brokers, and start plans for new, leaving and dead brokers, for missing
+ * replicas, and for replicas that share a rack or host.
  */
 export function nextAction(state: MetadataState, view: LeaderView): MetadataCommand | undefined {
   const { plan } = state
@@ -61,7 +65,7 @@ export function nextAction(state: MetadataState, view: LeaderView): MetadataComm
   return action === undefined ? undefined : { ...action, by: view.by }
 }
 
-/** Returns the moves that a plan needs in order to reach the goal. */
+/** Returns the replica moves that a rebalance needs to reach its goal, each with the number of bytes to copy. */
 export function ordersFor(
   state: MetadataState,
   goal: PlanGoal,
@@ -78,8 +82,9 @@ export function ordersFor(
 }
 
 /**
- * A forced recovery evicts brokers first and replaces their replicas in later commands. A plan that started in between
- * would wait for moves that those commands discard, and block other plans until its moves time out.
+ * Returns true while a forced recovery from quorum loss is in progress, during which no rebalance may start. The
+ * recovery evicts brokers first and replaces their replicas in later commands. A rebalance that started in between
+ * would wait for replica moves that those commands discard, and block other rebalances until its moves time out.
  */
 function isRecovering(state: MetadataState, { now }: LeaderView): boolean {
   return state
@@ -87,7 +92,7 @@ function isRecovering(state: MetadataState, { now }: LeaderView): boolean {
     .some(({ at, endedAt }) => endedAt === undefined && Math.abs(now - at) < RECOVERY_MS_MAX)
 }
 
-/** Returns the reason to cancel the running plan, if there is one. */
+/** Returns the reason to cancel the running rebalance plan, if there is one. */
 function cancellationOf(plan: BalancePlan, state: MetadataState, view: LeaderView): string | undefined {
   if (isOverdue(state, plan))
     return plan.reason === 'broker-removed' ? 'the broker stays' : 'the broker is there again'
@@ -97,13 +102,16 @@ function cancellationOf(plan: BalancePlan, state: MetadataState, view: LeaderVie
   return undefined
 }
 
-/** Below `RACK_PLACEMENT_LEVEL`, a spreading plan has no reason of its own, and is recognised by adding no replicas. */
+/**
+ * Returns true if a rebalance plan only spreads replicas over racks and hosts. Below feature level
+ * `RACK_PLACEMENT_LEVEL`, such a plan has the reason `replicas-missing`, and is recognised by adding no replicas.
+ */
 function isSpreading({ reason, moves }: BalancePlan): boolean {
   if (reason === 'replicas-colocated') return true
   return reason === 'replicas-missing' && moves.every(({ from, to }) => from.length === to.length)
 }
 
-/** Returns true if the plan is obsolete, because its broker is alive again or is no longer being removed. */
+/** Returns true if a rebalance plan is obsolete: the broker that it drains is alive again, or is no longer leaving. */
 function isOverdue(
   state: MetadataState,
   plan: { readonly reason: PlanReason; readonly brokerId?: number },
@@ -118,7 +126,7 @@ function planFor(state: MetadataState, view: LeaderView): MetadataCommand | unde
   return evacuationFor(state, view) ?? shareFor(state, view) ?? repairFor(state, view)
 }
 
-/** Returns a plan that moves the replicas off leaving or dead brokers, if one is needed. */
+/** Returns the command that starts moving the replicas off leaving or dead brokers, if that is needed. */
 function evacuationFor(state: MetadataState, view: LeaderView): MetadataCommand | undefined {
   const brokers = state.brokers()
   const leaving = brokers.find((broker) => isLeaving(broker))
@@ -129,7 +137,7 @@ function evacuationFor(state: MetadataState, view: LeaderView): MetadataCommand 
   return startOf({ reason, goal: 'repair', brokerId: broker.id }, state, view)
 }
 
-/** Returns a plan that gives a new broker its share of the replicas, if one is needed. */
+/** Returns the command that starts a rebalance to give a new broker its share of the replicas, if that is needed. */
 function shareFor(state: MetadataState, view: LeaderView): MetadataCommand | undefined {
   const broker = state.brokers().find((it) => isComing(state, it))
   if (broker === undefined) return undefined
@@ -137,8 +145,8 @@ function shareFor(state: MetadataState, view: LeaderView): MetadataCommand | und
 }
 
 /**
- * Returns a plan for partitions that lack replicas or violate the placement rule. It is cheap enough to call every
- * round.
+ * Returns the command that starts a rebalance for partitions that lack replicas, or whose replicas share a rack or
+ * host, if that is needed. A negative result is cached, so frequent calls are cheap.
  */
 function repairFor(state: MetadataState, view: LeaderView): MetadataCommand | undefined {
   const takers = state.brokers().flatMap((broker) => (mayTake(state, broker) ? [broker.id] : []))
@@ -156,8 +164,9 @@ function repairFor(state: MetadataState, view: LeaderView): MetadataCommand | un
 }
 
 /**
- * A plan lists its moves, so every version applies it identically. Only its reason must be one that all brokers can
- * parse.
+ * Returns the reason to record for a rebalance plan that spreads replicas over racks and hosts: the most accurate one
+ * that all brokers can parse at the cluster's feature level. The plan lists its replica moves, so every version applies
+ * it identically.
  */
 function spreadReason({ settings }: MetadataState): PlanReason {
   if (settings.featureLevel >= RACK_PLACEMENT_LEVEL) return 'replicas-colocated'
@@ -195,13 +204,13 @@ function lacksReplicas(state: MetadataState, takers: readonly BrokerId[]): boole
     )
 }
 
-/** Returns the command that removes a drained broker, once it has left the metadata group. */
+/** Returns the command that removes a drained broker from the cluster, once it has left the metadata Raft group. */
 function removal(state: MetadataState, { now, metadataMembers }: LeaderView): MetadataCommand | undefined {
   const broker = emptied(state).find(({ id }) => !metadataMembers.includes(id))
   return broker === undefined ? undefined : { kind: 'remove-broker', at: now, brokerId: broker.id }
 }
 
-/** Returns the leaving brokers that have no replicas left, and can be removed. */
+/** Returns the brokers that are being decommissioned and have no replicas left, and so can be removed. */
 export function emptied(state: MetadataState): readonly BrokerInfo[] {
   return state.brokers().filter((broker) => {
     if (!isLeaving(broker)) return false

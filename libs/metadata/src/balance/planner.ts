@@ -15,16 +15,16 @@ export interface Layouts {
 }
 
 /**
- * `repair` makes only the necessary moves: it drains dead and leaving brokers, and restores the replication factor.
- * `even` also balances the replica and leader counts to within one per broker. `spread` only separates replicas that
- * share a rack or host, in partitions whose brokers are all in service.
+ * The goal of a rebalance. `repair` makes only the necessary replica moves: it drains dead and leaving brokers, and
+ * restores the replication factor. `even` also balances the replica and leader counts to within one per broker.
+ * `spread` only separates replicas that share a rack or host, in partitions whose brokers are all in service.
  */
 export type PlanGoal = 'even' | 'repair' | 'spread'
 
 /**
- * Computes the replica changes that reach a goal, with the urgent ones first and as few moves as possible. A `fixed`
- * partition counts towards the load but is not changed. An unreachable goal, such as more replicas than brokers, is
- * approximated as closely as possible.
+ * Computes the replica changes that reach a rebalance goal, with the urgent ones first and as few moves as possible. A
+ * partition marked `fixed` counts towards the brokers' load but is not changed. An unreachable goal, such as more
+ * replicas than brokers, is approximated as closely as possible.
  */
 export function planChanges({ brokers, partitions }: Layouts, goal: PlanGoal): readonly PlannedChange[] {
   const layout = new Layout(brokers, partitions)
@@ -50,7 +50,7 @@ export function planChanges({ brokers, partitions }: Layouts, goal: PlanGoal): r
   )
 }
 
-/** Moves replicas off the brokers that may not keep them, and adjusts each partition to its replication factor. */
+/** Moves replicas off dead and leaving brokers, and adds or removes replicas to match each replication factor. */
 function repair(layout: Layout): void {
   for (const partition of layout.movable()) {
     const { groupId, replicationFactor } = partition

@@ -1,6 +1,9 @@
 import { BrokerError } from '@sluice/domain'
 
-/** Validates an object field. Like all validators here, it throws BrokerError INVALID_REQUEST with the field's name. */
+/**
+ * Validates that a field of a metadata command is an object.
+ * @throws BrokerError INVALID_REQUEST with the field's name
+ */
 export function record(value: unknown, field: string): Record<string, unknown> {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) throw invalid(field, 'an object')
   return value as Record<string, unknown>

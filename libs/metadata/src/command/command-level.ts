@@ -18,7 +18,7 @@ import {
 } from '../entities/feature-level.js'
 import type { MetadataCommand } from './command.js'
 
-/** The feature level that introduced each kind of command. Kinds that are not listed have level 1. */
+/** The cluster feature level that introduced each kind of metadata command. Kinds that are not listed have level 1. */
 const LEVELS: Readonly<Partial<Record<MetadataCommand['kind'], number>>> = {
   'move-replicas': 2,
   'move-done': 2,
@@ -48,7 +48,7 @@ const LEVELS: Readonly<Partial<Record<MetadataCommand['kind'], number>>> = {
   'revoke-access-key': ACCESS_KEYS_LEVEL,
 }
 
-/** Returns the feature level that a command requires, because of its kind or one of its fields. */
+/** Returns the cluster feature level that a metadata command requires, because of its kind or one of its fields. */
 export function levelOf(command: MetadataCommand): number {
   // An older broker would ignore the field, and rebuild replicas immediately.
   if (command.kind === 'change-settings' && isGiven(command.rebuildAfterMs)) return 3

@@ -14,7 +14,7 @@ import type { TopicGrowth } from '../entities/topic-growth.js'
 import type { TopicSettingsChange } from '../entities/topic-settings.js'
 import type { PlanReason } from '../plan/plan.js'
 
-/** An actor's id and the time of its last activity, in milliseconds since the epoch. */
+/** The id of a broker, producer or consumer, and the time of its last activity in milliseconds since the epoch. */
 export type Seen = readonly [id: number, at: number]
 
 export interface Mark {
@@ -85,7 +85,10 @@ type CommandFields =
       readonly at: number
       readonly groupId: number
       readonly reason: string
-      /** The topic's newest consumer that the proposer checked. If a newer one exists, the command is rejected. */
+      /**
+       * The id of the topic's newest consumer when the proposer checked that all consumers had read the partition. If a
+       * newer consumer exists, the partition is not removed.
+       */
       readonly newestConsumer?: number
     }
   | {
@@ -93,8 +96,8 @@ type CommandFields =
       readonly at: number
       readonly topic: string
       /**
-       * The Raft group id of the topic's first partition. It protects a recreated topic, and makes the command safe to
-       * retry.
+       * The Raft group id of the topic's first partition. It keeps the command from deleting a newer topic with the
+       * same name, which makes the deletion safe to retry.
        */
       readonly groupId?: number
     }
@@ -120,9 +123,11 @@ type CommandFields =
       readonly topic: string
       readonly start: ConsumerStart
       readonly ack: AckMode
-      /** Present if and only if `ack` is `each`. */
+      /** The consumer's lease, retry and dead-letter settings. Present if and only if `ack` is `each` (per message). */
       readonly leases?: LeaseTerms
-      /** Defaults to `earliest`. */
+      /**
+       * What the consumer does when retention deletes unread messages: `earliest` (default) skips them, `none` fails.
+       */
       readonly autoOffsetReset?: AutoOffsetReset
     }
   /** Deregisters a producer or consumer. Idempotent. */
@@ -168,7 +173,7 @@ type CommandFields =
       readonly brokers: readonly Seen[]
     }
   | { readonly kind: 'mark'; readonly at: number; readonly marks: readonly Mark[] }
-  /** Reports that a process's clock skew has exceeded the limit, or is within it again. */
+  /** Reports that a process's clock skew has exceeded the allowed limit, or is back within the limit. */
   | {
       readonly kind: 'note-clock'
       readonly at: number
@@ -186,7 +191,7 @@ type CommandFields =
     }
   /** Creates an access key. Idempotent. */
   | ({ readonly kind: 'create-access-key'; readonly at: number } & Omit<AccessKey, 'createdAt'>)
-  /** Revokes an access key. The last key is revoked only if `mayBeLast` is set. Idempotent. */
+  /** Revokes an access key. The cluster's last key is revoked only if `mayBeLast` is set. Idempotent. */
   | {
       readonly kind: 'revoke-access-key'
       readonly at: number
@@ -217,9 +222,12 @@ type RecoveryCommand =
       /** The id of the operator's recovery plan. */
       readonly planId: string
       readonly operator: string
-      /** The brokers to fence permanently. */
+      /** The ids of the lost brokers, which are permanently barred (fenced) from the cluster. */
       readonly lost: readonly number[]
-      /** If true, a range of ids is skipped, because lost metadata entries may already have assigned them. */
+      /**
+       * If true, a range of Raft group, producer, consumer and broker ids is left unused, because lost metadata log
+       * entries may already have assigned them.
+       */
       readonly skipsIds: boolean
       readonly summary: string
     }
@@ -233,11 +241,11 @@ type RecoveryCommand =
 
 export interface RecoveredPartition {
   readonly groupId: number
-  /** A move id higher than any that the partition's Raft group may have seen. */
+  /** The partition's new replica move id, which is higher than any that its Raft group may have seen. */
   readonly moveId: number
-  /** The surviving replicas. The first is the preferred leader. */
+  /** The ids of the brokers that hold the partition's surviving replicas. The first is the preferred leader. */
   readonly replicas: readonly number[]
-  /** A description of the data that may have been lost. */
+  /** A description of the partition's data that may have been lost, for the audit trail. */
   readonly loss: string
 }
 
@@ -252,7 +260,10 @@ export type PlanCommand =
       readonly moveTimeoutMs: number
       readonly moves: readonly MoveOrder[]
     }
-  /** Lists the Raft groups whose moves start, are rolled back, or are abandoned because the rollback timed out. */
+  /**
+   * Advances a rebalance plan. Lists, by Raft group id, the partitions whose replica moves start, are rolled back, or
+   * are abandoned because the rollback timed out.
+   */
   | {
       readonly kind: 'step-plan'
       readonly at: number
@@ -265,13 +276,16 @@ export type PlanCommand =
       readonly kind: 'cancel-plan'
       readonly at: number
       readonly planId: number
-      /** The reason for the audit trail. Defaults to an operator's request. */
+      /** Why the rebalance plan is cancelled, for the audit trail. Defaults to an operator's request. */
       readonly reason?: string
     }
 
 export interface MoveOrder {
   readonly groupId: number
-  /** The replicas when the plan was created. The move is skipped if they have changed since. */
+  /**
+   * The brokers that held the partition's replicas when the rebalance was planned. The replica move is skipped if they
+   * have changed since.
+   */
   readonly from: readonly number[]
   readonly to: readonly number[]
   readonly bytes: number
@@ -283,16 +297,19 @@ export type MoveCommand =
       readonly kind: 'move-replicas'
       readonly at: number
       readonly groupId: number
-      /** The new replicas. The first is the preferred leader. */
+      /** The ids of the brokers that are to hold the partition's replicas. The first is the preferred leader. */
       readonly target: readonly number[]
     }
-  /** Sent by the partition's leader when the Raft group's members match the move's target. */
+  /** Completes a replica move. The partition's leader sends it once the Raft group has the requested members. */
   | { readonly kind: 'move-done'; readonly at: number; readonly groupId: number; readonly moveId: number }
-  /** Sent by the partition's leader when every replica has the latest configuration. */
+  /**
+   * Allows the brokers that a replica move removed to hold the partition again. The partition's leader sends it once
+   * every replica has the latest Raft configuration.
+   */
   | { readonly kind: 'move-settled'; readonly at: number; readonly groupId: number; readonly moveId: number }
-  /** Rolls a move back. Rejected unless that move is the one in progress. */
+  /** Rolls back a partition's replica move. Rejected unless `moveId` is the move in progress. */
   | { readonly kind: 'cancel-move'; readonly at: number; readonly groupId: number; readonly moveId: number }
-  /** Sent by a broker when it has deleted its former replica. */
+  /** Reports that a broker has deleted the data of a partition of which it is no longer a replica. */
   | {
       readonly kind: 'replica-dropped'
       readonly at: number
@@ -300,10 +317,10 @@ export type MoveCommand =
       readonly brokerId: number
     }
 
-/** Version of the command format. Adding a kind or an optional field does not require a new version. */
+/** Version of the metadata command format. Adding a kind of command or an optional field does not change it. */
 export const COMMAND_VERSION = 1
 
-/** Encodes a command as a log entry. */
+/** Encodes a metadata command as JSON for the metadata Raft log. */
 export function encodeMetadataCommand(command: MetadataCommand): Uint8Array {
   return new TextEncoder().encode(JSON.stringify({ v: COMMAND_VERSION, ...command }))
 }

@@ -19,7 +19,7 @@ import {
 } from './command.js'
 
 /**
- * Validates a command from the log or from another process.
+ * Validates a metadata command from the Raft log or from another process.
  * @throws BrokerError INVALID_REQUEST; UNSUPPORTED_VERSION if a newer version wrote it
  */
 export function parseMetadataCommand(value: unknown): MetadataCommand {
@@ -351,7 +351,9 @@ function topicChange(fields: Record<string, unknown>): TopicChange {
 }
 
 /**
- * Validates the inactivity timeouts. A single number applies to all actor types. @throws BrokerError INVALID_REQUEST
+ * Validates the inactivity timeouts after which brokers, producers and consumers count as dead. A single number applies
+ * to all three.
+ * @throws BrokerError INVALID_REQUEST
  */
 export function toThresholds(value: unknown): ClusterSettings['deadAfterMs'] {
   const fields =

@@ -22,7 +22,7 @@ export function parseLeaseTerms(value: unknown): LeaseTerms {
   }
 }
 
-/** @throws BrokerError INVALID_REQUEST */
+/** Validates a change to a consumer's settings. @throws BrokerError INVALID_REQUEST */
 export function parseConsumerChange(value: unknown): ConsumerChange {
   const fields = record(value, 'change')
   return {

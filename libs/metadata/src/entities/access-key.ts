@@ -8,17 +8,17 @@ export interface CallLimit {
 
 /** A stored access key (API key). Only its hash is stored, so only clients know the key itself. */
 export interface AccessKey {
-  /** The non-secret part of the key. */
+  /** The access key's id, which is the non-secret part of the key. */
   readonly id: string
   /** SHA-256 of the whole key, 64 hex digits. */
   readonly hash: string
   /** The permissions that the key grants, such as `publish:orders.*`. */
   readonly scopes: readonly string[]
-  /** A human-readable label. */
+  /** A human-readable label for the access key. */
   readonly name?: string
   /** Expiry time in milliseconds since the epoch. If absent, the key never expires. */
   readonly expiresAt?: number
-  /** If absent, the key has no rate limit. */
+  /** The access key's request rate limit. If absent, it has none. */
   readonly limit?: CallLimit
   readonly createdAt: number
 }

@@ -1,8 +1,8 @@
 import { BrokerError } from '@sluice/domain'
 
 /**
- * The kinds of audit events. The names are public API, and are never renamed or reused. Client events and move events
- * are retained in separate buffers, so that a flood of them cannot evict cluster events.
+ * The kinds of audit events. The names are public API, and are never renamed or reused. Events about clients and about
+ * replica moves are retained in separate buffers, so that a flood of them cannot evict cluster events.
  */
 export const AUDIT_KINDS = {
   'cluster-founded': { of: 'cluster' },
@@ -63,7 +63,7 @@ export interface AuditEvent {
   readonly by?: string
 }
 
-/** Number of events retained in each of the three categories. The oldest are evicted first. */
+/** Number of audit events retained per category (cluster, replica moves, clients). The oldest are evicted first. */
 const EVENTS_MAX = 2000
 
 export interface AuditSnapshot {
@@ -97,8 +97,8 @@ export class AuditTrail {
   }
 
   /**
-   * Loads a snapshot into an empty trail. @throws BrokerError UNSUPPORTED_VERSION if an event kind is from a newer
-   * version
+   * Loads the audit events of a metadata snapshot into an empty audit trail.
+   * @throws BrokerError UNSUPPORTED_VERSION if an event kind is from a newer version
    */
   load({ nextId, events }: AuditSnapshot): void {
     this.#nextId = nextId

@@ -37,7 +37,7 @@ export function settingsOf({
   }
 }
 
-/** Returns the settings whose values the change would alter. */
+/** Returns the consumer settings that a change would alter, each with its old and new value. */
 export function changedSettings(
   consumer: ConsumerInfo,
   change: ConsumerChange,

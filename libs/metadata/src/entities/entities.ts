@@ -17,8 +17,9 @@ export type ConsumerStart = 'earliest' | 'latest' | { readonly time: number }
 export type AutoOffsetReset = 'earliest' | 'none'
 
 /**
- * With `auto`, delivery advances the consumer's cursor. With `manual`, the consumer advances it by acknowledging an
- * offset. With `each`, every message is leased to one worker at a time until it is acknowledged.
+ * How a consumer acknowledges messages. With `auto`, delivery advances the consumer's offset. With `manual`, the
+ * consumer advances it by acknowledging an offset. With `each`, every message is leased to one worker at a time until
+ * it is acknowledged.
  */
 export type AckMode = 'auto' | 'manual' | 'each'
 
@@ -31,19 +32,24 @@ export interface BrokerInfo {
   readonly port: number
   /** The UUID of the broker's data directory, as 32 hex digits. Empty until the broker has registered. */
   readonly uuid: string
-  /** Empty if no rack is configured. */
+  /** The name of the broker's rack. Empty if none is configured. */
   readonly rack: string
   readonly state: BrokerState
-  /** The feature levels that the broker supports. Absent until it reports them, which the first version never does. */
+  /**
+   * The cluster feature levels that the broker supports. Absent until the broker reports them, which Sluice's first
+   * version never does.
+   */
   readonly features?: FeatureRange
   readonly createdAt: number
 }
 
 /**
- * `joining`: newly added, and not yet assigned its share of replicas.
- * `maintenance`: keeps its replicas, but gives up leaderships and receives no new replicas.
- * `removing`: is drained and then removed.
- * `evicted`: like `removing`, but its replicas are dropped even if no other broker can replace them.
+ * A broker's membership state.
+ * - `joining`: newly added, and not yet assigned its share of replicas.
+ * - `active`: in normal service.
+ * - `maintenance`: keeps its replicas, but gives up leaderships and receives no new replicas.
+ * - `removing`: is drained and then removed.
+ * - `evicted`: like `removing`, but its replicas are dropped even if no other broker can replace them.
  */
 export type BrokerState = 'joining' | 'active' | 'maintenance' | 'removing' | 'evicted'
 
@@ -60,34 +66,40 @@ export interface PartitionInfo {
   readonly founders: readonly BrokerId[]
   /** The id of the most recently requested replica move, or 0 if there has been none. */
   readonly moveId: number
-  /** The replica move in progress. */
+  /** The reassignment of this partition's replicas that is in progress, if any. */
   readonly move?: ReplicaMove
-  /** Former replicas that have not yet confirmed that they have deleted their data. */
+  /** Brokers that are no longer replicas of the partition, and have not yet confirmed deleting its data. */
   readonly departing: readonly BrokerId[]
-  /** Former replicas that have deleted their data. They cannot return until all replicas have the new configuration. */
+  /**
+   * Brokers that are no longer replicas of the partition and have deleted its data. They cannot become replicas again
+   * until all current replicas have the new Raft configuration.
+   */
   readonly departed: readonly BrokerId[]
   /** Offsets of dead letters that were deleted individually. Consumers see a gap there, as after compaction. */
   readonly erased?: readonly number[]
   readonly createdAt: number
 }
 
-/** A record of a forced recovery. It is kept permanently, so that the fenced brokers can never rejoin. */
+/**
+ * A record of a forced recovery from quorum loss. It is kept permanently, so that the brokers that the recovery
+ * declared lost can never rejoin the cluster.
+ */
 export interface RecoveryInfo {
   /** The id of the operator's recovery plan. */
   readonly planId: string
   readonly operator: string
   readonly at: number
-  /** The brokers that the recovery fenced. */
+  /** The brokers that the forced recovery declared lost, and permanently barred (fenced) from the cluster. */
   readonly lost: readonly BrokerId[]
-  /** Absent while the recovery is in progress. */
+  /** When the forced recovery ended, in milliseconds since the epoch. Absent while it is in progress. */
   readonly endedAt?: number
 }
 
-/** A change of a partition's replicas. */
+/** A reassignment of a partition's replicas to other brokers. */
 export interface ReplicaMove {
-  /** The replicas after the move. The first is the preferred leader. */
+  /** The brokers that will hold the partition's replicas after the move. The first is the preferred leader. */
   readonly target: readonly BrokerId[]
-  /** Brokers that are receiving the log, or are about to, but are not replicas yet. */
+  /** Brokers that are receiving the partition's Raft log, or are about to, but are not replicas yet. */
   readonly joining: readonly BrokerId[]
   readonly since: number
 }
@@ -107,7 +119,7 @@ export interface TopicSettings {
   readonly retentionByKey?: true
   /** Maximum size of a message, including its key and headers. Write managers enforce it. */
   readonly messageBytesMax?: number
-  /** The deduplication window for dedup keys. Defaults to ten minutes. */
+  /** For how long a topic stores only one message per dedup key, in milliseconds. Defaults to ten minutes. */
   readonly dedupWindowMs?: number
   /** The default durability of produce requests that do not specify one. Defaults to `quorum`. */
   readonly acks?: Durability
@@ -145,7 +157,7 @@ export interface ConsumerInfo {
   readonly topic: TopicName
   readonly start: ConsumerStart
   readonly ack: AckMode
-  /** The lease settings, present when `ack` is `each`. */
+  /** The consumer's lease, retry and dead-letter settings. Present when `ack` is `each` (per message). */
   readonly leases?: LeaseTerms
   /** What happens when unread messages have been deleted: `earliest` skips them, and `none` returns an error. */
   readonly autoOffsetReset: AutoOffsetReset
@@ -156,13 +168,13 @@ export interface ConsumerInfo {
   readonly createdAt: number
 }
 
-/** One row of the health-check table. */
+/** The health of one broker, producer or consumer: when it was last active, and whether it counts as dead. */
 export interface HealthCheck {
   readonly type: ActorType
   readonly id: number
   readonly lastSeenAt: number
   readonly status: 'alive' | 'dead'
-  /** When the status last changed. */
+  /** When the status last changed between alive and dead, in milliseconds since the epoch. */
   readonly since: number
   readonly reason: string
 }
@@ -171,26 +183,32 @@ export interface ClusterSettings {
   /** How long a broker must be inactive before its replicas are rebuilt elsewhere. If absent, as soon as it is dead. */
   readonly rebuildAfterMs?: number
   readonly replicationFactor: number
-  /** The inactivity timeout after which an actor is marked dead, by actor type. */
+  /** The inactivity timeouts after which a broker, a producer and a consumer are marked as dead. */
   readonly deadAfterMs: Readonly<Record<ActorType, number>>
   readonly partitionsPerTopicMax: number
   /**
-   * Determines which features and formats the cluster uses. It can be raised only when every broker supports the new
-   * level.
+   * The cluster's feature level, which determines the features and formats that it uses. It can be raised only when
+   * every broker supports the new level.
    */
   readonly featureLevel: number
-  /** When the feature level was last raised. Absent if it never was, and below level 5. */
+  /**
+   * When the cluster's feature level was last raised, in milliseconds since the epoch. Absent if it never was, or if
+   * the level is below 5.
+   */
   readonly featureLevelRaisedAt?: number
 }
 
-/** A permanently deleted entity. Its dependent rows, such as health checks and replicas, are deleted with it. */
+/**
+ * A permanently deleted topic, partition, producer, consumer or broker. Its dependent database rows, such as health
+ * checks and replicas, are deleted with it.
+ */
 export type Removal =
   | { readonly kind: 'topic'; readonly name: TopicName }
-  /** `partition` is the partition's last state before the deletion. */
+  /** A deleted partition. The field `partition` is its last state before the deletion. */
   | { readonly kind: 'partition'; readonly groupId: GroupId; readonly partition: PartitionInfo }
   | { readonly kind: ActorType; readonly id: number }
 
-/** The rows that a command changed, to be written to the database. Removals are applied first. */
+/** The rows that a metadata command changed, to be written to the database. Removals are applied first. */
 export interface MetadataChanges {
   readonly brokers: readonly BrokerInfo[]
   readonly topics: readonly TopicInfo[]

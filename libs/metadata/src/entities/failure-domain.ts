@@ -4,13 +4,13 @@
  * command, so a change to it needs a new feature level.
  */
 
-/** The failure domains of a broker. An empty name is unknown, and is shared with no other broker. */
+/** A broker's rack and host. An empty name means unknown, and never counts as shared with another broker. */
 export interface FailureDomain {
   readonly rack: string
   readonly host: string
 }
 
-/** One shared rack outweighs any number of shared hosts. */
+/** The placement penalty for two replicas in the same rack. It outweighs any number of shared hosts. */
 const SAME_RACK = 1024
 const SAME_HOST = 1
 
@@ -24,7 +24,7 @@ export function crowding({ rack, host }: FailureDomain, others: readonly Failure
   return crowd
 }
 
-/** Returns the first of the candidates that share the fewest failure domains with `others`. */
+/** Returns the first of the candidate brokers that share the fewest racks and hosts with the brokers in `others`. */
 export function leastCrowded<Broker extends FailureDomain>(
   candidates: readonly Broker[],
   others: readonly FailureDomain[],
@@ -39,8 +39,8 @@ export function leastCrowded<Broker extends FailureDomain>(
 }
 
 /**
- * Returns the swap of one member for one candidate that most reduces a Raft group's crowding, or `undefined` if the
- * group satisfies the placement rule. Every swap reduces the total crowding, so repeated calls terminate.
+ * Returns the swap of one Raft group member for one candidate broker that most reduces the sharing of racks and hosts
+ * among the members, or `undefined` if no swap reduces it. Repeated calls therefore terminate.
  *
  * @param members the current members; on a tie, the earliest one is replaced
  * @param candidates non-members, in order of preference

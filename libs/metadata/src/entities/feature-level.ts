@@ -11,82 +11,88 @@ export interface FeatureRange {
  */
 export const FEATURES: FeatureRange = { min: 2, max: 5 }
 
-/** From this level on, partition snapshots may omit their batches, which the receiver fetches separately. */
+/**
+ * From this feature level on, a partition's Raft snapshot may omit the record batches, which the receiving broker then
+ * fetches separately.
+ */
 export const HEAD_SNAPSHOTS_LEVEL = 3
 
 /**
- * From this level on, the audit trail records every step of plans and moves, and who requested it. Below it, the trail
- * matches the previous version's, so that both versions compute the same state.
+ * From this feature level on, the audit trail records every step of rebalance plans and replica moves, and who
+ * requested it. Below it, the trail matches the previous version's, so that both versions compute the same state.
  */
 export const DETAILED_AUDIT_LEVEL = 3
 
-/** From this level on, a plan is started automatically for any partition that lacks replicas. */
+/** From this feature level on, a rebalance starts automatically for any partition that lacks replicas. */
 export const MISSING_REPLICAS_LEVEL = 3
 
-/** From this level on, an activity report corrects a last-seen time that a fast clock put in the future. */
+/**
+ * From this feature level on, new activity of a broker, producer or consumer corrects a last-seen time that a fast
+ * clock put in the future.
+ */
 export const CLOCKS_SET_LEVEL = 3
 
-/** From this level on, a topic deletion identifies the topic by Raft group id, so that it is safe to retry. */
+/** From this feature level on, a topic deletion identifies the topic by Raft group id, so that it is safe to retry. */
 export const REPEATED_DELETION_LEVEL = 3
 
-/** From this level on, consumers can use per-message acknowledgement. */
+/** From this feature level on, consumers can use per-message acknowledgement. */
 export const LEASED_CONSUMERS_LEVEL = 4
 
-/** From this level on, producers and consumers can be deregistered. */
+/** From this feature level on, producers and consumers can be deregistered. */
 export const DEREGISTRATION_LEVEL = 4
 
-/** From this level on, consumers can be paused. */
+/** From this feature level on, consumers can be paused. */
 export const PAUSED_CONSUMERS_LEVEL = 4
 
-/** From this level on, a topic can have its own message size limit. */
+/** From this feature level on, a topic can have its own message size limit. */
 export const TOPIC_MESSAGE_SIZE_LEVEL = 4
 
-/** From this level on, produce requests and topics can use `acks: leader`. */
+/** From this feature level on, produce requests and topics can use `acks: leader`. */
 export const LEADER_ACKS_LEVEL = 4
 
-/** From this level on, topics can be compacted by key. */
+/** From this feature level on, topics can be compacted by key. */
 export const COMPACTED_TOPICS_LEVEL = 4
 
-/** From this level on, consumer groups can be used. */
+/** From this feature level on, consumer groups can be used. */
 export const CONSUMER_GROUPS_LEVEL = 4
 
-/** From this level on, every broker supports the reads that streams need. */
+/** From this feature level on, every broker supports the read requests that streaming messages to clients needs. */
 export const STREAMS_LEVEL = 4
 
-/** From this level on, the audit trail records processes with skewed clocks. */
+/** From this feature level on, the audit trail records processes with skewed clocks. */
 export const CLOCK_EVENTS_LEVEL = 4
 
-/** From this level on, batches carry the leader's append time, and messages carry their producer's clock offset. */
+/** From this feature level on, batches carry the leader's append time, and messages their producer's clock offset. */
 export const APPEND_TIMES_LEVEL = 4
 
-/** From this level on, access keys can be created. */
+/** From this feature level on, access keys can be created. */
 export const ACCESS_KEYS_LEVEL = 4
 
 /**
- * From this level on, new partitions are spread over racks and hosts, and a plan can have the reason
- * `replicas-colocated`.
+ * From this feature level on, the replicas of new partitions are spread over racks and hosts, and a rebalance plan can
+ * have the reason `replicas-colocated`.
  */
 export const RACK_PLACEMENT_LEVEL = 5
 
-/** From this level on, the messages of a produce request that go to one partition share one deduplication id. */
+/** From this feature level on, the messages of a produce request that go to one partition share one deduplication id. */
 export const SHARED_DEDUP_IDS_LEVEL = 5
 
-/** From this level on, the settings record when the level was raised. */
+/** From this feature level on, the cluster settings record when the feature level was last raised. */
 export const RAISE_TIME_LEVEL = 5
 
-/** From this level on, leased messages can be released, rejected, parked and redriven to one consumer. */
+/** From this feature level on, leased messages can be released, rejected, parked and redriven to one consumer. */
 export const DELIVERY_STATES_LEVEL = 5
 
-/** From this level on, the settings of a consumer can change. */
+/** From this feature level on, the settings of a consumer can change. */
 export const CONSUMER_CHANGES_LEVEL = 5
 
-/** From this level on, messages can have a dedup key, and topics a deduplication window. */
+/** From this feature level on, messages can have a dedup key, and topics a deduplication window. */
 export const DEDUP_KEYS_LEVEL = 5
 
-/** From this level on, one dead letter can be removed from the middle of a partition. */
+/** From this feature level on, one dead letter can be removed from the middle of a partition. */
 export const ERASED_MESSAGES_LEVEL = 5
 
-/** The feature levels assumed for a broker that reports none, which runs the first version. */
+/** The feature levels assumed for a broker that reports none, and therefore runs Sluice's first version. */
 export const FIRST_FEATURES: FeatureRange = { min: 1, max: 1 }
 
 export function supports({ min, max }: FeatureRange, level: number): boolean {

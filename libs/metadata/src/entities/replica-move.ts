@@ -8,7 +8,8 @@ export interface MoveRejection {
 }
 
 /**
- * Returns true if the broker is a replica of the partition, or is joining it. A broker passes through these states:
+ * Returns true if the broker is a replica of the partition, or is becoming one. While a partition's replicas move, a
+ * broker passes through these states (a move's target is the requested set of brokers):
  *
  *     unassigned ── in a move's target ──▶ joining ──── move completes ────▶ replica
  *          ▲                                  │                                 │
@@ -23,20 +24,24 @@ export function isHolder(partition: PartitionInfo, brokerId: number): boolean {
   return includes(partition.replicas, brokerId) || includes(partition.move?.joining ?? [], brokerId)
 }
 
-/** Returns the target of the move in progress, or else the current replicas. */
+/** Returns the brokers that will hold a partition once its replica move completes, or else its current replicas. */
 export function wantedReplicas(partition: PartitionInfo): readonly BrokerId[] {
   return partition.move?.target ?? partition.replicas
 }
 
-/** Returns true if the broker may be included in a new move's target. */
+/**
+ * Returns true if a new replica move may assign the partition to this broker. A former replica is excluded until it has
+ * deleted its data and all current replicas have the new Raft configuration.
+ */
 export function mayHold(partition: PartitionInfo, brokerId: number): boolean {
   if (includes(partition.replicas, brokerId)) return true
   return !includes(partition.departing, brokerId) && !includes(partition.departed, brokerId)
 }
 
 /**
- * Starts a move to `target`, which replaces any move in progress. The first broker is the preferred leader.
- * Plans store the rejection messages in the replicated state, so they must be identical in every version.
+ * Starts moving a partition's replicas to the brokers in `target`, the first of which is the preferred leader. Replaces
+ * any move in progress.
+ * Rebalance plans store the rejection messages in the replicated state, so they must be identical in every version.
  */
 export function startMove(
   partition: PartitionInfo,
@@ -61,17 +66,17 @@ export function startMove(
   return { ...partition, moveId, move: { target, joining, since: at } }
 }
 
-/** Completes a move, once the members of the partition's Raft group match the target. */
+/** Completes a replica move. Call it once the partition's Raft group consists of the brokers that were requested. */
 export function finishMove(partition: PartitionInfo, moveId: number): PartitionInfo | MoveRejection {
   const { move, ...rest } = partition
   const { name, replicas } = rest
   if (move === undefined || partition.moveId !== moveId)
-    return rejection('MOVE_CONFLICT', `move ${moveId} of ${name} is not in progress`)
+    return rejection('MOVE_CONFLICT', `replica move ${moveId} of partition ${name} is not in progress`)
   const left = [...replicas, ...move.joining].filter((id) => !move.target.includes(id))
   return { ...rest, replicas: move.target, departing: union(partition.departing, left) }
 }
 
-/** Records that a departing broker has deleted its data for the partition. */
+/** Records that a broker that is no longer a replica of the partition has deleted the partition's data. */
 export function copyDropped(partition: PartitionInfo, brokerId: BrokerId): PartitionInfo {
   if (!partition.departing.includes(brokerId)) return partition
   return {
@@ -81,14 +86,17 @@ export function copyDropped(partition: PartitionInfo, brokerId: BrokerId): Parti
   }
 }
 
-/** Allows departed brokers to return, once the leader has seen that every replica has the latest configuration. */
+/**
+ * Allows a partition's former replicas to become replicas again, once the partition's leader has seen that every
+ * current replica has the latest Raft configuration.
+ */
 export function settleMove(partition: PartitionInfo, moveId: number): PartitionInfo {
   const { move, departing, departed } = partition
   const isSettled = move === undefined && partition.moveId === moveId && departing.length === 0
   return isSettled && departed.length > 0 ? { ...partition, departed: [] } : partition
 }
 
-/** Removes a permanently removed broker from the departing and departed lists, so that no move waits for it. */
+/** Removes a permanently removed broker from a partition's former replicas, so that no replica move waits for it. */
 export function forgetBroker(partition: PartitionInfo, brokerId: BrokerId): PartitionInfo {
   const { departing, departed } = partition
   if (!departing.includes(brokerId) && !departed.includes(brokerId)) return partition
@@ -100,9 +108,9 @@ export function forgetBroker(partition: PartitionInfo, brokerId: BrokerId): Part
 }
 
 /**
- * Sets the survivors of a forced recovery as the partition's replicas, without waiting for the lost brokers. Survivors
- * that are no longer replicas drop their data, as after any move.
- * The erased offsets are cleared, because new messages may reuse the offsets of lost ones.
+ * Sets a partition's replicas to the survivors of a forced recovery, without waiting for the lost brokers. Survivors
+ * that are no longer replicas delete their data, as after any replica move.
+ * The offsets of individually deleted messages are cleared, because new messages may reuse the offsets of lost ones.
  */
 export function forceReplicas(
   partition: PartitionInfo,
@@ -128,7 +136,7 @@ export function forceReplicas(
   }
 }
 
-/** Adds the default move fields to a partition stored by a version that could not move replicas. */
+/** Adds default values for the replica move fields to a partition stored by a version that could not move replicas. */
 export function withMoveFields(stored: PartitionInfo): PartitionInfo {
   const {
     founders: bootstrapMembers = stored.replicas,

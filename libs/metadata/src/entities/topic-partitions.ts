@@ -17,13 +17,19 @@ export function openPartitions(topic: TopicInfo): readonly PartitionInfo[] {
   return topic.partitions.filter(({ number }) => !isClosing(topic, number))
 }
 
-/** Returns the partition to close when the topic shrinks: the newest open one, unless keys map to it. */
+/**
+ * Returns the partition to close when a topic shrinks: the newest one that accepts messages. Returns `undefined` if
+ * message keys map to that partition.
+ */
 export function nextToClose(topic: TopicInfo): PartitionInfo | undefined {
   const newest = openPartitions(topic).at(-1)
   return newest !== undefined && newest.number > topic.keyPartitions ? newest : undefined
 }
 
-/** Adds default fields to a topic stored by an older version: no partition is closing, and keys map to all of them. */
+/**
+ * Adds default fields to a topic stored by an older version: all its partitions accept messages, and message keys map
+ * to all of them.
+ */
 export function withPartitionFields(stored: TopicInfo): TopicInfo {
   const { settings, trimmed, keyPartitions, nextNumber, closing } = stored as Partial<TopicInfo>
   return {

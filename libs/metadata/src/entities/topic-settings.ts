@@ -6,7 +6,7 @@ const LIMITS = [...RETENTION_FIELDS, 'messageBytesMax', 'dedupWindowMs'] as cons
 const FIELDS = [...LIMITS, 'retentionByKey', 'acks'] as const
 const DEDUP_WINDOW_MS = 10 * 60_000
 
-/** Validates topic settings from the log or from another process. @throws BrokerError INVALID_REQUEST */
+/** Validates topic settings from the Raft log or from another process. @throws BrokerError INVALID_REQUEST */
 function parseTopicSettings(value: unknown): TopicSettings {
   if (value === undefined) return {}
   if (typeof value !== 'object' || value === null || Array.isArray(value))
@@ -32,7 +32,7 @@ function parseTopicSettings(value: unknown): TopicSettings {
 /** A change to topic settings. An absent field is unchanged, and null removes the limit or restores the default. */
 export type TopicSettingsChange = { readonly [K in keyof TopicSettings]?: TopicSettings[K] | null }
 
-/** @throws BrokerError INVALID_REQUEST */
+/** Validates a change to a topic's settings. @throws BrokerError INVALID_REQUEST */
 export function parseSettingsChange(value: unknown): TopicSettingsChange {
   const given = (value ?? {}) as Record<string, unknown>
   const change: { -readonly [K in keyof TopicSettingsChange]: TopicSettingsChange[K] } = {
@@ -42,7 +42,7 @@ export function parseSettingsChange(value: unknown): TopicSettingsChange {
   return change
 }
 
-/** Returns the topic with the change applied. */
+/** Returns a copy of the topic with a change to its settings applied. */
 export function withSettingsChange(topic: TopicInfo, change: TopicSettingsChange): TopicInfo {
   const merged = { ...topic.settings, ...change }
   return withSettings(topic, parseTopicSettings(withoutNulls(merged)))
@@ -61,7 +61,10 @@ export function dedupWindowMsOf(settings: TopicSettings): number {
   return settings.dedupWindowMs ?? DEDUP_WINDOW_MS
 }
 
-/** Returns the topic with new settings. `trimmed` stays true once retention has been enabled. */
+/**
+ * Returns a copy of the topic with new settings. Its `trimmed` flag, which says that retention may have deleted
+ * messages, stays true once retention has been enabled.
+ */
 function withSettings(topic: TopicInfo, settings: TopicSettings): TopicInfo {
   return { ...topic, settings, trimmed: topic.trimmed || hasRetention(settings) }
 }

@@ -2,7 +2,7 @@ import { unreachable } from '@sluice/foundation'
 import type { AuditKind } from '../entities/audit-trail.js'
 import { type BalancePlan, isRunning, type PlannedMove } from './plan.js'
 
-/** An audit event about a plan, before the audit trail assigns its id and time. */
+/** An audit event about a rebalance plan, before the audit trail assigns its id and time. */
 export interface PlanEvent {
   readonly kind: AuditKind
   readonly subject: string
@@ -10,8 +10,8 @@ export interface PlanEvent {
 }
 
 /**
- * Returns the audit events for a change to the newest plan. The completion of a running move is not included: it is
- * recorded with the change to its partition.
+ * Returns the audit events for a change to the newest rebalance plan. The completion of a running replica move is not
+ * included: it is recorded with the change to its partition.
  *
  * @param nameOf returns the name of a Raft group's partition, or `undefined` if it was deleted
  * @param why the reason why the plan was cancelled
@@ -76,7 +76,9 @@ function startText({ reason, brokerId, moves, movesAtOnce }: BalancePlan): strin
   return `${reason}${about}: ${moves.length} moves, ${movesAtOnce} at once`
 }
 
-/** Summarises a finished plan, for example `incomplete: 7 done, 1 undone, 2 skipped`. */
+/**
+ * Summarises a finished rebalance plan and its replica moves, for example `incomplete: 7 done, 1 undone, 2 skipped`.
+ */
 function endText({ state, moves }: BalancePlan): string {
   const counts = new Map<PlannedMove['state'], number>()
   for (const move of moves) counts.set(move.state, (counts.get(move.state) ?? 0) + 1)

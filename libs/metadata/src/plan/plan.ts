@@ -13,6 +13,8 @@ export const PLAN_REASONS = [
 export type PlanReason = (typeof PLAN_REASONS)[number]
 
 /**
+ * The states of a replica move in a rebalance plan:
+ *
  *     waiting ──▶ moving ──▶ done
  *        │           └─▶ undoing ──▶ undone, or failed if the rollback also times out
  *        └─▶ skipped
@@ -26,11 +28,11 @@ export interface PlannedMove {
   /** Estimated number of bytes to copy. */
   readonly bytes: number
   readonly state: PlannedMoveState
-  /** When the move entered its current state. */
+  /** When the replica move entered its current state, in milliseconds since the epoch. */
   readonly since: number
-  /** The id of the partition's replica move that carries out this step. */
+  /** The id under which the partition tracks this replica move or its rollback. Absent until the move starts. */
   readonly moveId?: number
-  /** Why the move was undone, failed or skipped. */
+  /** Why the replica move was rolled back, failed or was skipped. */
   readonly reason?: string
 }
 
@@ -38,32 +40,38 @@ export interface PlannedMove {
 export interface BalancePlan {
   readonly id: number
   readonly reason: PlanReason
-  /** The broker that triggered the plan. Absent if the plan concerns the whole cluster. */
+  /** The broker whose addition, removal or death triggered the rebalance. Absent if it concerns the whole cluster. */
   readonly brokerId?: BrokerId
   readonly movesAtOnce: number
-  /** Base timeout of one move. Time for copying its bytes is added. */
+  /** Base timeout of one replica move. Time for copying the partition's data is added. */
   readonly moveTimeoutMs: number
   readonly startedAt: number
   readonly endedAt?: number
-  /** `incomplete` means that the plan ended with some moves undone, failed or skipped. */
+  /**
+   * The rebalance plan's state. `incomplete` means that some replica moves were rolled back, failed or were skipped.
+   */
   readonly state: 'running' | 'cancelling' | 'cancelled' | 'done' | 'incomplete'
   readonly moves: readonly PlannedMove[]
 }
 
-/** The Raft groups whose moves the metadata leader will start, roll back or abandon next. */
+/** The partitions, by Raft group id, whose replica moves the metadata leader will start, roll back or abandon next. */
 export interface PlanStep {
   readonly start: readonly number[]
   readonly undo: readonly number[]
   readonly giveUp: readonly number[]
 }
 
-/** The copy rate assumed for a move's timeout, so that a large partition is not rolled back while it makes progress. */
+/**
+ * The copy rate assumed for a replica move's timeout, so that the move of a large partition is not rolled back while it
+ * makes progress.
+ */
 const BYTES_PER_MS = 1000
 /**
- * A move whose start time is more than this far in the future was stamped by a wrong clock, and counts as timed out.
+ * A replica move whose start time is more than this far in the future was stamped by a wrong clock, and counts as timed
+ * out.
  */
 const CLOCK_SKEW_MS = 60_000
-/** Maximum number of moves in each list of one command. */
+/** Maximum number of replica moves that one metadata command starts. It also limits rollbacks and abandoned moves. */
 const STEPS_MAX = 256
 
 type RunningPlan = BalancePlan & { readonly state: 'running' | 'cancelling' }
@@ -72,7 +80,7 @@ export function isRunning(plan: BalancePlan | undefined): plan is RunningPlan {
   return plan?.state === 'running' || plan?.state === 'cancelling'
 }
 
-/** Returns the plan's next step, or `undefined` if nothing is due. */
+/** Returns the replica moves of a rebalance plan to start, roll back or abandon now, or `undefined` if none is due. */
 export function duePlanStep(plan: BalancePlan, now: number): PlanStep | undefined {
   if (!isRunning(plan)) return undefined
   const late = (move: PlannedMove): boolean => {
@@ -93,7 +101,7 @@ export function duePlanStep(plan: BalancePlan, now: number): PlanStep | undefine
   return step.start.length + step.undo.length + step.giveUp.length > 0 ? step : undefined
 }
 
-/** Returns the plan with `change` applied to its moves, and ends the plan if none is left to do. */
+/** Returns a rebalance plan with `change` applied to each replica move, and ends the plan if no move is left to do. */
 export function withMoves(
   plan: BalancePlan,
   change: (move: PlannedMove) => PlannedMove,
@@ -111,7 +119,7 @@ export function withMoves(
   return { ...changed, state: end, endedAt: at }
 }
 
-/** Returns the plan after a partition's replica move has completed. */
+/** Returns a rebalance plan in which a partition's completed replica move is marked as done or rolled back. */
 export function moveEnded(
   plan: BalancePlan,
   ended: { readonly groupId: number; readonly moveId: number },
@@ -127,7 +135,7 @@ export function moveEnded(
   )
 }
 
-/** Returns the plan with the moves of deleted partitions marked as skipped or failed. */
+/** Returns a rebalance plan in which the replica moves of deleted partitions are marked as skipped or failed. */
 export function partitionsGone(plan: BalancePlan, groupIds: ReadonlySet<number>, at: number): BalancePlan {
   const isOver = ({ groupId, state }: PlannedMove): boolean =>
     groupIds.has(groupId) && (state === 'waiting' || state === 'moving' || state === 'undoing')

@@ -19,7 +19,10 @@ export function createAccessKey(tables: ClusterTables, command: CommandOf<'creat
   return { result: { id }, changes: { auditEvents: [created] } }
 }
 
-/** Revoking the last key can leave the cluster open to everyone, so it requires explicit confirmation. */
+/**
+ * Revokes an access key. Revoking the last one requires explicit confirmation, because it can leave the cluster open to
+ * everyone.
+ */
 export function revokeAccessKey(tables: ClusterTables, command: CommandOf<'revoke-access-key'>): Outcome {
   const { id, mayBeLast } = command
   const key = tables.accessKeys.get(id)

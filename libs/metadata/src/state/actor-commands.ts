@@ -65,7 +65,10 @@ export function deregister(tables: ClusterTables, command: CommandOf<'deregister
   return { result: { removed: true }, changes: { removed: [{ kind, id }] } }
 }
 
-/** Assigns a consumer to a consumer group, unless the group already has one. */
+/**
+ * Makes a newly registered consumer the one that a consumer group's members share. If the group already has a consumer,
+ * removes the new one and returns the existing one's id.
+ */
 export function nameConsumer(tables: ClusterTables, command: CommandOf<'name-consumer'>): Outcome {
   const { id, topic, groupName } = command
   const consumer = tables.consumers.get(id)
@@ -108,7 +111,10 @@ export function pauseConsumer(tables: ClusterTables, command: CommandOf<'pause-c
   return { result: {}, changes: { consumers: [changed] } }
 }
 
-/** @param actor the producer or consumer with this id, if it is registered for a different topic */
+/**
+ * Returns the error for a producer or consumer id that is unknown, or is registered for a different topic.
+ * @param actor the producer or consumer with this id, if there is one
+ */
 function notRegistered(
   kind: 'producer' | 'consumer',
   { id, topic }: { readonly id: number; readonly topic: string },
@@ -148,7 +154,7 @@ export function mark(tables: ClusterTables, command: CommandOf<'mark'>): Outcome
   return { result: {}, changes: { healthChecks, auditEvents } }
 }
 
-/** Records in the audit trail that a process's clock skew has exceeded the limit, or is within it again. */
+/** Records in the audit trail that a process's clock skew has exceeded the allowed limit, or is back within it. */
 export function noteClock(tables: ClusterTables, command: CommandOf<'note-clock'>): Outcome {
   const { process, isWrong, reason } = command
   const event = tables.record(command, isWrong ? 'clock-wrong' : 'clock-right', process, reason)

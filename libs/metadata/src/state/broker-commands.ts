@@ -125,7 +125,7 @@ export function changeBroker(tables: ClusterTables, command: BrokerStateCommand)
   return { result, changes: { partitions, removedBrokers: [broker.id], auditEvents: [event] } }
 }
 
-/** Returns the reason why removing the broker would leave too few brokers, if it would. */
+/** Returns an error message if removing the broker would leave too few brokers to hold some topic's replicas. */
 function missedWithout(tables: ClusterTables, brokerId: BrokerId): string | undefined {
   const stay = tables.placeable().filter(({ id }) => id !== brokerId).length
   for (const { name, replicationFactor } of tables.topics.values())

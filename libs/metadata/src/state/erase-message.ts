@@ -2,10 +2,13 @@ import type { PartitionInfo } from '../entities/entities.js'
 import { type CommandOf, type Outcome, rejected } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 
-/** Maximum number of erased offsets per partition. Every broker and manager holds them in memory. */
+/**
+ * Maximum number of individually deleted (erased) messages per partition. Every broker and manager holds their offsets
+ * in memory.
+ */
 export const ERASED_MESSAGES_MAX = 1000
 
-/** Returns the erased offsets that retention has not deleted yet. */
+/** Returns the offsets of a partition's individually deleted messages that retention has not reached yet. */
 export function erasedFrom({ erased = [] }: PartitionInfo, logStart: number): readonly number[] {
   return erased.filter((offset) => offset >= logStart)
 }
@@ -20,7 +23,7 @@ export function eraseMessage(tables: ClusterTables, command: CommandOf<'erase-me
   if (erased.length >= ERASED_MESSAGES_MAX)
     return rejected(
       'INVALID_REQUEST',
-      `${partition.name} already has ${ERASED_MESSAGES_MAX} erased messages.`,
+      `partition ${partition.name} has reached its limit of ${ERASED_MESSAGES_MAX} individually deleted messages: redrive or discard its oldest dead letters first`,
       'offset',
     )
   const changed = { ...partition, erased: [...erased, offset] }

@@ -1,7 +1,7 @@
 import type { Mark, Seen } from '../command/command.js'
 import type { ActorType, ClusterSettings, HealthCheck } from '../entities/entities.js'
 
-/** Maximum number of producers, and of consumers, checked in one round. Brokers are always all checked. */
+/** Maximum number of producers, and of consumers, that one scan checks for inactivity. Brokers are all checked. */
 const CHECKED_PER_ROUND = 10_000
 
 const TYPES = ['broker', 'producer', 'consumer'] as const
@@ -14,7 +14,7 @@ export class HealthTable {
     consumer: new Map<number, HealthCheck>(),
   }
 
-  /** The positions from which the next round continues checking producers and consumers. */
+  /** The iterators from which the next scan for inactive producers and consumers resumes. */
   readonly #turn = { producer: this.#checks.producer.values(), consumer: this.#checks.consumer.values() }
 
   get(type: ActorType, id: number): HealthCheck | undefined {
@@ -22,9 +22,9 @@ export class HealthTable {
   }
 
   /**
-   * Yields the rows of brokers, then producers, then consumers, each in id order.
-   * @param only restricts the result to one actor type
-   * @param after starts after this row, which need not exist any more
+   * Yields the health records of brokers, then producers, then consumers, each in id order.
+   * @param only restricts the result to brokers, producers or consumers
+   * @param after starts after this record, which need not exist any more
    */
   *all(only?: ActorType, after?: { readonly type: ActorType; readonly id: number }): Generator<HealthCheck> {
     const from = after === undefined ? 0 : TYPES.indexOf(after.type)
@@ -49,9 +49,10 @@ export class HealthTable {
   }
 
   /**
-   * Records activity, and returns the changed rows and the revived actors. Unknown actors are ignored. A dead actor is
-   * revived unless the activity is older than `deadAfterMs`.
+   * Records activity of brokers, producers or consumers, and ignores unknown ids. One that is marked as dead becomes
+   * alive again, unless the activity is older than `deadAfterMs`.
    * The last-seen time never decreases, except that `goesBack` allows correcting one that is in the future.
+   * @returns the health records that changed, and those among them that became alive again
    */
   seen(
     type: ActorType,
@@ -78,7 +79,7 @@ export class HealthTable {
     return { changed, revived }
   }
 
-  /** Sets the status of actors, and returns the changed rows. */
+  /** Marks brokers, producers and consumers as alive or dead, and returns the health records that changed. */
   mark(marks: readonly Mark[], at: number): readonly HealthCheck[] {
     const changed: HealthCheck[] = []
     for (const { type, id, status, reason } of marks) {
@@ -90,11 +91,11 @@ export class HealthTable {
   }
 
   /**
-   * Returns the actors that count as alive but have exceeded their inactivity timeout. If there are many producers and
-   * consumers, each call checks only the next share of them.
+   * Returns the brokers, producers and consumers that count as alive but have exceeded their inactivity timeout. If
+   * there are many producers and consumers, each call checks only the next share of them.
    *
    * @param heardSince when the leader started collecting activity; inactivity is counted from this time at the earliest
-   * @param goesBack if false, an actor whose last-seen time is in the future cannot time out before that time
+   * @param goesBack if false, a last-seen time in the future postpones the timeout until after that time
    */
   silent(
     now: number,
@@ -122,7 +123,7 @@ export class HealthTable {
     return marks
   }
 
-  /** Returns the next row, wrapping around at the end. There must be at least one row. */
+  /** Returns the next producer's or consumer's health record in round-robin order. There must be at least one. */
   #nextInTurn(type: 'producer' | 'consumer'): HealthCheck {
     const next = this.#turn[type].next()
     if (next.done !== true) return next.value

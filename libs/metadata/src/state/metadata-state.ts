@@ -74,20 +74,20 @@ export class MetadataState {
     this.#tables = tables
   }
 
-  /** Raft index of the last command applied. */
+  /** The metadata's version: the Raft log index of the last command applied. */
   get version(): number {
     return this.#version
   }
 
   /**
-   * No topic or partition has changed since this version. Activity reports advance `version` every second but not this
-   * one, so an idle cluster does not need to rescan its topics.
+   * A metadata version since which no topic or partition has changed. Heartbeats and client activity advance `version`
+   * every second, but not this number, so an idle cluster does not need to rescan its topics.
    */
   get topicsVersion(): number {
     return this.#topicsVersion
   }
 
-  /** Empty until the cluster is bootstrapped. */
+  /** The cluster's id. Empty until the cluster is bootstrapped. */
   get clusterId(): string {
     return this.#tables.clusterId
   }
@@ -132,7 +132,8 @@ export class MetadataState {
   }
 
   /**
-   * Returns true if the consumer was deregistered or deleted with its topic. Always false below `DEREGISTRATION_LEVEL`.
+   * Returns true if the consumer was deregistered or deleted with its topic. Always false while the cluster's feature
+   * level is below `DEREGISTRATION_LEVEL`.
    */
   wasDeregistered(consumerId: number): boolean {
     const { settings, nextIds, consumers } = this.#tables
@@ -157,7 +158,7 @@ export class MetadataState {
     return this.#tables.producers.get(id)
   }
 
-  /** Returns the topics that have closing partitions. */
+  /** Returns the topics with partitions that no longer accept messages and are waiting to be removed. */
   closingTopics(): readonly TopicInfo[] {
     return Array.from(this.#tables.closing, (name) => this.#tables.topics.get(name)!)
   }
@@ -167,17 +168,17 @@ export class MetadataState {
     return this.#tables.consumers.of(topic)
   }
 
-  /** Returns a partition by number, whether it is open or closing. */
+  /** Returns a topic's partition by number, even if it no longer accepts messages. */
   partition(topic: string, number: number): PartitionInfo | undefined {
     return this.#tables.topics.get(topic)?.partitions.find((partition) => partition.number === number)
   }
 
-  /** Returns the consumer that the members of a consumer group share. */
+  /** Returns the consumer registration that all members of a consumer group share. */
   consumerOfGroup(topic: string, groupName: string): ConsumerInfo | undefined {
     return this.#tables.consumers.ofGroup(topic, groupName)
   }
 
-  /** Yields the consumers of all consumer groups, in registration order. */
+  /** Yields the consumer registration of every consumer group, in registration order. */
   *groupConsumers(): Generator<ConsumerInfo> {
     for (const consumer of this.#tables.consumers.all()) if (consumer.groupName !== undefined) yield consumer
   }
@@ -199,7 +200,7 @@ export class MetadataState {
     return this.#tables.plans.plan
   }
 
-  /** Returns a forced recovery by the id of its plan. */
+  /** Returns the record of a forced recovery from quorum loss, by the id of the operator's recovery plan. */
   recovery(planId: string): RecoveryInfo | undefined {
     return this.#tables.recoveries.get(planId)
   }
@@ -208,7 +209,7 @@ export class MetadataState {
     return [...this.#tables.recoveries.values()]
   }
 
-  /** Returns the forced recovery that fenced the broker, or `undefined` if it is not fenced. */
+  /** Returns the forced recovery that declared the broker lost and barred it from the cluster, if there is one. */
   lostBy(brokerId: number): RecoveryInfo | undefined {
     const planId = this.#tables.lost.get(brokerId)
     return planId === undefined ? undefined : this.#tables.recoveries.get(planId)
@@ -231,7 +232,7 @@ export class MetadataState {
     return this.#tables.health.get(type, id)
   }
 
-  /** Yields the health checks of brokers, producers and consumers, optionally of one type or after a given row. */
+  /** Yields the health records of brokers, producers and consumers, optionally of one type or after a given record. */
   healthChecks(...page: Parameters<HealthTable['all']>): IterableIterator<HealthCheck> {
     return this.#tables.health.all(...page)
   }
@@ -242,7 +243,8 @@ export class MetadataState {
   }
 
   /**
-   * Returns the actors that the leader should mark as dead because they have been inactive for too long.
+   * Returns the brokers, producers and consumers that the metadata leader should mark as dead, because they have been
+   * inactive for too long.
    * @param heardSince the time since which the leader has collected activity without a jump in its clock
    */
   silentActors(now: number, heardSince: number): readonly Mark[] {
@@ -258,7 +260,10 @@ export class MetadataState {
     index: number,
     command: MetadataCommand,
   ): { readonly result: MetadataResult; readonly changes: MetadataChanges } {
-    invariant(index > this.#version, `command ${index} comes after ${this.#version}`)
+    invariant(
+      index > this.#version,
+      `the metadata command at Raft log index ${index} must come after the last applied index ${this.#version}`,
+    )
     this.#version = index
     if (command.kind !== 'activity') this.#topicsVersion = index
     const { result, changes } = this.#carryOut(command)
@@ -280,7 +285,7 @@ export class MetadataState {
     return snapshotOf(this.#version, this.#tables)
   }
 
-  /** Restores the state from a snapshot that this or another process of the cluster wrote. */
+  /** Restores the cluster metadata from a snapshot that any process of the cluster wrote. */
   static fromJSON(value: unknown): MetadataState {
     const { version, tables } = restored(value)
     return new MetadataState(version, tables)

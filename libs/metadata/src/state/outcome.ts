@@ -2,7 +2,7 @@ import type { ErrorCode } from '@sluice/domain'
 import type { MetadataCommand } from '../command/command.js'
 import type { MetadataChanges } from '../entities/entities.js'
 
-/** The result of a command: its return fields, or the error with which it was rejected. A rejection changes nothing. */
+/** The result of a metadata command: its return fields, or the error that rejected it without changing anything. */
 export type MetadataResult =
   | {
       readonly error: {
@@ -14,7 +14,7 @@ export type MetadataResult =
     }
   | Readonly<Record<string, unknown>>
 
-/** The rows that a command changed. Unchanged tables are absent. */
+/** The rows that a metadata command changed, by table. Unchanged tables are absent. */
 export type Change = { -readonly [K in keyof MetadataChanges]?: MetadataChanges[K][number][] }
 
 export interface Outcome {

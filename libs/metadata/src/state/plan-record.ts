@@ -17,7 +17,9 @@ export interface PlansSnapshot {
   readonly newest?: BalancePlan
 }
 
-/** A plan's access to the partitions and brokers in the metadata. */
+/**
+ * The functions with which a rebalance plan looks up partitions and brokers in the metadata, and updates partitions.
+ */
 export interface PlanSubjects {
   partition(groupId: number): PartitionInfo | undefined
   knowsBroker(id: number): boolean
@@ -41,7 +43,7 @@ export class PlanRecord {
     if (command.kind === 'start-plan') return this.#start(command)
     const plan = this.#newest
     if (plan?.id !== command.planId || !isRunning(plan))
-      return { code: 'PLAN_NOT_FOUND', message: `plan ${command.planId} is not running` }
+      return { code: 'PLAN_NOT_FOUND', message: `rebalance plan ${command.planId} is not running` }
     switch (command.kind) {
       case 'cancel-plan':
         this.#newest = withMoves({ ...plan, state: 'cancelling' }, (move) => move, command.at)
@@ -57,12 +59,12 @@ export class PlanRecord {
     return { planId: plan.id }
   }
 
-  /** Updates the plan when a partition's replica move has completed. */
+  /** Updates the rebalance plan when a partition's replica move has completed. */
   moveEnded(ended: { readonly groupId: number; readonly moveId: number }, at: number): void {
     if (this.#newest !== undefined) this.#newest = moveEnded(this.#newest, ended, at)
   }
 
-  /** Ends the plan's moves for deleted partitions. */
+  /** Marks the rebalance plan's replica moves for deleted partitions as skipped or failed. */
   partitionsGone(groupIds: ReadonlySet<number>, at: number): void {
     if (this.#newest !== undefined) this.#newest = partitionsGone(this.#newest, groupIds, at)
   }
@@ -71,7 +73,7 @@ export class PlanRecord {
     return { nextId: this.#nextId, ...(this.#newest === undefined ? {} : { newest: this.#newest }) }
   }
 
-  /** Loads the plan from a snapshot. Snapshots of the first version have none. */
+  /** Loads the newest rebalance plan from a metadata snapshot. Snapshots of Sluice's first version have none. */
   load(snapshot: PlansSnapshot | undefined): void {
     this.#nextId = snapshot?.nextId ?? 1
     this.#newest = snapshot?.newest
@@ -81,7 +83,7 @@ export class PlanRecord {
     if (isRunning(this.#newest))
       return {
         code: 'PLAN_RUNNING',
-        message: `plan ${this.#newest.id} is still running; wait for it to end, or cancel it`,
+        message: `rebalance plan ${this.#newest.id} is still running; wait for it to end, or cancel it`,
       }
     const { at, reason, brokerId, movesAtOnce, moveTimeoutMs } = command
     const plan: BalancePlan = {

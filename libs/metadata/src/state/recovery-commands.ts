@@ -8,15 +8,21 @@ import type { ClusterTables } from './tables.js'
 
 /** Maximum number of forced recoveries. Their records are kept permanently, and each requires an operator. */
 const RECOVERIES_MAX = 1000
-/** More ids than the metadata leader can assign while its followers lag. */
+/**
+ * Number of Raft group, producer and consumer ids that a forced recovery leaves unused, because lost log entries may
+ * have assigned them. It is more than the metadata leader can assign while its followers lag.
+ */
 const IDS_SKIPPED = 1000
 const BROKER_IDS_SKIPPED = 10
-/** More ids than clients can register between a backup and the loss of the cluster. */
+/**
+ * Number of producer and consumer ids that a restore from a backup leaves unused. It is more than clients can register
+ * between the backup and the loss of the cluster.
+ */
 const IDS_SKIPPED_BY_RESTORE = 1_000_000
 
 /**
- * Starts a forced recovery and fences the lost brokers, of which a restore from a backup has none. They are evicted, so
- * that their replicas are rebuilt elsewhere. Their ids can never rejoin the cluster, even after they are removed.
+ * Starts a forced recovery from quorum loss. The lost brokers are marked as evicted, so that their replicas are rebuilt
+ * elsewhere, and their ids can never rejoin the cluster. A restore from a backup is a recovery without lost brokers.
  */
 export function beginRecovery(tables: ClusterTables, command: CommandOf<'begin-recovery'>): Outcome {
   const { planId, operator, at } = command
@@ -46,7 +52,10 @@ export function beginRecovery(tables: ClusterTables, command: CommandOf<'begin-r
   return { result: { planId }, changes: { brokers, auditEvents } }
 }
 
-/** Sets the surviving replicas of partitions. A partition that already has this move id or a later one is unchanged. */
+/**
+ * Sets partitions' replicas to the brokers that survived, as a step of a forced recovery. A partition whose replica
+ * move id has already reached the command's is left unchanged, so the command is safe to retry.
+ */
 export function recoverPartitions(tables: ClusterTables, command: CommandOf<'recover-partitions'>): Outcome {
   const { planId } = command
   const recovery = tables.recoveries.get(planId)
@@ -89,8 +98,8 @@ export function endRecovery(tables: ClusterTables, command: CommandOf<'end-recov
 }
 
 /**
- * Skips ids that lost entries may have assigned. Clients never see Raft group ids, so a smaller skip is enough for
- * those.
+ * Advances the id counters past the ids that lost metadata log entries may have assigned. Producer and consumer ids
+ * advance by `clientIds`. Clients never see Raft group ids, so a small fixed step is enough for those.
  */
 function skipIds({ nextIds }: ClusterTables, clientIds: number): void {
   nextIds.group += IDS_SKIPPED

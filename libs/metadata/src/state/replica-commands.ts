@@ -41,7 +41,10 @@ function tellsEveryStep({ settings }: ClusterTables): boolean {
   return settings.featureLevel >= DETAILED_AUDIT_LEVEL
 }
 
-/** Returns the audit event that brokers record for a move below `DETAILED_AUDIT_LEVEL`. */
+/**
+ * Returns the audit event for a replica move below feature level `DETAILED_AUDIT_LEVEL`, where only the completion of a
+ * move is recorded.
+ */
 function briefMoveEvent(
   after: PartitionInfo,
   { kind }: MoveCommand,
@@ -50,7 +53,7 @@ function briefMoveEvent(
   return { kind: 'replicas-moved', reason: `replicas are ${after.replicas.join(', ')}` }
 }
 
-/** Returns the audit event for a move command. `move-settled` is internal bookkeeping and has none. */
+/** Returns the audit event for a replica move command. `move-settled` is internal bookkeeping and has none. */
 function moveEvent(
   before: PartitionInfo,
   after: PartitionInfo,
@@ -79,7 +82,7 @@ function moveEvent(
   }
 }
 
-/** Returns true if the move's target is the original set of replicas, which means that it is a rollback. */
+/** Returns true if the partition's replica move is a rollback: it leads to the brokers that are already replicas. */
 function isUndone({ replicas, move }: PartitionInfo): boolean {
   return move?.target.length === replicas.length && replicas.every((id) => move.target.includes(id))
 }
@@ -104,7 +107,7 @@ function afterMoveCommand(
       if (partition.move === undefined || partition.moveId !== command.moveId)
         return {
           code: 'MOVE_CONFLICT',
-          message: `move ${command.moveId} of ${partition.name} is not in progress`,
+          message: `replica move ${command.moveId} of partition ${partition.name} is not in progress`,
         }
       return startMove(partition, partition.replicas, command.at)
     case 'replica-dropped':
@@ -132,7 +135,10 @@ export function changePlan(tables: ClusterTables, command: PlanCommand): Outcome
   return { result: outcome, changes: { partitions, auditEvents } }
 }
 
-/** Records the audit events that brokers record for a plan below `DETAILED_AUDIT_LEVEL`. */
+/**
+ * Records the audit events for a rebalance plan below feature level `DETAILED_AUDIT_LEVEL`, where only its start and
+ * its cancellation are recorded.
+ */
 function recordPlanBriefly(tables: ClusterTables, command: PlanCommand, planId: number): AuditEvent[] {
   const subject = `plan/${planId}`
   switch (command.kind) {
@@ -149,7 +155,7 @@ function recordPlanBriefly(tables: ClusterTables, command: PlanCommand, planId: 
   }
 }
 
-/** Ends the planned moves of deleted partitions, which would otherwise run until they time out. */
+/** Ends the rebalance plan's replica moves for deleted partitions, which would otherwise run until they time out. */
 export function endMoves(
   tables: ClusterTables,
   command: MetadataCommand,

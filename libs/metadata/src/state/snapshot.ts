@@ -17,7 +17,7 @@ import { withPartitionFields } from '../entities/topic-partitions.js'
 import type { PlansSnapshot } from './plan-record.js'
 import { ClusterTables } from './tables.js'
 
-/** Version of the snapshot format. Adding an optional field does not require a new version. */
+/** Version of the metadata snapshot format. Adding an optional field does not require a new version. */
 const SNAPSHOT_FORMAT = 1
 
 export interface MetadataSnapshot {
@@ -38,9 +38,9 @@ export interface MetadataSnapshot {
   readonly healthChecks: readonly HealthCheck[]
   readonly plans: PlansSnapshot
   readonly audit: AuditSnapshot
-  /** Absent if there has been no forced recovery. */
+  /** The cluster's forced recoveries from quorum loss. Absent if there has been none. */
   readonly recoveries?: readonly RecoveryInfo[]
-  /** Absent if there are no access keys. */
+  /** The cluster's access keys. Absent if there are none. */
   readonly accessKeys?: readonly AccessKey[]
 }
 
@@ -63,7 +63,10 @@ export function snapshotOf(version: number, tables: ClusterTables): MetadataSnap
   }
 }
 
-/** Rebuilds the tables from a snapshot. @throws BrokerError UNSUPPORTED_VERSION if a newer version wrote it */
+/**
+ * Rebuilds the in-memory metadata tables from a snapshot.
+ * @throws BrokerError UNSUPPORTED_VERSION if a newer version wrote the snapshot
+ */
 export function restored(value: unknown): { readonly version: number; readonly tables: ClusterTables } {
   const snapshot = value as MetadataSnapshot
   invariant(

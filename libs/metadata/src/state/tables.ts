@@ -28,7 +28,7 @@ export const DEFAULT_SETTINGS: ClusterSettings = {
 
 /** The mutable tables that metadata commands operate on. Its methods keep related rows consistent. */
 export class ClusterTables {
-  /** Empty until the cluster is bootstrapped. */
+  /** The cluster's id. Empty until the cluster is bootstrapped. */
   clusterId = ''
   settings = DEFAULT_SETTINGS
   nextIds = { broker: 1, producer: 1, consumer: 1, group: METADATA_GROUP + 1 }
@@ -38,13 +38,15 @@ export class ClusterTables {
   readonly partitions = new Map<number, PartitionInfo>()
   readonly producers = new TopicActors<ProducerInfo>()
   readonly consumers = new TopicActors<ConsumerInfo>()
-  /** The names of the topics that have closing partitions. */
+  /** The names of the topics with partitions that no longer accept messages and are waiting to be removed. */
   readonly closing = new Set<string>()
   readonly health = new HealthTable()
   readonly audit = new AuditTrail()
-  /** Forced recoveries by plan id, in the order in which they started. */
+  /** The forced recoveries from quorum loss, by recovery plan id, in the order in which they started. */
   readonly recoveries = new Map<string, RecoveryInfo>()
-  /** The fenced brokers, each with the plan id of the recovery that fenced it. */
+  /**
+   * The ids of the brokers that a forced recovery barred from the cluster, each with the id of that recovery's plan.
+   */
   readonly lost = new Map<number, string>()
   /** Access keys by id. */
   readonly accessKeys = new Map<string, AccessKey>()
@@ -171,7 +173,10 @@ export class ClusterTables {
     this.#count(partition, 1)
   }
 
-  /** Counts a partition's target replicas, so that a move affects the load as soon as it starts. */
+  /**
+   * Adds a partition's replicas to their brokers' load, or subtracts them. During a replica move it counts the future
+   * replicas, so that the move affects the load as soon as it starts.
+   */
   #count(partition: PartitionInfo, sign: 1 | -1): void {
     for (const [position, id] of wantedReplicas(partition).entries()) {
       const load = this.#loads.get(id)

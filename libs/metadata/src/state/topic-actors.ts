@@ -9,7 +9,7 @@ interface TopicActor {
 export class TopicActors<T extends TopicActor> {
   readonly #byId = new Map<number, T>()
   readonly #byTopic = new Map<string, Set<number>>()
-  /** Consumer ids by topic and group name. */
+  /** Consumer ids by topic and consumer group name. */
   readonly #byGroup = new Map<string, number>()
 
   get size(): number {
@@ -25,7 +25,7 @@ export class TopicActors<T extends TopicActor> {
     return id === undefined ? undefined : this.#byId.get(id)
   }
 
-  /** Returns all actors in registration order. */
+  /** Returns all producers or consumers of this set, in registration order. */
   all(): IterableIterator<T> {
     return this.#byId.values()
   }
@@ -51,7 +51,7 @@ export class TopicActors<T extends TopicActor> {
     if (ids.size === 0) this.#byTopic.delete(actor.topic)
   }
 
-  /** Removes all actors of a topic, and returns their ids. */
+  /** Removes all of a topic's producers or consumers from this set, and returns their ids. */
   removeOf(topic: string): readonly number[] {
     const ids = [...this.of(topic)]
     for (const id of ids) this.#forget(this.#byId.get(id)!)
@@ -67,7 +67,7 @@ export class TopicActors<T extends TopicActor> {
 
 const NOBODY: ReadonlySet<number> = new Set()
 
-/** The key is unambiguous, because a topic name cannot contain a slash. */
+/** Returns the map key for a topic's consumer group. It is unambiguous, because a topic name has no slash. */
 function groupKey(topic: string, groupName: string): string {
   return `${topic}/${groupName}`
 }

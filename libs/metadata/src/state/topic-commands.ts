@@ -72,7 +72,7 @@ export function closePartition(tables: ClusterTables, command: CommandOf<'close-
   }
 }
 
-/** Removes a closing partition. Idempotent. */
+/** Removes a partition that has been closed to new messages. Idempotent. */
 export function removePartition(tables: ClusterTables, command: CommandOf<'remove-partition'>): Outcome {
   const partition = tables.partitions.get(command.groupId)
   if (partition === undefined) return { result: { removed: false }, changes: {} }
@@ -81,7 +81,10 @@ export function removePartition(tables: ClusterTables, command: CommandOf<'remov
     return rejected('PARTITION_LIMIT', `partition ${partition.name} still accepts messages: close it first`)
   const newest = Math.max(0, ...tables.consumers.of(topic.name))
   if (command.newestConsumer !== undefined && newest > command.newestConsumer)
-    return rejected('PARTITION_LIMIT', `consumer ${newest} has not read ${partition.name} yet`)
+    return rejected(
+      'PARTITION_LIMIT',
+      `cannot remove partition ${partition.name}: consumer ${newest} has not read it yet`,
+    )
   const rest = {
     ...topic,
     partitions: topic.partitions.filter(({ number }) => number !== partition.number),
@@ -102,8 +105,8 @@ export function removePartition(tables: ClusterTables, command: CommandOf<'remov
 }
 
 /**
- * Deletes a topic with its partitions, producers and consumers, whose ids are never reused. A topic's first partition
- * exists as long as the topic does, so if `groupId` does not match it, the intended topic is already deleted.
+ * Deletes a topic with its partitions, producers and consumers, whose ids are never reused. If the command's `groupId`
+ * is not the Raft group id of the topic's first partition, the intended topic is already deleted, and nothing changes.
  */
 export function deleteTopic(tables: ClusterTables, command: CommandOf<'delete-topic'>): Outcome {
   const topic = tables.topics.get(command.topic)

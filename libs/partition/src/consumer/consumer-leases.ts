@@ -4,18 +4,18 @@ import { LeaseTable } from './lease-table.js'
 import { countOf, type DeliveryHistory, historyOf, isExpired, type Lease, type LeaseRange } from './lease.js'
 
 /**
- * Maximum number of messages leased to one consumer's workers in one partition. Below feature level 5, it limits all
- * unfinished messages.
+ * Maximum number of messages leased to one consumer's workers in one partition. Below cluster feature level 5, the
+ * limit also counts the consumer's other unacknowledged messages, such as those waiting for a retry.
  */
 export const LEASED_MESSAGES_MAX = 10_000
 /**
- * When its leases reach this size, a consumer receives no new messages. That is about 250,000 messages in backoff, or 6
- * million blocked ones.
+ * When the state of its unacknowledged messages in a partition reaches this size, a consumer receives no new messages.
+ * That is about 250,000 messages in backoff, or 6 million that wait for an earlier message with the same key.
  */
 export const CONSUMER_LEASE_BYTES_MAX = 64 * 1024 * 1024
 /**
- * Above this size of a partition's leases, each of its consumers is limited to `LEASED_MESSAGES_MAX` unfinished
- * messages.
+ * When the lease state of all consumers of a partition reaches this size, each consumer is limited to
+ * `LEASED_MESSAGES_MAX` unacknowledged messages.
  */
 const PARTITION_LEASE_BYTES_MAX = 160 * 1024 * 1024
 
@@ -23,10 +23,10 @@ const EMPTY = new LeaseTable()
 
 /** Consecutive messages that can be leased together. */
 export interface Available {
-  /** The first offset. It is at or after the end of the partition if no message is available. */
+  /** The first offset that can be leased. It is at or after the end of the partition if no message is available. */
   readonly from: number
   readonly to: number
-  /** The messages' delivery history, or `undefined` for new messages at the cursor. */
+  /** The messages' earlier delivery attempts, or `undefined` for messages that the consumer has not reached before. */
   readonly earlier: DeliveryHistory | undefined
 }
 
@@ -42,13 +42,13 @@ export interface ConsumerLeasesParts {
   /** The leader's time, in milliseconds since the epoch. */
   readonly now: number
   /**
-   * Returns the size of all leases in the partition, or infinity if the feature level does not allow large lease
-   * tables.
+   * Returns the size in bytes of all consumers' leases in the partition, or infinity if the cluster's feature level
+   * does not allow large numbers of leases.
    */
   readonly partitionBytes: () => number
 }
 
-/** A read-only view of one consumer's leases, for the leader. It is valid until the next operation. */
+/** A read-only view of one consumer's leases, for the partition's leader. It is valid until the leases next change. */
 export class ConsumerLeases {
   readonly #parts: ConsumerLeasesParts
   readonly #table: LeaseTable
@@ -77,7 +77,7 @@ export class ConsumerLeases {
     return this.#index.counts
   }
 
-  /** How many more messages at the cursor may be leased or set aside. */
+  /** How many more new messages the consumer may lease, or queue for later delivery, before it reaches its limits. */
   get room(): number {
     const { ready, leased, blocked, parked, bytes, 'backing-off': backingOff } = this.counts
     const room = LEASED_MESSAGES_MAX - (ready + leased + backingOff + blocked + parked)
@@ -88,9 +88,7 @@ export class ConsumerLeases {
     return Math.max(LEASED_MESSAGES_MAX - leased, 0)
   }
 
-  /**
-   * Returns the oldest messages at or after `offset` that can be leased: redeliveries first, then those at the cursor.
-   */
+  /** Returns the oldest messages at or after `offset` that can be leased: redeliveries first, then new messages. */
   next(offset = 0): Available {
     const start = Math.max(offset, this.#parts.logStart)
     const [around] = offset > 0 ? this.#index.within(start, start + 1) : []
@@ -112,7 +110,10 @@ export class ConsumerLeases {
     return undefined
   }
 
-  /** Returns the parked messages. If there are any, this scans every lease. */
+  /**
+   * Returns the dead-lettered messages that still block their key or partition (state `parked`). If there are any, this
+   * scans every lease.
+   */
   parked(): readonly LeaseRange[] {
     if (this.counts.parked === 0) return []
     return this.#index.within(0, Infinity).flatMap((lease) => (lease.state === 'parked' ? [lease] : []))
@@ -128,7 +129,8 @@ export class ConsumerLeases {
   }
 
   /**
-   * Returns a message's lease, or `undefined` if it is finished. @param key the key hash, for a consumer with key order
+   * Returns a message's lease state, or `undefined` if the consumer has finished the message or has not reached it.
+   * @param key the hash of the message's key, for a consumer that is ordered by key
    */
   find(offset: number, key: number | undefined): Lease | undefined {
     const [lease] = this.#index.within(offset, offset + 1)
@@ -137,21 +139,24 @@ export class ConsumerLeases {
     return earlier?.state === 'blocked' && earlier.offsets.includes(offset) ? earlier : undefined
   }
 
-  /** Returns true if the key has an unfinished message, so that its later messages must wait. */
+  /** Returns true if a message with this key hash is unacknowledged, so that later ones with the key must wait. */
   hasKey(key: number): boolean {
     return this.#index.firstOfKey(key) !== undefined
   }
 
   /**
-   * Returns true if any message is parked, in backoff, or leased to another request. With partition order, this blocks
-   * the partition.
+   * Returns true if any message is in backoff, leased to another request, or a dead letter that blocks later messages.
+   * A consumer that is ordered by partition then receives nothing from this partition.
    */
   isBusy(requestId?: string): boolean {
     for (const lease of this.#index.waiting()) if (lease.requestId !== requestId) return true
     return this.counts.parked > 0
   }
 
-  /** Returns true if the request holds leases or a skip report, which must be undone if its response is lost. */
+  /**
+   * Returns true if a consume request has received leased messages or a count of deleted messages. Both must be taken
+   * back if its response is lost.
+   */
   hasReceived(requestId: string): boolean {
     return this.#table.reportOf(requestId) !== undefined || this.countHeldBy(requestId) > 0
   }
@@ -180,14 +185,14 @@ export class ConsumerLeases {
     return count
   }
 
-  /** Returns when the next lease or backoff ends. */
+  /** Returns when the consumer's next lease or backoff ends, in milliseconds since the epoch. */
   nextExpiry(): number | undefined {
     for (const { until } of this.#index.waiting()) return until
     return undefined
   }
 }
 
-/** Returns true if a message has used up its attempts or was rejected. */
+/** Returns true if a message is due for the dead-letter topic: it has used up its attempts, or a worker rejected it. */
 export function isDead(history: DeliveryHistory | undefined, deliveriesMax: number): boolean {
   return history !== undefined && (history.isDead === true || history.deliveries >= deliveriesMax)
 }

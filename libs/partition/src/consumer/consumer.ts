@@ -14,13 +14,18 @@ import { LeaseTable } from './lease-table.js'
 import { countOf } from './lease.js'
 import type { CursorRow } from '../rows.js'
 
-/** The result of a cursor operation: the request received offsets [from, to), after `skipped` deleted messages. */
+/**
+ * The result of an operation on a consumer's offset or leases: the request received offsets [from, to), and skipped
+ * `skipped` messages that retention had deleted.
+ */
 export interface MoveOutcome extends Omit<CursorOutcome, 'row'> {
-  /** Unfinished messages that were left unchanged because they are no longer leased to the request. */
+  /** The messages for which an ack, nack or other lease update failed, because they are not leased to the request. */
   readonly rejected?: readonly LeasedMessages[]
 }
 
-/** One consumer's state in one partition: its cursor, and its leases if it uses per-message acknowledgement. */
+/**
+ * One consumer's state in one partition: its offset (cursor), and its leases if it uses per-message acknowledgement.
+ */
 export class Consumer {
   #row: CursorRow
   #table: LeaseTable | undefined
@@ -38,7 +43,7 @@ export class Consumer {
     return this.#table
   }
 
-  /** Returns an independent copy in constant time. */
+  /** Returns an independent copy of the consumer's state, in constant time. */
   copy(): Consumer {
     return new Consumer(this.#row, this.#table && new LeaseTable(this.#table))
   }
@@ -59,7 +64,10 @@ export class Consumer {
     return unread + ready + leased + backingOff + blocked + parked - deleted
   }
 
-  /** Applies retention to the leases, and returns true if any lease was affected. */
+  /**
+   * Drops the leases of messages that retention has deleted, except those that a worker still holds. Returns true if
+   * the consumer had any lease before the log start offset.
+   */
   trim(logStart: number): boolean {
     if (this.#table === undefined || (this.#table.index.firstOffset ?? logStart) >= logStart) return false
     this.#table.skipped += this.#table.dropBefore(logStart)
@@ -136,7 +144,10 @@ export class Consumer {
     }
   }
 
-  /** Moves the cursor past [from, to). Returns false, without a change, unless those are the next messages. */
+  /**
+   * Advances the consumer's cursor past offsets [from, to). Returns false, without a change, unless those are its next
+   * unread messages.
+   */
   #pass({ from, to }: { readonly from: number; readonly to: number }, logStart: number): boolean {
     if (from >= to || from !== Math.max(this.#row.cursor, logStart)) return false
     this.#moveTo(to, logStart)

@@ -1,9 +1,9 @@
 import type { LeaseOperation } from './lease-operation.js'
 
-/** An operation on one consumer's cursor or leases. */
+/** A replicated operation on one consumer's offset (cursor) or leases in a partition. */
 export type CursorOperation = FirstCursorOperation | ReturnOperation | LeaseOperation
 
-/** The cursor operations that exist at feature level 3 and below. */
+/** The operations on a consumer's offset (cursor) that already exist at cluster feature level 3 and below. */
 export type FirstCursorOperation =
   | {
       readonly kind: 'deliver'
@@ -11,24 +11,29 @@ export type FirstCursorOperation =
       readonly requestId: string
       readonly from: number
       readonly to: number
-      /** The attempt that receives the messages and responds to the client. See `CursorDelivery`. */
+      /** The number of the consume request's attempt (first try or retry) that sends the messages to the client. */
       readonly attempt: number
     }
-  /** Transfers a request's delivery to a later attempt of the same request. */
+  /** Hands the messages that a consume request received over to a retry of the same request. */
   | {
       readonly kind: 'hold'
       readonly consumerId: number
       readonly requestId: string
       readonly attempt: number
     }
-  /** Requeues the messages of a request's delivery from offset `from`, because they never reached the client. */
+  /**
+   * Requeues the messages that a consume request received from offset `from` on, because they never reached the client.
+   */
   | {
       readonly kind: 'release'
       readonly consumerId: number
       readonly requestId: string
       readonly from: number
       readonly attempt: number
-      /** If true, an earlier attempt's delivery is also requeued. A later attempt's never is. */
+      /**
+       * If true, messages that an earlier attempt of the request holds are requeued too. Those of a later attempt never
+       * are.
+       */
       readonly orEarlier: boolean
     }
   | {
@@ -40,7 +45,7 @@ export type FirstCursorOperation =
       readonly forwardOnly: boolean
     }
 
-/** Requeues a failed delivery that the partition no longer tracks. */
+/** Requeues messages that never reached the client, after the partition has evicted its record of their delivery. */
 export interface ReturnOperation {
   readonly kind: 'return'
   readonly consumerId: number

@@ -4,8 +4,9 @@ import { IndexedCursor } from './indexed-cursor.js'
 import type { CursorDelivery, CursorRow } from '../rows.js'
 
 /**
- * Number of deliveries that a partition remembers per consumer, so that a retried request gets the same messages. The
- * leader keeps older deliveries in memory for a while, and requeues them with a `return` operation.
+ * Number of recent deliveries (offset ranges given to consume requests) that a partition remembers per consumer, so
+ * that a retried request gets the same messages. The leader keeps older ones in memory for a while, so that it can
+ * still requeue their messages.
  */
 const REMEMBERED_DELIVERIES_MAX = 64
 
@@ -21,28 +22,28 @@ export function isBlank({ cursor, grants: deliveries }: CursorRow): boolean {
 export interface CursorOutcome {
   readonly row: CursorRow
   readonly changed: boolean
-  /** Start of the range [from, to) that the request received or requeued. */
+  /** The first offset of the range [from, to) that the consume request received or requeued. */
   readonly from: number
   readonly to: number
   /** Number of messages that this request skipped because they were deleted before the consumer read them. */
   readonly skipped: number
-  /** The oldest remembered delivery, if it was evicted to make room for this one. */
+  /** The consumer's oldest remembered delivery of messages, if it was evicted to make room for the new one. */
   readonly forgotten?: CursorDelivery
 }
 
 /** The next unread messages of a consumer. */
 export interface Unread {
-  /** The consumer's position, which is before `from` if unread messages were deleted. */
+  /** The consumer's offset in the partition. It is before `from` if retention has deleted unread messages. */
   readonly position: number
-  /** The first offset that can be delivered. */
+  /** The first offset that can be delivered to the consumer. */
   readonly from: number
-  /** The offset at which a single delivery must end. */
+  /** The offset before which the next delivery must end: the end of a requeued range, or else infinity. */
   readonly until: number
   /** Number of unread messages before `from` that were deleted. */
   readonly skipped: number
 }
 
-/** Returns the delivery that an earlier request with this id received, unless it has been requeued. */
+/** Returns the offset range that an earlier consume request with this id received, unless it has been requeued. */
 export function deliveryOf(row: CursorRow | undefined, requestId: string): CursorDelivery | undefined {
   if (row === undefined || (row instanceof IndexedCursor && !row.mayHave(requestId))) return undefined
   // Compares the last character first: ids from one process differ at the end, and nearly every lookup is a miss.
@@ -95,8 +96,8 @@ export function countUnread(
 }
 
 /**
- * Applies an operation to a consumer's cursor. A retried request gets its earlier result and moves nothing. A delivery
- * that does not start at the next unread message is empty, because another request has moved the cursor.
+ * Applies an operation to a consumer's offset (cursor). A retried request gets its earlier result and changes nothing.
+ * A delivery that does not start at the next unread message is empty, because another request has moved the cursor.
  */
 export function moveCursor(row: CursorRow, operation: CursorMove, logStart: number): CursorOutcome {
   const earlier = deliveryOf(row, operation.requestId)
@@ -139,7 +140,7 @@ function delivered(row: CursorRow, given: Given, forgotten: CursorDelivery | und
   return { row, changed: true, from, to, skipped, forgotten }
 }
 
-/** Removes the requeued offsets before `to`, which have now been delivered or were deleted. */
+/** Removes the offsets before `to` from a consumer's requeued ranges, because they are now delivered or deleted. */
 function withoutGiven(deliveries: readonly CursorDelivery[], to: number): readonly CursorDelivery[] {
   return deliveries.flatMap((delivery) => {
     if (delivery.released !== true || delivery.from >= to) return [delivery]
@@ -169,7 +170,10 @@ function hold(row: CursorRow, held: CursorDelivery, attempt: number): CursorOutc
   return changed({ ...row, grants: deliveries }, held)
 }
 
-/** Returns true if the releasing attempt is allowed to release a delivery that attempt `held` owns. */
+/**
+ * Returns true if an attempt of a consume request may requeue the messages that attempt number `held` received: it is
+ * the same attempt or, with `orEarlier`, a later one.
+ */
 export function isHeldBy(held: number | undefined, { attempt, orEarlier }: Operation<'release'>): boolean {
   return held === attempt || (orEarlier && held !== undefined && held < attempt)
 }
@@ -187,21 +191,27 @@ function release(row: CursorRow, held: CursorDelivery, operation: Operation<'rel
   return requeue({ ...row, grants: kept }, held.requestId, given)
 }
 
-/** Requeues an untracked delivery, unless its messages are already unread, for example after a seek. */
+/**
+ * Requeues messages whose delivery the partition no longer remembers, unless they already count as unread, for example
+ * after a seek.
+ */
 function takeBack(row: CursorRow, { requestId, from, to }: Operation<'return'>): CursorOutcome {
   const isUnread = row.grants.some((one) => one.released === true && one.from < to && from < one.to)
   if (to > row.cursor || isUnread) return nothing(row, row.cursor)
   return requeue(row, requestId, { from, to })
 }
 
-/** Marks messages as unread: by moving the cursor back if they end at it, and otherwise as a requeued range. */
+/**
+ * Marks delivered messages as unread again. Moves the consumer's cursor back if they are the last ones that it
+ * received, and otherwise records them as a requeued range.
+ */
 function requeue(row: CursorRow, requestId: string, given: Given): CursorOutcome {
   const { from, to } = given
   if (to === row.cursor) return changed(joined({ ...row, cursor: from }), given)
   return changed({ ...row, grants: [...row.grants, { requestId, from, to, released: true }] }, given)
 }
 
-/** Moves the cursor back over any requeued ranges that end at it. */
+/** Moves a consumer's cursor back over the requeued offset ranges that directly precede it, and drops those ranges. */
 function joined(row: CursorRow): CursorRow {
   let { cursor } = row
   let deliveries = row.grants
@@ -213,7 +223,7 @@ function joined(row: CursorRow): CursorRow {
   }
 }
 
-/** Returns the first requeued range that is not entirely deleted. */
+/** Returns a consumer's lowest requeued offset range that retention has not entirely deleted. */
 function firstReleased(row: CursorRow | undefined, logStart: number): CursorDelivery | undefined {
   let first: CursorDelivery | undefined
   for (const delivery of row?.grants ?? [])

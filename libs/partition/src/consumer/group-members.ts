@@ -3,16 +3,16 @@ import { BrokerError } from '@sluice/domain'
 /** A heartbeat from a consumer group member. */
 export interface MemberSign {
   readonly member: string
-  /** The member's last known assignment, which lets it keep its partitions after a leader change. */
+  /** The partitions last assigned to the group member, which lets it keep them after a leader change. */
   readonly had: readonly number[]
   /** The session timeout, after which the member's partitions are reassigned. */
   readonly silenceMs: number
 }
 
-/** A record of a partition being assigned to a different member. */
+/** A record of a partition being assigned to a different member of a consumer group. */
 export interface PartitionMove {
   readonly partition: number
-  /** The previous owner. Absent if the partition was unassigned. */
+  /** The consumer group member that had the partition before. Absent if the partition was unassigned. */
   readonly from?: string
   readonly to: string
   /** Time of the reassignment, in milliseconds since the epoch. */
@@ -38,9 +38,11 @@ interface Member {
 
 /** Maximum number of members in one consumer group. */
 const MEMBERS_MAX = 1000
-/** Number of recent reassignments that are kept. */
+/** Number of recent partition reassignments that are kept in a consumer group's history. */
 const MOVES_MAX = 50
-/** How long a new leader waits for the existing members' heartbeats before it reassigns their partitions. */
+/**
+ * How long a new leader waits for the heartbeats of a consumer group's members before it reassigns their partitions.
+ */
 const SETTLE_MS = 2000
 
 /**
@@ -51,22 +53,22 @@ const SETTLE_MS = 2000
  * time, so a member with a stale assignment just receives no messages.
  */
 export class GroupMembers {
-  /** The members, in the order in which they joined. */
+  /** The consumer group's members, in the order in which they joined. */
   readonly #members = new Map<string, Member>()
   readonly #owners = new Map<number, string>()
-  /** Partitions whose owner has left or timed out, with the reason. */
+  /** Partitions whose consumer group member has left or timed out, each with that member and the reason. */
   readonly #left = new Map<number, { readonly from: string; readonly why: string }>()
   #moves: readonly PartitionMove[] = []
   #settledAt = 0
 
-  /** Removes the members that have timed out, and returns true if none is left. */
+  /** Removes the consumer group's members whose sessions have timed out, and returns true if no member is left. */
   isAbandoned(now: number): boolean {
     this.#forgetSilent(now)
     return this.#members.size === 0
   }
 
   /**
-   * Handles a member's heartbeat, and rebalances the group if necessary.
+   * Handles a heartbeat from a consumer group member, and reassigns the group's partitions if necessary.
    * @param partitions all partitions of the topic
    * @returns the partitions now assigned to the member
    * @throws BrokerError OVERLOADED
@@ -85,7 +87,7 @@ export class GroupMembers {
     return this.#partitionsOf(member)
   }
 
-  /** Removes a member. Its partitions are reassigned at the next heartbeat of another member. */
+  /** Removes a member from the consumer group. Its partitions are reassigned at another member's next heartbeat. */
   leave(member: string): void {
     this.#remove(member, `${member} left`)
   }
@@ -141,7 +143,7 @@ export class GroupMembers {
   }
 }
 
-/** Returns the member with the fewest partitions. The earliest one wins a tie. */
+/** Returns the consumer group member with the fewest partitions. On a tie, the one that joined first. */
 function smallest(shares: ReadonlyMap<string, readonly number[]>): string {
   return [...shares].reduce((best, share) => (share[1].length < best[1].length ? share : best))[0]
 }

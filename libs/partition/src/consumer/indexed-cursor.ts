@@ -1,20 +1,24 @@
 import type { CursorDelivery, CursorRow } from '../rows.js'
 
-/** Only the last digits are hashed: ids from one load balancer differ at the end, and client ids differ everywhere. */
+/**
+ * Number of trailing hex digits of a request id that are hashed. That is enough, because ids from one load balancer
+ * differ at the end, and ids from clients differ everywhere.
+ */
 const HASHED_DIGITS = 7
 
 /**
- * A cursor row without requeued messages, plus a hash of each delivery's request id.
+ * A consumer's offset (cursor) and recent deliveries in one partition, plus a hash of each delivery's request id. It is
+ * used only while the consumer has no requeued messages.
  *
- * For every consume request, each replica checks whether the row has a delivery with that id or any requeued messages.
- * It nearly always has neither, and the hashes show this without visiting each delivery.
- * The hashes are private, so a copy or JSON form of the row is a plain row, which is searched linearly.
+ * For every consume request, each replica checks whether the consumer has a delivery with that request id or any
+ * requeued messages. It nearly always has neither, and the hashes show this without visiting each delivery.
+ * The hashes are private, so a copy or JSON form of this object is a plain `CursorRow`, which is searched linearly.
  */
 export class IndexedCursor implements CursorRow {
   readonly consumerId: number
   readonly cursor: number
   readonly grants: readonly CursorDelivery[]
-  /** One hash per delivery, in the same order. */
+  /** The hash of the request id of each of the consumer's recent deliveries, in the same order as the deliveries. */
   readonly #hashes: readonly number[]
 
   private constructor({ consumerId, cursor, grants: deliveries }: CursorRow, hashes: readonly number[]) {
@@ -24,7 +28,7 @@ export class IndexedCursor implements CursorRow {
     this.#hashes = hashes
   }
 
-  /** @param row a row without requeued messages */
+  /** Indexes a consumer's recent deliveries by request id. @param row must have no requeued messages */
   static of(row: CursorRow): IndexedCursor {
     if (row instanceof IndexedCursor) return row
     return new IndexedCursor(
@@ -33,12 +37,15 @@ export class IndexedCursor implements CursorRow {
     )
   }
 
-  /** Returns false if no delivery has this request id, and true if one might. */
+  /** Returns false if none of the consumer's recent deliveries has this request id, and true if one might. */
   mayHave(requestId: string): boolean {
     return this.#hashes.includes(hashOf(requestId))
   }
 
-  /** Returns the row with a new delivery added, the cursor moved past it, and the oldest `forgottenCount` evicted. */
+  /**
+   * Returns the consumer's state after a delivery of messages: the delivery is remembered, the cursor is moved past it,
+   * and the `forgottenCount` oldest deliveries are evicted.
+   */
   advance(delivery: CursorDelivery, forgottenCount: number): IndexedCursor {
     const deliveries = this.grants.slice(forgottenCount)
     const hashes = this.#hashes.slice(forgottenCount)
@@ -48,7 +55,7 @@ export class IndexedCursor implements CursorRow {
   }
 }
 
-/** A small integer, which V8 keeps in an array without an object. */
+/** Hashes a request id to a 30-bit integer, which V8 can store in an array without allocating an object. */
 function hashOf(requestId: string): number {
   let hash = 0
   for (let at = Math.max(requestId.length - HASHED_DIGITS, 0); at < requestId.length; at++)

@@ -6,14 +6,17 @@ type Tree<Key, Value> = InstanceType<typeof BTree<Key, Value>>
 /** A sorted set, implemented as a B-tree with keys but no values. */
 type Sorted<Element> = Tree<Element, undefined>
 
-/** Maximum number of expired leases that one call of `advance` makes available. */
+/** Maximum number of expired leases and backoffs that one check of the clock makes available for redelivery. */
 const ADVANCED_MAX = 10_000
 
 const byOffset = (a: number, b: number): number => a - b
 const byUntil = (a: LeaseRange, b: LeaseRange): number => a.until - b.until || a.from - b.from
 const byRequest = (a: LeaseRange, b: LeaseRange): number =>
   a.requestId === b.requestId ? a.from - b.from : a.requestId < b.requestId ? -1 : 1
-/** Within a key, a leased message sorts first, so that an earlier message that was redriven waits for it. */
+/**
+ * Orders the messages of one key. A message that a worker holds sorts first, so that an earlier message that was
+ * redriven from the dead-letter topic waits for it.
+ */
 const rankInKey = ({ state }: Lease): number => (state === 'leased' ? 0 : 1)
 const byKey = (a: Lease, b: Lease): number =>
   a.key! - b.key! || rankInKey(a) - rankInKey(b) || a.from - b.from
@@ -21,7 +24,7 @@ const attemptsOf = (lease: LeaseRange): number =>
   lease.isDead === true ? Number.MAX_SAFE_INTEGER : lease.deliveries
 const byAttempts = (a: LeaseRange, b: LeaseRange): number => attemptsOf(b) - attemptsOf(a) || a.from - b.from
 
-/** A search key for the indexes. */
+/** Returns a dummy lease that serves as a search key in the B-trees of leases. */
 function probe(state: LeaseRange['state'], from: number, key: number, requestId = NO_REQUEST): LeaseRange {
   return { state, from, to: from, requestId, until: 0, deliveries: 0, deliveredAt: [], key }
 }
@@ -30,9 +33,9 @@ function probe(state: LeaseRange['state'], from: number, key: number, requestId 
  * Indexes the leases of one consumer in one partition. Every lookup and change takes logarithmic time, and a copy takes
  * constant time.
  *
- * A lease is eligible if it is not parked, and either has no key or is the first of its key. Eligible leases are
- * `waiting` until their lease or backoff expires, and `available` afterwards. That split depends on the clock and is
- * not replicated, so applying a log entry must never depend on it.
+ * Messages can be delivered unless they are dead letters (`parked`) or wait for an earlier message with the same key.
+ * Deliverable messages are `waiting` until their lease or backoff expires, and `available` afterwards. That split
+ * depends on the clock and is not replicated, so applying a Raft log entry must never depend on it.
  */
 export class LeaseIndex {
   readonly #all: Tree<number, Lease>
@@ -40,12 +43,12 @@ export class LeaseIndex {
   readonly #leased: Sorted<LeaseRange>
   readonly #waiting: Sorted<LeaseRange>
   readonly #available: Tree<number, Lease>
-  /** The available leases that have had an attempt, with the most attempts first. */
+  /** The failed messages that are due for redelivery or the dead-letter topic, most attempts first. */
   readonly #failed: Sorted<LeaseRange>
   readonly #counts: Record<Lease['state'] | 'untried' | 'bytes', number>
   #advancedTo: number
 
-  /** @param source an index to copy */
+  /** @param source a lease index to copy, in constant time */
   constructor(source?: LeaseIndex) {
     if (source === undefined) {
       this.#all = new BTree(undefined, byOffset)
@@ -68,7 +71,10 @@ export class LeaseIndex {
     this.#advancedTo = source.#advancedTo
   }
 
-  /** Message counts by state, the number of messages with no attempt yet, and the estimated size of all leases. */
+  /**
+   * The consumer's unacknowledged messages, counted by lease state; how many of them have had no delivery attempt; and
+   * the estimated size in bytes of all its leases.
+   */
   get counts(): Readonly<Record<Lease['state'] | 'untried' | 'bytes', number>> {
     return this.#counts
   }
@@ -86,7 +92,10 @@ export class LeaseIndex {
     return this.#all.get(from)
   }
 
-  /** Returns the ranges that overlap [from, to) and the blocked messages that start there, in offset order. */
+  /**
+   * Returns the leases that overlap the offsets [from, to), in offset order. A list of messages that wait for an
+   * earlier message of their key is included only if its first offset is in that range.
+   */
   within(from: number, to: number): readonly Lease[] {
     const before = this.#all.nextLowerPair(from)?.[1]
     const found = before !== undefined && before.state !== 'blocked' && before.to > from ? [before] : []
@@ -95,7 +104,7 @@ export class LeaseIndex {
     return leases
   }
 
-  /** Returns the leases that a request holds, in offset order. */
+  /** Returns the leases that a consume request holds, in offset order. */
   heldBy(requestId: string): readonly LeaseRange[] {
     const held: LeaseRange[] = []
     const [low, high] = [probe('leased', 0, 0, requestId), probe('leased', Infinity, 0, requestId)]
@@ -103,7 +112,7 @@ export class LeaseIndex {
     return held
   }
 
-  /** Iterates over the leases that any request holds. */
+  /** Iterates over the leases that workers hold, including expired ones. */
   held(): Iterable<LeaseRange> {
     return this.#leased.keys()
   }
@@ -113,13 +122,13 @@ export class LeaseIndex {
     return first?.key === key ? first : undefined
   }
 
-  /** Returns the key's last lease that starts before `offset`, unless its state is `leased`. */
+  /** Returns the last lease of a message key that starts before `offset`, ignoring one that a worker holds. */
   lastOfKey(key: number, offset = Infinity): Lease | undefined {
     const last = this.#keyed.nextLowerKey(probe('ready', offset, key))
     return last?.key === key && last.state !== 'leased' ? last : undefined
   }
 
-  /** Makes the leases whose lease time or backoff has expired available. The queries below reflect this time. */
+  /** Makes the messages whose lease or backoff has expired by `now` available for redelivery. */
   advance(now: number): void {
     // A new leader's clock may be behind the one that this replica used in an earlier term.
     if (now < this.#advancedTo)
@@ -137,7 +146,7 @@ export class LeaseIndex {
     }
   }
 
-  /** Returns the first available lease that starts at `offset` or later. */
+  /** Returns the first range of unacknowledged messages that starts at `offset` or later and can be delivered now. */
   nextAvailable(offset: number): Lease | undefined {
     return this.#available.getPairOrNextHigher(offset)?.[1]
   }
@@ -146,7 +155,7 @@ export class LeaseIndex {
     return this.#available.get(lease.from) === lease
   }
 
-  /** Iterates over the available leases that have had an attempt, with the most attempts first. */
+  /** Iterates over the failed messages that are due for redelivery or the dead-letter topic, most attempts first. */
   failed(): Iterable<LeaseRange> {
     return this.#failed.keys()
   }

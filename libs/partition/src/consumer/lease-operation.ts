@@ -1,14 +1,17 @@
-/** The messages [from, to) that a request received. */
+/** The messages at offsets [from, to) that were leased to a consume request. */
 export interface LeasedMessages {
-  /** 32 hex digits. */
+  /** The id of the consume request that received the messages, as 32 hex digits. */
   readonly requestId: string
   readonly from: number
   readonly to: number
 }
 
-/** The outcome that a worker or the dead-letter mover reports for leased messages. Times are on the leader's clock. */
+/**
+ * What a worker reports about leased messages, such as an ack or a nack. The task that moves messages to the
+ * dead-letter topic reports in the same way. Times are on the partition leader's clock.
+ */
 export type Settlement =
-  /** The messages are finished. */
+  /** An ack: the messages are finished, and are not redelivered. */
   | { readonly kind: 'acknowledge' }
   /** The lease now expires at `until`. */
   | { readonly kind: 'extend'; readonly until: number }
@@ -18,46 +21,53 @@ export type Settlement =
   | { readonly kind: 'unlease' }
   /** The attempt failed, and the messages must not be retried. */
   | { readonly kind: 'reject'; readonly error: string; readonly stack: string }
-  /** The messages are in the dead-letter topic, and continue to block their key or partition. */
+  /** The messages have been moved to the dead-letter topic, but continue to block their key or partition. */
   | { readonly kind: 'park' }
 
-/** The backlog of one key in a `block` operation. */
+/** The messages of one key that must wait until an earlier message with that key is acknowledged. */
 export interface KeyBacklog {
   readonly key: number
-  /** The blocked offsets, in ascending order. */
+  /** The offsets of the messages that wait for an earlier message of their key, in ascending order. */
   readonly offsets: readonly number[]
 }
 
 /** An operation of a consumer with per-message acknowledgement. `lease.ts` shows the state transitions. */
 export type LeaseOperation = { readonly consumerId: number } & (
   | (Settlement & { readonly messages: readonly LeasedMessages[] })
-  /** Leases messages to a request. They are either available for redelivery or next at the cursor. */
+  /** Leases messages to a consume request. They are either due for redelivery, or the consumer's next new messages. */
   | (LeasedMessages & {
       readonly kind: 'lease'
-      /** The request's attempt number, or 0 when the leader leases offsets in order to skip them. */
+      /**
+       * The attempt number (first try or retry) of the consume request, or 0 when the leader leases offsets only to
+       * skip them.
+       */
       readonly attempt: number
       /** The leader's current time. Like `until`, it is in milliseconds since the epoch. */
       readonly at: number
       readonly until: number
-      /** The key hash, when a single message at the cursor is leased to a consumer with key order. */
+      /** The hash of the message's key, when a single new message is leased to a consumer that is ordered by key. */
       readonly key?: number
       /** Set if the lease is for moving the messages to the dead-letter topic, which does not count as an attempt. */
       readonly isDead?: true
     })
   /**
-   * Moves the cursor past messages without delivering them. They become blocked if `key` is set, and otherwise ready.
+   * Advances the consumer's cursor past messages without delivering them. If `key` is set, they wait for the earlier
+   * messages with that key hash. Otherwise they are ready for delivery.
    */
   | { readonly kind: 'set-aside'; readonly from: number; readonly to: number; readonly key?: number }
-  /** Moves the cursor past messages of several keys, and marks all of them as blocked. */
+  /**
+   * Advances the consumer's cursor past messages of several keys without delivering them. Each message waits for the
+   * earlier messages with its key.
+   */
   | {
       readonly kind: 'block'
       readonly from: number
       readonly to: number
       readonly keys: readonly KeyBacklog[]
     }
-  /** Reports to a request how many messages retention has deleted, without delivering any. */
+  /** Tells a consume request how many of the consumer's messages retention has deleted, and delivers no messages. */
   | { readonly kind: 'report-skipped'; readonly requestId: string; readonly attempt: number }
-  /** Makes a message before the cursor ready again, with its attempt count reset. */
+  /** Makes a message that the consumer has already received deliverable again, with its attempt count reset. */
   | { readonly kind: 'redrive'; readonly offset: number; readonly key?: number }
   /** Deletes the cursor and leases of a deregistered consumer. */
   | { readonly kind: 'forget' }

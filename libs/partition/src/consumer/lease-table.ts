@@ -11,45 +11,54 @@ import {
   NO_REQUEST,
 } from './lease.js'
 
-/** Maximum number of delivery times that are kept for a message. */
+/** Maximum number of timestamps of delivery attempts that are kept for a message. */
 const TIMES_MAX = 16
-/** Number of recent skip reports that are kept, so that they can be repeated. */
+/**
+ * For how many recent consume requests a consumer remembers the number of deleted messages that it reported, so that
+ * the number can be reported again if the response is lost.
+ */
 const REPORTS_MAX = 16
-/** Maximum number of offsets in one `BlockedMessages`, because delivering one of them copies the rest. */
+/**
+ * Maximum number of offsets in one list of messages that wait for an earlier message of their key. It is small because
+ * delivering one of the messages copies the rest of the list.
+ */
 const BLOCKED_TOGETHER_MAX = 128
 
-/** The number of deleted messages that was reported to a request. */
+/** Records how many messages a consume request was told that retention had deleted before they were consumed. */
 export interface SkipReport {
   readonly requestId: string
   readonly attempt: number
   readonly count: number
 }
 
-/** The changes to a lease table since the last flush. */
+/** The changes to a consumer's leases since the last flush to the database. */
 export interface LeaseChanges {
   readonly written: readonly Lease[]
-  /** The first offsets of the leases to delete. */
+  /** The first offsets of the leases to delete from the database, or `all` for all of the consumer's leases. */
   readonly removed: readonly number[] | 'all'
 }
 
 type LeaseOf = Extract<LeaseOperation, { readonly kind: 'lease' }>
 
-/** The unfinished messages of one consumer in one partition, and their state transitions, which are deterministic. */
+/** The unacknowledged messages of one consumer in one partition, and their deterministic state transitions. */
 export class LeaseTable {
   /**
    * Number of messages that retention deleted before the consumer finished them, and that have not been reported yet.
    */
   skipped: number
-  /** The latest skip reports, oldest first. A report is repeated if its response is lost. */
+  /**
+   * The counts of deleted messages that were most recently reported to consume requests, oldest first. A count is
+   * reported again if its response is lost.
+   */
   reports: readonly SkipReport[]
   #index: LeaseIndex
   /**
-   * For each lease changed since the last flush, by first offset: whether it has a stored row. `undefined` if all
-   * changed.
+   * The first offsets of the leases that changed since the last flush, each with whether the database has a row for
+   * that lease. `undefined` if all leases must be rewritten.
    */
   #changed: Map<number, boolean> | undefined
 
-  /** @param source a table to copy, which takes constant time */
+  /** @param source a consumer's lease table to copy, which takes constant time */
   constructor(source?: LeaseTable) {
     this.#index = new LeaseIndex(source?.index)
     this.skipped = source?.skipped ?? 0
@@ -65,7 +74,7 @@ export class LeaseTable {
     this.#index.add(lease)
   }
 
-  /** Returns the changes since the last call. The first call returns everything. */
+  /** Returns the leases that were changed or removed since the last call. The first call returns all leases. */
   takeChanges(): LeaseChanges {
     const changed = this.#changed
     this.#changed = new Map()
@@ -87,13 +96,16 @@ export class LeaseTable {
     this.reports = []
   }
 
-  /** Leases messages at the cursor. */
+  /** Leases messages that the consumer has just reached, and that have never been delivered. */
   leaseNew(operation: LeaseOf): void {
     const { from, to, key } = operation
     this.add(leased(ready(from, to, key), operation))
   }
 
-  /** Leases messages that are already in the table. Returns false, without a change, if any of them is missing. */
+  /**
+   * Leases unacknowledged messages that the consumer reached earlier, for example to redeliver them. Returns false,
+   * without a change, if any of them is not among its unacknowledged messages.
+   */
   leaseAgain(operation: LeaseOf): boolean {
     const { from, to } = operation
     const found = this.#index.within(from, to)
@@ -116,7 +128,10 @@ export class LeaseTable {
     else this.block({ key, offsets: Array.from({ length: to - from }, (_, i) => from + i) })
   }
 
-  /** Adds blocked messages. Their offsets must be after every message in the table. */
+  /**
+   * Adds messages that must wait for an earlier message with the same key. Their offsets must be higher than those of
+   * all other unacknowledged messages.
+   */
   block({ key, offsets }: KeyBacklog): void {
     const last = this.#index.lastOfKey(key)
     let all = offsets
@@ -132,7 +147,10 @@ export class LeaseTable {
     return this.reports.find((report) => report.requestId === requestId)
   }
 
-  /** Records that the skipped messages are reported to a request, and returns their number. */
+  /**
+   * Returns how many messages retention has deleted since the consumer was last told, and records that this consume
+   * request reports them.
+   */
   report({ requestId, attempt }: Omit<SkipReport, 'count'>): number {
     const count = this.skipped
     if (count === 0) return 0
@@ -144,8 +162,9 @@ export class LeaseTable {
   }
 
   /**
-   * Settles the messages that have not been leased to another request in the meantime. Finished messages stay finished.
-   * @returns the messages that could not be settled
+   * Applies an ack, nack or other lease update to the messages that have not been leased to another request in the
+   * meantime. Acknowledged messages stay acknowledged.
+   * @returns the messages to which the update could not be applied
    */
   settle(settlement: Settlement, messages: readonly LeasedMessages[], logStart: number): LeasedMessages[] {
     const rejected: LeasedMessages[] = []
@@ -160,7 +179,8 @@ export class LeaseTable {
   }
 
   /**
-   * Undoes a request's deliveries from an offset on, because its response was lost.
+   * Releases the messages that a consume request leased from an offset on, because its response was lost. From offset
+   * 0, the count of deleted messages that the request reported is restored too.
    * @returns false if the request holds nothing
    */
   takeBack(
@@ -187,8 +207,8 @@ export class LeaseTable {
   }
 
   /**
-   * Drops the messages before an offset, and returns their number. Leased ones stay, because a worker may still finish
-   * them.
+   * Drops a consumer's unacknowledged messages before an offset, and returns their number. Messages that a worker holds
+   * stay, because the worker may still acknowledge them.
    */
   dropBefore(offset: number): number {
     let count = 0
@@ -202,14 +222,17 @@ export class LeaseTable {
     return count
   }
 
-  /** Adds a settled range. If retention has deleted it, it cannot be redelivered and counts as skipped. */
+  /**
+   * Stores a range of messages after a nack or other lease update. If retention has deleted them and no worker holds
+   * them, they cannot be redelivered, and count as skipped instead.
+   */
   #put(range: LeaseRange | undefined, logStart: number): void {
     if (range === undefined) return
     if (range.state !== 'leased' && range.from < logStart) this.skipped += countOf(range)
     else this.add(range)
   }
 
-  /** Removes the part of a range that lies in [from, to), and returns it. */
+  /** Splits a lease's offset range: removes the part that lies in [from, to) from the table, and returns that part. */
   #cutOut(range: LeaseRange, from: number, to: number): LeaseRange {
     this.#remove(range)
     if (from <= range.from && range.to <= to) return range
@@ -253,14 +276,17 @@ function leased(range: LeaseRange, { requestId, attempt, at, until, isDead }: Le
   }
 }
 
-/** An extension that arrives after a nack or release is rejected, so that it does not delay the redelivery. */
+/**
+ * Returns false for a lease extension that arrives after a nack or release, because it would delay the redelivery.
+ * Every other lease update is allowed.
+ */
 function maySettle({ state }: LeaseRange, { kind }: Settlement): boolean {
   return kind !== 'extend' || state === 'leased'
 }
 
 /**
- * Returns a range after a settlement, or `undefined` if its messages are finished. A retried settlement changes
- * nothing.
+ * Returns the state of leased messages after an ack, nack or other lease update, or `undefined` if they are
+ * acknowledged. Applying the same update again changes nothing.
  */
 function settled(range: LeaseRange, settlement: Settlement): LeaseRange | undefined {
   if (settlement.kind === 'acknowledge') return undefined

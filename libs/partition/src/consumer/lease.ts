@@ -14,7 +14,10 @@
  * A seek drops every state. Retention drops every state but `leased`, and counts the messages as skipped.
  */
 
-/** The longest lease or backoff. A later expiry was set by a leader whose clock was ahead, and counts as expired. */
+/**
+ * The longest lease or backoff. An expiry further in the future than this was set by a leader whose clock was ahead,
+ * and counts as expired.
+ */
 export const LEASE_MS_MAX = 24 * 3_600_000
 /** Maximum length of a handler's error message, in characters. */
 export const LEASE_ERROR_MAX = 200
@@ -23,13 +26,13 @@ export const LEASE_STACK_MAX = 4000
 /** The placeholder request id of messages that have never been delivered. */
 export const NO_REQUEST = '0'.repeat(32)
 
-/** The earlier deliveries of a message. */
+/** The earlier delivery attempts of a message. */
 export interface DeliveryHistory {
-  /** Number of attempts so far. Released deliveries do not count. */
+  /** Number of delivery attempts so far. A delivery that was released without reaching a handler does not count. */
   readonly deliveries: number
-  /** The times of the newest attempts, oldest first, in milliseconds since the epoch. */
+  /** The times of the message's newest delivery attempts, oldest first, in milliseconds since the epoch. */
   readonly deliveredAt: readonly number[]
-  /** The error of the last nack. */
+  /** The error message of the worker's last nack or rejection. */
   readonly error?: string
   readonly stack?: string
   /** The message gets no further attempt. It is leased only for the move to the dead-letter topic. */
@@ -38,18 +41,18 @@ export interface DeliveryHistory {
 
 export const NO_HISTORY: DeliveryHistory = { deliveries: 0, deliveredAt: [] }
 
-/** The consecutive messages [from, to), which share a state and a history. */
+/** Unacknowledged messages at the consecutive offsets [from, to), which share a lease state and a delivery history. */
 export interface LeaseRange extends DeliveryHistory {
   readonly state: 'ready' | 'leased' | 'backing-off' | 'parked'
   readonly from: number
   readonly to: number
-  /** The request that last received the messages. Only its ack ids can settle them. */
+  /** The id of the consume request that last received the messages. Only its ack ids can ack or nack them. */
   readonly requestId: string
-  /** The number of the request attempt that holds the lease. Present only in state `leased`. */
+  /** The attempt number (first try or retry) of the consume request that holds the lease. Only in state `leased`. */
   readonly attempt?: number
   /** When the lease or backoff expires on the leader's clock, in milliseconds since the epoch. 0 in other states. */
   readonly until: number
-  /** The key hash, for a consumer with key order. A range with a key contains exactly one message. */
+  /** The hash of the message's key, for a consumer that is ordered by key. Such a range has exactly one message. */
   readonly key?: number
 }
 
@@ -58,10 +61,10 @@ export interface LeaseRange extends DeliveryHistory {
  */
 interface BlockedMessages {
   readonly state: 'blocked'
-  /** The first of `offsets`. */
+  /** The offset of the first waiting message. */
   readonly from: number
   readonly key: number
-  /** The blocked offsets, in ascending order. Never empty. */
+  /** The offsets of the messages that wait for an earlier message of their key, in ascending order. Never empty. */
   readonly offsets: readonly number[]
 }
 

@@ -7,7 +7,7 @@ import type { CursorDelivery, CursorRow } from '../rows.js'
 import { LeaseTable } from './lease-table.js'
 import { type Lease, NO_REQUEST } from './lease.js'
 
-/** Splits a stored row into the cursor and its lease table, if it needs one. */
+/** Splits a consumer's stored row into its offset state and, if the row has any, its in-memory table of leases. */
 export function loadRow(stored: CursorRow): {
   readonly row: CursorRow
   readonly table: LeaseTable | undefined
@@ -25,13 +25,16 @@ export function loadRow(stored: CursorRow): {
   return { row, table }
 }
 
-/** Returns the row with the lease changes since the last call. */
+/** Returns a consumer's database row together with the leases that were changed or removed since the last call. */
 export function rowWithChanges(row: CursorRow, table: LeaseTable): CursorRow {
   const { written, removed } = table.takeChanges()
   return { ...row, grants: [...row.grants, ...skipCounts(table)], leases: written, removedLeases: removed }
 }
 
-/** Returns the row with all its leases. @param asDeliveries if true, uses the format of feature level 4 */
+/**
+ * Returns a consumer's database row together with all its leases.
+ * @param asDeliveries if true, lists the leases among the row's deliveries, which is the format of feature level 4
+ */
 export function wholeRow(row: CursorRow, table: LeaseTable, asDeliveries: boolean): CursorRow {
   const deliveries = [...row.grants, ...skipCounts(table)]
   const leases = table.index.within(0, Infinity)
@@ -90,7 +93,8 @@ function deliveriesOf(lease: Lease): readonly CursorDelivery[] {
 }
 
 /**
- * Merges equal adjacent ranges, as version 0.3.0 does. Its replicas accept a lease only within a single stored range.
+ * Merges adjacent offset ranges that have the same lease, for storage in the format of version 0.3.0. Brokers of that
+ * version accept a lease only within a single stored range.
  */
 function joined(deliveries: readonly CursorDelivery[]): readonly CursorDelivery[] {
   const result: CursorDelivery[] = []

@@ -1,4 +1,7 @@
-/** Limit on idempotency keys across a broker's partitions: 40 to 80 MB, or ten minutes at 1,600 requests per second. */
+/**
+ * Maximum number of idempotency keys that a broker remembers across all its partitions. They take 40 to 80 MB, and
+ * cover ten minutes at 1,600 requests per second.
+ */
 const IDS_MAX = 1_000_000
 
 /** A set of idempotency keys that can evict its oldest ones. */
@@ -32,7 +35,7 @@ export class DuplicateBudget {
     if (this.#windows.delete(window)) this.#taken -= window.size
   }
 
-  /** Reserves room for one key. Call it before adding the key. */
+  /** Reserves room for one more idempotency key, evicting older keys if necessary. Call it before adding the key. */
   takeOne(): void {
     if (this.#taken >= this.#max) {
       const largest = this.#largest()

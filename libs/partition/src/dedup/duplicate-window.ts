@@ -10,9 +10,9 @@ export const DUPLICATE_WINDOW_CALLS = 65_536
 /** Number of minutes for which an idempotency key is remembered. */
 const AGES = 10
 
-/** The offset stored for a fenced key, under which no message was stored. */
+/** The placeholder offset of a blocked (fenced) idempotency key, under which no message was or will be stored. */
 const FENCED_OFFSET = -1
-/** The indexes of the fields that are stored with each key. */
+/** The indexes of the numbers stored with each idempotency key: its first message's offset, and its timestamp. */
 const OFFSET = 0
 const AT = 1
 
@@ -23,7 +23,7 @@ const AT = 1
 export class DuplicateWindow {
   readonly #budget: DuplicateBudget
   readonly #ring = new IdRing(2)
-  /** Number of keys added in each of the last minutes, oldest first. */
+  /** Number of idempotency keys added in each of the last minutes, oldest minute first. */
   #ages = [0]
 
   constructor(budget = new DuplicateBudget()) {
@@ -43,7 +43,10 @@ export class DuplicateWindow {
     return { kind: 'stored', baseOffset, at: this.#ring.field(position, AT) }
   }
 
-  /** Adds a key. Adding an existing key restarts its lifetime. @param id 32 hexadecimal digits */
+  /**
+   * Remembers an idempotency key and its outcome. Adding an existing key restarts its ten-minute lifetime.
+   * @param id 32 hexadecimal digits
+   */
   add(id: string, known: KeyOutcome): void {
     if (this.size === DUPLICATE_WINDOW_CALLS) this.#forgetOldest()
     this.#budget.takeOne()
@@ -51,7 +54,7 @@ export class DuplicateWindow {
     this.#ring.push(id, known.kind === 'fenced' ? [FENCED_OFFSET, 0] : [known.baseOffset, known.at])
   }
 
-  /** Evicts the keys that were added ten minutes ago. Call it once a minute. */
+  /** Evicts the idempotency keys that were added ten minutes ago. Call it once a minute. */
   grow(): void {
     this.#ages.push(0)
     if (this.#ages.length > AGES) {
@@ -61,12 +64,15 @@ export class DuplicateWindow {
     this.#ring.shrink()
   }
 
-  /** Evicts the oldest keys. */
+  /** Evicts the partition's `count` oldest idempotency keys. */
   forget(count: number): void {
     for (let i = 0; i < count; i++) this.#forgetOldest()
   }
 
-  /** Releases this window's share of the budget. The window must not be used afterwards. */
+  /**
+   * Drops this partition's idempotency keys, and frees their share of the broker-wide limit. The object must not be
+   * used afterwards.
+   */
   close(): void {
     this.#budget.close(this)
     this.#ring.clear()

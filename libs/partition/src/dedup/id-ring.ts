@@ -3,7 +3,7 @@ import { invariant } from '@sluice/foundation'
 import { REQUEST_ID_BYTES, writeRequestId } from '../entries/request-id.js'
 
 const CAPACITY_MIN = 16
-/** An id is stored and compared as four 32-bit words. */
+/** Number of 32-bit words in a 16-byte id. Ids are stored and compared word by word. */
 const WORDS = REQUEST_ID_BYTES / 4
 const idBytes = new Uint8Array(REQUEST_ID_BYTES)
 const idWords = new Uint32Array(idBytes.buffer)
@@ -35,7 +35,10 @@ export class IdRing {
     return this.#count
   }
 
-  /** Returns the position of the newest entry with this id. @param id 32 hexadecimal digits */
+  /**
+   * Returns the position in the queue (0 is the oldest) of the newest entry with this id.
+   * @param id 32 hexadecimal digits
+   */
   find(id: string): number | undefined {
     if (this.#count === 0) return undefined
     writeRequestId(idBytes, 0, id)
@@ -47,12 +50,12 @@ export class IdRing {
     return this.#fields[this.#placeOf(position) * this.#fieldCount + field]!
   }
 
-  /** Returns the id at a position, as a view that is valid until the next change. */
+  /** Returns the 16-byte id at a position in the queue, as a view that is valid until the queue next changes. */
   idAt(position: number): Uint8Array {
     return new Uint8Array(this.#ids.buffer, this.#placeOf(position) * REQUEST_ID_BYTES, REQUEST_ID_BYTES)
   }
 
-  /** @param id 32 hexadecimal digits, or 16 bytes */
+  /** Appends an id and its numeric fields to the queue. @param id 32 hexadecimal digits, or 16 bytes */
   push(id: string | Uint8Array, fields: readonly number[]): void {
     if (this.#count === this.#capacity) this.#resize(Math.max(CAPACITY_MIN, this.#capacity * 2))
     if (typeof id === 'string') writeRequestId(idBytes, 0, id)
@@ -66,7 +69,7 @@ export class IdRing {
   }
 
   removeOldest(): void {
-    invariant(this.#count > 0, 'there is an id to remove')
+    invariant(this.#count > 0, 'an id is removed only from a queue that is not empty')
     const place = this.#first
     for (let word = 0; word < WORDS; word++) idWords[word] = this.#ids[place * WORDS + word]!
     const slot = this.#slotOf()
@@ -76,7 +79,7 @@ export class IdRing {
     this.#count--
   }
 
-  /** Frees memory when most of the ring is unused. */
+  /** Frees memory when most of the ring buffer is unused. */
   shrink(): void {
     if (this.#capacity === 0) return
     if (this.#count === 0) this.#resize(0)
@@ -93,7 +96,7 @@ export class IdRing {
     return (this.#first + position) & (this.#capacity - 1)
   }
 
-  /** Returns the slot of the id in `idWords`, or the free slot where it would be inserted. */
+  /** Returns the hash table slot of the id in the scratch buffer `idWords`, or the free slot where it would go. */
   #slotOf(): number {
     let slot = this.#homeOf(idWords, 0)
     while (this.#slots[slot] !== 0 && !this.#isAt(this.#slots[slot]! - 1))
@@ -116,7 +119,7 @@ export class IdRing {
     return hash & (this.#slots.length - 1)
   }
 
-  /** Empties a slot, and shifts back the entries that had probed past it. */
+  /** Empties a slot of the hash table, and shifts back the entries whose linear probing had passed over it. */
   #free(slot: number): void {
     const mask = this.#slots.length - 1
     let free = slot

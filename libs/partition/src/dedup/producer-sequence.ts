@@ -5,7 +5,7 @@ const REMEMBERED_BATCHES_MAX = 5
 
 /** The fields of a record batch that identify it for duplicate suppression. */
 export interface BatchIdentity {
-  /** −1 disables duplicate suppression for the batch. */
+  /** The id of the idempotent producer, or −1 to disable duplicate suppression for the batch. */
   readonly producerId: bigint
   readonly producerEpoch: number
   readonly baseSequence: number
@@ -19,7 +19,8 @@ export type SequenceVerdict =
   | { readonly kind: 'stale' }
 
 /**
- * Classifies a batch by its sequence number. Gaps are allowed, because a failed batch leaves one. Going back is not.
+ * Classifies a producer's batch as new, duplicate or stale by its sequence number. Gaps in the sequence are allowed,
+ * because a failed batch leaves one. Going back is not.
  */
 export function judgeSequence(known: SequenceRow | undefined, batch: BatchIdentity): SequenceVerdict {
   if (known === undefined || batch.producerEpoch > known.epoch) return { kind: 'new' }

@@ -26,13 +26,14 @@ import { readRequestId, REQUEST_ID_BYTES as ID_BYTES, writeRequestId } from './r
  */
 export type PartitionCommand =
   | { readonly kind: 'append'; readonly batch: Uint8Array }
-  /** Replaces batches with their compacted form. See `BatchCompactor`. */
+  /** Replaces all record batches in an offset range with one batch that is compacted by key. */
   | { readonly kind: 'compact'; readonly batch: Uint8Array }
   | { readonly kind: 'cursors'; readonly operations: readonly CursorOperation[] }
   /** Deletes all messages before `logStart`, at the same log position on every replica. */
   | { readonly kind: 'trim'; readonly logStart: number }
   /**
-   * Fences idempotency keys: a message with one of them that is not stored yet will never be stored in this partition.
+   * Blocks (fences) idempotency keys: a message with one of these keys that is not stored yet will never be stored in
+   * this partition.
    */
   | { readonly kind: 'fence'; readonly ids: readonly string[] }
   /** Permanently closes the partition to new messages. */
@@ -54,10 +55,10 @@ const OPERATION_BYTES = OPERATION_BYTES_WITHOUT_ATTEMPT + 8
 const CURSORS_HEADER_BYTES = 5
 const TRIM_BYTES = 1 + 8
 
-/** Size of the header that precedes the batch in an append command. */
+/** Size in bytes of the header that precedes the record batch in a partition's append command. */
 export const APPEND_HEADER_BYTES = 1
 
-/** Encodes an append command. The batch is copied, so the caller may reuse its buffer. */
+/** Encodes the Raft command that appends a record batch. The batch is copied, so the caller may reuse its buffer. */
 export function encodeAppend(batch: Uint8Array): Uint8Array {
   const command = unwrittenBytes(APPEND_HEADER_BYTES + batch.length)
   command[0] = APPEND
@@ -78,7 +79,10 @@ export function batchOf(command: Uint8Array): Uint8Array {
   return command.subarray(APPEND_HEADER_BYTES)
 }
 
-/** Encodes cursor operations in the fixed-width format, which brokers below `COMPACT_CURSORS_LEVEL` can read. */
+/**
+ * Encodes operations on consumers' offsets as a Raft log entry in the older, fixed-width format, which brokers can read
+ * below feature level `COMPACT_CURSORS_LEVEL`.
+ */
 export function encodeCursors(operations: readonly FirstCursorOperation[]): Uint8Array {
   const command = new Uint8Array(CURSORS_HEADER_BYTES + operations.length * OPERATION_BYTES)
   const view = new DataView(command.buffer)
@@ -139,7 +143,10 @@ export function encodeClose(): Uint8Array {
   return Uint8Array.of(CLOSE)
 }
 
-/** Decodes a log entry, without reading past its end. @throws BrokerError CORRUPT_BATCH if it is not a valid command */
+/**
+ * Decodes an entry of a partition's Raft log, without reading past its end.
+ * @throws BrokerError CORRUPT_BATCH if it is not a valid command
+ */
 export function decodePartitionCommand(bytes: Uint8Array): PartitionCommand {
   if (bytes.length < 1) throw new BrokerError('CORRUPT_BATCH', 'a partition command cannot be empty')
   if (bytes[0] === APPEND) return { kind: 'append', batch: batchOf(bytes) }
@@ -165,7 +172,7 @@ export function decodePartitionCommand(bytes: Uint8Array): PartitionCommand {
   if (bytes.length !== CURSORS_HEADER_BYTES + count * sizeBytes)
     throw new BrokerError(
       'CORRUPT_BATCH',
-      `an entry of ${bytes.length} bytes has the wrong size for ${count} cursor operations`,
+      `a partition log entry of ${bytes.length} bytes has the wrong size for ${count} consumer offset operations`,
     )
   const operations: CursorOperation[] = []
   for (let i = 0, at = CURSORS_HEADER_BYTES; i < count; i++, at += sizeBytes) {
@@ -195,11 +202,17 @@ function operationOf(
     case RELEASE:
       return { kind: 'release', ...ids, from: a, attempt, orEarlier: b === 0 }
     default:
-      throw new BrokerError('CORRUPT_BATCH', `cursor operation of unknown kind ${op}`)
+      throw new BrokerError(
+        'CORRUPT_BATCH',
+        `a partition log entry has a consumer offset operation of unknown kind ${op}`,
+      )
   }
 }
 
-/** A kind's format never changes, so a known kind is corrupt and an unknown kind comes from a newer version. */
+/**
+ * Returns the error for a partition log entry that cannot be decoded. The format of an entry kind never changes, so an
+ * entry of a known kind is corrupt, and one of an unknown kind comes from a newer version.
+ */
 function unreadable(kind: number): BrokerError {
   return [CURSORS, CURSORS_WITHOUT_ATTEMPT, TRIM, VOID, CLOSE].includes(kind)
     ? new BrokerError('CORRUPT_BATCH', `a partition command of kind ${kind} has the wrong size`)
@@ -212,6 +225,9 @@ function unreadable(kind: number): BrokerError {
 
 function position(value: number): number {
   if (!Number.isSafeInteger(value) || value < 0)
-    throw new BrokerError('CORRUPT_BATCH', `${value} is not a valid position in a partition`)
+    throw new BrokerError(
+      'CORRUPT_BATCH',
+      `a partition log entry has the invalid offset or attempt number ${value}`,
+    )
   return value
 }

@@ -5,6 +5,8 @@ import { readRequestId, REQUEST_ID_BYTES, writeRequestId } from './request-id.js
 import { VARINT_BYTES_MAX, VarintReader, writeVarint } from './varint.js'
 
 /*
+ * The varint encoding of the Raft log entries that change consumers' offsets:
+ *
  *     cursors : 6 | count | count × (op u8 | consumer | request 16 bytes | fields of the op)
  *               op 1, grant: from, to, holder         op 2, set: offset      op 3, set, forward only: offset
  *               op 4, hold: holder                    op 5, release: from, holder
@@ -19,7 +21,7 @@ export const RETURN = 7
 
 const Op = { DELIVER: 1, SET: 2, SET_FORWARD: 3, HOLD: 4, RELEASE: 5, RELEASE_EARLIER: 6 } as const
 const OPERATION_BYTES_MAX = 1 + REQUEST_ID_BYTES + 4 * VARINT_BYTES_MAX
-/** Header size of a single-operation entry: one byte for the kind, and one for the count. */
+/** Header size of a log entry with one consumer offset operation: one byte for the kind, and one for the count. */
 const SINGLE_HEADER_BYTES = 2
 
 export function encodeCompactCursors(operations: readonly FirstCursorOperation[]): Uint8Array {
@@ -38,12 +40,12 @@ export function encodeCompactCursors(operations: readonly FirstCursorOperation[]
   return bytes.slice(0, at)
 }
 
-/** Returns the maximum size of an entry with `count` operations. */
+/** Returns the maximum size in bytes of a varint-encoded Raft log entry with `count` consumer offset operations. */
 export function compactCursorsBytesMax(count: number): number {
   return 1 + VARINT_BYTES_MAX + count * OPERATION_BYTES_MAX
 }
 
-/** Merges single-operation entries into one entry, preserving their order. */
+/** Merges Raft log entries that each hold one consumer offset operation into one entry, preserving their order. */
 export function joinCompactCursors(entries: readonly Uint8Array[]): Uint8Array {
   if (entries.length === 1) return entries[0]!
   const bytes = new Uint8Array(compactCursorsBytesMax(entries.length))
@@ -79,7 +81,7 @@ export function encodeReturn({ consumerId, requestId, from, to }: ReturnOperatio
   return bytes.slice(0, at)
 }
 
-/** @throws BrokerError CORRUPT_BATCH */
+/** Decodes a Raft log entry that requeues the messages of a failed delivery. @throws BrokerError CORRUPT_BATCH */
 export function decodeReturn(bytes: Uint8Array): ReturnOperation {
   const reader = new VarintReader(bytes, 1)
   const consumerId = reader.number()
@@ -88,12 +90,12 @@ export function decodeReturn(bytes: Uint8Array): ReturnOperation {
   if (!reader.isAtEnd || from >= to)
     throw new BrokerError(
       'CORRUPT_BATCH',
-      `a requeue entry of ${bytes.length} bytes for offsets ${from} to ${to} is malformed`,
+      `a partition log entry of ${bytes.length} bytes that requeues offsets ${from} to ${to} is malformed`,
     )
   return { kind: 'return', consumerId, requestId, from, to }
 }
 
-/** @throws BrokerError CORRUPT_BATCH */
+/** Decodes a varint-encoded Raft log entry of consumer offset operations. @throws BrokerError CORRUPT_BATCH */
 export function decodeCompactCursors(bytes: Uint8Array): readonly CursorOperation[] {
   const reader = new VarintReader(bytes, 1)
   const count = reader.number()
@@ -102,7 +104,7 @@ export function decodeCompactCursors(bytes: Uint8Array): readonly CursorOperatio
   if (!reader.isAtEnd)
     throw new BrokerError(
       'CORRUPT_BATCH',
-      `an entry of ${bytes.length} bytes has the wrong size for ${count} cursor operations`,
+      `a partition log entry of ${bytes.length} bytes has the wrong size for ${count} consumer offset operations`,
     )
   return operations
 }
@@ -138,6 +140,9 @@ function readOperation(bytes: Uint8Array, reader: VarintReader): CursorOperation
       return { kind: 'release', consumerId, requestId, from, attempt, orEarlier: op === Op.RELEASE_EARLIER }
     }
     default:
-      throw new BrokerError('CORRUPT_BATCH', `cursor operation of unknown kind ${op}`)
+      throw new BrokerError(
+        'CORRUPT_BATCH',
+        `a partition log entry has a consumer offset operation of unknown kind ${op}`,
+      )
   }
 }

@@ -1,17 +1,22 @@
 import { BrokerError } from '@sluice/domain'
 
-/** From this feature level on, cursor operations are written in the compact encoding. */
+/** From this cluster feature level on, operations on consumers' offsets are logged in the smaller varint encoding. */
 export const COMPACT_CURSORS_LEVEL = 3
-/** From this level on, a delivery that the partition no longer tracks can be requeued. */
+/**
+ * From this feature level on, messages can be requeued after the partition has evicted the record of their delivery.
+ */
 export const RETURN_LEVEL = 4
-/** From this level on, consumers can use per-message acknowledgement. */
+/** From this feature level on, consumers can use per-message acknowledgement. */
 export const LEASE_LEVEL = 4
-/** From this level on, topics can be compacted by key. */
+/** From this feature level on, topics can be compacted by key. */
 export const COMPACTION_LEVEL = 4
-/** From this level on, lease operations share entries, and each lease is stored in its own row. */
+/**
+ * From this feature level on, several lease operations can share one Raft log entry, and each lease is stored in its
+ * own database row.
+ */
 export const LEASE_TABLE_LEVEL = 5
 
-/** The feature level that each kind of entry requires, by the entry's first byte. See `PartitionCommand`. */
+/** The cluster feature level that each kind of partition log entry requires, by the entry's first byte. */
 const LEVELS: ReadonlyMap<number, number> = new Map([
   [1, 1],
   [2, 1],
@@ -27,8 +32,8 @@ const LEVELS: ReadonlyMap<number, number> = new Map([
 ])
 
 /**
- * Checks that the cluster's feature level allows an entry. Call it before every proposal: an older broker also reads
- * the log, and exits rather than skip an entry that it does not understand.
+ * Checks that the cluster's feature level allows a partition's Raft log entry. Call it before every proposal: an older
+ * broker also reads the log, and exits rather than skip an entry that it does not understand.
  * @throws BrokerError UNSUPPORTED_VERSION
  */
 export function checkEntryLevel(entry: Uint8Array, featureLevel: number): void {

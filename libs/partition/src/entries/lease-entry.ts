@@ -5,6 +5,8 @@ import { VARINT_BYTES_MAX, VarintReader, writeVarint } from './varint.js'
 import type { KeyBacklog, LeasedMessages, LeaseOperation } from '../consumer/lease-operation.js'
 
 /*
+ * The encoding of the Raft log entries that change consumers' leases:
+ *
  *     lease     :  8 | operation                     feature level 4, ops 1 to 8
  *     leases    : 10 | operation | operation | …     feature level 5
  *     operation : op u8 | consumer | fields of the op
@@ -53,7 +55,10 @@ const Op = {
 
 type Field = number | string | { readonly requestId: string }
 
-/** Encodes an entry with one operation, in the format of feature level 4 unless the operation needs level 5. */
+/**
+ * Encodes a Raft log entry with one lease operation. It uses the older format of cluster feature level 4 unless the
+ * operation needs level 5.
+ */
 export function encodeLease(operation: LeaseOperation): Uint8Array {
   const [op, ...rest] = fieldsOf(operation)
   const fields = [operation.consumerId, ...rest]
@@ -75,7 +80,10 @@ export function encodeLease(operation: LeaseOperation): Uint8Array {
   return bytes.slice(0, at)
 }
 
-/** Merges single-operation entries into one entry of feature level 5, preserving their order. */
+/**
+ * Merges Raft log entries that each hold one lease operation into one entry, preserving their order. The result
+ * requires cluster feature level 5.
+ */
 export function joinLeases(entries: readonly Uint8Array[]): Uint8Array {
   const bytes = new Uint8Array(entries.reduce((sum, { length }) => sum + length - 1, 1))
   bytes[0] = LEASES
@@ -141,17 +149,20 @@ function messageFields(messages: readonly LeasedMessages[]): readonly Field[] {
   return fields
 }
 
-/** Decodes both kinds of entry. @throws BrokerError CORRUPT_BATCH */
+/** Decodes a Raft log entry that holds one or several lease operations. @throws BrokerError CORRUPT_BATCH */
 export function decodeLeases(bytes: Uint8Array): readonly LeaseOperation[] {
   if (bytes[0] === LEASE && bytes[1]! > Op.SET_ASIDE)
-    throw new BrokerError('CORRUPT_BATCH', `lease operation of unknown kind ${bytes[1]}`)
+    throw new BrokerError(
+      'CORRUPT_BATCH',
+      `a partition log entry has a lease operation of unknown kind ${bytes[1]}`,
+    )
   const reader = new FieldReader(bytes)
   const operations = [readOperation(reader)]
   while (bytes[0] === LEASES && !reader.isAtEnd) operations.push(readOperation(reader))
   if (!reader.isAtEnd)
     throw new BrokerError(
       'CORRUPT_BATCH',
-      `an entry of ${bytes.length} bytes has the wrong size for its lease operation`,
+      `a partition log entry of ${bytes.length} bytes has the wrong size for its lease operation`,
     )
   return operations
 }
@@ -222,7 +233,10 @@ function readOperation(reader: FieldReader): LeaseOperation {
     case Op.PARK:
       return { kind: 'park', consumerId, messages: reader.messages() }
     default:
-      throw new BrokerError('CORRUPT_BATCH', `lease operation of unknown kind ${op}`)
+      throw new BrokerError(
+        'CORRUPT_BATCH',
+        `a partition log entry has a lease operation of unknown kind ${op}`,
+      )
   }
 }
 

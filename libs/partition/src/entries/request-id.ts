@@ -17,7 +17,10 @@ export function writeRequestId(into: Uint8Array, at: number, hex: string): void 
 const CODES = Uint8Array.from('0123456789abcdef', (digit) => digit.charCodeAt(0))
 const codes = Array.from({ length: REQUEST_ID_BYTES * 2 }, () => 0)
 
-/** Builds the string in one step, because V8 stores a concatenated string as a rope, which is slow to compare. */
+/**
+ * Reads a 16-byte request id as 32 hex digits. It builds the string in one step, because V8 stores a concatenated
+ * string as a rope, which is slow to compare.
+ */
 export function readRequestId(from: Uint8Array, at: number): string {
   for (let i = 0; i < REQUEST_ID_BYTES; i++) {
     const byte = from[at + i]!

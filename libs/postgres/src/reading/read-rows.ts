@@ -11,7 +11,7 @@ export interface SqlRows {
 export interface ReadLimits {
   /** Maximum number of rows to return; at least 1. */
   readonly rowsMax: number
-  /** Maximum total length of all values. If absent, values are not truncated. */
+  /** Maximum total number of characters in all values of the query result. If absent, values are not truncated. */
   readonly charactersMax?: number
 }
 
@@ -49,7 +49,7 @@ export async function readRows(
   }
 }
 
-/** Declares a cursor through the extended protocol, which rejects multiple statements. */
+/** Declares an SQL cursor through PostgreSQL's extended query protocol, which rejects multiple statements. */
 async function declare(client: pg.Client, name: string, query: string): Promise<void> {
   const statement = { text: `DECLARE ${name} NO SCROLL CURSOR FOR ${query}`, queryMode: 'extended' }
   await client.query(statement)

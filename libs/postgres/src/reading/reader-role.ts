@@ -4,11 +4,11 @@ import { scramVerifier } from '../scram-verifier.js'
 
 /** PostgreSQL's limit on the length of an identifier. */
 const NAME_BYTES_MAX = 63
-/** Maximum number of concurrent sessions of the reader role. */
+/** Maximum number of concurrent sessions of the read-only PostgreSQL role that runs users' SQL queries. */
 const SESSIONS_MAX = 3
 const INSUFFICIENT_PRIVILEGE = '42501'
 
-/** Thrown when a PostgreSQL administrator has to create or alter the reader role. */
+/** Thrown when a PostgreSQL administrator has to create or alter the read-only role that runs users' SQL queries. */
 export class ReaderRoleError extends Error {
   override readonly name = 'ReaderRoleError'
   /** The SQL statement for the administrator to run. It does not contain the plain-text password. */
@@ -28,7 +28,8 @@ function readerRoleOf(database: string): string {
 }
 
 /**
- * Creates the reader role if it does not exist, sets its password, and grants it SELECT on the tables.
+ * Creates the read-only PostgreSQL role for users' SQL queries if it does not exist, sets its password, and grants it
+ * SELECT on the tables.
  * @param client connected as the role that owns the tables
  * @returns the name of the role
  * @throws ReaderRoleError when the owner lacks permission to create roles
@@ -60,8 +61,8 @@ export function roleStatement(role: string, password: string, verb: 'CREATE' | '
 }
 
 /**
- * Checks that the reader role has no privileges beyond reading.
- * @param client connected as the reader role; must return all values as text
+ * Checks that the PostgreSQL role that runs users' SQL queries has no privileges beyond reading.
+ * @param client connected as that role; must return all values as text
  * @throws Error when the role has extra attributes or memberships, or owns objects
  */
 export async function checkReaderRole(client: pg.Client): Promise<void> {

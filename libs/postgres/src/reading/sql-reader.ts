@@ -8,7 +8,7 @@ const INVALID_PASSWORD = '28P01'
 export interface SqlReaderOptions {
   /** The connection string of the role that owns the tables. */
   readonly url: string
-  /** The password for the reader role: random letters and digits. */
+  /** The password for the read-only PostgreSQL role that runs users' queries: random letters and digits. */
   readonly password: string
   /** Tables and views that users may read. */
   readonly tables: readonly string[]
@@ -19,14 +19,17 @@ export interface SqlReaderOptions {
 /** Runs users' SQL queries under a dedicated role, which owns nothing and can read only the listed tables. */
 export class SqlReader {
   readonly #options: SqlReaderOptions
-  /** The name of the reader role, once it has been prepared. */
+  /** The name of the read-only PostgreSQL role for users' queries, once it has been created and granted access. */
   #role: Promise<string> | undefined
 
   constructor(options: SqlReaderOptions) {
     this.#options = options
   }
 
-  /** @throws ReaderRoleError, or an error from PostgreSQL */
+  /**
+   * Runs a user's SQL query on a new connection under the read-only role, and returns its first rows.
+   * @throws ReaderRoleError, or an error from PostgreSQL
+   */
   async read(query: string, limits: ReadLimits): Promise<SqlRows> {
     const client = await this.#connect()
     try {

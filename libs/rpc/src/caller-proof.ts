@@ -11,9 +11,12 @@ import {
 
 const NOTHING = Buffer.alloc(0)
 
-/** The caller's side of the mutual proof of the cluster secret, for one connection attempt. */
+/**
+ * The client's side of the handshake in which both ends prove that they know the cluster secret, for one RPC connection
+ * attempt.
+ */
 export class CallerProof {
-  /** Empty if the caller has no secret. */
+  /** The client's random challenge for the server. Empty if the client has no cluster secret. */
   readonly nonce: string
   readonly #identity: RpcIdentity
   readonly #secrets: ClusterSecrets
@@ -25,9 +28,9 @@ export class CallerProof {
   }
 
   /**
-   * Verifies the callee's proof.
-   * @returns the caller's proof, to be sent before the first frame. It is empty if no proof is needed, and `undefined`
-   * if the callee does not know the secret.
+   * Verifies the server's proof that it knows the cluster secret.
+   * @returns the client's own proof, to be sent before the first frame. It is empty if no proof is needed, and
+   * `undefined` if the server does not know the secret.
    */
   respond(headers: IncomingHttpHeaders, callee: RpcPeer): Uint8Array | undefined {
     if (!this.#secrets.isSet) return NOTHING
@@ -42,7 +45,10 @@ export class CallerProof {
     return this.#secrets.find(helloStatement('callee', facts), proof)?.prove(helloStatement('caller', facts))
   }
 
-  /** Returns true if a rejection is proven to come from this cluster, or if this process requires no proof. */
+  /**
+   * Returns true if the server's rejection of the connection is signed with the cluster secret, or if this process also
+   * admits peers without a secret.
+   */
   believes(headers: IncomingHttpHeaders, body: string): boolean {
     if (this.#secrets.acceptsNone) return true
     const { proof } = helloProofOf(headers)

@@ -1,12 +1,15 @@
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
 
-/** A shorter secret could be brute-forced from an intercepted proof. */
+/** Minimum length of a cluster secret. A shorter one could be brute-forced from an intercepted handshake. */
 const SECRET_CHARACTERS_MIN = 16
 const SECRETS_MAX = 8
-/** A list item that also admits processes without a secret. */
+/** The keyword that, in a list of cluster secrets, also admits processes without a secret. */
 const NO_SECRET = 'none'
 
-/** A cluster secret. It creates and verifies proofs, and cannot be read back, so it never appears in logs or errors. */
+/**
+ * A cluster secret. It creates and verifies HMAC proofs, and cannot be read back, so it never appears in logs or
+ * errors.
+ */
 export class ClusterSecret {
   readonly #text: string
 
@@ -14,7 +17,9 @@ export class ClusterSecret {
     this.#text = text
   }
 
-  /** Returns a 32-byte proof of knowing the secret, which is valid only for this statement. */
+  /**
+   * Returns the 32-byte HMAC of `statement`, which proves knowledge of the secret and is valid only for that statement.
+   */
   prove(statement: string): Buffer {
     return createHmac('sha256', this.#text).update(statement).digest()
   }
@@ -32,11 +37,11 @@ export const PROOF_BYTES = 32
  * processes can connect if they have one secret in common.
  */
 export class ClusterSecrets {
-  /** No secret: every process is admitted. */
+  /** The setting without any cluster secret, with which every process is admitted. */
   static readonly NONE = new ClusterSecrets([], true)
 
   readonly #secrets: readonly ClusterSecret[]
-  /** True if processes without a proof are admitted too. */
+  /** True if processes without a cluster secret are admitted too. */
   readonly acceptsNone: boolean
 
   private constructor(secrets: readonly ClusterSecret[], acceptsNone: boolean) {
@@ -45,8 +50,9 @@ export class ClusterSecrets {
   }
 
   /**
+   * Parses a list of cluster secrets.
    * @param text secrets separated by commas or white space. The item `none` also admits processes without a secret.
-   * @throws Error, whose message never contains the text
+   * @throws Error if the list is invalid. The message never contains the secrets.
    */
   static parse(text: string): ClusterSecrets {
     const parts = text.split(/[\s,]+/).filter((part) => part !== '')
@@ -63,29 +69,35 @@ export class ClusterSecrets {
     )
   }
 
-  /** True if this process has at least one secret. */
+  /** True if this process has at least one cluster secret. */
   get isSet(): boolean {
     return this.#secrets.length > 0
   }
 
-  /** Returns one proof per secret as comma-separated hex, because the peer may know only one of the secrets. */
+  /**
+   * Returns one HMAC of `statement` per cluster secret, as comma-separated hex, because the peer may know only one of
+   * the secrets.
+   */
   prove(statement: string): string {
     return this.#secrets.map((secret) => secret.prove(statement).toString('hex')).join(',')
   }
 
-  /** Returns the first secret that matches one of the proofs, or `undefined` if the two sides have none in common. */
+  /**
+   * Returns the first cluster secret that matches one of the peer's HMACs of `statement`, or `undefined` if the two
+   * sides have no secret in common.
+   */
   find(statement: string, proofs: string): ClusterSecret | undefined {
     const shown = proofs.split(',', SECRETS_MAX).map((proof) => Buffer.from(proof.trim(), 'hex'))
     return this.#secrets.find((secret) => shown.some((proof) => secret.accepts(statement, proof)))
   }
 
-  /** Returns true if the proof matches one of the secrets. */
+  /** Returns true if `proof` is the HMAC of `statement` under one of the cluster secrets. */
   accepts(statement: string, proof: Uint8Array): boolean {
     return this.#secrets.some((secret) => secret.accepts(statement, proof))
   }
 }
 
-/** Returns a random nonce, which prevents a proof from being replayed. */
+/** Returns a random nonce, which prevents a handshake's authentication proof from being replayed. */
 export function freshNonce(): string {
   return randomBytes(16).toString('hex')
 }

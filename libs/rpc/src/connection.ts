@@ -7,7 +7,7 @@ import { RpcError } from './rpc-error.js'
 const END_GRACE_MS = 1000
 
 /**
- * An established connection. It parses incoming frames, batches the outgoing frames of one event loop turn into one
+ * An established RPC connection. It parses incoming frames, batches the outgoing frames of one event loop turn into one
  * write, and closes when the peer is silent for too long.
  */
 export class Connection {

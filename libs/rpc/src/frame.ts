@@ -21,7 +21,7 @@ export interface Frame {
   readonly method: number
   /** Matches a response to its request. It is 0 in other frames. */
   readonly id: number
-  /** In a received frame, a view of memory that is never reused. */
+  /** The frame's payload. In a received frame, it is a view of memory that is never reused, so it may be kept. */
   readonly payload: Uint8Array
 }
 
@@ -62,7 +62,10 @@ function isCopied(payload: Uint8Array): boolean {
   return payload.length < COPIED_BELOW_BYTES
 }
 
-/** Writes a frame at `at`, omitting a large payload, and returns the next position. */
+/**
+ * Writes a frame into the buffer at offset `at`, and returns the next offset. For a large payload, which is sent
+ * without copying, it writes only the header.
+ */
 function writeFrame(into: Buffer, at: number, frame: Frame, version: number): number {
   into.writeUInt32LE(HEADER_BYTES + frame.payload.length, at)
   into[at + 4] = frame.kind
@@ -88,18 +91,24 @@ export class FrameParser {
   readonly #frameBytesMax: number
   readonly #version: number
   readonly #onFrame: (frame: Frame) => void
-  /** Buffer for the incomplete frame. It is grown once, to the frame's size. */
+  /** Buffer for a frame that has only partly arrived. It is grown once, to the frame's size. */
   #partial: Uint8Array = EMPTY
   #filled = 0
 
-  /** @param version the negotiated protocol version */
+  /**
+   * Creates a parser for the frames of one RPC connection.
+   * @param version the negotiated protocol version
+   */
   constructor(frameBytesMax: number, version: number, onFrame: (frame: Frame) => void) {
     this.#frameBytesMax = frameBytesMax
     this.#version = version
     this.#onFrame = onFrame
   }
 
-  /** @throws RpcError PROTOCOL, after which the stream is unusable */
+  /**
+   * Parses received bytes, and passes each complete frame to the callback.
+   * @throws RpcError PROTOCOL, after which the stream is unusable
+   */
   push(chunk: Uint8Array): void {
     let at = 0
     while (at < chunk.length) at = this.#filled > 0 ? this.#continue(chunk, at) : this.#begin(chunk, at)
@@ -127,7 +136,7 @@ export class FrameParser {
     this.#filled = rest
   }
 
-  /** Continues the buffered frame, and returns the new position in the chunk. */
+  /** Appends bytes of the chunk to the partly received frame, and returns the new position in the chunk. */
   #continue(chunk: Uint8Array, at: number): number {
     const taken = Math.min(this.#partial.length - this.#filled, chunk.length - at)
     this.#partial.set(chunk.subarray(at, at + taken), this.#filled)

@@ -6,26 +6,29 @@ import type { ClusterSecrets } from './cluster-secrets.js'
 /** The identity that this process presents on a connection. */
 export interface RpcIdentity {
   /**
-   * Empty for an administrator, for a broker that has not joined a cluster, and between load balancers and managers.
+   * The id of this process's cluster. It is empty for an administrator, for a broker that has not joined a cluster, and
+   * on connections between load balancers and managers.
    */
   readonly clusterId: string
   readonly nodeId: string
   readonly role: 'broker' | 'manager' | 'load-balancer' | 'admin'
-  /** If absent, this side sends no proof and admits every peer. */
+  /**
+   * The cluster secrets and TLS settings. If absent, this process does not authenticate itself, and admits every peer.
+   */
   readonly credentials?: RpcCredentials | undefined
 }
 
 /** The credentials with which the processes of a cluster authenticate each other. */
 export interface RpcCredentials {
   readonly secrets: ClusterSecrets
-  /** If absent, connections are not encrypted. */
+  /** The TLS settings. If absent, connections are not encrypted. */
   readonly tls?: RpcTls | undefined
 }
 
 export interface RpcTls {
   /** True if connections between processes use mutual TLS. */
   readonly isMutual: boolean
-  /** True if callers without TLS are admitted too, while a cluster migrates to TLS. */
+  /** True if clients without TLS are admitted too, while a cluster migrates to TLS. */
   readonly takesPlain: boolean
   /** The current certificate and the trusted certificate authorities. */
   readonly context: SecureContext
@@ -43,7 +46,7 @@ export interface RpcPeer {
 
 export const UPGRADE_PATH = '/rpc'
 
-/** The error code for rejecting a caller that presents no secret. */
+/** The error code for rejecting an RPC client that presents no cluster secret, or no required TLS certificate. */
 export const SECRET_REQUIRED = 'CLUSTER_SECRET_REQUIRED'
 
 const CLUSTER = 'x-sluice-cluster'
@@ -53,10 +56,13 @@ const BUILD = 'x-sluice-version'
 const NONCE = 'x-sluice-nonce'
 const PROOF = 'x-sluice-proof'
 
-/** The authentication fields of a hello. They are empty if the sender has no secret. */
+/** The authentication headers of the RPC handshake (hello). They are empty if the sender has no cluster secret. */
 export interface HelloProof {
   readonly nonce: string
-  /** Set by the callee only. The caller sends its proof on the connection, once it has the callee's nonce. */
+  /**
+   * The server's proof that it knows the cluster secret. It is empty in the client's request: the client sends its
+   * proof on the connection, once it has the server's nonce.
+   */
   readonly proof: string
 }
 
@@ -99,7 +105,8 @@ export interface HelloFacts {
 }
 
 /**
- * Returns the statement that one side proves. It names the speaker, so a proof cannot be reflected back to its sender.
+ * Returns the string that one side of an RPC handshake signs with the cluster secret. It names the signing side, so a
+ * signature cannot be reflected back to its sender.
  */
 export function helloStatement(speaker: 'caller' | 'callee', facts: HelloFacts): string {
   const { caller, callee, callerNonce, calleeNonce } = facts
@@ -108,14 +115,17 @@ export function helloStatement(speaker: 'caller' | 'callee', facts: HelloFacts):
 }
 
 /**
- * Returns the statement that a callee proves when it rejects a connection. A caller acts only on rejections from its
- * own cluster.
+ * Returns the string that a server signs with the cluster secret when it rejects an RPC connection. The signature lets
+ * a client act only on rejections from its own cluster.
  */
 export function rejectionStatement(callerNonce: string, body: string): string {
   return JSON.stringify(['sluice-refusal', callerNonce, body])
 }
 
-/** Returns the headers that authenticate a rejection. */
+/**
+ * Returns the HTTP headers that prove that a rejection of an RPC connection comes from a process with the cluster
+ * secret.
+ */
 export function rejectionProof(
   secrets: ClusterSecrets,
   callerNonce: string,

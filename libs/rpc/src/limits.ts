@@ -1,4 +1,4 @@
-/** The limits of one connection. */
+/** The limits and timeouts of one RPC connection. */
 export interface RpcLimits {
   /** Maximum frame size. Receiving a larger frame closes the connection. */
   readonly frameBytesMax: number

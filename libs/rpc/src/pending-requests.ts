@@ -11,7 +11,7 @@ interface Pending {
 
 /** Minimum interval between timeout checks, in milliseconds. A timeout may fire this much late. */
 const SWEEP_MS = 25
-/** Node fires a timer immediately if its delay is longer than this. */
+/** The longest timer delay that Node supports. A timer with a longer delay fires immediately. */
 const TIMER_MS_MAX = 2 ** 31 - 1
 
 /**
@@ -23,7 +23,9 @@ export class PendingRequests {
   readonly #byId = new TurnoverMap<number, Pending>()
   #nextId = 1
   #sweeper: NodeJS.Timeout | undefined
-  /** When the timer fires, on the same clock as the deadlines. Infinity if it is not set. */
+  /**
+   * The `performance.now()` time at which the next check for timed-out requests runs. Infinity if none is scheduled.
+   */
   #sweepAt = Number.POSITIVE_INFINITY
 
   get size(): number {
@@ -65,7 +67,10 @@ export class PendingRequests {
     this.#byId.delete(id)?.reject(error)
   }
 
-  /** Rejects all requests. The outcome is `unknown` for sent requests, and `no` for the others. */
+  /**
+   * Rejects all pending requests. `errorOf` receives `unknown` for a request that was sent, which the peer may have
+   * processed, and `no` for one that was not sent.
+   */
   rejectAll(errorOf: (outcome: 'no' | 'unknown') => Error): void {
     const pending = [...this.#byId.values()]
     this.#byId.clear()
@@ -89,7 +94,10 @@ export class PendingRequests {
     if (earliest < Number.POSITIVE_INFINITY) this.#setSweeper(earliest)
   }
 
-  /** Sets the timer. It does not keep the process alive, because the socket of a pending request already does. */
+  /**
+   * Schedules the next check for timed-out requests. The timer does not keep the process alive, because the socket of a
+   * pending request already does.
+   */
   #setSweeper(deadline: number): void {
     clearTimeout(this.#sweeper)
     const now = performance.now()

@@ -1,22 +1,23 @@
 import { BUILD_VERSION } from '@sluice/foundation'
 
 /**
- * The protocol versions that this build supports, newest first. The caller offers all its versions in the hello, and
- * the callee picks the newest one that it also supports. That version applies to every frame of the connection.
+ * The RPC protocol versions that this build supports, newest first. The client offers all its versions in the
+ * handshake, and the server picks the newest one that it also supports. That version applies to every frame of the
+ * connection.
  */
 export const PROTOCOL_VERSIONS: readonly number[] = [2, 1]
 
 const NAME = 'sluice-rpc'
 const OFFERED_MAX = 16
 
-/** The value of a caller's `Upgrade` header. */
+/** The value of an RPC client's HTTP `Upgrade` header, which lists the protocol versions that it supports. */
 export const OFFER = PROTOCOL_VERSIONS.map(protocolName).join(', ')
 
 export function protocolName(version: number): string {
   return `${NAME}/${version}`
 }
 
-/** Returns the newest version in an `Upgrade` header that this build also supports. */
+/** Returns the newest RPC protocol version in an HTTP `Upgrade` header that this build also supports. */
 export function commonVersion(header: string | undefined): number | undefined {
   const offered = (header ?? '').split(',', OFFERED_MAX).map((name) => name.trim())
   return PROTOCOL_VERSIONS.find((version) => offered.includes(protocolName(version)))

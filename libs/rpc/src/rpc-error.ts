@@ -12,7 +12,7 @@ export type RpcErrorCode =
   | 'TIMEOUT'
   /** The connection has too many requests in flight, or too many bytes waiting to be sent. */
   | 'OVERLOADED'
-  /** The peer responded with an error: see `remote`. */
+  /** The peer responded with an error, which is in the error's `remote` property. */
   | 'REMOTE'
   /** This side closed the connection. */
   | 'CLOSED'

@@ -28,11 +28,17 @@ export interface RpcLinkOptions {
   readonly onUp?: (peer: RpcPeer) => void
   /** Called when an established connection breaks. */
   readonly onDown?: (error: Error) => void
-  /** Called when the two sides have no protocol version in common. Not repeated while the condition persists. */
+  /**
+   * Called when the two sides have no protocol version in common. It is not called again while reconnects keep failing
+   * for that reason.
+   */
   readonly onUnsupported?: (error: RpcError) => void
-  /** Called when the two sides fail to authenticate each other. Not repeated while the condition persists. */
+  /**
+   * Called when the two sides fail to authenticate each other. It is not called again while reconnects keep failing for
+   * that reason.
+   */
   readonly onUntrusted?: (error: RpcError) => void
-  /** Called with the reason when the peer rejects this node. The link keeps retrying. */
+  /** Called with the reason when the peer rejects this node's connection. The client keeps trying to reconnect. */
   readonly onRefused?: (rejection: { readonly code: string; readonly message: string }) => void
   readonly limits?: Partial<RpcLimits>
 }
@@ -47,7 +53,7 @@ interface Rejection {
 const RECONNECT_BACKOFF = { firstMs: 50, maxMs: 1000 }
 const REJECTION_BYTES_MAX = 4096
 
-/** A connection to one address. It reconnects automatically until it is closed. */
+/** An RPC client's connection to one address. It reconnects automatically until it is closed. */
 export class RpcLink {
   readonly #options: RpcLinkOptions
   readonly #limits: RpcLimits
@@ -60,7 +66,7 @@ export class RpcLink {
   #reconnect: NodeJS.Timeout | undefined
   /** The connection attempt in progress. */
   #attempt: http.ClientRequest | undefined
-  /** The error code with which the last handshake failed. It has already been reported. */
+  /** The error code with which the last handshake failed, kept so that the same failure is not reported again. */
   #obstacle: RpcErrorCode | undefined
   #closed = false
 

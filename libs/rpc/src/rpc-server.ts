@@ -40,7 +40,10 @@ export interface RpcHandlers {
 }
 
 export interface RpcServerOptions {
-  /** Returns this process's identity. It is called for every hello, because it changes when a node joins a cluster. */
+  /**
+   * Returns this process's identity. It is called for every incoming handshake, because the identity changes when a
+   * node joins a cluster.
+   */
   readonly identity: () => RpcIdentity
   readonly handlers: RpcHandlers
   /** Converts an error into the plain JSON that is sent to the peer. */
@@ -57,14 +60,14 @@ export interface RpcServerOptions {
   readonly onUntrusted?: (peer: RpcPeer) => void
 }
 
-/** The HTTP response that rejects a hello. */
+/** The HTTP error response with which the server rejects a client's request to open an RPC connection. */
 interface Rejection {
   readonly status: number
   readonly code: string
   readonly message: string
 }
 
-/** Time that a rejected caller has to read the reason and close, before its socket is destroyed. */
+/** Time that a rejected client has to read the reason and close the connection, before its socket is destroyed. */
 const REJECTION_GRACE_MS = 1000
 
 /** Accepts RPC connections, which start as an HTTP Upgrade on a server that also serves plain HTTP. */
@@ -143,7 +146,10 @@ export class RpcServer {
     )
   }
 
-  /** Waits for the caller's proof, which precedes its first frame. No frame is parsed until the proof is verified. */
+  /**
+   * Waits for the client's proof that it knows the cluster secret, which precedes its first frame. No frame is parsed
+   * until the proof is verified.
+   */
   #awaitProof(
     socket: Socket,
     secrets: ClusterSecrets,
@@ -169,7 +175,10 @@ export class RpcServer {
     socket.on('readable', read)
   }
 
-  /** Returns the protocol version for the connection, or the reason to reject it. */
+  /**
+   * Checks a client's request to open an RPC connection. Returns the protocol version to use, or the reason to reject
+   * the request.
+   */
   #judge(
     request: IncomingMessage,
     peer: RpcPeer,

@@ -14,7 +14,10 @@ interface DamagedSnapshot {
 }
 
 interface GroupFiles {
-  /** Complete snapshots in log order, including those of other incarnations of the group. */
+  /**
+   * A Raft group's complete snapshots in log order, including those of other groups that had the same id (but another
+   * UUID).
+   */
   whole: StoredSnapshot[]
   damaged: DamagedSnapshot[]
 }
@@ -24,10 +27,10 @@ export function comparePositions(a: Position, b: Position): number {
   return a.index - b.index || a.term - b.term
 }
 
-/** An index of the finished snapshot files in a directory. */
+/** An in-memory index of the finished snapshot files in a directory. */
 export class Catalogue {
   readonly #groups = new Map<RaftGroupId, GroupFiles>()
-  /** The snapshot that owns each path, including discarded snapshots that still have readers. */
+  /** The snapshot that owns each file path, including snapshots that will be deleted once their readers finish. */
   readonly #owners = new Map<string, StoredSnapshot>()
 
   /** Adds a snapshot, replacing any other with the same file name. */
@@ -55,9 +58,9 @@ export class Catalogue {
   }
 
   /**
-   * Returns the latest snapshot of a group's incarnation.
-   * @throws SnapshotCorruptError if the latest one is corrupt. Falling back to an older one could lose truncated
-   * entries.
+   * Returns the latest snapshot of the Raft group with this id and UUID.
+   * @throws SnapshotCorruptError if the latest one is corrupt. Falling back to an older one could lose log entries that
+   * have been truncated since.
    */
   latest(group: RaftGroupId, uuid: Uint8Array): StoredSnapshot | undefined {
     const files = this.#groups.get(group)
@@ -75,8 +78,8 @@ export class Catalogue {
   }
 
   /**
-   * Removes the obsolete snapshots from the catalogue, and returns them: all but the latest `keepCount` of this
-   * incarnation, all of other incarnations, and corrupt files older than the latest valid one. Removes nothing if there
+   * Removes a Raft group's obsolete snapshots from the catalogue, and returns them: all but the latest `keepCount` with
+   * this group UUID, all with another UUID, and corrupt files older than the latest valid one. Removes nothing if there
    * is no valid snapshot.
    */
   takeSuperfluous(
@@ -104,7 +107,7 @@ export class Catalogue {
     return superfluous
   }
 
-  /** Removes all files of a group from the catalogue, and returns them. */
+  /** Removes all snapshot files of a Raft group from the catalogue, and returns them. */
   takeGroup(group: RaftGroupId): GroupFiles {
     const files = this.#groups.get(group) ?? { whole: [], damaged: [] }
     this.#groups.delete(group)

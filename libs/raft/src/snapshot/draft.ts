@@ -17,23 +17,26 @@ import {
 } from './format.js'
 import type { SnapshotFileInfo } from './snapshot-file.js'
 
-/** Bytes written between fsyncs, so that a single huge fsync does not delay the write-ahead log. */
+/** Snapshot bytes written between fsyncs, so that a single huge fsync does not delay the write-ahead log. */
 const SYNC_BYTES = 8 * 1024 * 1024
 
-/** The valid prefix of an unfinished file. */
+/** The size and checksum of the valid data at the start of a partially written snapshot file. */
 interface Salvage {
   readonly sizeBytes: number
   readonly contentCrc: number
 }
 
-/** A snapshot file that is being written. Calls must not overlap. After an error, the draft must be discarded. */
+/**
+ * A snapshot file that is being written. Its methods must not be called concurrently. After an error, the file must be
+ * discarded.
+ */
 export class Draft {
   readonly path: string
   readonly #file: SnapshotFile
   readonly #header: SnapshotHeader
   readonly #layout: SnapshotLayout
   readonly #sizeBytesMax: number
-  /** Buffer for one chunk and its header. It is written when it is full. */
+  /** Buffer for one chunk of the snapshot file and its header. It is written to disk when it is full. */
   readonly #chunk: Uint8Array
   #chunkNumber: number
   #gathered = 0
@@ -77,7 +80,10 @@ export class Draft {
     return draft
   }
 
-  /** Resumes a file that already has a header, at the first chunk that is corrupt or incomplete. */
+  /**
+   * Resumes writing a partial snapshot file that already has a header, at the first chunk that is corrupt or
+   * incomplete.
+   */
   static async goOn(
     file: SnapshotFile,
     path: string,
@@ -100,13 +106,13 @@ export class Draft {
     return new Draft(file, { path, header, layout, sizeBytesMax: sizeBytes, salvage })
   }
 
-  /** Bytes of data appended so far. */
+  /** Bytes of snapshot data appended so far. */
   get sizeBytes(): number {
     return this.#chunkNumber * this.#layout.chunkBytes + this.#gathered
   }
 
   /**
-   * Appends data of any length. The caller may reuse the buffer once the promise resolves.
+   * Appends snapshot data of any length. The caller may reuse the buffer once the promise resolves.
    * @throws SnapshotTooLargeError, SnapshotWriteError
    */
   async append(bytes: Uint8Array): Promise<void> {

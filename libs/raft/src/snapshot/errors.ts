@@ -3,11 +3,11 @@ import { messageOf, toError } from '@sluice/foundation'
 /** Base class of the errors in writing, reading or receiving a snapshot. */
 export abstract class SnapshotError extends Error {}
 
-/** A snapshot file is corrupt. The group must never be treated as empty because of this. */
+/** A snapshot file is corrupt. Its Raft group must never be treated as empty because of this. */
 export class SnapshotCorruptError extends SnapshotError {
   override readonly name = 'SnapshotCorruptError'
   readonly file: string
-  /** Byte offset in the file. */
+  /** Byte offset of the corruption in the file. */
   readonly offset: number
   readonly reason: string
 
@@ -34,7 +34,7 @@ export class SnapshotDiskFullError extends SnapshotWriteError {
   override readonly name = 'SnapshotDiskFullError'
 }
 
-/** The snapshot or its configuration exceeds the size limit. */
+/** The snapshot, or the Raft membership configuration in it, exceeds the size limit. */
 export class SnapshotTooLargeError extends SnapshotError {
   override readonly name = 'SnapshotTooLargeError'
 
@@ -48,12 +48,12 @@ export class SnapshotBusyError extends SnapshotError {
   override readonly name = 'SnapshotBusyError'
 }
 
-/** The operation was cancelled by its caller, or because its group was removed. */
+/** The snapshot operation was cancelled by its caller, or because its Raft group was removed. */
 export class SnapshotAbandonedError extends SnapshotError {
   override readonly name = 'SnapshotAbandonedError'
 }
 
-/** The store, the source or the incoming snapshot is closed. */
+/** A snapshot store, a snapshot reader or a snapshot that is being received was used after it was closed. */
 export class SnapshotClosedError extends SnapshotError {
   override readonly name = 'SnapshotClosedError'
 }

@@ -1,9 +1,9 @@
 import type { WalFile, WalFiles } from '../wal/files.js'
 
-/** An open file of the store. */
+/** An open file of the snapshot store. */
 export type SnapshotFile = WalFile
 
-/** The file system operations that the store uses. Tests inject faults here. */
+/** The file system operations that the snapshot store uses. Tests inject faults here. */
 export type SnapshotFiles = Omit<WalFiles, 'lock'>
 
 /** Reads at `position` until `bytes` is full or the file ends. Resolves with the number of bytes read. */

@@ -19,26 +19,28 @@ export type SnapshotFrameKind = (typeof SnapshotFrameKind)[keyof typeof Snapshot
 
 /** The reasons why a receiver rejects a snapshot. */
 export const SnapshotRejection = {
-  /** The receiver has a different incarnation of the group. */
+  /** The receiver's Raft group has the same id but a different UUID, so it is a different group. */
   FOREIGN_GROUP: 1,
   UNKNOWN_GROUP: 2,
-  /** A leader of a later term is already sending a snapshot. */
+  /** The Raft leader of a later term is already sending the receiver a snapshot. */
   STALE_TERM: 3,
   /** The receiver is at its limit of concurrent transfers. The sender can retry. */
   BUSY: 4,
-  /** Another transfer replaced this one. */
+  /** Another snapshot transfer for the same Raft group replaced this one. */
   SUPERSEDED: 5,
   TOO_LARGE: 6,
   /** The receiver restarted or dropped the transfer. The sender must offer the snapshot again. */
   UNKNOWN_TRANSFER: 7,
   /** The receiver cannot write the snapshot. */
   STORAGE: 8,
-  /** The received data does not match the offer. */
+  /** The received data does not match the size or checksum that the sender announced. */
   DAMAGED: 9,
 } as const
 export type SnapshotRejection = (typeof SnapshotRejection)[keyof typeof SnapshotRejection]
 
-/** Identifies a transfer of one sender. `epoch` is random for each process start, and `sequence` counts from 1. */
+/**
+ * Identifies a snapshot transfer of one sender. `epoch` is random for each process start, and `sequence` counts from 1.
+ */
 export interface TransferId {
   readonly epoch: number
   readonly sequence: number
@@ -51,9 +53,9 @@ interface FrameHead {
 
 export interface OfferFrame extends FrameHead {
   readonly kind: typeof SnapshotFrameKind.OFFER
-  /** The 16-byte UUID of the group's incarnation. */
+  /** The Raft group's 16-byte UUID, which distinguishes it from any other group that had the same id. */
   readonly uuid: Uint8Array
-  /** The term in which the sender is the leader. */
+  /** The Raft term in which the snapshot's sender is the leader. */
   readonly term: Term
   readonly meta: SnapshotMeta
   readonly content: SnapshotContent
@@ -62,11 +64,11 @@ export interface OfferFrame extends FrameHead {
 export interface ChunkFrame extends FrameHead {
   readonly kind: typeof SnapshotFrameKind.CHUNK
   readonly offset: number
-  /** 1 to `CHUNK_FRAME_BYTES_MAX` bytes. */
+  /** A piece of the snapshot's data, 1 to `CHUNK_FRAME_BYTES_MAX` bytes long. */
   readonly data: Uint8Array
 }
 
-/** Accepts an offer, and tells the sender the offset to start or resume at. */
+/** Accepts an offered snapshot, and tells the sender the byte offset to start or resume at. */
 interface AcceptFrame extends FrameHead {
   readonly kind: typeof SnapshotFrameKind.ACCEPT
   readonly offset: number
@@ -74,9 +76,9 @@ interface AcceptFrame extends FrameHead {
 
 interface AckFrame extends FrameHead {
   readonly kind: typeof SnapshotFrameKind.ACK
-  /** All data before this offset is written. */
+  /** The receiver has written all snapshot data before this byte offset. */
   readonly offset: number
-  /** True if the last chunk left a gap. The sender must resend from `offset`. */
+  /** True if the receiver found data missing before the last chunk. The sender must resend from `offset`. */
   readonly isGap: boolean
 }
 
@@ -107,7 +109,7 @@ export type SnapshotFrame = SenderFrame | ReceiverFrame
  *               configurationBytes u32 | configuration         flags 1: the content crc is known
  *   CHUNK       offset f64 | data
  *   ACCEPT, ACK offset f64                                      flags 1, ACK: gap
- *   `REFUSE`                                                    flags: the reason
+ *   REJECT                                                      flags: the reason
  *   CANCEL, DONE
  *
  * The first byte distinguishes it from Raft message frames, which use the same connection (host/codec.ts).
@@ -117,7 +119,7 @@ const HEAD_BYTES = 20
 const OFFER_BYTES = HEAD_BYTES + 32 + 4 * 8 + 8
 const OFFSET_FRAME_BYTES = HEAD_BYTES + 8
 
-/** Maximum data in one CHUNK, so that an urgent frame never waits long for one. */
+/** Maximum snapshot data in one CHUNK frame, so that an urgent frame on the same connection never waits long. */
 export const CHUNK_FRAME_BYTES_MAX = 128 * 1024
 
 const KINDS: ReadonlySet<number> = new Set(Object.values(SnapshotFrameKind))

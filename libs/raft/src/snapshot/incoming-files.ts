@@ -16,7 +16,10 @@ import { Turns } from './turns.js'
 
 type FileAction = Exclude<ReceiverAction, { readonly kind: 'send' }>
 
-/** Receives the results of file actions. They are always called asynchronously. */
+/**
+ * Callbacks for the results of opening, writing and finishing the file of a snapshot that is being received. They are
+ * always called asynchronously.
+ */
 interface IncomingFilesHandlers {
   opened(key: ReceptionKey, offset: number): void
   written(key: ReceptionKey, offset: number): void
@@ -26,7 +29,7 @@ interface IncomingFilesHandlers {
   broken(error: Error): void
 }
 
-/** Executes a receiver's file actions on the store, one at a time for each group. */
+/** Executes the file operations for snapshots that are being received, one at a time for each Raft group. */
 export class IncomingFiles {
   readonly #store: SnapshotStore
   readonly #handlers: IncomingFilesHandlers
@@ -49,7 +52,7 @@ export class IncomingFiles {
     })
   }
 
-  /** Resolves when all submitted actions have finished. */
+  /** Resolves when all submitted file operations have finished. */
   idle(): Promise<void> {
     return this.#turns.idle()
   }

@@ -3,22 +3,27 @@ import type { Draft } from './draft.js'
 import type { ContentSource } from './snapshot-content.js'
 import type { SnapshotFileInfo } from './snapshot-file.js'
 
-/** A snapshot that is being received from another node. Calls must not overlap. */
+/** A snapshot that is being received from another node. Its methods must not be called concurrently. */
 export interface IncomingSnapshot {
   /** Bytes received so far, which is the offset of the next write. */
   readonly receivedBytes: number
   /**
+   * Appends received snapshot data.
    * @throws RangeError if `offset` is not `receivedBytes`. Nothing is changed.
    * @throws SnapshotTooLargeError, SnapshotWriteError. The received data is deleted.
-   * @throws SnapshotAbandonedError if the group was removed in the meantime
+   * @throws SnapshotAbandonedError if the Raft group was removed in the meantime
    */
   write(offset: number, bytes: Uint8Array): Promise<void>
   /**
    * Durably adds the completely received snapshot to the store.
-   * @throws SnapshotCorruptError if it does not match the offer, SnapshotWriteError. The received data is deleted.
+   * @throws SnapshotCorruptError if it does not match the checksum that the sender announced, SnapshotWriteError. The
+   * received data is deleted.
    */
   finish(): Promise<ContentSource>
-  /** Suspends the transfer. A later `receive` of the same content resumes it, even after a restart. */
+  /**
+   * Suspends the snapshot transfer, and keeps the received data. A later `receive` of the same snapshot resumes it,
+   * even after a restart.
+   */
   suspend(): Promise<void>
   /** Cancels the transfer, and deletes the received data. */
   abort(): Promise<void>
@@ -40,8 +45,8 @@ export class ReceivingSnapshot implements IncomingSnapshot {
     readonly sizeBytes: number
     readonly crc: number | undefined
     /**
-     * Gives the complete, closed file its final name, unless the Raft group was removed. It is serialized with the group's other
-     * snapshot operations.
+     * Gives the complete, closed snapshot file its final name, unless its Raft group was removed. It never runs
+     * concurrently with the group's other snapshot operations.
      */
     readonly commit: (info: SnapshotFileInfo, checkWanted: () => void) => Promise<ContentSource>
     /** Deletes the received data. */
@@ -99,7 +104,7 @@ export class ReceivingSnapshot implements IncomingSnapshot {
     }
   }
 
-  /** Cancels the transfer because the group is being removed. In-flight and later calls fail. */
+  /** Cancels the snapshot transfer because its Raft group is being removed. In-flight and later method calls fail. */
   async abandon(): Promise<void> {
     this.#isAbandoned = true
     await this.abort()
@@ -133,7 +138,10 @@ export class ReceivingSnapshot implements IncomingSnapshot {
   }
 }
 
-/** An incoming snapshot that needs no data, because the store already has it or a newer one. */
+/**
+ * An incoming snapshot for which no data has to be transferred, because the store already has that snapshot or a newer
+ * one.
+ */
 export class PresentSnapshot implements IncomingSnapshot {
   readonly receivedBytes: number
   readonly #open: () => ContentSource

@@ -9,7 +9,7 @@ export interface Outgoing {
   readonly source: SnapshotSource
 }
 
-/** The outgoing transfers, at most one per group and peer. */
+/** The outgoing snapshot transfers, at most one per Raft group and peer. */
 export class OutgoingTransfers {
   readonly #byGroup = new Map<RaftGroupId, Map<NodeId, Outgoing>>()
   #count = 0
@@ -27,7 +27,10 @@ export class OutgoingTransfers {
     return [...(this.#byGroup.get(group)?.values() ?? [])]
   }
 
-  /** Returns all transfers. The order rotates with each call, so that they share the send budget fairly. */
+  /**
+   * Returns all outgoing snapshot transfers. The order rotates with each call, so that they share the bandwidth limit
+   * fairly.
+   */
   all(): readonly Outgoing[] {
     const all = [...this.#byGroup.values()].flatMap((peers) => [...peers.values()])
     const start = all.length === 0 ? 0 : this.#turn++ % all.length

@@ -2,18 +2,23 @@ import type { NodeId } from '../core/types.js'
 import { type OfferFrame, sameTransfer, type SenderFrame } from './frame.js'
 import { sameBytes } from './snapshot-content.js'
 
-/** Identifies one incoming transfer within a receiver. */
+/** Identifies one incoming snapshot transfer on the receiving node. */
 export type ReceptionKey = number
 
 /**
+ * The state of one incoming snapshot transfer, which goes through these phases:
+ *
  *     opening --> receiving --> finishing --> delivered --> (released)
  *
- * Before `finishing`, another offer may replace the transfer.
+ * Before `finishing`, a newly offered snapshot may replace the transfer.
  */
 export interface Reception {
   readonly key: ReceptionKey
   from: NodeId
-  /** The offer of the active transfer. Another sender of the same content may have taken over. */
+  /**
+   * The sender's announcement of the snapshot that is being received. It is replaced when another sender of the same
+   * data takes over.
+   */
   offer: OfferFrame
   phase: 'opening' | 'receiving' | 'finishing' | 'delivered'
   // writtenTo <= receivedTo <= size. The data between the first two is waiting to be written.
@@ -22,12 +27,12 @@ export interface Reception {
   silentTicks: number
 }
 
-/** Returns true if the frame belongs to the active transfer. */
+/** Returns true if the frame belongs to this incoming snapshot transfer: it has the same sender and transfer id. */
 export function isOf(reception: Reception, from: NodeId, { transfer }: SenderFrame): boolean {
   return reception.from === from && sameTransfer(reception.offer.transfer, transfer)
 }
 
-/** Returns true if two offers are for identical data, so that one transfer can resume the other. */
+/** Returns true if two offered snapshots have identical data, so that one transfer can resume the other. */
 export function isSameSnapshot(a: OfferFrame, b: OfferFrame): boolean {
   return (
     sameBytes(a.uuid, b.uuid) &&

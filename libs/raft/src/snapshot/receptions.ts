@@ -11,21 +11,21 @@ import type { SnapshotDirectory } from './snapshot-directory.js'
 import type { SnapshotStoreEvent } from './snapshot-event.js'
 import { readHeader } from './snapshot-file.js'
 
-/** Manages the files of incoming snapshots, at most one per group at a time. */
+/** Manages the files of snapshots that are being received, at most one per Raft group at a time. */
 export class Receptions {
   readonly #directory: SnapshotDirectory
   readonly #receptionsMax: number
   readonly #onEvent: (event: SnapshotStoreEvent) => void
-  /** The active transfer of each group. The value is `undefined` while its file is being opened. */
+  /** The snapshot that each Raft group is receiving. The value is `undefined` while its file is being opened. */
   readonly #active = new Map<RaftGroupId, ReceivingSnapshot | undefined>()
-  /** Partially received files, by group and file name. */
+  /** Partially received snapshot files, by Raft group and file name. */
   readonly #partials = new Map<RaftGroupId, Map<string, SnapshotFileName>>()
 
   constructor(parts: {
     readonly directory: SnapshotDirectory
     readonly receptionsMax: number
     readonly onEvent: (event: SnapshotStoreEvent) => void
-    /** Partial files left by an earlier process. */
+    /** Partially received snapshot files that were left before this process started. */
     readonly partials: readonly SnapshotFileName[]
   }) {
     this.#directory = parts.directory
@@ -34,7 +34,10 @@ export class Receptions {
     for (const name of parts.partials) this.#remember(name)
   }
 
-  /** Starts or resumes receiving a snapshot. Must run in a turn of the group. */
+  /**
+   * Starts or resumes receiving a snapshot. The caller must serialise this with the Raft group's other snapshot
+   * operations.
+   */
   async receive(header: SnapshotHeader, content: SnapshotContent): Promise<IncomingSnapshot> {
     const { group } = header
     const present = this.#present(header, content.sizeBytes)
@@ -54,14 +57,20 @@ export class Receptions {
     }
   }
 
-  /** Deletes a group's partial files up to `index`, unless a transfer is active. Must run in a turn of the group. */
+  /**
+   * Deletes a Raft group's partially received snapshots up to log index `index`, unless one is being received. The
+   * caller must serialise this with the group's other snapshot operations.
+   */
   async prune(group: RaftGroupId, index: number): Promise<void> {
     if (this.#active.has(group)) return
     for (const name of [...(this.#partials.get(group)?.values() ?? [])])
       if (name.index <= index) await this.#remove(name)
   }
 
-  /** Cancels a group's transfer, and deletes its partial files. Must run in a turn of the group. */
+  /**
+   * Cancels a Raft group's incoming snapshot transfer, and deletes its partially received files. The caller must
+   * serialise this with the group's other snapshot operations.
+   */
   async removeGroup(group: RaftGroupId): Promise<void> {
     await this.#active.get(group)?.abandon()
     for (const name of [...(this.#partials.get(group)?.values() ?? [])]) await this.#remove(name)
@@ -72,8 +81,8 @@ export class Receptions {
   }
 
   /**
-   * Returns the stored snapshot if it is the offered one or newer. A newer one serves too, because it is also
-   * committed.
+   * Returns the stored snapshot if it is the one that a peer offers, or a newer one, so that no transfer is needed. A
+   * newer one is a valid substitute, because it also holds only committed state.
    */
   #present({ group, uuid, meta }: SnapshotHeader, sizeBytes: number): IncomingSnapshot | undefined {
     try {
@@ -121,7 +130,10 @@ export class Receptions {
     })
   }
 
-  /** Resumes a partial file with the same content. Otherwise deletes the file, and returns `undefined`. */
+  /**
+   * Reopens a partially received file if it belongs to the wanted snapshot. Otherwise deletes the file, and returns
+   * `undefined`.
+   */
   async #goOn(
     name: SnapshotFileName,
     wanted: SnapshotHeader,

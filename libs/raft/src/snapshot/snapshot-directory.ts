@@ -17,16 +17,16 @@ import type { SnapshotFileInfo } from './snapshot-file.js'
 import { type SnapshotReading, StoredSnapshot } from './stored-snapshot.js'
 import { Turns } from './turns.js'
 
-/** Maximum number of queued reads. */
+/** Maximum number of snapshot file reads that may wait in the queue. */
 const WAITING_READS_MAX = 100_000
-/** Number of files that are inspected concurrently when the directory is opened. */
+/** Number of snapshot files that are inspected concurrently when their directory is opened. */
 const SCAN_BATCH = 64
 
 /** Names, creates and deletes the files in a snapshot directory. */
 export class SnapshotDirectory {
   readonly files: SnapshotFiles
   readonly catalogue = new Catalogue()
-  /** Serialises all renames and deletions of each group's files. */
+  /** Serialises all renames and deletions of each Raft group's snapshot files. */
   readonly turns = new Turns<RaftGroupId>()
   readonly #directory: string
   readonly #reading: SnapshotReading
@@ -76,7 +76,8 @@ export class SnapshotDirectory {
   }
 
   /**
-   * Creates a temporary or partial snapshot file.
+   * Creates a snapshot file with a temporary name: `tmp` for a snapshot taken locally, `part` for one that is being
+   * received.
    * @throws SnapshotWriteError
    */
   async begin(kind: 'tmp' | 'part', header: SnapshotHeader, sizeBytesMax: number): Promise<Draft> {
@@ -96,7 +97,8 @@ export class SnapshotDirectory {
   }
 
   /**
-   * Durably renames a complete, fsynced and closed file to its final name. Must run in a turn of the group.
+   * Durably renames a complete, fsynced and closed snapshot file to its final name. The caller must serialise this with
+   * the Raft group's other snapshot operations.
    * @throws SnapshotWriteError, in which case the file is deleted
    */
   async commit(kind: 'tmp' | 'part', info: SnapshotFileInfo): Promise<StoredSnapshot> {
@@ -120,7 +122,7 @@ export class SnapshotDirectory {
     return snapshot
   }
 
-  /** Deletes a file. A failure is reported as an event. */
+  /** Deletes a snapshot file. A failure is reported as an event instead of being thrown. */
   async remove(name: SnapshotFileName): Promise<void> {
     try {
       await this.files.remove(this.path(name))
@@ -130,7 +132,10 @@ export class SnapshotDirectory {
     }
   }
 
-  /** Makes deletions durable, on a best-effort basis. A file that reappears is deleted again or ignored. */
+  /**
+   * Makes the deletions of snapshot files durable, on a best-effort basis. A file that reappears after a crash is
+   * deleted again or ignored.
+   */
   async syncRemovals(): Promise<void> {
     await this.files.syncDirectory(this.#directory).catch(() => undefined)
   }

@@ -24,11 +24,11 @@ import type { SnapshotStore } from './snapshot-store.js'
 import { SnapshotTransferError } from './transfer-error.js'
 
 export interface ExchangeLimits {
-  /** Bytes that all transfers together may send per tick. Default 8 MiB. */
+  /** Bytes that all snapshot transfers together may send per timer tick. Default 8 MiB. */
   readonly bytesPerTick: number
-  /** Maximum number of concurrent outgoing transfers. Further ones are rejected. Default 1024. */
+  /** Maximum number of concurrent outgoing snapshot transfers. Further ones are rejected. Default 1024. */
   readonly transfersMax: number
-  /** Maximum number of concurrent disk reads for outgoing transfers. Default 4. */
+  /** Maximum number of concurrent disk reads for outgoing snapshot transfers. Default 4. */
   readonly readsMax: number
   readonly sender: Partial<SenderLimits>
   readonly receiver: Partial<ReceiverLimits>
@@ -41,11 +41,11 @@ export interface SnapshotExchangeOptions {
   readonly limits?: Partial<ExchangeLimits>
   /** Sends a frame at low priority. Returns false if it was dropped immediately. */
   readonly send: (peer: NodeId, frame: Uint8Array) => boolean
-  /** Returns the UUID of a group that is open on this node. Snapshots of other incarnations are rejected. */
+  /** Returns the UUID of a Raft group that is open on this node. Snapshots with a different group UUID are rejected. */
   readonly uuidOf: (group: RaftGroupId) => Uint8Array | undefined
   /**
-   * Called when a complete snapshot is durable in the store. The group gets no other snapshot until the source is
-   * closed. The snapshot may have been delivered before, or be newer than the one that the peer sent.
+   * Called when a snapshot from a peer is complete and durable in the store. The Raft group receives no other snapshot
+   * until `source` is closed. The snapshot may have been delivered before, or be newer than the one that the peer sent.
    */
   readonly onReceived: (
     group: RaftGroupId,
@@ -56,17 +56,20 @@ export interface SnapshotExchangeOptions {
   ) => void
   /** Called when the peer has durably stored the whole snapshot. */
   readonly onSent: (group: RaftGroupId, peer: NodeId) => void
-  /** Called when an outgoing transfer fails. If the local snapshot is corrupt, the error's cause has the details. */
+  /**
+   * Called when sending a snapshot to a peer fails. If the local snapshot is corrupt, the error's cause has the
+   * details.
+   */
   readonly onFailed: (group: RaftGroupId, peer: NodeId, error: SnapshotTransferError) => void
-  /** Called when an incoming transfer fails. The sender is notified too. */
+  /** Called when receiving a snapshot fails. The sender is notified too. */
   readonly onReceiveFailed?: (group: RaftGroupId, from: NodeId, error: Error) => void
-  /** Called on a bug in the exchange or in a callback. The process must exit. */
+  /** Called on a bug in the snapshot transfer code or in one of its callbacks. The process must exit. */
   readonly onFatal: (error: Error) => void
 }
 
 /**
- * Sends and receives the snapshots of all groups of a process. `SnapshotSender` and `SnapshotReceiver` implement the
- * protocol, and this class performs their file and network I/O.
+ * Sends and receives the snapshots of all Raft groups of a process. `SnapshotSender` and `SnapshotReceiver` implement
+ * the protocol, and this class performs their file and network I/O.
  */
 export class SnapshotExchange implements SnapshotCarrier {
   readonly #options: SnapshotExchangeOptions
@@ -108,8 +111,8 @@ export class SnapshotExchange implements SnapshotCarrier {
   }
 
   /**
-   * Sends `source` to the peer, and closes it afterwards. A transfer in progress to the same peer continues if it has
-   * this snapshot or a newer one, and is replaced otherwise.
+   * Sends the snapshot `source` to a peer, and closes `source` afterwards. If the Raft group is already sending that
+   * peer this snapshot or a newer one, that transfer continues instead. The transfer of an older snapshot is replaced.
    */
   offer({ group: id, uuid, peer, term }: SnapshotTransfer, source: SnapshotSource): void {
     const group = id as RaftGroupId
@@ -145,7 +148,7 @@ export class SnapshotExchange implements SnapshotCarrier {
   }
 
   /**
-   * Processes a frame from a peer's exchange.
+   * Processes a snapshot protocol frame from a peer.
    * @throws RaftDecodeError if the frame is invalid, in which case it has no effect
    */
   receive(from: NodeId, bytes: Uint8Array): void {
@@ -180,24 +183,33 @@ export class SnapshotExchange implements SnapshotCarrier {
     }
   }
 
-  /** Treats the frames in flight to a peer as lost. Transfers resume at the peer's offset when it responds again. */
+  /**
+   * Treats the snapshot frames in flight to a disconnected peer as lost. When the peer responds again, each transfer
+   * resumes after the last byte that the peer has.
+   */
   peerDown(peer: NodeId): void {
     for (const outgoing of this.#outgoing.all()) if (outgoing.peer === peer) outgoing.sender.linkLost()
   }
 
-  /** Cancels the transfers of a group that was closed on this node, without calling the callbacks. */
+  /**
+   * Cancels the snapshot transfers of a Raft group that was closed on this node, without reporting them as sent or
+   * failed.
+   */
   cancel(group: number): void {
     for (const outgoing of this.#outgoing.of(group as RaftGroupId)) this.#drop(outgoing)
     this.#receiver.cancel(group as RaftGroupId)
     this.#carryOut()
   }
 
-  /** Cancels the transfers that were offered in an earlier term, without calling the callbacks. */
+  /**
+   * Cancels a Raft group's outgoing snapshot transfers that began in an earlier term, without reporting them as sent or
+   * failed.
+   */
   termChanged(group: RaftGroupId, term: Term): void {
     for (const outgoing of this.#outgoing.of(group)) if (outgoing.sender.term < term) this.#drop(outgoing)
   }
 
-  /** Stops all transfers. Partially received data is kept for the next start. Idempotent. */
+  /** Stops all snapshot transfers. Partially received data is kept for the next start. Idempotent. */
   async close(): Promise<void> {
     for (const outgoing of this.#outgoing.all()) this.#drop(outgoing)
     this.#receiver.close()
@@ -221,7 +233,10 @@ export class SnapshotExchange implements SnapshotCarrier {
     this.#advance(outgoing)
   }
 
-  /** Executes the sender's pending actions. */
+  /**
+   * Performs the pending I/O of an outgoing snapshot transfer: sends its frames, starts its next read, and reports its
+   * outcome.
+   */
   #advance(outgoing: Outgoing): void {
     const { sender, peer } = outgoing
     for (;;) {
@@ -298,7 +313,7 @@ export class SnapshotExchange implements SnapshotCarrier {
   }
 }
 
-/** Closes a source. Closing only frees resources, so errors are ignored. */
+/** Closes a snapshot that was open for reading. Closing only frees resources, so errors are ignored. */
 function discard(source: SnapshotSource): void {
   source.close().catch(() => undefined)
 }

@@ -15,7 +15,7 @@ import {
   type SnapshotLayout,
 } from './format.js'
 
-/** Large enough that most headers need only one read. */
+/** Size of the first read of a snapshot file, which is large enough to hold most headers. */
 const FIRST_READ_BYTES = 1024
 
 export interface SnapshotFileInfo extends SnapshotHeader, SnapshotFooter {
@@ -23,7 +23,7 @@ export interface SnapshotFileInfo extends SnapshotHeader, SnapshotFooter {
 }
 
 /**
- * Reads and validates a file's header.
+ * Reads and validates a snapshot file's header.
  * @throws SnapshotCorruptError
  */
 export async function readHeader(
@@ -39,7 +39,7 @@ export async function readHeader(
 }
 
 /**
- * Reads and validates a file's header and footer, but not its chunks.
+ * Reads and validates a snapshot file's header and footer, but not its data.
  * @throws SnapshotCorruptError
  */
 export async function readInfo(file: SnapshotFile, path: string): Promise<SnapshotFileInfo> {
@@ -52,7 +52,7 @@ export async function readInfo(file: SnapshotFile, path: string): Promise<Snapsh
 }
 
 /**
- * Reads up to `lengthBytes` of data from a complete file. `offset` must be within the data.
+ * Reads up to `lengthBytes` of data from a complete snapshot file. `offset` must be within the data.
  * @throws SnapshotCorruptError if any chunk in the range is corrupt
  */
 export async function readContent(

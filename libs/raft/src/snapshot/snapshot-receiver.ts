@@ -17,9 +17,15 @@ import { sameBytes } from './snapshot-content.js'
 export interface ReceiverLimits {
   /** Maximum number of snapshots that are being received or restored at a time. Further senders are told to wait. */
   readonly transfersMax: number
-  /** Maximum bytes per transfer that wait to be written. Excess data is dropped, and the sender retransmits it. */
+  /**
+   * Maximum received bytes per snapshot transfer that wait to be written to disk. Excess data is dropped, and the
+   * sender retransmits it.
+   */
   readonly bufferBytesMax: number
-  /** Ticks without a frame from the sender after which the transfer is suspended. The received data is kept. */
+  /**
+   * Number of timer ticks without a frame from the sender after which a snapshot transfer is suspended. The received
+   * data is kept.
+   */
   readonly silentTicksMax: number
   /** Maximum data size of one snapshot, in bytes. */
   readonly snapshotBytesMax: number
@@ -32,12 +38,15 @@ const DEFAULT_RECEIVER_LIMITS: ReceiverLimits = {
   snapshotBytesMax: 1024 ** 4,
 }
 
-/** An I/O action that the receiver requests. The actions of one group must be executed in order, one at a time. */
+/**
+ * An I/O action that the snapshot receiver asks its caller to perform. The actions of one Raft group must be executed
+ * in order, one at a time.
+ */
 export type ReceiverAction =
   | { readonly kind: 'send'; readonly peer: NodeId; readonly frame: ReceiverFrame }
-  /** The result is reported through `opened` or `failed`. */
+  /** Opens the file for an offered snapshot. The caller reports the result by calling `opened` or `failed`. */
   | { readonly kind: 'open'; readonly key: ReceptionKey; readonly offer: OfferFrame }
-  /** The result is reported through `written` or `failed`. */
+  /** Writes received snapshot data to its file. The caller reports the result by calling `written` or `failed`. */
   | {
       readonly kind: 'write'
       readonly key: ReceptionKey
@@ -45,23 +54,29 @@ export type ReceiverAction =
       readonly offset: number
       readonly data: Uint8Array
     }
-  /** All data has arrived. The result is reported through `finished` or `failed`. */
+  /**
+   * Completes the snapshot file once all data has arrived. The caller reports the result by calling `finished` or
+   * `failed`.
+   */
   | { readonly kind: 'finish'; readonly key: ReceptionKey; readonly group: RaftGroupId }
   /** Stops the transfer. `keep` says whether the received data is kept. */
   | { readonly kind: 'end'; readonly key: ReceptionKey; readonly group: RaftGroupId; readonly keep: boolean }
 
-/** The sender and offer of a transfer that has ended. */
+/** The sender and the offered snapshot of an incoming transfer that has ended. */
 interface FinishedReception {
   readonly from: NodeId
   readonly offer: OfferFrame
 }
 
-/** Number of finished transfers to remember, so that DONE can be resent to a sender that missed it. */
+/**
+ * Number of finished snapshot transfers to remember, so that the final DONE frame can be resent to a sender that missed
+ * it.
+ */
 const FINISHED_MAX = 1024
 
 /**
- * The receiving side of the snapshot protocol for all groups of a process, one transfer per group. It has no I/O or
- * clock.
+ * The receiving side of the snapshot protocol for all Raft groups of a process, with one transfer per group. It has no
+ * I/O or clock.
  */
 export class SnapshotReceiver {
   readonly #uuidOf: (group: RaftGroupId) => Uint8Array | undefined
@@ -72,7 +87,7 @@ export class SnapshotReceiver {
   #actions: ReceiverAction[] = []
 
   constructor(parts: {
-    /** Returns the UUID of a group that is open on this node. */
+    /** Returns the UUID of a Raft group that is open on this node. */
     readonly uuidOf: (group: RaftGroupId) => Uint8Array | undefined
     readonly limits?: Partial<ReceiverLimits>
   }) {
@@ -80,7 +95,7 @@ export class SnapshotReceiver {
     this.#limits = { ...DEFAULT_RECEIVER_LIMITS, ...parts.limits }
   }
 
-  /** Number of transfers that occupy a slot. */
+  /** Number of snapshots that are being received or restored, which count towards the concurrency limit. */
   get count(): number {
     return this.#receptions.size
   }
@@ -101,7 +116,7 @@ export class SnapshotReceiver {
     }
   }
 
-  /** Reports that the file is open, and already has the data before `offset`. */
+  /** Tells the receiver that an incoming snapshot's file is open, and already has the data before `offset`. */
   opened(key: ReceptionKey, offset: number): void {
     const reception = this.#byKey(key)
     if (reception === undefined) return
@@ -112,7 +127,7 @@ export class SnapshotReceiver {
     this.#finishIfWhole(reception)
   }
 
-  /** Reports that all data before `offset` is written. */
+  /** Tells the receiver that all data of an incoming snapshot before `offset` is written to its file. */
   written(key: ReceptionKey, offset: number): void {
     const reception = this.#byKey(key)
     if (reception === undefined) return
@@ -121,7 +136,10 @@ export class SnapshotReceiver {
     this.#finishIfWhole(reception)
   }
 
-  /** Reports that the snapshot is complete and durable. Returns `undefined` if the transfer was cancelled meanwhile. */
+  /**
+   * Tells the receiver that an incoming snapshot is complete and durable. Returns `undefined` if the transfer was
+   * cancelled meanwhile.
+   */
   finished(key: ReceptionKey): FinishedReception | undefined {
     const reception = this.#byKey(key)
     if (reception === undefined) return undefined
@@ -137,13 +155,19 @@ export class SnapshotReceiver {
     return { from, offer }
   }
 
-  /** Reports that the group has finished with the delivered snapshot, so another one can be received. */
+  /**
+   * Tells the receiver that the Raft group no longer needs the snapshot that it received, so it can receive another
+   * one.
+   */
   released(key: ReceptionKey): void {
     const reception = this.#byKey(key)
     if (reception !== undefined) this.#receptions.delete(reception.offer.group)
   }
 
-  /** Reports that opening, writing or finishing failed, and that the file was cleaned up. */
+  /**
+   * Tells the receiver that opening, writing or finishing an incoming snapshot's file failed, and that the file was
+   * cleaned up.
+   */
   failed(key: ReceptionKey, reason: SnapshotRejection): FinishedReception | undefined {
     const reception = this.#byKey(key)
     if (reception === undefined) return undefined
@@ -159,7 +183,10 @@ export class SnapshotReceiver {
         this.#end(reception, true)
   }
 
-  /** Cancels the transfer of a group that was closed on this node. A delivered snapshot is not revoked. */
+  /**
+   * Cancels the incoming snapshot transfer of a Raft group that was closed on this node. A snapshot that the group has
+   * already received stays usable.
+   */
   cancel(group: RaftGroupId): void {
     const reception = this.#receptions.get(group)
     if (reception !== undefined) this.#end(reception, true)
@@ -206,7 +233,9 @@ export class SnapshotReceiver {
     this.#begin(from, offer)
   }
 
-  /** Returns the reason to reject the offer of a new transfer, if there is one. */
+  /**
+   * Returns the reason to reject a newly offered snapshot, `ignore` for an outdated offer, or `undefined` to accept it.
+   */
   #rejectionOf(
     from: NodeId,
     offer: OfferFrame,
@@ -289,7 +318,7 @@ export class SnapshotReceiver {
     this.#actions.push({ kind: 'finish', key, group: offer.group })
   }
 
-  /** Sends the transfer's progress to the sender. */
+  /** Sends the progress of an incoming snapshot transfer to its sender. */
   #respond(reception: Reception): void {
     const { offer, writtenTo, phase, from } = reception
     switch (phase) {

@@ -13,17 +13,22 @@ import type { SnapshotContent } from './snapshot-content.js'
 import { failureOf, SnapshotTransferError, type TransferFailure } from './transfer-error.js'
 
 export interface SenderLimits {
-  /** Data bytes per frame, at most 128 KiB. */
+  /** Bytes of snapshot data per frame, at most 128 KiB. */
   readonly chunkBytes: number
   /** Maximum unacknowledged bytes in flight. One chunk is always allowed. */
   readonly windowBytes: number
-  /** Ticks without progress before data is retransmitted. Also the interval of offers while no data is sent. */
+  /**
+   * Number of timer ticks without progress before snapshot data is retransmitted. While no data is being sent, the
+   * snapshot is offered again at the same interval.
+   */
   readonly retransmitTicks: number
-  /** Ticks before the offer to a busy receiver is retried. */
+  /** Number of timer ticks before a snapshot is offered again to a receiver that responded that it is busy. */
   readonly busyTicks: number
-  /** Ticks without a response after which the transfer fails. */
+  /** Number of timer ticks without a response after which a snapshot transfer fails. */
   readonly silentTicksMax: number
-  /** Ticks for which a receiver may stay busy before the transfer fails. */
+  /**
+   * Number of timer ticks for which a receiver may keep responding that it is busy before a snapshot transfer fails.
+   */
   readonly busyTicksMax: number
 }
 
@@ -39,12 +44,15 @@ const DEFAULT_SENDER_LIMITS: SenderLimits = {
 type SendOutcome =
   { readonly kind: 'sent' } | { readonly kind: 'failed'; readonly error: SnapshotTransferError }
 
-/** The I/O actions that a sender requests. */
+/** The I/O actions that a snapshot sender asks its caller to perform. */
 export interface SenderStep {
   readonly frames: readonly SenderFrame[]
-  /** A read of the snapshot. The result is reported through `loaded` or `unreadable`. */
+  /**
+   * The byte range of the snapshot that the caller must read next. The caller reports the result by calling `loaded` or
+   * `unreadable`.
+   */
   readonly read: { readonly offset: number; readonly lengthBytes: number } | undefined
-  /** The result of the transfer. It is reported once, in the last step. */
+  /** The result of the snapshot transfer. It is set only once, when the transfer ends. */
   readonly outcome: SendOutcome | undefined
 }
 
@@ -72,23 +80,26 @@ export class SnapshotSender {
   // acked <= sent <= size. The data between the first two is in flight.
   #ackedTo = 0
   #sentTo = 0
-  /** The read in progress. Its bytes have been taken from the budget. */
+  /** The snapshot read in progress. Its bytes have already been charged to the bandwidth limit. */
   #reading: { readonly offset: number; readonly lengthBytes: number } | undefined
-  /** Set until the next tick when the connection rejects a frame. */
+  /** True from when the connection rejects a frame until the next timer tick. No data is sent meanwhile. */
   #isBlocked = false
-  /** Set until the next tick when a retransmission has started. */
+  /**
+   * True from when a gap starts a retransmission until the next timer tick, so that further reports of the gap do not
+   * restart it.
+   */
   #wentBack = false
   #ticksToOffer = 0
   #ticksWithoutProgress = 0
   #silentTicks = 0
-  /** Ticks for which the receiver has only responded that it is busy. */
+  /** Number of timer ticks for which the receiver has only responded that it is busy. */
   #busyTicks: number | undefined
   #frames: SenderFrame[] = []
   #outcome: SendOutcome | undefined
 
   constructor(parts: {
     readonly group: RaftGroupId
-    /** The 16-byte UUID of the group's incarnation. */
+    /** The Raft group's 16-byte UUID, which distinguishes it from any other group that had the same id. */
     readonly uuid: Uint8Array
     readonly term: Term
     readonly meta: SnapshotMeta
@@ -108,7 +119,7 @@ export class SnapshotSender {
     this.#offer()
   }
 
-  /** The term in which the sender is the leader. */
+  /** The Raft term in which the snapshot's sender is the leader. */
   get term(): Term {
     return this.#term
   }
@@ -117,7 +128,7 @@ export class SnapshotSender {
     return this.#phase === 'ended'
   }
 
-  /** Continues sending the same snapshot in a later term. */
+  /** Continues sending the same snapshot in a later Raft term. */
   advanceTerm(term: Term): void {
     this.#term = Math.max(this.#term, term)
   }
@@ -144,7 +155,7 @@ export class SnapshotSender {
     if (--this.#ticksToOffer <= 0) this.#offer()
   }
 
-  /** Processes a frame from the peer. A frame of another transfer is ignored. */
+  /** Processes a frame from the snapshot's receiver. A frame of another transfer is ignored. */
   receive(frame: ReceiverFrame): void {
     if (this.isEnded || !sameTransfer(frame.transfer, this.transfer)) return
     if ('offset' in frame && frame.offset > this.content.sizeBytes) return
@@ -166,8 +177,8 @@ export class SnapshotSender {
   }
 
   /**
-   * Supplies the bytes that `read` requested. A short read is allowed, but an empty one is not. The bytes must not be
-   * modified afterwards.
+   * Supplies the snapshot bytes that the sender asked its caller to read. A short read is allowed, but an empty one is
+   * not. The bytes must not be modified afterwards.
    */
   loaded(bytes: Uint8Array): void {
     const reading = this.#takeReading()
@@ -190,13 +201,13 @@ export class SnapshotSender {
     this.#frames.push({ ...this.#head(), kind: SnapshotFrameKind.CHUNK, offset, data: bytes })
   }
 
-  /** Reports that the read requested by `read` failed. */
+  /** Tells the sender that the snapshot read that it requested failed, which fails the transfer. */
   unreadable(cause: Error): void {
     if (this.#takeReading() === undefined) return
     this.#fail('source-unreadable', { cause })
   }
 
-  /** Reports that the connection rejected a frame. No more data is sent until the next tick. */
+  /** Tells the snapshot sender that the connection rejected a frame. No more data is sent until the next timer tick. */
   unsent(frame: SenderFrame): void {
     this.#isBlocked = true
     if (frame.kind !== SnapshotFrameKind.CHUNK) return
@@ -204,14 +215,14 @@ export class SnapshotSender {
     this.#sentTo = Math.max(Math.min(this.#sentTo, frame.offset), this.#ackedTo)
   }
 
-  /** Reports that the in-flight frames were lost. */
+  /** Tells the snapshot sender that its in-flight frames were lost, so that it offers the snapshot again. */
   linkLost(): void {
     if (this.isEnded) return
     this.#phase = 'offering'
     this.#ticksToOffer = 1
   }
 
-  /** Ends the transfer without an outcome, and notifies the peer. */
+  /** Cancels the snapshot transfer, and notifies the peer. The transfer is reported neither as sent nor as failed. */
   cancel(): void {
     if (this.isEnded) return
     this.#phase = 'ended'
@@ -278,7 +289,10 @@ export class SnapshotSender {
     } else this.#offer()
   }
 
-  /** Continues from `offset`, with all earlier data acknowledged and nothing in flight. */
+  /**
+   * Continues sending the snapshot from byte `offset`, treating all earlier data as acknowledged and nothing as in
+   * flight.
+   */
   #goTo(offset: number): void {
     this.#ackedTo = offset
     this.#sentTo = offset

@@ -30,7 +30,7 @@ import type { SnapshotFileInfo } from './snapshot-file.js'
 import type { StoredSnapshotSource } from './stored-snapshot.js'
 
 export interface SnapshotStoreOptions {
-  /** The directory, which is created if necessary. The caller must ensure that only one process opens it. */
+  /** The snapshot directory, which is created if necessary. The caller must ensure that only one process opens it. */
   readonly directory: string
   readonly files?: SnapshotFiles
   /** Data bytes per checksummed chunk, from 16 bytes to 1 MiB. Default 64 KiB. */
@@ -43,7 +43,7 @@ export interface SnapshotStoreOptions {
   readonly receptionsMax?: number
   /** Maximum number of concurrent file reads. Further reads wait. Default 16. */
   readonly readsMax?: number
-  /** Generates a unique 16-byte content id. */
+  /** Generates a unique 16-byte id for a new snapshot's data. */
   readonly contentId?: () => Uint8Array
   readonly onEvent?: (event: SnapshotStoreEvent) => void
 }
@@ -53,7 +53,8 @@ const WAITING_WRITERS_MAX = 100_000
 const COPY_BYTES = 256 * 1024
 
 /**
- * Opens a snapshot directory. A corrupt file does not prevent opening, but makes `latest` throw for its group.
+ * Opens a snapshot directory. A corrupt file does not prevent opening, but looking up the latest snapshot of its Raft
+ * group may then throw.
  * @throws file system errors
  */
 export async function openSnapshotStore(options: SnapshotStoreOptions): Promise<SnapshotStore> {
@@ -70,8 +71,8 @@ interface Writing {
 }
 
 /**
- * Stores the snapshots of all groups of a process in one directory. Only complete snapshots are visible, because a file
- * gets its final name once it is durable. All reads are verified against checksums.
+ * Stores the snapshots of all Raft groups of a process in one directory. Only complete snapshots are visible, because a
+ * file gets its final name once it is durable. All reads are verified against checksums.
  */
 export class SnapshotStore {
   readonly #directory: SnapshotDirectory
@@ -84,7 +85,7 @@ export class SnapshotStore {
   readonly snapshotBytesMax: number
   #isClosed = false
 
-  /** Use `openSnapshotStore`. */
+  /** Do not call this directly: use `openSnapshotStore`, which scans the directory first. */
   constructor(options: SnapshotStoreOptions, directory: SnapshotDirectory, receptions: Receptions) {
     const { chunkBytes = 64 * 1024, snapshotBytesMax = 1024 ** 4, writersMax = 4 } = options
     if (!(chunkBytes >= CHUNK_BYTES_MIN && chunkBytes <= CHUNK_BYTES_MAX))
@@ -100,9 +101,9 @@ export class SnapshotStore {
   }
 
   /**
-   * Returns the latest snapshot of this incarnation of the group.
-   * @throws SnapshotCorruptError if it is known to be corrupt. Treating the group as empty, or using an older snapshot,
-   * could lose truncated entries.
+   * Returns the metadata of the latest snapshot of the Raft group with this id and UUID.
+   * @throws SnapshotCorruptError if that snapshot is known to be corrupt. Treating the group as empty, or using an
+   * older snapshot, could lose log entries that have been truncated since.
    */
   latest(group: RaftGroupId, uuid: Uint8Array): SnapshotMeta | undefined {
     return this.#directory.catalogue.latest(group, uuid)?.meta
@@ -112,8 +113,8 @@ export class SnapshotStore {
    * Writes a snapshot from chunks of any length, and resolves once it is durable. If the snapshot already exists and is
    * not known to be corrupt, the chunks are not read. A failed write leaves no file.
    * @throws SnapshotWriteError, SnapshotTooLargeError, or any error from `chunks`
-   * @throws SnapshotBusyError if a snapshot of the group is already being written
-   * @throws SnapshotAbandonedError if the signal is aborted or the group is removed
+   * @throws SnapshotBusyError if a snapshot of the Raft group is already being written
+   * @throws SnapshotAbandonedError if the signal is aborted or the Raft group is removed
    */
   async write(
     group: RaftGroupId,
@@ -144,8 +145,9 @@ export class SnapshotStore {
   }
 
   /**
-   * Opens a snapshot that `latest` returned. Its file is kept until the source is closed.
-   * @throws SnapshotMissingError, or SnapshotCorruptError if it is known to be corrupt
+   * Opens a stored snapshot for reading, given the metadata that `latest` returned. Its file is not deleted until the
+   * returned reader is closed.
+   * @throws SnapshotMissingError, or SnapshotCorruptError if the snapshot is known to be corrupt
    */
   open(
     group: RaftGroupId,
@@ -186,8 +188,8 @@ export class SnapshotStore {
   }
 
   /**
-   * Deletes all but the latest `keepCount` snapshots of this incarnation of the group, all snapshots of other
-   * incarnations, and obsolete partial files. An open snapshot is deleted when it is closed.
+   * Deletes all but the latest `keepCount` snapshots of a Raft group, all snapshots that have the same group id but
+   * another UUID, and obsolete partially received files. An open snapshot is deleted when it is closed.
    */
   prune(group: RaftGroupId, uuid: Uint8Array, keepCount: number): Promise<void> {
     invariant(Number.isInteger(keepCount) && keepCount >= 1, 'keepCount must be a positive integer')
@@ -200,7 +202,10 @@ export class SnapshotStore {
     })
   }
 
-  /** Cancels a group's writes and transfers, and deletes the snapshots of all its incarnations. */
+  /**
+   * Cancels a Raft group's snapshot writes and incoming transfers, and deletes all snapshots with its group id,
+   * whatever their UUID.
+   */
   removeGroup(group: RaftGroupId): Promise<void> {
     this.#writing.get(group)?.controller.abort(new SnapshotAbandonedError(`Raft group ${group} was removed`))
     return this.#directory.turns.run(group, async () => {
@@ -212,7 +217,9 @@ export class SnapshotStore {
     })
   }
 
-  /** Cancels writes, and suspends incoming transfers so that they can resume after the next start. Idempotent. */
+  /**
+   * Cancels snapshot writes, and suspends incoming transfers so that they can resume after the next start. Idempotent.
+   */
   async close(): Promise<void> {
     this.#isClosed = true
     const writing = [...this.#writing.values()]

@@ -9,15 +9,15 @@ import type { ContentSource, SnapshotContent } from './snapshot-content.js'
 import { readContent, readInfo, type SnapshotFileInfo } from './snapshot-file.js'
 import type { Turns } from './turns.js'
 
-/** Maximum number of bytes that one read returns. */
+/** Maximum number of bytes that one read of a snapshot returns. */
 const READ_BYTES_MAX = 1024 * 1024
 
-/** Shared state for reading a store's files. Concurrency is limited, and a file is open only during a read. */
+/** Shared state for reading a snapshot store's files. Concurrency is limited, and a file is open only during a read. */
 export interface SnapshotReading {
   readonly directory: string
   readonly files: SnapshotFiles
   readonly gate: Gate
-  /** Serialises all renames and deletions of each group's files. */
+  /** Serialises all renames and deletions of each Raft group's snapshot files. */
   readonly turns: Turns<RaftGroupId>
   readonly onDamaged: (error: SnapshotCorruptError) => void
   readonly onNotRemoved: (path: string, error: Error) => void
@@ -25,7 +25,7 @@ export interface SnapshotReading {
   readonly onGone: (snapshot: StoredSnapshot) => void
 }
 
-/** A complete snapshot file. It is kept while it has readers, even after it is discarded. */
+/** A complete snapshot file. Its deletion is deferred while it has readers. */
 export class StoredSnapshot {
   readonly info: SnapshotFileInfo
   readonly path: string
@@ -86,7 +86,10 @@ export class StoredSnapshot {
     })
   }
 
-  /** @throws SnapshotCorruptError, SnapshotMissingError, SnapshotBusyError */
+  /**
+   * Reads a range of the snapshot's data, and verifies its checksums.
+   * @throws SnapshotCorruptError, SnapshotMissingError, SnapshotBusyError
+   */
   async read(offset: number, lengthBytes: number): Promise<Uint8Array> {
     const { gate, files, onDamaged } = this.#reading
     try {
@@ -108,12 +111,15 @@ export class StoredSnapshot {
     }
   }
 
-  /** Records that another file has replaced this one. */
+  /** Records that another snapshot file with the same name has overwritten this one. */
   replace(): void {
     this.#isReplaced = true
   }
 
-  /** Deletes the file now, or when its last reader closes it. Must run in a turn of the group. */
+  /**
+   * Deletes the snapshot file now, or when its last reader closes it. The caller must serialise this with the Raft
+   * group's other snapshot operations.
+   */
   async discard(): Promise<void> {
     this.#isUnwanted = true
     await this.#removeUnused()
@@ -153,7 +159,7 @@ export class StoredSnapshotSource implements ContentSource {
   }
 
   /**
-   * Reads up to `lengthMax` bytes, and at most 1 MiB. The result is empty only at the end.
+   * Reads up to `lengthMax` bytes of snapshot data, and at most 1 MiB. The result is empty only at the end of the data.
    * @throws SnapshotCorruptError if a checksum does not match
    * @throws SnapshotClosedError, SnapshotBusyError
    */

@@ -8,19 +8,21 @@ export type TransferFailure =
   | 'peer-busy'
   /** The local snapshot cannot be read. */
   | 'source-unreadable'
-  /** This node is at its limit of concurrent transfers. */
+  /** This node is at its limit of concurrent outgoing snapshot transfers. */
   | 'overloaded'
-  /** The peer does not have the group. `foreign-group` means that it has a different incarnation. */
+  /**
+   * The peer does not have the Raft group. With `foreign-group`, it has a group with the same id but a different UUID.
+   */
   | 'unknown-group'
   | 'foreign-group'
-  /** The peer is receiving a snapshot from a leader of a later term. */
+  /** The peer is receiving a snapshot from the Raft leader of a later term. */
   | 'stale-term'
   /** The peer is receiving another snapshot instead. */
   | 'superseded'
   | 'too-large'
   /** The peer cannot write the snapshot. */
   | 'receiver-storage'
-  /** The data that the peer received does not match the offer. */
+  /** The data that the peer received does not match the size or checksum that was announced for the snapshot. */
   | 'damaged'
 
 /** A snapshot transfer to a peer failed. The caller decides whether to retry. */
@@ -34,7 +36,10 @@ export class SnapshotTransferError extends Error {
   }
 }
 
-/** Maps a rejection to a transfer failure. Returns `undefined` if the sender should offer the snapshot again. */
+/**
+ * Maps a receiver's reason for rejecting a snapshot to a transfer failure. Returns `undefined` if the sender should
+ * offer the snapshot again.
+ */
 export function failureOf(rejection: SnapshotRejection): TransferFailure | undefined {
   return FAILURES[rejection]
 }

@@ -8,7 +8,7 @@ import { ELECTION_TICKS, SimNode } from './sim-node.js'
 import type { SimReplica } from './sim-replica.js'
 import type { Dependencies } from './dependencies.js'
 
-/** The nodes and groups of a simulation. */
+/** The nodes and Raft groups of a simulation. */
 export class Cluster implements ReplicaFinder {
   readonly #around: Dependencies
   readonly #seed: number
@@ -21,7 +21,7 @@ export class Cluster implements ReplicaFinder {
     this.#seed = seed
   }
 
-  /** All nodes, including destroyed ones. */
+  /** All simulated nodes, including those that were permanently destroyed. */
   get nodes(): readonly SimNode[] {
     return this.#nodes
   }
@@ -57,7 +57,7 @@ export class Cluster implements ReplicaFinder {
     return node
   }
 
-  /** Creates a group, replacing any earlier one with the same id. No node has opened it yet. */
+  /** Creates a simulated Raft group, replacing any earlier one with the same id. No node has opened it yet. */
   addGroup(id: number, voters: readonly NodeId[], learners: readonly NodeId[]): GroupIncarnation {
     const number = (this.#incarnationCounts.get(id) ?? 0) + 1
     this.#incarnationCounts.set(id, number)
@@ -89,7 +89,7 @@ export class Cluster implements ReplicaFinder {
     return this.node(node)?.hasLost === true
   }
 
-  /** True while a member of any group is recovering from data loss. */
+  /** True while a member of any Raft group is recovering from data loss. */
   get isRecovering(): boolean {
     return this.groupIds.some((group) => {
       const incarnation = this.incarnation(group)
@@ -109,7 +109,7 @@ export class Cluster implements ReplicaFinder {
     return found
   }
 
-  /** Returns the leader with the highest term. Any other leader is stale, but does not know it yet. */
+  /** Returns a Raft group's leader with the highest term. Any other leader is stale, but does not know it yet. */
   leader(group: number): SimReplica | undefined {
     let leader: SimReplica | undefined
     for (const replica of this.replicas(this.incarnation(group)))
@@ -117,20 +117,26 @@ export class Cluster implements ReplicaFinder {
     return leader
   }
 
-  /** Returns the node with this id. Id 0 selects the group's leader, or else the first running node. */
+  /**
+   * Returns the node that a simulated client operation is sent to. Node id 0 selects the Raft group's leader, or else
+   * the first running node.
+   */
   target({ group, node }: { readonly group: number; readonly node: number }): SimNode | undefined {
     if (node > 0) return this.node(node)
     const leader = this.leader(group)
     return leader === undefined ? this.#nodes.find(({ isUp }) => isUp) : this.node(leader.node)
   }
 
-  /** Returns the group's initial configuration, and the active configuration of each running replica. */
+  /** Returns the Raft group's initial membership configuration, and the active one of each running replica. */
   configurations(group: number): readonly Configuration[] {
     const incarnation = this.incarnation(group)
     return [incarnation.initial, ...this.replicas(incarnation).map(({ configuration }) => configuration)]
   }
 
-  /** Returns true if the configuration can elect a leader without the destroyed and recovering nodes. */
+  /**
+   * Returns true if a Raft membership configuration can elect a leader without the nodes that are destroyed or
+   * recovering from data loss, and without the node `without`.
+   */
   canLive(group: number, configuration: Configuration, without?: NodeId): boolean {
     const { voters, votersOutgoing, promotable } = configuration
     const incarnation = this.incarnation(group)
@@ -144,12 +150,12 @@ export class Cluster implements ReplicaFinder {
     return isLively && (votersOutgoing.length === 0 || majority(votersOutgoing))
   }
 
-  /** Returns the members of the leader's configuration whose nodes are destroyed. */
+  /** Returns the members of the leader's Raft group whose nodes are permanently destroyed. */
   missingMembers(leader: ObservedReplica): readonly NodeId[] {
     return membersOf(leader.configuration).filter((id) => this.node(id)?.isDestroyed === true)
   }
 
-  /** Returns the nodes in a bit mask that are not destroyed. */
+  /** Returns the ids of the nodes that a bit mask selects (bit `id - 1`), except for destroyed nodes. */
   nodesOf(mask: number): NodeId[] {
     return this.liveNodes.filter(({ id }) => ((mask >> (id - 1)) & 1) === 1).map(({ id }) => id)
   }

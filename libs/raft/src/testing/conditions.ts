@@ -7,9 +7,9 @@ export interface NetworkFaults {
   /** Fraction of frames that are lost, from 0 to 1. `doubled` is the fraction that is duplicated. */
   readonly lost: number
   readonly doubled: number
-  /** True if the frames of one link arrive in the order in which they were sent. */
+  /** True if the frames from one node to another arrive in the order in which they were sent. */
   readonly ordered: boolean
-  /** True if a frame in flight can reach the next process of a node that restarts. */
+  /** True if a frame that is in flight when its receiver restarts can still be delivered after the restart. */
   readonly outlivesProcesses: boolean
 }
 
@@ -20,7 +20,7 @@ export interface DiskTimes {
   readonly slowPart: number
 }
 
-/** Core limits that are small enough for a simulation to reach. */
+/** Limits of the Raft algorithm, set low enough that a simulation reaches them. */
 export interface SmallLimits {
   readonly inflightMessagesMax: number
   readonly inflightBytesMax: number
@@ -29,31 +29,37 @@ export interface SmallLimits {
   readonly readsMax: number
 }
 
-/** The parameters of a run, derived from its seed. They are plain data, so that a script can specify them. */
+/**
+ * The parameters of a simulation run, derived from its seed. They are plain data, so that a replay script can specify
+ * them.
+ */
 export interface Conditions {
   readonly network: NetworkFaults
   readonly disk: DiskTimes
   readonly limits: SmallLimits
   readonly heartbeatTicks: number
   readonly quiesceTicks: number
-  /** Maximum delay of an event loop turn, in milliseconds. */
+  /** Maximum simulated delay before a node processes its pending Raft output, in milliseconds. */
   readonly turnDelayMs: number
   /** Maximum relative clock drift, from 0 to 1. */
   readonly clockSpread: number
-  /** Number of latest entries that a log keeps in memory. Older ones are read from disk. */
+  /** Number of latest entries that a simulated Raft log keeps in memory. Older ones are read from disk. */
   readonly cachedEntries: number
-  /** Without snapshots, logs are retained for the slowest member, and the membership never changes. */
+  /**
+   * Whether the simulation uses snapshots. Without them, Raft logs are retained for the slowest member, and the
+   * membership never changes.
+   */
   readonly snapshots: boolean
   /** Maximum time to open, to send and to restore a snapshot, each in milliseconds. */
   readonly snapshotMs: number
   /** Fraction of snapshot transfers that fail. */
   readonly snapshotLost: number
   /**
-   * True if a state machine restarts from its last snapshot, and false if it restarts from a database that is ahead of
-   * it.
+   * True if a simulated state machine restarts from its last snapshot. False if it restarts from a database, which may
+   * be newer than that snapshot.
    */
   readonly restartsFromSnapshot: boolean
-  /** Mean intervals between client calls, operator actions and faults, in milliseconds. */
+  /** Mean interval between simulated client operations, in milliseconds. */
   readonly callEveryMs: number
   readonly operateEveryMs: number
   readonly faultEveryMs: number
@@ -69,7 +75,7 @@ export const NO_NETWORK_FAULTS: NetworkFaults = {
   outlivesProcesses: false,
 }
 
-/** The kinds of fault. Each is enabled in some of the runs. */
+/** The kinds of fault that the simulation injects. Each is enabled in some of the runs. */
 const FAULTS = [
   'crash',
   'crashInTurn',
@@ -96,7 +102,7 @@ const OPERATIONS = [
   'recreate',
 ] as const satisfies readonly DecisionKind[]
 
-/** The actions that change the membership, and therefore need snapshots. */
+/** The simulated operator actions that change a Raft group's membership, and therefore need snapshots. */
 const MEMBERSHIP = [
   'addVoter',
   'addLearner',
@@ -107,15 +113,15 @@ const MEMBERSHIP = [
   'destroy',
 ] as const satisfies readonly DecisionKind[]
 
-/** Log loss needs snapshots too, because the other members may have truncated their logs. */
+/** The faults that erase a node's log. They need snapshots, because the other members may have truncated their logs. */
 const LOSSES = ['loseLog'] as const satisfies readonly DecisionKind[]
 
-/** Returns true for an operator action, and false for a fault. */
+/** Returns true if this kind of simulation input is an operator action, and false if it is a fault. */
 export function isOperation(kind: DecisionKind): boolean {
   return [...OPERATIONS, ...MEMBERSHIP, ...LOSSES].some((operation) => operation === kind)
 }
 
-/** Draws random conditions, so that runs differ in the kind and intensity of their faults. */
+/** Picks random simulation parameters, so that runs differ in the kind and intensity of their faults. */
 export function drawConditions(random: Random): Conditions {
   const lossy = random.below(2) === 0
   const snapshots = random.below(6) > 0
@@ -173,7 +179,7 @@ function drawWeights(random: Random, snapshots: boolean): Conditions['weights'] 
   return weights
 }
 
-/** Returns simpler variants of the conditions, for shrinking a failing run. */
+/** Returns simpler variants of the simulation parameters, which are tried when a failing run is minimised. */
 export function simplerConditions(conditions: Conditions): readonly Conditions[] {
   return [
     { ...conditions, network: { ...conditions.network, lost: 0, doubled: 0 } },

@@ -16,7 +16,7 @@ import {
 } from '../core/types.js'
 import { MemoryLog } from '../storage/memory-log.js'
 
-/** A message with its entries, as the receiver gets it. */
+/** A Raft message with its log entries, as the receiver gets it. */
 export interface Envelope {
   readonly message: RaftMessage
   readonly entries: readonly Entry[]
@@ -28,15 +28,15 @@ export interface DriverOptions extends Partial<Omit<CoreConfig, 'log' | 'limits'
 }
 
 /**
- * Drives one core with an in-memory log and manual fsyncs. `turn` writes, and messages that need durability wait for
- * `persist`.
+ * Drives one instance of the Raft algorithm in a test, with an in-memory log and manual fsyncs. `turn()` writes its
+ * output to the log, and messages that need durability wait until the test calls `persist()`.
  */
 export class CoreDriver {
   readonly core: RaftCore
   readonly log: MemoryLog
   /** Messages that this node has sent, and that the test has not taken yet. */
   sent: Envelope[] = []
-  /** The latest hard state that the core has output, durable or not. */
+  /** The latest Raft term, vote and commit index that the node has output for storage, durable or not. */
   hardState: HardState
   readonly applied: Entry[] = []
   readonly reads: { readonly token: number; readonly index: LogIndex }[] = []
@@ -64,7 +64,10 @@ export class CoreDriver {
     return this.#waiting.length
   }
 
-  /** Runs one host turn, and immediately applies committed entries. */
+  /**
+   * Processes the Raft node's pending output: writes it to the log, sends the messages that need no fsync, and applies
+   * committed entries.
+   */
   turn(): void {
     const { core } = this
     while (core.hasOutput()) {
@@ -93,7 +96,7 @@ export class CoreDriver {
     this.turn()
   }
 
-  /** Runs turns and fsyncs until there is nothing left to do. */
+  /** Processes the Raft node's output and fsyncs its writes until there is nothing left to do. */
   settle(): void {
     this.turn()
     while (this.#waiting.length > 0) this.persist()
@@ -117,7 +120,7 @@ export class CoreDriver {
     return kind === undefined ? messages : messages.filter((message) => message.kind === kind)
   }
 
-  /** Ticks until this node starts a pre-vote or, if it is the only voter, becomes leader. */
+  /** Advances the node's clock until it starts a Raft pre-vote or, if it is the only voter, becomes leader. */
   timeOut(): void {
     for (let i = 0; i < 40 && this.core.role < Role.PRE_CANDIDATE; i++) this.tick()
     invariant(

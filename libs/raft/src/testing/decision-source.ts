@@ -3,9 +3,9 @@ import { type Conditions, isOperation } from './conditions.js'
 import type { Decision, DecisionKind, DecisionOf } from './decision.js'
 import { KEYS } from './sim-state.js'
 
-/** The nodes and groups that a decision can target. */
+/** The nodes and Raft groups that a simulated client operation, operator action or fault can target. */
 export interface Choices {
-  /** The nodes that are not destroyed. */
+  /** The ids of the nodes that have not been permanently destroyed. */
   readonly nodes: readonly number[]
   readonly groups: readonly number[]
 }
@@ -15,10 +15,10 @@ type Unplaced = { [K in DecisionKind]: Omit<DecisionOf<K>, 'atMs'> }[DecisionKin
 
 type Drawn = Exclude<DecisionKind, ClientKind>
 
-/** Decision kinds with their cumulative weights. */
+/** Kinds of operator action or fault with their cumulative weights, for picking one at random. */
 type Lottery = readonly { readonly kind: Drawn; readonly upTo: number }[]
 
-/** Generates random decisions. */
+/** Generates a simulation's random inputs: client operations, operator actions and faults. */
 export class DecisionSource {
   readonly #random: Random
   readonly #conditions: Conditions
@@ -32,7 +32,7 @@ export class DecisionSource {
     this.#faults = lotteryOf(conditions, (kind) => !isOperation(kind))
   }
 
-  /** Returns the delay until the next client call, in milliseconds. */
+  /** Returns a random delay until the next simulated client operation, in milliseconds. */
   untilCall(): number {
     return this.#random.next() * 2 * this.#conditions.callEveryMs
   }
@@ -70,12 +70,12 @@ export class DecisionSource {
     }
   }
 
-  /** Draws an operator action, or returns `undefined` if the run has none. */
+  /** Picks a random operator action, or returns `undefined` if none is enabled in this simulation run. */
   operation(atMs: number, choices: Choices): Decision | undefined {
     return this.#drawFrom(this.#operations, atMs, choices)
   }
 
-  /** Draws a fault, or returns `undefined` if the run has none. */
+  /** Picks a random fault, or returns `undefined` if none is enabled in this simulation run. */
   fault(atMs: number, choices: Choices): Decision | undefined {
     return this.#drawFrom(this.#faults, atMs, choices)
   }
@@ -172,7 +172,7 @@ export class DecisionSource {
     return choices[this.#random.below(choices.length)]!
   }
 
-  /** Draws a duration of up to `max`, biased towards short ones. */
+  /** Picks a random duration of up to `max` milliseconds, biased towards short ones. */
   #ms(max: number): number {
     return Math.round(100 * max * this.#random.next() ** 2) / 100
   }

@@ -1,7 +1,7 @@
 /**
- * The external inputs to a simulation, with their parameters. All parameters are numbers, so that a decision fits on
- * one line of text. Nodes and groups are given by id, and `node` 0 in a client call means the presumed leader. A mask
- * has bit `id - 1` set for each node. Times are in milliseconds.
+ * The kinds of external input to a simulation (decisions), with their parameters. All parameters are numbers, so that a
+ * decision fits on one line of text. Nodes and Raft groups are given by id, and `node` 0 in a client operation means
+ * the presumed leader. A mask has bit `id - 1` set for each node. Times are in milliseconds.
  */
 const FIELDS = {
   // Client calls. `key` selects one of the group's registers, and `size` is the command size in bytes.
@@ -44,27 +44,33 @@ const FIELDS = {
 
 export type DecisionKind = keyof typeof FIELDS
 
-/** A decision of one kind, with its parameters. */
+/** A simulation input (a client operation, operator action or fault) of one kind, with its parameters. */
 export type DecisionOf<K extends DecisionKind> = { readonly atMs: number; readonly kind: K } & {
   readonly [F in (typeof FIELDS)[K][number]]: number
 }
 
-/** One line of a script: an action and its virtual time. */
+/**
+ * One input to a simulation: a client operation, operator action or fault, and its virtual time. It is one line of a
+ * replay script.
+ */
 export type Decision = { [K in DecisionKind]: DecisionOf<K> }[DecisionKind]
 
-/** A script cannot be parsed. */
+/** A simulation's replay script cannot be parsed. */
 export class ScriptError extends Error {
   override readonly name = 'ScriptError'
 }
 
-/** Formats a decision, for example `812.25 crash node=2 ms=120 kept=300`. */
+/** Formats a simulation input as a line of a replay script, for example `812.25 crash node=2 ms=120 kept=300`. */
 export function formatDecision(decision: Decision): string {
   const values = new Map<string, unknown>(Object.entries(decision))
   const fields = FIELDS[decision.kind].map((field) => `${field}=${String(values.get(field))}`)
   return [String(decision.atMs), decision.kind, ...fields].join(' ')
 }
 
-/** @throws ScriptError */
+/**
+ * Parses one line of a simulation's replay script.
+ * @throws ScriptError
+ */
 export function parseDecision(line: string): Decision {
   const [at = '', kind = '', ...rest] = line.trim().split(/\s+/)
   if (!isDecisionKind(kind)) throw new ScriptError(`unknown decision: ${line}`)

@@ -23,13 +23,13 @@ export interface Dependencies {
   readonly clockRate: (node: NodeId) => number
   readonly send: (from: NodeId, to: NodeId, frame: Uint8Array) => boolean
   readonly isCut: (from: NodeId, to: NodeId) => boolean
-  /** Delivers a snapshot to another node, if the group is open there. */
+  /** Delivers a snapshot to another simulated node, if the Raft group is open there. */
   readonly sendSnapshot: (to: NodeId, incarnation: GroupIncarnation, source: SnapshotSource) => void
   readonly processEnded: (node: NodeId) => void
-  /** Returns the latest incarnation of every group. */
+  /** Returns every simulated Raft group. If a group id was reused, only the latest group with that id is included. */
   readonly groups: () => Iterable<GroupIncarnation>
-  /** Records a failure in a place that cannot throw. */
+  /** Records an error from code that cannot throw. The simulation throws it after the current event. */
   readonly failed: (error: Error) => void
-  /** @throws the error that was passed to `failed`, if any */
+  /** Throws the error that the simulation recorded through `failed`, if there is one. */
   readonly throwFailure: () => void
 }

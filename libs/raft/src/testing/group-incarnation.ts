@@ -9,7 +9,7 @@ import type {
   ObservedReplica,
 } from './invariants/invariant-check.js'
 
-/** Looks up a group's replicas and disks. */
+/** Looks up a simulated Raft group's replicas and their state on disk. */
 export interface ReplicaFinder {
   disk(incarnation: GroupIncarnation, node: NodeId): ObservedDisk | undefined
   lostDisk(incarnation: GroupIncarnation, node: NodeId): ObservedDisk | undefined
@@ -17,7 +17,10 @@ export interface ReplicaFinder {
   replicas(incarnation: GroupIncarnation): Iterable<ObservedReplica>
 }
 
-/** One incarnation of a group, until its id is reused, with the invariants that are checked on it. */
+/**
+ * One simulated Raft group, from its creation until a new group reuses its id, with the invariants that are checked on
+ * it.
+ */
 export class GroupIncarnation implements ObservedGroup {
   readonly id: RaftGroupId
   readonly tag: number
@@ -32,7 +35,7 @@ export class GroupIncarnation implements ObservedGroup {
 
   constructor(parts: {
     readonly id: RaftGroupId
-    /** Sequence number of this incarnation of the id. */
+    /** How many Raft groups have had this id, including this one. */
     readonly number: number
     readonly voters: readonly NodeId[]
     readonly learners: readonly NodeId[]
@@ -54,7 +57,7 @@ export class GroupIncarnation implements ObservedGroup {
     this.checks = allInvariants(this)
   }
 
-  /** Stops checking this incarnation, because its id now belongs to another group. */
+  /** Stops checking invariants on this Raft group, because its id now belongs to another group. */
   retire(): void {
     this.isRetired = true
     this.checks = NO_CHECKS

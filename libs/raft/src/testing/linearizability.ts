@@ -3,12 +3,12 @@ import type { Call } from './call.js'
 
 export type Verdict = 'linearizable' | 'violated' | 'undecided'
 
-/** The invocation or response of a call, in a linked list ordered by time. */
+/** The invocation or the response of a client operation, in a linked list ordered by time. */
 interface Point {
   readonly call: Call
-  /** Position of the call in the history, and its bit in the set of linearized calls. */
+  /** Position of the client operation in the history, which is also its bit in the set of linearized operations. */
   readonly number: number
-  /** For an invocation, the response of the same call. */
+  /** If this list item is an invocation, the item for the response of the same operation. */
   readonly end: Point | undefined
   next: Point | undefined
   previous: Point | undefined
@@ -64,7 +64,10 @@ export function checkRegister(calls: readonly Call[], stepsMax = 200_000): Verdi
   return 'linearizable'
 }
 
-/** Returns the register's value after the call, or `undefined` if the call's result is impossible from `value`. */
+/**
+ * Returns the register's value after a client operation, or `undefined` if the operation's result is impossible when
+ * the register holds `value`.
+ */
 function apply(call: Call, value: number): number | undefined {
   const isKnown = call.outcome === 'done'
   if (isKnown && call.previous !== value) return undefined
@@ -74,7 +77,10 @@ function apply(call: Call, value: number): number | undefined {
   return isKnown ? value : undefined
 }
 
-/** Returns the successful calls, and the writes with an unknown outcome that were observed. */
+/**
+ * Returns the client operations that the linearizability check must explain: the successful ones, and the writes with
+ * an unknown outcome whose value another operation observed.
+ */
 function relevant(calls: readonly Call[]): readonly Call[] {
   const seen = new Set(calls.filter(({ outcome }) => outcome === 'done').map(({ previous }) => previous))
   // If a swap's value was observed, the swap itself observed its expected value.
@@ -89,7 +95,10 @@ function relevant(calls: readonly Call[]): readonly Call[] {
   })
 }
 
-/** Builds the list of points, and returns its sentinel head. At equal times, invocations come before responses. */
+/**
+ * Builds the time-ordered linked list of the operations' invocations and responses, and returns its sentinel head. At
+ * equal times, invocations come before responses.
+ */
 function pointsOf(calls: readonly Call[]): Point {
   const points: { readonly at: number; readonly point: Point }[] = []
   calls.forEach((call, number) => {

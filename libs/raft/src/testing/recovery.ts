@@ -11,16 +11,21 @@ import type { VirtualTime } from './virtual-time.js'
 
 const ELECTION_MS = ELECTION_TICKS * TICK_MS
 const LEADER_MS_MAX = 10 * ELECTION_MS
-/** The cluster counts as stalled if it has not converged, and no node has applied an entry for this long. */
+/**
+ * The simulated cluster counts as stalled if its replicas still differ, and no node has applied an entry for this long.
+ */
 const STANDSTILL_MS_MAX = 30 * ELECTION_MS
-/** Overall time limit, even while there is progress. */
+/**
+ * Time limit for the simulated cluster to meet a liveness condition after the faults are healed, even while it makes
+ * progress.
+ */
 const RECOVERY_MS_MAX = 300 * ELECTION_MS
 const CALM_MS = 5 * ELECTION_MS
 
 /**
- * Checks liveness after all faults are healed. Each group must elect a leader within ten election timeouts and leave
- * any joint configuration. All its members must reach the same log and state. It must then accept writes that every
- * member can read, and keep its leader.
+ * Checks liveness after all simulated faults are healed. Each Raft group must elect a leader within ten election
+ * timeouts and leave any joint configuration. All its members must reach the same log and state. It must then accept
+ * writes that every member can read, and keep its leader.
  */
 export class Recovery {
   readonly #cluster: Cluster
@@ -40,7 +45,10 @@ export class Recovery {
     this.#time = parts.time
   }
 
-  /** @throws InvariantBroken */
+  /**
+   * Runs the simulation until the cluster has recovered from the healed faults.
+   * @throws InvariantBroken if it does not recover in time, or violates an invariant
+   */
   async run(): Promise<void> {
     await this.#until(() => this.#withoutLeader(), 'every group has a leader', LEADER_MS_MAX)
     await this.#converge()
@@ -79,7 +87,7 @@ export class Recovery {
     )
   }
 
-  /** Checks that each group accepts a write, and that each of its members can read it. */
+  /** Checks that each Raft group accepts a write, and that each of its members can read the written register. */
   async #writeAndRead(): Promise<void> {
     const { groupIds } = this.#cluster
     const writes = groupIds.map((group) => () => {
@@ -96,7 +104,7 @@ export class Recovery {
     await this.#untilDone(reads, 'every member reads it')
   }
 
-  /** Retries rejected calls until all succeed, because a leader may be transferring leadership at first. */
+  /** Retries rejected client operations until all succeed, because a leader may be transferring leadership at first. */
   async #untilDone(attempts: readonly (() => Call)[], promise: string): Promise<void> {
     const calls = attempts.map((attempt) => attempt())
     const pending = (): string | undefined => {
@@ -121,7 +129,7 @@ export class Recovery {
     })
   }
 
-  /** Returns the running replicas that are members of the leader's configuration. */
+  /** Returns the running replicas of a Raft group that its leader lists as members. */
   #members(group: number): SimReplica[] {
     const leader = this.#cluster.leader(group)
     if (leader === undefined) return []

@@ -1,8 +1,10 @@
-/** Counters of a run, which show that faults really occurred and that the cluster made progress meanwhile. */
+/**
+ * Counters of a simulation run, which show that faults really occurred and that the cluster made progress meanwhile.
+ */
 export interface RunCounts {
   events: number
   decisions: number
-  /** Writes and swaps that succeeded. */
+  /** Number of writes and compare-and-set operations that succeeded. */
   acknowledged: number
   refused: number
   unknown: number
@@ -20,7 +22,7 @@ export interface RunCounts {
   groupsRecreated: number
   framesReplayed: number
   framesDamaged: number
-  /** Number of times that a replica quiesced. */
+  /** Number of times that a replica quiesced: stopped its heartbeats and timers because its Raft group was idle. */
   sleeps: number
   /** Reads of entries from disk instead of memory. */
   slowReads: number
@@ -50,7 +52,7 @@ export function noCounts(): RunCounts {
   }
 }
 
-/** Adds `more` to `sum`. */
+/** Adds each simulation counter in `more` to the same counter in `sum`. */
 export function addCounts(sum: RunCounts, more: RunCounts): void {
   for (const name of Object.keys(sum) as (keyof RunCounts)[]) sum[name] += more[name]
 }

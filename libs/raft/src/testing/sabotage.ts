@@ -1,4 +1,7 @@
-/** Deliberate bugs in the environment of the library. An invariant must detect each of them. */
+/**
+ * Bugs that can be injected deliberately into the simulated disks, state machines and nodes around the Raft library. An
+ * invariant check must detect each of them.
+ */
 export const SABOTAGES = [
   'reports-writes-before-sync',
   'forgets-votes',

@@ -2,7 +2,10 @@ import { invariant } from '@sluice/foundation'
 import { Role } from '../core/types.js'
 import { CoreDriver, type DriverOptions, nodeId } from './core-driver.js'
 
-/** A small cluster of cores whose messages arrive immediately and in order, except over links that are cut. */
+/**
+ * A small test cluster of Raft nodes whose messages arrive immediately and in order, except between nodes that the test
+ * has disconnected.
+ */
 export class ScriptCluster {
   readonly drivers = new Map<number, CoreDriver>()
   readonly #cut = new Set<string>()
@@ -40,7 +43,7 @@ export class ScriptCluster {
     this.#cut.clear()
   }
 
-  /** Runs turns, fsyncs and deliveries until no node has a message to send. */
+  /** Lets all nodes process their output, fsync and receive messages until no node has a message to send. */
   settle(): void {
     for (let round = 0; round < 1000; round++) {
       let quiet = true
@@ -57,7 +60,7 @@ export class ScriptCluster {
     invariant(false, 'a cluster without faults must eventually stop sending messages')
   }
 
-  /** Ticks every node `count` times, and settles the cluster after each tick. */
+  /** Advances every node's clock by `count` ticks, and delivers all resulting messages after each tick. */
   tick(count = 1): void {
     for (let i = 0; i < count; i++) {
       for (const driver of this.drivers.values()) driver.tick()
@@ -65,7 +68,7 @@ export class ScriptCluster {
     }
   }
 
-  /** Makes the node campaign, and settles the cluster. */
+  /** Makes the node start a Raft election, and delivers all resulting messages. */
   elect(id: number): CoreDriver {
     const driver = this.node(id)
     driver.core.campaign()
@@ -73,7 +76,10 @@ export class ScriptCluster {
     return driver
   }
 
-  /** Crashes and restarts a node. All writes that the core has output survive, and all other state is lost. */
+  /**
+   * Crashes and restarts a node. All writes that it had issued survive, even unsynced ones, and all other state is
+   * lost.
+   */
   restart(id: number, options: DriverOptions = {}): CoreDriver {
     const old = this.node(id)
     const driver = new CoreDriver({

@@ -3,18 +3,24 @@ import type { Decision } from './decision.js'
 import type { SimScript } from './sim-script.js'
 
 export interface ShrinkOptions {
-  /** Runs a script, and resolves with the invariant that it violated, or `undefined`. */
+  /**
+   * Replays a simulation script, and resolves with the name of the invariant that it violated, or `undefined` if it
+   * passed.
+   */
   readonly run: (script: SimScript) => Promise<string | undefined>
-  /** The invariant that the shrunk script must still violate, because a different one may indicate a different bug. */
+  /**
+   * The name of the invariant that the minimised simulation script must still violate, because a different one may
+   * indicate a different bug.
+   */
   readonly law: string
-  /** Returns true when the time for shrinking is up. */
+  /** Returns true when the time limit for minimising a failing simulation is reached. */
   readonly isOver: () => boolean
 }
 
 /**
- * Finds a minimal script that violates the same invariant. It drops whole kinds of decisions and whole groups, then
- * ever smaller chunks of the rest, simplifies the conditions and ends the faults earlier, as long as the run still
- * fails (delta debugging: Zeller and Hildebrandt 2002).
+ * Finds a minimal simulation script that violates the same invariant as the given one. It drops whole kinds of input
+ * and whole Raft groups, then ever smaller chunks of the remaining inputs, simplifies the parameters and ends the
+ * faults earlier, as long as the run still fails (delta debugging: Zeller and Hildebrandt 2002).
  */
 export async function shrink(script: SimScript, options: ShrinkOptions): Promise<SimScript> {
   const breaks = async (candidate: SimScript): Promise<boolean> =>
@@ -63,7 +69,10 @@ async function keepWithout(
   return decisions.length < script.decisions.length && keep({ ...script, decisions })
 }
 
-/** Tries to drop halves, then quarters, and so on down to single decisions. */
+/**
+ * Minimises a failing simulation script by trying to drop halves of its inputs, then quarters, and so on down to single
+ * inputs.
+ */
 async function dropChunks(best: () => SimScript, keep: Keep): Promise<void> {
   for (let size = best().decisions.length >> 1; size >= 1; size >>= 1)
     // Start at the end, because later decisions depend on earlier ones, but not the reverse.
@@ -86,7 +95,7 @@ async function simplify(best: () => SimScript, keep: Keep): Promise<void> {
     await keep({ ...best(), conditions: { ...best().conditions, weights: {} } })
 }
 
-/** Tries to heal the faults soon after the last decision. */
+/** Shortens a failing simulation script by trying to heal the faults soon after its last input. */
 async function healEarlier(best: () => SimScript, keep: Keep): Promise<void> {
   const last = best().decisions.at(-1)?.atMs ?? 0
   for (const healAtMs of [last + 1, last + 100, last + 500])

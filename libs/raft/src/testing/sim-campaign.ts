@@ -3,14 +3,14 @@ import { addCounts, noCounts, type RunCounts } from './run-counts.js'
 import type { RunOutcome, RunRequest, SimRunner } from './sim-runner.js'
 
 export interface CampaignOptions {
-  /** The first seed. Each further run uses the next one. */
+  /** The random seed of the first simulation run. Each further run uses the next integer. */
   readonly seed: number
   readonly runCount: number
-  /** No run starts later than this many milliseconds after the first. May be Infinity. */
+  /** No simulation run starts later than this many milliseconds after the first. May be Infinity. */
   readonly durationMs: number
-  /** Continues with further runs after a failure. */
+  /** Whether to continue with further simulation runs after one fails. */
   readonly keepsGoing: boolean
-  /** The options for each run. */
+  /** The options for each simulation run. */
   readonly request: Omit<RunRequest, 'seed'>
   readonly runners: readonly SimRunner[]
   readonly clock?: Clock
@@ -18,7 +18,7 @@ export interface CampaignOptions {
 }
 
 export interface CampaignRun {
-  /** Number of the run, starting at 1. */
+  /** Number of the simulation run, starting at 1. */
   readonly number: number
   readonly seed: number
   readonly outcome: RunOutcome
@@ -27,7 +27,7 @@ export interface CampaignRun {
 export interface CampaignReport {
   readonly runs: number
   readonly failures: readonly CampaignRun[]
-  /** Totals over the runs that passed. */
+  /** Counters summed over the simulation runs that passed. */
   readonly counts: RunCounts
   readonly elapsedMs: number
 }

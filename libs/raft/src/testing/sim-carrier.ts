@@ -10,22 +10,22 @@ interface Journey {
 
 export interface SimCarrierParts {
   readonly random: Random
-  /** Runs a callback later, unless this process has ended by then. */
+  /** Runs a callback after a virtual delay, unless the simulated process has ended by then. */
   readonly later: (delayMs: number, run: () => void) => void
-  /** Maximum duration of a transfer, in milliseconds. */
+  /** Maximum duration of a simulated snapshot transfer, in milliseconds. */
   readonly durationMs: number
   readonly lostPart: () => number
   readonly isCut: (to: NodeId) => boolean
   /** Called when the whole snapshot has arrived. */
   readonly arrive: (transfer: SnapshotTransfer, source: SnapshotSource, bytes: Uint8Array) => void
-  /** Called when a transfer ends, whether or not it succeeded, so that the core can retry. */
+  /** Called when a snapshot transfer ends, whether or not it succeeded, so that the Raft leader can retry. */
   readonly ended: (transfer: SnapshotTransfer) => void
   readonly promisesMoved: () => void
 }
 
 const HOPS_MAX = 4
 
-/** Simulates snapshot transfers. They take time, and fail at random or when the link is cut. */
+/** Simulates snapshot transfers. They take time, and fail at random or when the two nodes are disconnected. */
 export class SimCarrier implements SnapshotCarrier {
   readonly #parts: SimCarrierParts
   #journeys: Journey[] = []

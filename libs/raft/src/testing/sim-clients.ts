@@ -4,7 +4,7 @@ import type { DecisionOf } from './decision.js'
 import type { RunCounts } from './run-counts.js'
 import type { SimReplica } from './sim-replica.js'
 
-/** The simulated clients. Each call is made once, and is never retried. */
+/** The simulated clients. Each operation is sent once, and is never retried. */
 export class SimClients {
   readonly #cluster: Cluster
   readonly #counts: RunCounts
@@ -22,7 +22,10 @@ export class SimClients {
     return calls
   }
 
-  /** Makes a swap that expects the value of the latest write call, whether or not that call succeeded. */
+  /**
+   * Sends a compare-and-set that expects the value of the latest attempted write to the register, whether or not that
+   * write succeeded.
+   */
   swap({ group, node, key }: DecisionOf<'swap'>): void {
     const calls = [this.#call(group, 'swap', key)]
     this.#make({ group, node }, calls, (replica) => replica.propose(calls, 0))

@@ -19,12 +19,15 @@ export class SimFaults {
     this.#around = around
   }
 
-  /** Returns the clock speed that a decision set for a node, or `undefined` if none did. */
+  /**
+   * Returns the speed that an injected clock fault set for a node's clock, where 1 is accurate, or `undefined` if there
+   * was no such fault.
+   */
   clockRate(node: NodeId): number | undefined {
     return this.#clockRates.get(node)
   }
 
-  /** Executes a decision if it is a fault, and returns true in that case. */
+  /** Executes a simulation input if it is a fault, and returns true in that case. */
   carryOut(decision: Decision): boolean {
     return this.#breakProcess(decision) || this.#breakLinks(decision)
   }
@@ -133,7 +136,10 @@ export class SimFaults {
     }
   }
 
-  /** Partitions the network into two sides. The bridge node, if any, stays connected to both. */
+  /**
+   * Partitions the network for `ms` milliseconds into the nodes in the bit mask and all others. The node `bridge`, if
+   * given, stays connected to both sides.
+   */
   #separate(mask: number, ms: number, bridge = 0): void {
     const isInside = (id: NodeId): boolean => ((mask >> (id - 1)) & 1) === 1
     for (const { id: from } of this.#cluster.nodes)

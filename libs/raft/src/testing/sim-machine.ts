@@ -4,7 +4,9 @@ import type { SnapshotSource, StateMachine } from '../host/state-machine.js'
 import type { Sabotage } from './sabotage.js'
 import { SimSnapshot, SimState } from './sim-state.js'
 
-/** A state machine's durable state, as a database and as the latest snapshot. */
+/**
+ * A simulated state machine's durable state, in two forms: as a database would store it, and as its latest snapshot.
+ */
 export interface MachineDisk {
   state: SimState
   snapshot: SimSnapshot | undefined
@@ -22,7 +24,7 @@ export interface SimMachineParts {
   readonly sabotage: Sabotage | undefined
   /** True if only the snapshot survives a restart, and not the entries applied after it. */
   readonly startsFromSnapshot: boolean
-  /** Resolves with the value after a delay, unless the process has ended by then. */
+  /** Resolves with the value after a virtual delay, unless the simulated process has ended by then. */
   readonly slow: <T>(value: T) => Promise<T>
   /** Fraction of snapshots that fail to open. */
   readonly snapshotLost: number
@@ -44,7 +46,7 @@ export class SimMachine implements StateMachine {
     this.state = startsFromSnapshot ? (disk.snapshot?.state ?? new SimState()) : disk.state.copy()
   }
 
-  /** The applied index that survives a crash. */
+  /** The last applied Raft log index whose effect survives a crash. */
   get durableIndex(): LogIndex {
     const { disk, startsFromSnapshot } = this.#parts
     return startsFromSnapshot ? (disk.snapshot?.meta.index ?? 0) : disk.state.applied
@@ -118,12 +120,12 @@ export class SimMachine implements StateMachine {
     await source.close()
   }
 
-  /** Closes the machine, so that operations in progress have no effect. */
+  /** Closes the state machine, so that a snapshot restore in progress has no effect. */
   close(): void {
     this.#isClosed = true
   }
 
-  /** Returns the machine with snapshot support. */
+  /** Returns a view of this state machine that can also take and restore snapshots. */
   withSnapshots(): StateMachine {
     return {
       apply: (entries) => this.apply(entries),

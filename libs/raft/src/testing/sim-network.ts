@@ -2,7 +2,7 @@ import { type Random, SeededRandom } from '@sluice/foundation'
 import type { NodeId } from '../core/types.js'
 import type { NetworkFaults } from './conditions.js'
 
-/** Number of frames that a link remembers for replaying much later. */
+/** Number of past frames that each simulated connection keeps, so that a fault can deliver them again much later. */
 const REMEMBERED = 16
 
 /** One direction of the connection between two nodes. */
@@ -10,14 +10,14 @@ interface Link {
   readonly from: NodeId
   readonly to: NodeId
   readonly random: Random
-  /** Number of active faults that cut the link. */
+  /** Number of active faults that block this direction of the connection. */
   cuts: number
-  /** Incremented on each reset. Frames from an earlier epoch are lost. */
+  /** Incremented on each connection reset. Frames that were sent before the latest reset are lost. */
   epoch: number
   lastArrivalMs: number
   readonly remembered: Uint8Array[]
   sentCount: number
-  /** If set, this byte of the next frame is corrupted. */
+  /** If set, the next frame is corrupted or truncated at a position that is derived from `at`. */
   corruption: { readonly at: number; readonly value: number } | undefined
 }
 
@@ -31,12 +31,12 @@ export interface SimNetworkParts {
   readonly deliverDamaged: (from: NodeId, to: NodeId, frame: Uint8Array) => void
 }
 
-/** The simulated network. Each direction of each link has its own state and random stream. */
+/** The simulated network. Each direction between two nodes has its own state and random number generator. */
 export class SimNetwork {
   faults: NetworkFaults
   readonly #parts: SimNetworkParts
   readonly #links = new Map<number, Link>()
-  /** Number of times that all links were repaired. */
+  /** Number of times that all network faults were healed at once. */
   #repairs = 0
 
   constructor(parts: SimNetworkParts) {
@@ -64,7 +64,10 @@ export class SimNetwork {
     return this.#link(from, to).cuts > 0
   }
 
-  /** Cuts a link for a while. Overlapping cuts are counted, and the link recovers when all have ended. */
+  /**
+   * Blocks the frames from one node to another for `durationMs`. If several such faults overlap, delivery resumes when
+   * all have ended.
+   */
   cut(from: NodeId, to: NodeId, durationMs: number): void {
     if (from === to) return
     const link = this.#link(from, to)
@@ -83,7 +86,7 @@ export class SimNetwork {
     }
   }
 
-  /** Drops the frames in flight on a link. */
+  /** Drops the frames in flight from one node to another. */
   reset(from: NodeId, to: NodeId): void {
     this.#link(from, to).epoch++
   }
@@ -94,7 +97,7 @@ export class SimNetwork {
     for (const link of this.#links.values()) if (link.from === node || link.to === node) link.epoch++
   }
 
-  /** Replays some frames that this link carried earlier. */
+  /** Delivers again `count` random frames that were sent earlier from one node to another. */
   replay(from: NodeId, to: NodeId, count: number): void {
     const link = this.#link(from, to)
     for (let i = 0; i < count && link.remembered.length > 0; i++)
@@ -105,7 +108,7 @@ export class SimNetwork {
     this.#link(from, to).corruption = corruption
   }
 
-  /** Keeps a random sample of old and recent frames. */
+  /** Keeps a random sample of a connection's old and recent frames, so that a fault can deliver them again. */
   #remember(link: Link, frame: Uint8Array): void {
     const { remembered } = link
     link.sentCount++

@@ -35,25 +35,34 @@ export class SimNode {
   readonly #machineDisks = new Map<number, MachineDisk>()
   #host: RaftHost | undefined
   #replicas = new Map<RaftGroupId, SimReplica>()
-  /** Closed replicas, whose last messages are sent in the next turn. */
+  /** Replicas that were closed, but may still send their last messages when the node next processes its Raft output. */
   readonly #closedReplicas = new Map<RaftGroupId, SimReplica>()
-  /** Incremented for each process. Events of an earlier process are dropped. */
+  /**
+   * Incremented each time the simulated process starts or ends, so that events scheduled by an earlier process are
+   * dropped.
+   */
   #processes = 0
   #openings = 0
   #turnScheduled = false
   #pausedUntilMs = 0
   #ticksFirst = false
-  /** Groups whose output is suspended until the writes of their previous opening are durable. */
+  /**
+   * Raft groups whose output is suspended after they are reopened, until the writes from before they were closed are
+   * durable.
+   */
   #held = new Set<RaftGroupId>()
-  /** Groups that are restoring a snapshot from another node. */
+  /** Raft groups that are restoring a snapshot from another node. */
   #taking = new Set<GroupIncarnation>()
   #missedTick: Waiting['run'] | undefined
   #backlog: Waiting[] = []
   #ticks = 0
   #heardAtTick = new Map<NodeId, number>()
-  /** The process crashes in the turn that sends more than this many frames. */
+  /**
+   * Number of frames that the simulated process may still send before an injected crash, or `undefined` if none is
+   * scheduled.
+   */
   #sendsLeft: number | undefined
-  /** Tags of the groups whose logs this node has lost. */
+  /** The numbers that identify the Raft groups whose logs this node has lost and not yet recovered. */
   readonly #recovering = new Set<number>()
   #dies: (() => void) | undefined
 
@@ -102,7 +111,10 @@ export class SimNode {
     )
   }
 
-  /** @param kept the fraction of unsynced writes that survives, from 0 to 1 */
+  /**
+   * Crashes the simulated process.
+   * @param kept the fraction of unsynced writes that survives, from 0 to 1
+   */
   crash(kept: number): void {
     if (!this.isUp) return
     this.#host = undefined
@@ -116,7 +128,10 @@ export class SimNode {
     this.crash(1)
   }
 
-  /** Crashes the process, and erases its log. With `keepsMachine`, the state machine's durable state survives. */
+  /**
+   * Crashes the simulated process, and erases its Raft logs. With `keepsMachine`, the state machines' durable state
+   * survives.
+   */
   loseLog(keepsMachine: boolean): void {
     this.crash(0)
     // A group needs no recovery if the node had no durable state for it.
@@ -127,7 +142,7 @@ export class SimNode {
     if (!keepsMachine) this.#machineDisks.clear()
   }
 
-  /** Returns true until the node has recovered its lost data in this group. */
+  /** Returns true if the node has lost its data for this Raft group, and has not recovered it yet. */
   isRecovering({ tag }: GroupIncarnation): boolean {
     return this.#recovering.has(tag)
   }
@@ -137,7 +152,7 @@ export class SimNode {
     this.isDestroyed = true
   }
 
-  /** Pauses the process. Its events are queued, and run afterwards. */
+  /** Pauses the simulated process for `durationMs`. Its events are queued, and run afterwards. */
   pause(durationMs: number, ticksFirst: boolean): void {
     const { now, later } = this.#around
     if (!this.isUp || this.#isPaused) return
@@ -170,7 +185,10 @@ export class SimNode {
       this.#later(0, event)
   }
 
-  /** Crashes the process in the next turn that sends more than `sends` frames. */
+  /**
+   * Schedules a crash partway through sending: the simulated process sends `sends` more frames, and crashes when it
+   * tries to send another.
+   */
   dieInTurn(sends: number, dies: () => void): void {
     if (!this.isUp || this.#sendsLeft !== undefined) return
     this.#sendsLeft = sends
@@ -178,8 +196,9 @@ export class SimNode {
   }
 
   /**
-   * Runs one call into the process as an event. It is deferred if the process is paused, and dropped if it is down.
-   * @param how.endsTurn true if the call ends with a turn, so that no output is pending afterwards
+   * Runs one call into the simulated process, and then checks the invariants. The call is deferred if the process is
+   * paused, and dropped if it is down.
+   * @param how.endsTurn true if the call ends by processing all Raft output, so that none is pending afterwards
    */
   enter(run: Waiting['run'], how: Omit<Waiting, 'run'> = {}): void {
     const host = this.#host
@@ -233,7 +252,7 @@ export class SimNode {
     })
   }
 
-  /** Opens the group on this node, replacing any earlier incarnation. */
+  /** Opens the Raft group on this node, replacing any earlier group with the same id. */
   openGroup(incarnation: GroupIncarnation): void {
     this.enter((host) => {
       if (this.#replicas.get(incarnation.id)?.incarnation !== incarnation) this.#open(host, incarnation)
@@ -255,7 +274,10 @@ export class SimNode {
     this.enter(() => this.#replicas.get(id)?.machine.checkpoint())
   }
 
-  /** Truncates the entries that this node does not need for a restart and, without snapshots, that no member needs. */
+  /**
+   * Truncates the Raft log entries that this node does not need for a restart. Without snapshots, it keeps the entries
+   * that another member needs.
+   */
   compact(id: RaftGroupId, keep: number): void {
     this.enter((host) => {
       const replica = this.#replicas.get(id)
@@ -386,7 +408,10 @@ export class SimNode {
     if (replica !== undefined) this.#closed(replica, isWriting)
   }
 
-  /** Records a closed replica. The host suspends the group's next opening until this one's writes are durable. */
+  /**
+   * Records that a replica was closed. If its Raft group is reopened, the group's output is suspended until the closed
+   * replica's writes are durable.
+   */
   #closed(replica: SimReplica, isWriting: boolean): void {
     const { id } = replica.incarnation
     if (isWriting) {
@@ -448,7 +473,7 @@ export class SimNode {
     else this.enter(tick)
   }
 
-  /** Runs an event later, if this process is still alive then. */
+  /** Runs an event after a virtual delay, if the simulated process is still alive then. */
   #later(delayMs: number, event: Waiting): void {
     const processes = this.#processes
     this.#around.later(delayMs, () => {
@@ -482,7 +507,7 @@ export class SimNode {
       replica.observe(isCurrent && !this.#held.has(id) && !replica.group.hasOutput)
   }
 
-  /** Discards all state that belongs to the process. */
+  /** Discards the in-memory state of the simulated process when it ends. */
   #end(): void {
     this.#processes++
     for (const replica of this.#replicas.values()) replica.close()

@@ -8,16 +8,18 @@ import { contextOf } from './invariants/fingerprint.js'
 import type { SimReplica } from './sim-replica.js'
 import type { Dependencies } from './dependencies.js'
 
-/** Interval at which a node replacement is checked and advanced, in milliseconds. */
+/**
+ * Interval at which the simulated operator checks and advances the replacement of a destroyed node, in milliseconds.
+ */
 const REPLACE_EVERY_MS = 60
 
-/** The simulated operator. It changes memberships, truncates logs and recreates groups. */
+/** The simulated operator. It changes memberships, truncates logs and recreates Raft groups. */
 export class SimOperator {
   readonly #cluster: Cluster
   readonly #around: Dependencies
   /** Destroyed nodes and their replacements. */
   readonly #replacements: { readonly gone: NodeId; by: NodeId; readonly joint: boolean }[] = []
-  /** Every configuration that a leader has accepted, with the group's tag. */
+  /** Every membership configuration that a leader has accepted, with the number that identifies its Raft group. */
   readonly #asked: { readonly tag: number; readonly configuration: Configuration }[] = []
 
   constructor(cluster: Cluster, around: Dependencies) {
@@ -25,12 +27,12 @@ export class SimOperator {
     this.#around = around
   }
 
-  /** The groups in which a destroyed node has not been replaced yet. */
+  /** The Raft groups in which a destroyed node has not been replaced yet. */
   get groupsWithGone(): readonly number[] {
     return this.#replacements.flatMap(({ gone }) => this.#groupsWith(gone))
   }
 
-  /** Executes a decision if it is an operator action, and returns true in that case. */
+  /** Executes a simulation input if it is an operator action, and returns true in that case. */
   carryOut(decision: Decision): boolean {
     switch (decision.kind) {
       case 'transfer':
@@ -158,7 +160,7 @@ export class SimOperator {
     this.#around.later(ms, () => target?.openGroup(this.#cluster.incarnation(group)))
   }
 
-  /** Replaces a group with a new incarnation of the same id, at a different time on each node. */
+  /** Replaces a Raft group with a new, empty group that has the same id. Each node switches at a different time. */
   #recreate({ group, voters: voterMask, learners: learnerMask, ms }: DecisionOf<'recreate'>): void {
     const voters = this.#cluster.nodesOf(voterMask)
     if (voters.length === 0) return
@@ -173,7 +175,7 @@ export class SimOperator {
     })
   }
 
-  /** Destroys a node with its disk, and replaces it in all its groups by a new node with a different id. */
+  /** Destroys a node with its disk, and replaces it in all its Raft groups by a new node with a different id. */
   #replaceNode({ node, joint }: DecisionOf<'destroy'>): void {
     const target = this.#cluster.node(node)
     if (target?.isDestroyed !== false || !this.#canSpare(target.id)) return
@@ -188,7 +190,8 @@ export class SimOperator {
   }
 
   /**
-   * Erases a node's log. Only one node at a time, because an entry that is on no other disk would be lost permanently.
+   * Erases a node's Raft logs, unless another node is still recovering from such a loss. Otherwise an entry could be
+   * left on no disk, and be lost permanently.
    */
   #loseLog({ node, ms, machine }: DecisionOf<'loseLog'>): void {
     const target = this.#cluster.node(node)
@@ -213,7 +216,10 @@ export class SimOperator {
     })
   }
 
-  /** Keeps checking until the run ends, because an uncommitted change may be lost with its leader. */
+  /**
+   * Periodically advances the replacement of destroyed nodes. It keeps checking until the simulation ends, because an
+   * uncommitted membership change may be lost with its leader.
+   */
   #keepReplacing(): void {
     for (const replacement of this.#replacements)
       for (const group of this.#groupsWith(replacement.gone)) this.#replaceIn(group, replacement)
@@ -249,7 +255,7 @@ export class SimOperator {
     })
   }
 
-  /** Returns the groups that have no leader, or whose leader still lists the node as a member. */
+  /** Returns the Raft groups that have no leader, or whose leader still lists the destroyed node as a member. */
   #groupsWith(gone: NodeId): readonly number[] {
     return this.#cluster.groupIds.filter((group) => {
       const leader = this.#cluster.leader(group)

@@ -29,7 +29,7 @@ interface Proposal {
   readonly term: Term
 }
 
-/** A group's replica on one node, from its opening until it is closed or its process ends. */
+/** A Raft group's replica on one simulated node, from when it is opened until it is closed or its process ends. */
 export class SimReplica implements ObservedReplica {
   readonly node: NodeId
   readonly opening: number
@@ -48,7 +48,10 @@ export class SimReplica implements ObservedReplica {
   readonly #silentTicks: (peer: NodeId) => number
   #hardState: HardState | undefined
   #isUnsettled = true
-  /** Pending proposals. Several may have the same index, in different terms. */
+  /**
+   * Client writes that were proposed to Raft and await their outcome. Several may have the same log index, in different
+   * terms.
+   */
   #proposals: Proposal[] = []
   readonly #reads = new Set<Call>()
 
@@ -118,7 +121,7 @@ export class SimReplica implements ObservedReplica {
 
   /**
    * Runs the invariant checks after an event on the node.
-   * @param isCurrent true if the core has no pending output
+   * @param isCurrent true if the replica has no Raft output waiting to be processed
    */
   observe(isCurrent: boolean): void {
     const changed = this.#look()
@@ -136,7 +139,8 @@ export class SimReplica implements ObservedReplica {
   }
 
   /**
-   * Proposes the calls together. Half of the single calls use `reserve` instead, so that faults hit both code paths.
+   * Proposes client writes to Raft as one batch. Half of the single writes use the Raft group's `reserve` method
+   * instead of `propose`, so that faults hit both code paths.
    */
   propose(calls: readonly Call[], sizeBytes: number): void {
     const { tag } = this.incarnation
@@ -198,20 +202,23 @@ export class SimReplica implements ObservedReplica {
     })
   }
 
-  /** Closes the replica, because the group was closed on this node or its process ended. */
+  /** Closes the replica, because its Raft group was closed on this node or its process ended. */
   close(): void {
     this.machine.close()
     this.abandon()
   }
 
-  /** Fails all pending calls. */
+  /** Ends all pending client operations: writes with an unknown outcome, and reads as rejected. */
   abandon(): void {
     this.#settle(() => 'unknown')
     for (const call of this.#reads) this.#respond(call, 'refused')
     this.#reads.clear()
   }
 
-  /** Copies the group's current state. Returns true if it changed. */
+  /**
+   * Copies the Raft group's current role, term, leader and indexes for the invariant checks. Returns true if any of
+   * them changed.
+   */
   #look(): boolean {
     const { group } = this
     const { role, term, leader } = group.state
@@ -240,7 +247,7 @@ export class SimReplica implements ObservedReplica {
     return true
   }
 
-  /** Completes the proposals for which `outcomeOf` returns an outcome. */
+  /** Completes the pending client writes for which `outcomeOf` returns an outcome. */
   #settle(outcomeOf: (proposal: Proposal) => Reply | undefined): void {
     if (this.#proposals.length === 0) return
     const proposals = this.#proposals

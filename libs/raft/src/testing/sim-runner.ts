@@ -5,12 +5,12 @@ import { deferred, type Deferred, messageOf } from '@sluice/foundation'
 import type { RunCounts } from './run-counts.js'
 import { simulate, SimulationFailure, type SimulateOptions } from './simulate.js'
 
-/** The options of a run that can be sent to another process. */
+/** The options of a simulation run that can be sent to a worker process. */
 export type RunRequest = Omit<SimulateOptions, 'clock'>
 
 export type RunOutcome =
   | { readonly kind: 'survived'; readonly counts: RunCounts; readonly traceHash: string }
-  /** `text` contains everything that is needed to reproduce the failure. */
+  /** The simulation run failed. `text` contains everything that is needed to reproduce the failure. */
   | { readonly kind: 'failed'; readonly headline: string; readonly text: string }
 
 /** Executes simulation runs. */
@@ -19,7 +19,7 @@ export interface SimRunner {
   close(): Promise<void>
 }
 
-/** Executes runs sequentially in this process. */
+/** Executes simulation runs sequentially in this process. */
 export const localRunner: SimRunner = {
   async run(request) {
     try {
@@ -32,7 +32,7 @@ export const localRunner: SimRunner = {
   close: () => Promise.resolve(),
 }
 
-/** Executes runs sequentially in a child process. */
+/** Executes simulation runs sequentially in a child process. */
 export class ProcessRunner implements SimRunner {
   readonly #child: ChildProcess
   #waiting: Deferred<RunOutcome> | undefined

@@ -1,20 +1,26 @@
 import type { Conditions } from './conditions.js'
 import { type Decision, formatDecision, parseDecision, ScriptError } from './decision.js'
 
-/** A run that is defined by its list of decisions instead of by a seed. */
+/**
+ * A replayable simulation run, whose client operations, operator actions and faults are listed instead of generated
+ * from a seed.
+ */
 export interface SimScript {
-  /** Seed for the random delays and losses that are not decisions. */
+  /** Seed for the remaining randomness of a replayed simulation, such as network delays and frame losses. */
   readonly seed: number
   readonly nodeCount: number
   readonly groupCount: number
   readonly conditions: Conditions
   /** Virtual time at which all faults are healed, in milliseconds. */
   readonly healAtMs: number
-  /** The decisions, ordered by time. */
+  /** The simulation's inputs (client operations, operator actions and faults), ordered by time. */
   readonly decisions: readonly Decision[]
 }
 
-/** Formats a script as two header lines, followed by one line per decision. */
+/**
+ * Formats a simulation's replay script as two header lines, followed by one line per client operation, operator action
+ * or fault.
+ */
 export function formatScript(script: SimScript): string {
   const { seed, nodeCount, groupCount, healAtMs, conditions, decisions } = script
   return [
@@ -24,7 +30,10 @@ export function formatScript(script: SimScript): string {
   ].join('\n')
 }
 
-/** @throws ScriptError */
+/**
+ * Parses a simulation's replay script.
+ * @throws ScriptError
+ */
 export function parseScript(text: string): SimScript {
   const lines = text.split('\n').filter((line) => line.trim() !== '' && !line.startsWith('#'))
   const head = /^seed (\d+) nodes (\d+) groups (\d+) heal ([\d.]+)$/.exec(lines[0] ?? '')

@@ -2,13 +2,13 @@ import type { Entry, LogIndex, SnapshotMeta, Term } from '../core/types.js'
 import type { SnapshotSource } from '../host/state-machine.js'
 import { commandOf, fingerprint } from './invariants/fingerprint.js'
 
-/** Number of registers in a group. */
+/** Number of registers in each simulated Raft group's state machine. */
 export const KEYS = 4
 
 export interface RegisterValue {
-  /** Serial of the call that wrote the value, or 0 if none did. */
+  /** The register's value, which is the unique id of the client operation that wrote it, or 0 if none did. */
   readonly serial: number
-  /** Log index of that write. */
+  /** Raft log index of the entry that wrote the register's value. */
   readonly index: LogIndex
 }
 
@@ -26,7 +26,7 @@ export class SimState {
     return this.#registers[key]!
   }
 
-  /** Applies an entry, and returns the previous value of the command's register. */
+  /** Applies a Raft entry, and returns the value that the register named in its command had before. */
   apply(entry: Entry): number {
     this.applied = entry.index
     this.appliedTerm = entry.term

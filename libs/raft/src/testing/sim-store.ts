@@ -5,7 +5,7 @@ import type { DiskTimes } from './conditions.js'
 import type { Sabotage } from './sabotage.js'
 import { DurableLog, SimLog, type SlowRead } from './sim-log.js'
 
-/** One submitted operation, which is applied to the durable state by an fsync. */
+/** One write to the simulated disk, which becomes durable with a later fsync. */
 type Order =
   | {
       readonly kind: 'append'
@@ -20,7 +20,10 @@ export interface SimStoreParts {
   readonly times: () => DiskTimes
   readonly now: () => number
   readonly later: (delayMs: number, run: () => void) => void
-  /** Notifies the process that a write is durable, once it is not paused. A process that has ended is not notified. */
+  /**
+   * Notifies the simulated process that a write is durable. A paused process is notified when it resumes, and one that
+   * has ended is not notified.
+   */
   readonly tell: (run: () => void) => void
   readonly cachedEntries: number
   readonly missed: () => void
@@ -29,14 +32,18 @@ export interface SimStoreParts {
 }
 
 /**
- * A node's simulated disk, with the logs of all its groups. Writes are visible immediately and become durable later, by
- * group commit as in the write-ahead log. A crash keeps a prefix of the unsynced operations, each one atomically.
+ * A node's simulated disk, with the logs of all its Raft groups. Writes are visible immediately and become durable
+ * later, by group commit as in the write-ahead log. A crash keeps a prefix of the unsynced operations, each one
+ * atomically.
  */
 export class SimStore implements LogStore {
   readonly #parts: SimStoreParts
   #logs = new Map<RaftGroupId, SimLog>()
   readonly #durable = new Map<RaftGroupId, DurableLog>()
-  /** Each group's durable state at the time when the disk lost it, until the group has recovered. */
+  /**
+   * Each Raft group's durable state at the time when the disk was erased. It is kept for the invariant checks until the
+   * group has recovered.
+   */
   readonly #lost = new Map<RaftGroupId, DurableLog>()
   #orders: Order[] = []
   /** Number of operations that the fsync in progress covers, or 0 if there is none. */
@@ -86,26 +93,26 @@ export class SimStore implements LogStore {
     this.#logs.delete(id)
   }
 
-  /** Returns the durable state of this incarnation of a group. */
+  /** Returns the durable state of the Raft group with this id and UUID. */
   durable(id: RaftGroupId, uuid: Uint8Array): DurableLog | undefined {
     const durable = this.#durable.get(id)
     return durable !== undefined && sameBytes(durable.uuid, uuid) ? durable : undefined
   }
 
-  /** Returns the durable state that the disk lost for this incarnation of a group. */
+  /** Returns the durable state that the Raft group with this id and UUID had when the disk was erased. */
   lost(id: RaftGroupId, uuid: Uint8Array): DurableLog | undefined {
     const lost = this.#lost.get(id)
     return lost !== undefined && sameBytes(lost.uuid, uuid) ? lost : undefined
   }
 
-  /** Erases the disk. The process must be down. */
+  /** Erases the simulated disk. The node's process must be down. */
   lose(): void {
     for (const [id, durable] of this.#durable) this.#lost.set(id, durable)
     this.#durable.clear()
     this.#logs = new Map()
   }
 
-  /** Records that a group has recovered, or no longer exists. */
+  /** Records that a Raft group has recovered from the loss of this disk's data, or no longer exists. */
   recovered(id: RaftGroupId): void {
     this.#lost.delete(id)
   }
@@ -119,7 +126,10 @@ export class SimStore implements LogStore {
     this.#stalledUntilMs = 0
   }
 
-  /** @param kept the fraction of unsynced writes that survives, from 0 to 1 */
+  /**
+   * Simulates the effect of a crash on the disk.
+   * @param kept the fraction of unsynced writes that survives, from 0 to 1
+   */
   crash(kept: number): void {
     this.#epoch++
     this.#syncing = 0

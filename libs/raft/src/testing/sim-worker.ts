@@ -1,6 +1,6 @@
 import { localRunner, type RunRequest } from './sim-runner.js'
 
-/** Executes the runs that the parent process requests, until it disconnects. */
+/** Executes the simulation runs that the parent process requests, until the parent disconnects. */
 process.on('message', (request: RunRequest) => {
   void localRunner.run(request).then((outcome) => process.send?.(outcome))
 })

@@ -4,18 +4,21 @@ import { formatScript, type SimScript } from './sim-script.js'
 import { World, type WorldOptions, type WorldReport } from './world.js'
 
 export interface SimulateOptions extends WorldOptions {
-  /** Time limit for shrinking a failing run, in milliseconds. 0 disables shrinking. Default 30,000. */
+  /**
+   * Time limit for reducing a failing simulation to a minimal reproduction, in milliseconds. 0 disables that step.
+   * Default 30,000.
+   */
   readonly shrinkMs?: number
   readonly clock?: Clock
 }
 
-/** A run violated an invariant. The message says how to reproduce it. */
+/** A simulation run violated an invariant. The message says how to reproduce it. */
 export class SimulationFailure extends Error {
   override readonly name = 'SimulationFailure'
   readonly seed: number
-  /** A one-line summary of the violation. */
+  /** A one-line summary of the invariant violation. */
   readonly headline: string
-  /** The shrunk script that reproduces the failure. */
+  /** The minimised replay script that reproduces the failure. */
   readonly script: SimScript
 
   constructor(parts: {
@@ -45,8 +48,8 @@ export class SimulationFailure extends Error {
 }
 
 /**
- * Runs one simulation. A failing run is shrunk and replayed, so that the error shows how the cluster reached that
- * state.
+ * Runs one simulation. A failing run is minimised and replayed, so that the error shows how the cluster reached the
+ * failure.
  * @throws SimulationFailure
  */
 export async function simulate(options: SimulateOptions): Promise<WorldReport> {

@@ -1,7 +1,7 @@
 import type { RaftMessage, Role } from '../core/types.js'
 
 const LINES_MAX = 80
-/** Looked up once, because global lookups are slow inside a test sandbox. */
+/** Math functions that are looked up only once, because global lookups are slow inside a test sandbox. */
 const { floor, imul, round } = Math
 
 export interface TracedReplica {
@@ -16,7 +16,10 @@ export interface TracedReplica {
   readonly log: { readonly lastIndex: number }
 }
 
-/** A trace of a run: a hash that is equal for two runs of one seed and, in verbose mode, the last events as text. */
+/**
+ * A trace of a simulation run: a hash that is equal for two runs of one seed and, in verbose mode, the last events as
+ * text.
+ */
 export class Trace {
   readonly lines: string[] = []
   readonly #verbose: boolean

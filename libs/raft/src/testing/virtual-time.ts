@@ -11,7 +11,10 @@ export class VirtualTime {
   #promisesMoved = false
   #failure: Error | undefined
 
-  /** @param counts the object in which events are counted */
+  /**
+   * Creates a virtual clock that starts at 0.
+   * @param counts its `events` field is incremented for each event that runs
+   */
   constructor(counts: { events: number }) {
     this.#counts = counts
   }
@@ -33,7 +36,7 @@ export class VirtualTime {
     this.#promisesMoved = true
   }
 
-  /** Records a failure in a place that cannot throw. */
+  /** Records an error from code that cannot throw. The simulation throws it after the current event. */
   readonly failed = (error: Error): void => {
     this.#failure ??= error
   }
@@ -42,13 +45,16 @@ export class VirtualTime {
     if (this.#failure !== undefined) throw this.#failure
   }
 
-  /** @throws the error of an event, or one that was passed to `failed` */
+  /**
+   * Runs all events up to the virtual time `untilMs`.
+   * @throws the error of an event, or one that was passed to `failed`
+   */
   async runUntil(untilMs: number): Promise<void> {
     await this.#runWhile((atMs) => atMs <= untilMs)
     this.#nowMs = Math.max(this.#nowMs, untilMs)
   }
 
-  /** Runs until `count` events have happened, plus any others at the same virtual time. */
+  /** Runs the simulation until a total of `count` events have happened, plus any others at the same virtual time. */
   async runEvents(count: number): Promise<void> {
     await this.#runWhile((atMs) => this.#counts.events < count || atMs === this.#nowMs)
   }

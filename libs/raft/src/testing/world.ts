@@ -19,16 +19,19 @@ import { VirtualTime } from './virtual-time.js'
 
 export interface WorldOptions {
   readonly seed: number
-  /** Default 5. */
+  /** Number of simulated nodes. Default 5. */
   readonly nodeCount?: number
-  /** Default 3. */
+  /** Number of simulated Raft groups. Default 3. */
   readonly groupCount?: number
-  /** Number of events during which faults are injected. Default 10,000. */
+  /** Number of simulation events during which faults are injected. Default 10,000. */
   readonly eventCount?: number
   readonly sabotage?: Sabotage
-  /** Records the last events as text. */
+  /** Whether to record the simulation's last events as text. */
   readonly verbose?: boolean
-  /** Replaces the seed's decisions. It also overrides the options above, except `sabotage` and `verbose`. */
+  /**
+   * A script of inputs to replay, instead of generating them from the seed. It also overrides `nodeCount`, `groupCount`
+   * and `eventCount`.
+   */
   readonly script?: SimScript
 }
 
@@ -37,7 +40,7 @@ export interface WorldReport {
   readonly counts: RunCounts
 }
 
-/** Decision times are rounded up to 1/TIME_SCALE of a millisecond. */
+/** The virtual times of simulation inputs are rounded up to 1/TIME_SCALE of a millisecond. */
 const TIME_SCALE = 1000
 
 /**
@@ -83,12 +86,12 @@ export class World {
     this.#clients = new SimClients(this.#cluster, this.#counts)
   }
 
-  /** The last events, oldest first. Empty unless `verbose` is set. */
+  /** The simulation's last events as text, oldest first. Empty unless `verbose` is set. */
   get lines(): readonly string[] {
     return this.#trace.lines
   }
 
-  /** The decisions so far, as a script that reproduces this run. */
+  /** The simulation's inputs so far, as a script that reproduces this run. */
   get script(): SimScript {
     return {
       seed: this.#options.seed,
@@ -100,7 +103,10 @@ export class World {
     }
   }
 
-  /** @throws InvariantBroken, or an error from the library's own checks */
+  /**
+   * Runs the simulation: injects faults, heals them, and checks that the cluster recovers.
+   * @throws InvariantBroken, or an error from the Raft library's own checks
+   */
   async run(): Promise<WorldReport> {
     this.#begin()
     const { script, eventCount = 10_000 } = this.#options
@@ -236,7 +242,9 @@ function stream(seed: number, number: number): SeededRandom {
   return new SeededRandom(seed * 1013 + number)
 }
 
-/** Draws a group's initial members: all nodes as voters, or three or four voters and possibly learners. */
+/**
+ * Picks a Raft group's initial members at random: all nodes as voters, or three or four voters and possibly learners.
+ */
 function drawMembers(
   random: SeededRandom,
   ids: readonly NodeId[],

@@ -1,20 +1,26 @@
 import { createHash, createHmac, hkdfSync, scrypt, timingSafeEqual } from 'node:crypto'
 
-/** The end of a connection: the one that dialled, or the one that accepted. */
+/** One end of a connection: the node that opened it (`dialer`), or the node that accepted it (`acceptor`). */
 export type Side = 'dialer' | 'acceptor'
 
-/** One AES-256 key per direction. */
+/** The AES-256 keys of one connection, one per direction. */
 export interface SessionKeys {
   readonly send: Uint8Array
   readonly receive: Uint8Array
 }
 
 const KEY_BYTES = 32
-/** Costs 16 MiB and about 50 ms, once per cluster. An attacker pays that for every guess of the secret. */
+/**
+ * The scrypt parameters for deriving a key from the cluster secret. A derivation costs 16 MiB and about 50 ms, and runs
+ * once per cluster. An attacker pays that for every guess of the secret.
+ */
 const SCRYPT = { N: 16_384, r: 8, p: 1 } as const
 const LABEL = 'sluice raft transport 1'
 
-/** Hashes both hellos, which include both nonces, identities and roles. */
+/**
+ * Returns the handshake transcript: a hash of both sides' first (hello) messages, which include their nonces,
+ * identities and roles.
+ */
 export function transcriptOf(dialerHello: Uint8Array, acceptorHello: Uint8Array): Uint8Array {
   const lengths = Buffer.alloc(8)
   lengths.writeUInt32LE(dialerHello.length, 0)
@@ -24,9 +30,9 @@ export function transcriptOf(dialerHello: Uint8Array, acceptorHello: Uint8Array)
 
 /**
  * Keys derived from the cluster's shared secret. The secret itself is never sent. Each side proves that it knows the
- * secret with an HMAC-SHA-256 over the transcript and its own side's name, so a proof cannot be replayed or reflected.
- * Without TLS, keys derived from the secret and the transcript encrypt the connection. That has no forward secrecy: an
- * attacker who learns the secret later can decrypt recorded traffic. Use TLS if that matters.
+ * secret with an HMAC-SHA-256 over the handshake transcript and its own side's name, so a proof cannot be replayed or
+ * reflected. Without TLS, keys derived from the secret and the transcript encrypt the connection. That has no forward
+ * secrecy: an attacker who learns the secret later can decrypt recorded traffic. Use TLS if that matters.
  */
 export class ClusterKey {
   readonly #authKey: Uint8Array
@@ -46,18 +52,23 @@ export class ClusterKey {
     })
   }
 
-  /** Returns the 32-byte proof of one side. */
+  /** Returns the 32-byte HMAC with which one side of a handshake proves that it knows the cluster secret. */
   proof(side: Side, transcript: Uint8Array): Uint8Array {
     return createHmac('sha256', this.#authKey).update(`${LABEL} ${side}`).update(transcript).digest()
   }
 
-  /** Verifies a proof in constant time. */
+  /**
+   * Verifies, in constant time, the HMAC with which one side of a handshake proves that it knows the cluster secret.
+   */
   isProof(side: Side, transcript: Uint8Array, proof: Uint8Array): boolean {
     const right = this.proof(side, transcript)
     return proof.length === right.length && timingSafeEqual(proof, right)
   }
 
-  /** Derives the keys of one connection. They are unique, because the transcript has fresh nonces from both sides. */
+  /**
+   * Derives the encryption keys of one connection. They are unique, because the handshake transcript has fresh nonces
+   * from both sides.
+   */
   sessionKeys(side: Side, transcript: Uint8Array): SessionKeys {
     const ofDialer = expand(this.#sealKey, transcript, 'dialer to acceptor')
     const ofAcceptor = expand(this.#sealKey, transcript, 'acceptor to dialer')

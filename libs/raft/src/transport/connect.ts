@@ -20,7 +20,7 @@ export interface ConnectParts {
  *
  * @param attempt number of the attempt, starting at 0
  * @param signal cancels the attempt
- * @throws TransportError CONNECT_FAILED, RefusedError CERTIFICATE, or the signal's reason
+ * @throws TransportError CONNECT_FAILED, RefusedError CERTIFICATE or TLS, or the signal's reason
  */
 export async function connect(
   to: PeerAddress,

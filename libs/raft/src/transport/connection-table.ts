@@ -4,7 +4,7 @@ import type { PeerHello } from './hello.js'
 import type { Peer } from './peer.js'
 import type { Rejection } from './rejection.js'
 
-/** Tracks the known peers and the open connections. Observers and administrators are called guests. */
+/** Tracks the known peers and the open connections, including those of guests: observers and administrators. */
 export class ConnectionTable {
   readonly #guestsMax: number
   readonly #peers = new Map<NodeId, Peer>()
@@ -35,7 +35,7 @@ export class ConnectionTable {
     this.#peers.delete(id)
   }
 
-  /** Returns the connection of a peer or an observer. */
+  /** Returns the open connection to the peer or observer with this node id, if there is one. */
   connection(id: NodeId): Connection | undefined {
     return this.#peers.get(id)?.connection ?? this.#observers.get(id)
   }
@@ -45,7 +45,7 @@ export class ConnectionTable {
     return [...ofPeers, ...this.#observers.values(), ...this.#admins]
   }
 
-  /** Returns true while this is the active connection to its peer. */
+  /** Returns true while `connection` is the active connection to its peer, and has not been closed or replaced. */
   isCurrent(connection: Connection): boolean {
     if (connection.peer.role === 'admin') return this.#admins.has(connection)
     return this.connection(connection.peer.id) === connection
@@ -61,7 +61,10 @@ export class ConnectionTable {
     if (this.#observers.get(connection.peer.id) === connection) this.#observers.delete(connection.peer.id)
   }
 
-  /** Returns the reason to reject a hello, if there is one. It is checked again when the handshake completes. */
+  /**
+   * Returns the reason to reject a connecting peer, given the identity in its handshake, if there is one. It is checked
+   * again when the handshake completes.
+   */
   conflict(hello: PeerHello): Rejection | undefined {
     const { id, role, uuid } = hello
     const peer = this.#peers.get(id)
@@ -89,9 +92,10 @@ export class ConnectionTable {
 }
 
 /**
- * Rejects a connection from a duplicate of a connected node. A dialler has one connection at a time, so a second one
- * from the same process or a later start means that the first is dead. A connection from an earlier start or a
- * different disk comes from a copy of the node, and must not replace it.
+ * Returns a rejection if a new connection comes from a duplicate of a node that is already connected. A node opens one
+ * connection at a time, so a second one from the same process or after a restart means that the first is dead. A
+ * connection from an older process or a different disk comes from a copy of the node, and must not replace the existing
+ * one.
  */
 function duplicate(hello: PeerHello, connected: PeerHello | undefined): Rejection | undefined {
   if (connected === undefined) return undefined

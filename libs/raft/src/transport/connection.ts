@@ -34,7 +34,10 @@ interface ConnectionParts extends LinkParts {
   readonly peer: PeerHello
 }
 
-/** A connection after the exchange of hellos. It carries one-way messages, requests and responses. */
+/**
+ * A connection between Raft nodes, after both have identified themselves. It carries one-way messages, requests and
+ * responses.
+ */
 export class Connection {
   readonly peer: PeerHello
   readonly remoteAddress: string
@@ -69,7 +72,7 @@ export class Connection {
     return this.#link.queuedBytes
   }
 
-  /** Starts the dialler's side: sends READY, which completes the handshake. */
+  /** Starts the connection on the side that opened it: sends the READY frame, which completes the handshake. */
   startReady(events: ConnectionEvents): void {
     this.#attach(events)
     this.#link.send({ kind: FrameKind.READY, payload: EMPTY }, 'urgent')
@@ -78,7 +81,10 @@ export class Connection {
     this.#link.read()
   }
 
-  /** Starts the acceptor's side, which waits for the dialler's READY. */
+  /**
+   * Starts the connection on the side that accepted it, which waits for the peer's READY frame to complete the
+   * handshake.
+   */
   startUnready(events: ConnectionEvents): void {
     this.#attach(events)
     this.#link.frameBytesMax = HANDSHAKE_FRAME_BYTES_MAX
@@ -107,7 +113,10 @@ export class Connection {
     return this.#link.whenBulkWritable()
   }
 
-  /** @throws TransportError, RemoteError, or the signal's reason */
+  /**
+   * Sends a request to the peer, and returns the response.
+   * @throws TransportError, RemoteError, or the signal's reason
+   */
   async request(payload: Uint8Array, { timeoutMs, signal }: RequestOptions): Promise<Uint8Array> {
     if (signal?.aborted === true) throw toError(signal.reason)
     const rejection = this.#rejectionOf(payload)
@@ -125,7 +134,7 @@ export class Connection {
     }
   }
 
-  /** Sends the reason for the rejection to the peer, and ends the connection. */
+  /** Rejects the peer: sends it the reason, and ends the connection. */
   reject(rejection: Rejection): void {
     this.#link.send({ kind: FrameKind.REJECTION, payload: encodeRejection(rejection) }, 'urgent')
     this.#link.end(new RefusedError(rejection, 'self'))
@@ -223,8 +232,8 @@ export class Connection {
 }
 
 /**
- * Returns the error for requests that were in flight. Their outcome is unknown, because the peer may have processed
- * them.
+ * Returns the error for requests that were in flight when their connection closed. Their outcome is unknown, because
+ * the peer may have processed them.
  */
 function lostWith(cause: TransportError): TransportError {
   if (cause.outcome === 'unknown') return cause

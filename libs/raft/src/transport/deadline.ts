@@ -1,8 +1,8 @@
 import { onAbort, toError } from '@sluice/foundation'
 
 /**
- * Runs work with a signal that aborts with `late()` after `timeoutMs`, or with the reason of `signal`. The work must
- * observe that signal.
+ * Runs `work` with an abort signal. That signal aborts with the error `late()` after `timeoutMs`, or earlier if the
+ * caller's `signal` aborts. The work must stop when its signal aborts.
  */
 export async function withDeadline<T>(
   limit: { readonly timeoutMs: number; readonly late: () => Error; readonly signal: AbortSignal | undefined },

@@ -18,7 +18,7 @@ export interface DialParts extends ConnectParts {
   readonly keyOf: ((clusterId: Uint8Array) => Promise<ClusterKey>) | undefined
   readonly limits: TransportLimits
   readonly clock: Clock
-  /** Returns the reason to reject the dialled node, if there is one. */
+  /** Returns the reason to reject the node that this side connected to, if there is one. */
   readonly admit: (peer: PeerHello) => Promise<Rejection | undefined>
   readonly eventsOf: (connection: Connection) => ConnectionEvents
 }
@@ -27,7 +27,7 @@ interface DialTarget {
   readonly address: PeerAddress
   /** The id of the node expected at this address, or 0 for any. */
   readonly id: NodeId | 0
-  /** Number of the attempt, starting at 0. */
+  /** Number of the connection attempt, starting at 0. */
   readonly attempt: number
 }
 

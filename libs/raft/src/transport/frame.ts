@@ -127,17 +127,18 @@ export class FrameParser {
     this.#onFrame = onFrame
   }
 
-  /** True while an incomplete frame is buffered. */
+  /** True while a frame has only partly arrived. */
   get isInsideFrame(): boolean {
     return this.#filled > 0
   }
 
-  /** Size of the buffer for the incomplete frame. */
+  /** Size of the buffer that holds a partly received frame. */
   get heldBytes(): number {
     return this.#partial.length
   }
 
   /**
+   * Parses received bytes, and passes each complete frame to the callback.
    * @param chunk must not be modified afterwards, because payloads are views of it
    * @throws TransportError MALFORMED, after which the stream is unusable
    */

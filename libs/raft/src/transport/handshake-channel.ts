@@ -19,7 +19,10 @@ export class HandshakeChannel {
   #reader: Deferred<Frame> | undefined
   #detached = false
 
-  /** @param signal cancels the handshake */
+  /**
+   * Takes over a socket for the duration of the handshake.
+   * @param signal cancels the handshake
+   */
   constructor(socket: Socket, signal: AbortSignal) {
     this.socket = socket
     this.#signal = signal
@@ -32,7 +35,7 @@ export class HandshakeChannel {
     if (socket.destroyed) this.#onEnd()
   }
 
-  /** True once the channel has released the socket. */
+  /** True once the handshake code has released the socket, and no longer reads from it. */
   get detached(): boolean {
     return this.#detached
   }
@@ -67,8 +70,8 @@ export class HandshakeChannel {
   }
 
   /**
-   * Sends the reason for the rejection, and ends the socket. It is destroyed if the peer does not close within
-   * `graceMs`.
+   * Sends the peer the reason why it is rejected, and ends the socket. The socket is destroyed if the peer does not
+   * close it within `graceMs`.
    */
   reject(rejection: Rejection, graceMs: number): void {
     this.write(FrameKind.REJECTION, encodeRejection(rejection))

@@ -14,7 +14,7 @@ import { malformed, RefusedError } from './transport-error.js'
  *        ◀─ PROOF ───              the same; the acceptor has admitted the dialer
  *        ── READY ──▶              the dialer has admitted the acceptor, and the connection is up
  *
- * Either side may send `REFUSAL` instead, and close. With a secret and without TLS, everything that a side sends
+ * Either side may send REJECTION instead, and close. With a secret and without TLS, everything that a side sends
  * after its PROOF is encrypted.
  */
 
@@ -23,19 +23,23 @@ interface HandshakeParts {
   readonly identity: PeerHello
   /** Derives a cluster's key from the shared secret. `undefined` if no secret is configured. */
   readonly keyOf: ((clusterId: Uint8Array) => Promise<ClusterKey>) | undefined
-  /** False with TLS, which already encrypts the connection. */
+  /**
+   * Whether to encrypt the connection with keys derived from the cluster secret. False with TLS, which already encrypts
+   * it.
+   */
   readonly encrypts: boolean
 }
 
 /** The result of a handshake: the authenticated peer and the session keys. */
 interface Introduction {
   readonly peer: PeerHello
-  /** `undefined` if the connection is unencrypted or uses TLS. */
+  /** The connection's encryption keys, or `undefined` if it is unencrypted or uses TLS. */
   readonly keys: SessionKeys | undefined
 }
 
 /**
- * Runs the dialler's side of the handshake up to the acceptor's proof. The caller then admits the peer and sends READY.
+ * Runs the handshake on the side that opened the connection, up to verifying that the peer knows the cluster secret.
+ * The caller then decides whether to admit the peer, and sends the final READY frame.
  * @param target the id of the expected node, or 0 for any
  * @throws RefusedError or TransportError
  */
@@ -51,14 +55,15 @@ export async function introduceDialer(parts: HandshakeParts, target: NodeId | 0)
   const transcript = transcriptOf(own, theirs)
   channel.write(FrameKind.PROOF, proofOf(key, 'dialer', transcript))
   const proof = await channel.read(FrameKind.PROOF)
-  // A real acceptor has just verified this key's proof, so it cannot have a different secret.
+  // A genuine peer has just accepted this side's proof, so it cannot have a different secret.
   if (!isProof(key, 'acceptor', transcript, proof)) throw malformed('the acceptor does not know the secret')
   return introduction(parts, key, 'dialer', { peer, transcript })
 }
 
 /**
- * Runs the acceptor's side of the handshake up to its proof. The caller then waits for the dialler's READY.
- * @param admit called once the dialler is authenticated
+ * Runs the handshake on the side that accepted the connection, up to sending its proof of the cluster secret. The
+ * caller then waits for the peer's final READY frame.
+ * @param admit decides whether to admit the peer, once the peer is authenticated
  * @throws RefusedError or TransportError
  */
 export async function introduceAcceptor(
@@ -112,7 +117,10 @@ function secretMistake(peer: Hello, hasSecret: boolean): Rejection | undefined {
   return { code: 'SECRET_MISSING', message }
 }
 
-/** Returns the reason to reject the acceptor's hello, if there is one. */
+/**
+ * Returns the reason to reject the peer that this side connected to, given the peer's handshake message, if there is
+ * one.
+ */
 function respondToMistake(peer: Hello, target: NodeId | 0): Rejection | undefined {
   if (target !== 0 && peer.id !== target)
     return {
@@ -124,7 +132,10 @@ function respondToMistake(peer: Hello, target: NodeId | 0): Rejection | undefine
   return undefined
 }
 
-/** Returns the reason to reject the dialler's hello, if there is one. */
+/**
+ * Returns the reason to reject the peer that connected to this node, given the peer's handshake message, if there is
+ * one.
+ */
 function callMistake(own: PeerHello, peer: Hello): Rejection | undefined {
   if (peer.id === own.id)
     return { code: 'SELF', message: `node ${own.id} dialled itself, or another node has the same id` }

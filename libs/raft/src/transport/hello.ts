@@ -2,7 +2,8 @@ import type { NodeId } from '../core/types.js'
 import { RefusedError, malformed } from './transport-error.js'
 
 /**
- * `node` is a current or future member. `observer` receives the log and only dials out. `admin` only sends requests.
+ * The role of one end of a connection. `node` is a current or future Raft member. `observer` receives the Raft log, and
+ * accepts no connections. `admin` only sends requests.
  */
 export type PeerRole = 'node' | 'observer' | 'admin'
 
@@ -11,31 +12,37 @@ export interface PeerHello {
   /** The node id. It is 0 for administrators only. */
   readonly id: NodeId
   readonly role: PeerRole
-  /** 16 bytes. An administrator may send all zeros, which matches any cluster. */
+  /** The 16-byte cluster id. An administrator may send all zeros, which matches any cluster. */
   readonly clusterId: Uint8Array
   /** The 16-byte UUID of the data directory. A different UUID under the same id means a different disk. */
   readonly uuid: Uint8Array
-  /** Increases with each start of the same node. */
+  /** A number that increases each time the node starts. */
   readonly bootEpoch: number
   /** The advertised `host:port`, or a name if the peer accepts no connections. At most 512 bytes. */
   readonly address: string
-  /** The highest protocol version that both sides support. Set only in a hello received from a peer. */
+  /** The highest protocol version that both sides support. Set only in an identity that was received from a peer. */
   readonly version?: number
 }
 
-/** The first message that each side sends. */
+/** The first handshake message that each side of a connection sends. */
 export interface Hello extends PeerHello {
   /** The id of the expected peer, or 0 for any. */
   readonly target: NodeId | 0
-  /** True if the sender has a shared secret. It then sends a proof, and requires one. */
+  /**
+   * True if the sender has a cluster secret. It then proves that it knows the secret, and requires the same of its
+   * peer.
+   */
   readonly hasSecret: boolean
-  /** 32 random bytes. */
+  /** 32 random bytes that prevent the handshake from being replayed. */
   readonly nonce: Uint8Array
 }
 
 const PROTOCOL_VERSION_MIN = 1
 const PROTOCOL_VERSION_MAX = 2
-/** From this protocol version on, a node that lost its data recovers before it takes part. Earlier versions do not. */
+/**
+ * The first protocol version in which a node that lost its data recovers that data before it takes part in Raft. Nodes
+ * with earlier versions do not.
+ */
 export const RECOVERS_SINCE_VERSION = 2
 export const CLUSTER_ID_BYTES = 16
 export const UUID_BYTES = 16
@@ -78,7 +85,7 @@ export function encodeHello(hello: Hello): Uint8Array {
 }
 
 /**
- * Validates and decodes a hello. The result shares no memory with the payload.
+ * Validates and decodes a peer's first handshake (hello) message. The result shares no memory with the payload.
  * @throws TransportError MALFORMED, or RefusedError VERSION
  */
 export function decodeHello(payload: Uint8Array): Hello {

@@ -12,9 +12,12 @@ const EMPTY = new Uint8Array(0)
 
 export interface LinkParts {
   readonly socket: Socket
-  /** Bytes that were read from the socket during the handshake, but belong to the link. */
+  /** Bytes that were read from the socket during the handshake, but belong to the frames after it. */
   readonly head: Uint8Array
-  /** Encrypts and authenticates both directions. */
+  /**
+   * The keys that encrypt and authenticate both directions, or `undefined` if the connection is unencrypted or uses
+   * TLS.
+   */
   readonly keys: SessionKeys | undefined
   readonly limits: TransportLimits
   readonly timings: TransportTimings
@@ -23,11 +26,11 @@ export interface LinkParts {
 
 interface LinkEvents {
   /**
-   * Called for every frame except pings and pongs. An exception closes the link, except for an InvariantError, which is
-   * rethrown.
+   * Called for every frame except pings and pongs. An exception closes the connection, except for an InvariantError,
+   * which is rethrown.
    */
   readonly onFrame: (frame: Frame) => void
-  /** Called once, whichever side closed the link. */
+  /** Called once, whichever side closed the connection. */
   readonly onClose: (error: TransportError) => void
 }
 
@@ -98,7 +101,7 @@ export class Link {
     this.#timer = setInterval(() => this.#watch(), this.#parts.timings.pingMs)
   }
 
-  /** Starts reading. */
+  /** Starts reading frames from the socket. */
   read(): void {
     if (this.#closed) return
     if (this.#parts.head.length > 0) this.#receive(this.#parts.head)
@@ -106,7 +109,7 @@ export class Link {
     else this.#socket.resume()
   }
 
-  /** Queues a frame. Returns false if the queue of this priority is full or the link is closed. */
+  /** Queues a frame for sending. Returns false if the queue of this priority is full or the connection is closed. */
   send(frame: Frame, priority: FramePriority): boolean {
     if (this.#closed || !this.#queues.offer(frame, priority)) return false
     this.#schedule()
@@ -114,7 +117,7 @@ export class Link {
   }
 
   /**
-   * Resolves when the bulk queue is less than half full.
+   * Resolves when the send queue for bulk (lowest-priority) frames is less than half full.
    * @throws TransportError CONNECTION_LOST
    */
   whenBulkWritable(): Promise<void> {
@@ -124,7 +127,10 @@ export class Link {
     return this.#bulkRoom.promise
   }
 
-  /** Sends as much queued data as possible, and ends the socket. It is destroyed if the peer does not close in time. */
+  /**
+   * Sends as much queued data as possible, and ends the socket. The socket is destroyed if the peer does not close it
+   * in time.
+   */
   end(error: TransportError): void {
     if (this.#closed) return
     this.#write(this.#queues.take(this.#parts.limits.socketBytesMax))
@@ -193,8 +199,8 @@ export class Link {
   }
 
   /**
-   * Processes plaintext. With encryption, only complete records count as activity, or a corrupted length could stall
-   * the link forever.
+   * Parses received bytes, after any decryption, and resets the idle timeout. With encryption, only complete encrypted
+   * records reset it. Otherwise a corrupted length field could stall the connection forever.
    */
   #opened(plain: Uint8Array): void {
     if (this.#closed) return

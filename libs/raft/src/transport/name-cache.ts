@@ -8,7 +8,7 @@ export type AddressFamily = 'ipv4' | 'ipv6' | 'any'
 
 export interface ResolvedAddress {
   readonly address: string
-  /** 4 or 6. */
+  /** The IP version: 4 or 6. */
   readonly family: number
 }
 
@@ -16,7 +16,7 @@ export interface ResolvedAddress {
 export type LookupFunction = (host: string) => Promise<readonly ResolvedAddress[]>
 
 interface Reply {
-  /** Empty if the name has never been resolved. */
+  /** The cached IP addresses of a host name. Empty if the name has never been resolved. */
   readonly addresses: readonly ResolvedAddress[]
   readonly error: TransportError | undefined
   readonly expiresAt: number
@@ -67,7 +67,10 @@ export class NameCache {
     return response.addresses
   }
 
-  /** Shortens the cache time of a name after a failed connection, because the host may have moved. */
+  /**
+   * Shortens the time for which a host name stays in the DNS cache after a failed connection, because the host may have
+   * moved.
+   */
   doubt(host: string): void {
     const response = this.#responses.get(host)
     if (response === undefined) return

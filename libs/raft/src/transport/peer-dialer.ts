@@ -6,7 +6,7 @@ import type { TransportTimings } from './transport-options.js'
 interface PeerDialerParts {
   /** Connects to the peer, and completes the handshake. */
   readonly dial: (attempt: number, signal: AbortSignal) => Promise<Connection>
-  /** Called when an attempt fails and will be retried. */
+  /** Called when a connection attempt fails and will be retried. */
   readonly onFailed: (error: Error) => void
   readonly timings: TransportTimings
   readonly random: Random

@@ -17,14 +17,14 @@ export interface PeerSettings {
 export interface PeerStatus {
   readonly id: NodeId
   readonly address: PeerAddress
-  /** True if this side dials. */
+  /** True if this node opens the connection to the peer, and false if the peer connects to this node. */
   readonly dials: boolean
   readonly connected: boolean
   /** Wall-clock time at which the connection was established, in milliseconds. `undefined` if there is none. */
   readonly since: number | undefined
-  /** The peer's hello on the current connection. */
+  /** The identity that the peer presented in the handshake of the current connection. */
   readonly hello: PeerHello | undefined
-  /** Bytes on the wire, over all connections since the peer was added. */
+  /** Bytes received from the peer on the wire, over all connections since it was added. */
   readonly bytesIn: number
   readonly bytesOut: number
   /** Bytes queued on the current connection, by priority. */
@@ -38,7 +38,7 @@ const NOTHING_QUEUED: QueueBounds = { urgent: 0, normal: 0, bulk: 0 }
 /** The state of one peer across all its connections. */
 export class Peer {
   readonly settings: PeerSettings
-  /** `undefined` if the peer dials this node. */
+  /** Connects and reconnects to the peer. `undefined` if it is the peer that connects to this node. */
   dialer: PeerDialer | undefined
   readonly #clock: Clock
   #connection: Connection | undefined
@@ -63,7 +63,10 @@ export class Peer {
     this.#upAt = this.#clock.monotonic()
   }
 
-  /** @returns how long the connection was up, in milliseconds */
+  /**
+   * Records that the connection to the peer closed.
+   * @returns how long the connection was up, in milliseconds
+   */
   down(error: Error): number {
     this.#bytesIn += this.#connection?.bytesIn ?? 0
     this.#bytesOut += this.#connection?.bytesOut ?? 0

@@ -16,7 +16,10 @@ export class PendingRequests {
   #nextId = 1
   #sweeper: NodeJS.Timeout | undefined
 
-  /** @param now returns the monotonic time in milliseconds */
+  /**
+   * Creates an empty table of in-flight requests.
+   * @param now returns the monotonic time in milliseconds
+   */
   constructor(now: () => number) {
     this.#now = now
   }

@@ -1,17 +1,20 @@
 import type { FramePriority } from '../host/outbox.js'
 import { type Frame, frameSizeBytes } from './frame.js'
 
-/** A byte count for each priority. */
+/** A byte count for each frame priority: urgent, normal and bulk. */
 export type QueueBounds = Readonly<Record<FramePriority, number>>
 
-/** A queue sends one frame after this many bytes from other queues have overtaken it, which prevents starvation. */
+/**
+ * A send queue gets to send one frame after this many bytes from other queues have overtaken it, which prevents
+ * starvation.
+ */
 const PATIENCE_BYTES = 1024 * 1024
 
 /** A FIFO queue of frames with constant-time removal. */
 class FrameQueue {
   readonly bytesMax: number
   bytes = 0
-  /** Bytes that other queues have sent while the first frame was waiting. */
+  /** Bytes that the other send queues have sent while this queue's first frame was waiting. */
   passedBytes = 0
   #frames: Frame[] = []
   #head = 0
@@ -63,7 +66,7 @@ export class PriorityQueues {
     return { urgent: this.#urgent.bytes, normal: this.#normal.bytes, bulk: this.#bulk.bytes }
   }
 
-  /** True if the bulk queue is less than half full. */
+  /** True if the send queue for bulk (lowest-priority) frames is less than half full. */
   get hasBulkRoom(): boolean {
     return this.#bulk.bytes * 2 < this.#bulk.bytesMax
   }

@@ -16,15 +16,18 @@ interface ReceptionParts {
   readonly identity: PeerHello
   /** Derives a cluster's key from the shared secret. `undefined` if no secret is configured. */
   readonly keyOf: ((clusterId: Uint8Array) => Promise<ClusterKey>) | undefined
-  /** False with TLS, which already encrypts the connection. */
+  /**
+   * Whether to encrypt connections with keys derived from the cluster secret. False with TLS, which already encrypts
+   * them.
+   */
   readonly encrypts: boolean
   readonly limits: TransportLimits
   readonly timings: TransportTimings
   readonly clock: Clock
-  /** Returns the reason to reject a dialler, if there is one. */
+  /** Returns the reason to reject a peer that connected to this node, if there is one. */
   readonly admit: (peer: PeerHello, socket: Socket) => Promise<Rejection | undefined>
   readonly eventsOf: (connection: Connection) => ConnectionEvents
-  /** Called when an incoming handshake fails. `peer` is set if the dialler was authenticated. */
+  /** Called when an incoming handshake fails. `peer` is set if the connecting side had been authenticated. */
   readonly onFailed: (error: Error, caller: { readonly socket: Socket; readonly peer?: PeerHello }) => void
 }
 

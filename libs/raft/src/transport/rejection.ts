@@ -1,6 +1,6 @@
 /** The reasons for rejecting a connection. The position in the list, from 1, is the wire code, so only append to it. */
 const CODES = [
-  /** The hello cannot be parsed. */
+  /** The peer's handshake message cannot be parsed. */
   'MALFORMED',
   /** The two sides have no protocol version in common. */
   'VERSION',
@@ -8,17 +8,20 @@ const CODES = [
   'CLUSTER',
   /** Only one side has a shared secret. */
   'SECRET_MISSING',
-  /** The secrets differ. */
+  /** The two sides have different cluster secrets. */
   'SECRET_WRONG',
-  /** The certificate does not cover the peer's address. */
+  /** The peer's TLS certificate is not valid for the host in its address. */
   'CERTIFICATE',
-  /** The node is not currently a peer of this node. */
+  /** The connecting node is not currently a configured peer of the node that it connected to. */
   'UNKNOWN_NODE',
   /** The node at the dialled address is not the expected one. */
   'WRONG_NODE',
-  /** The node dialled itself, or another node has the same id. */
+  /** The node connected to itself, or another node has the same id. */
   'SELF',
-  /** The wrong side dialled. The node with the higher id dials, and observers and administrators are never dialled. */
+  /**
+   * The wrong side opened the connection. The node with the higher id must open it, and observers and administrators
+   * accept no connections.
+   */
   'DIRECTION',
   /** The node id is known with a different UUID. The node lost its disk, and must not rejoin as if it still had it. */
   'NODE_REPLACED',
@@ -46,7 +49,7 @@ export interface Rejection {
 
 const MESSAGE_BYTES_MAX = 512
 
-/** code u8 | message, UTF-8 */
+/** Encodes the reason for rejecting a connection: a one-byte code, followed by the message in UTF-8. */
 export function encodeRejection(rejection: Rejection): Uint8Array {
   const bytes = new Uint8Array(1 + MESSAGE_BYTES_MAX)
   bytes[0] = CODES.indexOf(rejection.code) + 1
@@ -54,7 +57,10 @@ export function encodeRejection(rejection: Rejection): Uint8Array {
   return bytes.subarray(0, 1 + written)
 }
 
-/** Decodes a rejection. Never throws: an unknown code from a later version becomes NOT_ADMITTED. */
+/**
+ * Decodes the reason why a peer rejected a connection. Never throws: an unknown code from a later version becomes
+ * NOT_ADMITTED.
+ */
 export function decodeRejection(payload: Uint8Array): Rejection {
   const code = CODES[(payload[0] ?? 0) - 1] ?? 'NOT_ADMITTED'
   const text = new TextDecoder().decode(payload.subarray(1, 1 + MESSAGE_BYTES_MAX))

@@ -37,7 +37,7 @@ export interface RejectionReport {
   readonly message: string
   /** The peer's id, if it is known. */
   readonly peer: NodeId | undefined
-  /** `ip:port` for an incoming connection, or `host:port` for a dialled peer. */
+  /** The peer's address: `ip:port` for an incoming connection, or `host:port` for an outgoing one. */
   readonly remoteAddress: string
 }
 
@@ -61,7 +61,7 @@ export interface TransportEvents {
 
 /**
  * Connects the nodes of a cluster over TCP or TLS. Each pair of nodes has one connection, which the node with the
- * higher id dials. Observers dial every node, and are never dialled.
+ * higher id opens. Observers connect to every node, and accept no connections.
  */
 export class TcpTransport implements RaftTransport {
   readonly #options: TcpTransportOptions
@@ -80,7 +80,10 @@ export class TcpTransport implements RaftTransport {
   #isDialling = false
   #closed: Promise<void> | undefined
 
-  /** @throws TransportError INVALID_OPTION */
+  /**
+   * Creates a transport, which does not listen or connect until `start` is called.
+   * @throws TransportError INVALID_OPTION
+   */
   constructor(options: TcpTransportOptions) {
     this.#options = options
     this.#timings = { ...DEFAULT_TRANSPORT_TIMINGS, ...options.timings }
@@ -118,13 +121,13 @@ export class TcpTransport implements RaftTransport {
     })
   }
 
-  /** The bound address. `undefined` before `start`, and for observers. */
+  /** The address that the transport listens on. `undefined` before `start`, and for observers, which do not listen. */
   get address(): PeerAddress | undefined {
     return this.#address
   }
 
   /**
-   * Starts listening, if configured, and starts dialling. Resolves as soon as other nodes can connect.
+   * Starts listening, if configured, and starts connecting to the peers. Resolves as soon as other nodes can connect.
    * @throws TransportError BIND_FAILED or CLOSED, or the signal's reason. The transport is then closed.
    */
   async start(events: TransportEvents, signal?: AbortSignal): Promise<void> {
@@ -189,7 +192,7 @@ export class TcpTransport implements RaftTransport {
   }
 
   /**
-   * Resolves when the bulk queue of a peer or observer has room for more frames.
+   * Resolves when the send queue for bulk (lowest-priority) frames to a peer or observer has room for more.
    * @throws TransportError NOT_CONNECTED or CONNECTION_LOST, or the signal's reason
    */
   async whenWritable(peer: NodeId, signal?: AbortSignal): Promise<void> {
@@ -201,7 +204,7 @@ export class TcpTransport implements RaftTransport {
     return this.#table.peers().map((peer) => peer.status())
   }
 
-  /** Flushes what it can within the grace period, and closes all sockets and timers. Idempotent. */
+  /** Sends as much queued data as it can within `closeGraceMs`, and closes all sockets and timers. Idempotent. */
   close(): Promise<void> {
     this.#closed ??= this.#close()
     return this.#closed
@@ -253,14 +256,18 @@ export class TcpTransport implements RaftTransport {
     })
   }
 
-  /** @param socket the socket of an incoming connection, or `undefined` for a dialled peer */
+  /**
+   * Returns the reason to reject an authenticated peer, if there is one.
+   * @param socket the socket of an incoming connection, or `undefined` for an outgoing one
+   */
   async #admit(hello: PeerHello, socket: Socket | undefined): Promise<Rejection | undefined> {
     const rejection = this.#table.conflict(hello) ?? this.#certificateMistake(hello, socket)
     return rejection ?? rejectionOf(await this.#options.admit?.(hello))
   }
 
   /**
-   * Checks the certificate of an incoming connection against the peer's address. A dialled peer is checked on connect.
+   * Checks the TLS certificate of an incoming connection against the peer's address. For an outgoing connection, that
+   * check is part of the TLS handshake.
    */
   #certificateMistake(hello: PeerHello, socket: Socket | undefined): Rejection | undefined {
     const address = this.#table.peer(hello.id)?.settings.address
@@ -328,7 +335,10 @@ export class TcpTransport implements RaftTransport {
     this.#report(error, { peer: hello?.id, remoteAddress: remoteAddressOf(socket) })
   }
 
-  /** Reports rejections and malformed data. Other failures appear only in the peer's status. */
+  /**
+   * Reports rejected connections and malformed data to the `onRefused` callback. Other failures appear only in the
+   * peer's status.
+   */
   #report(error: Error, who: { readonly peer: NodeId | undefined; readonly remoteAddress: string }): void {
     if (this.#closed !== undefined) return
     if (error instanceof RefusedError) this.#events?.onRefused({ by: error.by, ...error.refusal, ...who })

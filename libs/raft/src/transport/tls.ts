@@ -13,7 +13,10 @@ export interface TransportTls {
   readonly checkAddress?: boolean
 }
 
-/** @throws TransportError INVALID_OPTION if a part is empty or invalid, or the key does not match the certificate */
+/**
+ * Validates the TLS certificates and key.
+ * @throws TransportError INVALID_OPTION if one of them is empty or invalid, or the key does not match the certificate
+ */
 export function checkTls(material: TransportTls | undefined): void {
   if (material === undefined) return
   const textOf = (pem: string | Uint8Array): string => Buffer.from(pem).toString()

@@ -3,16 +3,16 @@ import type { Rejection } from './rejection.js'
 export type TransportErrorCode =
   /** There is currently no connection to the peer. */
   | 'NOT_CONNECTED'
-  /** A queue or an in-flight limit is full, on this side or on the peer. */
+  /** A send queue is full or the limit of in-flight requests is reached, on this side or on the peer. */
   | 'OVERLOADED'
   | 'TIMEOUT'
   /** The connection broke, or was silent for too long. */
   | 'CONNECTION_LOST'
-  /** This side was closed. */
+  /** The local transport or connection was closed. */
   | 'CLOSED'
   /** The peer's request handler failed. */
   | 'REMOTE'
-  /** The received data is not a valid frame or hello, or was corrupted in transit. */
+  /** The received data is not a valid frame or handshake message, or was corrupted in transit. */
   | 'MALFORMED'
   /** One side rejected the connection. */
   | 'REFUSED'

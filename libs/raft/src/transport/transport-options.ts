@@ -55,7 +55,10 @@ export interface TransportLimits {
    * connection.
    */
   readonly frameBytesMax: number
-  /** Maximum size of a bulk frame, including its header. It limits how long a heartbeat can be delayed by one. */
+  /**
+   * Maximum size of a bulk (lowest-priority) frame, including its header. It limits how long such a frame can delay a
+   * heartbeat.
+   */
   readonly bulkFrameBytesMax: number
   /** Maximum queued bytes per connection and priority. A frame that would exceed it is rejected. */
   readonly queueBytesMax: QueueBounds
@@ -63,7 +66,7 @@ export interface TransportLimits {
   readonly socketBytesMax: number
   /** Maximum number of in-flight requests per connection, in each direction. */
   readonly requestsInFlightMax: number
-  /** Maximum number of concurrent handshakes. The oldest one is dropped to make room. */
+  /** Maximum number of concurrent incoming handshakes. The oldest one is dropped to make room. */
   readonly handshakesMax: number
   /** Maximum number of observer and administrator connections together. */
   readonly guestsMax: number
@@ -93,7 +96,10 @@ export interface PeerAddress {
   readonly port: number
 }
 
-/** `undefined` admits the peer. Anything else rejects it, and a string is sent with the code NOT_ADMITTED. */
+/**
+ * The decision whether to admit a connecting peer. `undefined` admits it. Anything else rejects it, and a string is
+ * sent as the reason, with the code NOT_ADMITTED.
+ */
 export type AdmitResponse = string | Rejection | undefined
 
 export interface TcpTransportOptions {
@@ -117,7 +123,10 @@ export interface TcpTransportOptions {
   readonly limits?: Partial<TransportLimits>
 }
 
-/** @throws TransportError INVALID_OPTION for the first invalid option */
+/**
+ * Validates a transport's options, timeouts and limits.
+ * @throws TransportError INVALID_OPTION for the first invalid one
+ */
 export function checkOptions(
   options: TcpTransportOptions,
   bounds: { readonly timings: TransportTimings; readonly limits: TransportLimits },
@@ -131,7 +140,10 @@ export function checkOptions(
   checkBounds(bounds)
 }
 
-/** @throws TransportError INVALID_OPTION */
+/**
+ * Validates the identity that this process presents to its peers.
+ * @throws TransportError INVALID_OPTION
+ */
 export function checkIdentity(identity: PeerHello): void {
   const { id, role, clusterId, uuid, bootEpoch, address } = identity
   const idMin = role === 'admin' ? 0 : 1
@@ -152,12 +164,18 @@ export function checkIdentity(identity: PeerHello): void {
   check(!/\p{C}/u.test(address), 'address', 'must contain only printable characters')
 }
 
-/** @throws TransportError INVALID_OPTION */
+/**
+ * Checks that the cluster secret, if there is one, is not empty.
+ * @throws TransportError INVALID_OPTION
+ */
 export function checkSecret(secret: string | Uint8Array | undefined): void {
   check(secret === undefined || secret.length > 0, 'secret', 'must not be empty')
 }
 
-/** @throws TransportError INVALID_OPTION */
+/**
+ * Validates a peer's host and port.
+ * @throws TransportError INVALID_OPTION
+ */
 export function checkAddress({ host, port }: PeerAddress): void {
   check(host !== '' && host.length <= ADDRESS_BYTES_MAX, 'host', 'must be a host name or an IP address')
   check(isWhole(port, 1) && port <= 65_535, 'port', 'must be an integer from 1 to 65535')

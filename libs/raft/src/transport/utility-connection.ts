@@ -46,7 +46,7 @@ export class UtilityConnection {
   }
 
   /**
-   * Connects once, without retries.
+   * Opens an administrator's connection to a node, without retries.
    * @throws TransportError, RefusedError, or the signal's reason
    */
   static async open(options: UtilityOptions): Promise<UtilityConnection> {
@@ -100,7 +100,10 @@ export class UtilityConnection {
     return this.#connection.peer
   }
 
-  /** @throws TransportError, RemoteError if the node's handler threw, or the signal's reason */
+  /**
+   * Sends a request to the node, and returns the response.
+   * @throws TransportError, RemoteError if the node's handler threw, or the signal's reason
+   */
   request(payload: Uint8Array, options: RequestOptions): Promise<Uint8Array> {
     return this.#connection.request(payload, options)
   }

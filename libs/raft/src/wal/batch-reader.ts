@@ -11,18 +11,21 @@ export interface WantedEntry extends EntryLocation {
   readonly term: Term
 }
 
-/** Number of batches to cache, because a follower that is catching up reads the same batch several times. */
+/**
+ * Number of write-ahead log batches to cache, because a follower that is catching up reads the same batch several
+ * times.
+ */
 const KEPT_BATCHES_MAX = 4
 const KEPT_BYTES_MAX = 16 * 1024 * 1024
 const UNCHECKED_BYTES_MAX = 1024 * 1024
 
 interface KeptBatch {
   readonly batch: Promise<Uint8Array>
-  /** 0 until the read completes. */
+  /** Size of the cached batch, or 0 while it is still being read from disk. */
   sizeBytes: number
 }
 
-/** Reads entries from the segment files, and verifies the CRC of every batch that it reads. */
+/** Reads Raft entries from the write-ahead log's segment files, and verifies the CRC of every batch that it reads. */
 export class BatchReader {
   readonly #segments: SegmentStore
   /** Cached batches, least recently used first. */
@@ -34,7 +37,7 @@ export class BatchReader {
   }
 
   /**
-   * Reads entries in the given order. Their data are views of whole batches.
+   * Reads Raft entries from disk, in the given order. Each entry's data is a view into the buffer of its whole batch.
    * @throws WalCorruptError if a batch is corrupt
    */
   async readEntries(wanted: readonly WantedEntry[]): Promise<Entry[]> {
@@ -69,7 +72,7 @@ export class BatchReader {
     return kept.batch
   }
 
-  /** Reads a batch, and counts it towards the cache size once that is known. Failures are not cached. */
+  /** Reads a batch from disk, and then adds its size to the cache's total. A failed read is not cached. */
   async #fetch(key: string, segment: Segment, at: number): Promise<Uint8Array> {
     try {
       const batch = await readBatch(segment, at)

@@ -18,7 +18,10 @@ import {
 } from './record.js'
 import { Slab } from './slab.js'
 
-/** Encodes the empty END batch, which records that the next segment exists. */
+/**
+ * Encodes the END batch: an empty batch that closes a write-ahead log segment, and records that the next segment
+ * exists.
+ */
 export function endBatch(
   place: BatchPlace,
   chain: { readonly prevCrc: number; readonly salt: number },
@@ -26,7 +29,10 @@ export function endBatch(
   return new Batch(place, new Slab(BATCH_HEADER_BYTES), BatchFlag.END).finish(chain.prevCrc, chain.salt).bytes
 }
 
-/** Creates the first batch of a segment. It summarises every group, so that earlier segments can be deleted. */
+/**
+ * Creates the first batch of a write-ahead log segment. It summarises the state of every Raft group, so that earlier
+ * segments can be deleted.
+ */
 export function checkpointBatch(summaries: readonly GroupSummary[], place: BatchPlace): Batch {
   let bodyBytes = checkpointBytes(summaries)
   for (const { base } of summaries) bodyBytes += baseBytes(base)
@@ -45,8 +51,8 @@ export interface BatchPlace {
 }
 
 /**
- * A set of records that is written with one write and one fsync, and is atomic across a crash. The caller must check
- * that a record fits before adding it.
+ * A set of write-ahead log records that is written with one write and one fsync, and is atomic across a crash. The
+ * caller must check that a record fits before adding it.
  */
 export class Batch {
   readonly segmentSeq: number
@@ -67,7 +73,7 @@ export class Batch {
     this.slab = slab
   }
 
-  /** Current size in bytes, including the header and padding. */
+  /** Current size of the batch in bytes, including its header and padding. */
   get sizeBytes(): number {
     return padded(this.#length)
   }
@@ -115,7 +121,7 @@ export class Batch {
   }
 
   /**
-   * Adds the entries [start, end) of the array, which must have the same term.
+   * Adds a record that holds the Raft entries [start, end) of the array, which must have the same term.
    * @returns the file offset of the first entry's data. The data of the other entries follows without gaps.
    */
   addEntries(group: RaftGroupId, entries: readonly Entry[], start: number, end: number): number {
@@ -144,7 +150,11 @@ export class Batch {
     return this.offset + dataAt
   }
 
-  /** Like `addEntries`, but for copies of existing entries, which may have different terms. */
+  /**
+   * Adds a record that holds copies of a Raft group's oldest entries, so that their old segment can be deleted. The
+   * entries may have different terms.
+   * @returns the file offset of the first copy's data. The data of the other copies follows without gaps.
+   */
   addCopies(group: RaftGroupId, copies: readonly Entry[]): number {
     const count = copies.length
     const at = this.#record(RecordType.COPIES, group, copiesBytes(copies) - RECORD_HEADER_BYTES)
@@ -187,7 +197,10 @@ export class Batch {
     }
   }
 
-  /** Completes the batch, and returns the bytes to write at `offset` and their CRC. Nothing can be added afterwards. */
+  /**
+   * Writes the batch's header and padding, and returns the encoded batch with its CRC. No record can be added
+   * afterwards.
+   */
   finish(prevCrc: number, salt: number): { readonly bytes: Uint8Array; readonly crc: number } {
     const bytes = this.slab.bytes.subarray(0, this.sizeBytes)
     bytes.fill(0, this.#length)
@@ -202,7 +215,7 @@ export class Batch {
     return { bytes, crc }
   }
 
-  /** Writes a record header, and returns the offset of its payload in the slab. */
+  /** Writes a record header, and returns the offset of the record's payload in the batch's buffer. */
   #record(type: RecordType, group: RaftGroupId | 0, payloadBytes: number): number {
     const at = this.#length
     const { view } = this.slab

@@ -12,42 +12,49 @@ export interface CopyForwardOptions {
   readonly store: SegmentStore
   readonly writer: LogWriter
   readonly groups: ReadonlyMap<RaftGroupId, GroupLog>
-  /** A group that is this many segments behind is reported as slow. At twice this distance, its entries are copied. */
+  /**
+   * A Raft group is reported as slow when its oldest entries are this many segments older than the newest segment. At
+   * twice this distance, those entries are copied into the newest segment.
+   */
   readonly slowGroupSegments: number
   readonly onEvent: (event: WalEvent) => void
-  /** Called when copied entries are durable in a newer segment. */
+  /** Called when entries that were copied from an old write-ahead log segment are durable in a newer one. */
   readonly onCopied: () => void
 }
 
-/** The oldest entries of one group, selected for copying. */
+/** The oldest entries of one Raft group, selected to be copied into the newest write-ahead log segment. */
 interface Copying {
   readonly log: GroupLog
-  /** The log's `cuts` counter when the entries were selected. */
+  /**
+   * How often the Raft log had discarded conflicting entries when these entries were selected. If the count changes,
+   * the selection is stale.
+   */
   readonly cuts: number
   readonly last: LogIndex
-  /** Approximate size of the entries. */
+  /** Approximate total size of the entries to copy. */
   readonly sizeBytes: number
 }
 
-/** A segment is emptied only if at most 1/SEGMENT_SHARE of its capacity has to be copied. */
+/** Entries are copied out of old write-ahead log segments only if they fill at most 1/SEGMENT_SHARE of a segment. */
 const SEGMENT_SHARE = 4
-/** Maximum bytes copied for one group, because its copies must fit into one batch. */
+/** Maximum bytes that are copied out of old segments for one Raft group, because its copies must fit into one batch. */
 const GROUP_BYTES_MAX = 4 * 1024 * 1024
-/** Maximum bytes and groups that are copied before waiting for an fsync. */
+/** Maximum bytes that are copied out of old segments before waiting for an fsync. */
 const STEP_BYTES_MAX = 1024 * 1024
 const STEP_GROUPS_MAX = 256
 const REPORTS_MAX = 100
 
 /**
- * Prevents slow groups from pinning old segments forever. It reports them first. If that does not help, it copies their
- * few remaining entries into the newest segment. One record both holds the copies and makes them the log's entries, so
- * the move is atomic across a crash. The originals are used, and their segment is kept, until the copies are durable.
+ * Prevents slow Raft groups from pinning old write-ahead log segments forever. It first reports such groups, so that
+ * their logs can be truncated. If that does not help, it copies their few remaining entries into the newest segment.
+ * One record both holds the copies and makes them the log's entries, so the move is atomic across a crash. The original
+ * entries are used, and their segment is kept, until the copies are durable.
  */
 export class CopyForward {
   readonly #options: CopyForwardOptions
   #lookedAt = 0
   #oldest = { segmentSeq: 0, reportedAt: 0, isUnreadable: false, reported: new Set<RaftGroupId>() }
-  /** True while copies are being read, or are not durable yet. */
+  /** True while entries are being read from old segments, or their copies are not durable yet. */
   #isCopying = false
   #reading: Promise<void> = Promise.resolve()
   #isClosed = false
@@ -56,7 +63,10 @@ export class CopyForward {
     this.#options = options
   }
 
-  /** Checks for slow groups, once per segment. Called after each durable batch. */
+  /**
+   * Looks for Raft groups that pin old segments. It is called after each durable batch, but checks only once per
+   * segment.
+   */
   durable(): void {
     const { segmentSeq } = this.#options.writer
     if (this.#isCopying || this.#isClosed || this.#lookedAt === segmentSeq) return
@@ -64,7 +74,7 @@ export class CopyForward {
     this.#look(segmentSeq)
   }
 
-  /** Stops starting new copies, and waits for the reads in progress. */
+  /** Stops copying entries out of old segments, and waits for the disk reads in progress. */
   async close(): Promise<void> {
     this.#isClosed = true
     await this.#reading
@@ -99,7 +109,8 @@ export class CopyForward {
   }
 
   /**
-   * Selects the entries to copy so that this segment and older ones can be deleted. `undefined` if there are too many.
+   * Selects the Raft entries that must be copied so that the given segment and all older ones can be deleted. Returns
+   * `undefined` if they exceed the size limits for copying.
    */
   #choose(segmentSeq: number): Copying[] | undefined {
     const budget = this.#options.writer.capacityBytes / SEGMENT_SHARE
@@ -119,7 +130,10 @@ export class CopyForward {
     return chosen
   }
 
-  /** Copies the entries of some groups, and checks again once they are durable. */
+  /**
+   * Copies the selected entries of a limited number of Raft groups into the newest segment. Once the copies are
+   * durable, it looks for more entries to copy.
+   */
   async #copy(chosen: readonly Copying[]): Promise<void> {
     const read: { readonly copying: Copying; readonly entries: readonly Entry[] }[] = []
     let stepBytes = 0

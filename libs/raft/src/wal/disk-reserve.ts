@@ -6,27 +6,27 @@ import { fillWithZeros } from './zero-fill.js'
 export interface DiskReserveOptions {
   readonly directory: string
   readonly files: WalDisk
-  /** Returns the size of the log's next segment. */
+  /** Returns the size of the write-ahead log's next segment, which is also the amount of disk space to reserve. */
   readonly sizeBytes: () => number
-  /** Returns false while the disk space is needed for something else. */
+  /** Returns whether to keep disk space reserved: false while something else needs that space. */
   readonly isWanted: () => boolean
 }
 
 const RESERVE_FILE = 'wal-reserve'
-/** Name of the reserve file until it is complete. */
+/** Temporary name of the file that reserves disk space, until it is fully allocated. */
 const DRAFT_FILE = 'wal-reserve.tmp'
 
 /**
- * Returns the free space below which a disk counts as nearly full. It allows for the log's next segments, and for the
- * reserves of other logs on the same disk, which are released one after another.
+ * Returns the free space below which a disk counts as nearly full. It allows for the write-ahead log's next segments,
+ * and for the space that other logs on the same disk have reserved, which they release one after another.
  */
 export function nearlyFullBytes(segmentBytes: number): number {
   return 4 * segmentBytes
 }
 
 /**
- * Deletes the reserve of a log that is not open, if its disk is nearly full. A service that starts before the log is
- * opened, such as a database on the same disk, may need the space.
+ * Deletes the file that reserves disk space for a write-ahead log, if the disk is nearly full. The log must not be
+ * open. A service that starts before the log is opened, such as a database on the same disk, may need the space.
  */
 export async function freeReserveOfFullDisk(directory: string): Promise<void> {
   const path = join(directory, RESERVE_FILE)
@@ -40,8 +40,9 @@ export async function freeReserveOfFullDisk(directory: string): Promise<void> {
 }
 
 /**
- * A file that only reserves disk space. When the disk fills up, the log deletes it before it stops. The next start then
- * has room for one more segment, which is enough to recover, truncate the log and delete old segments.
+ * A file that only reserves disk space. When the disk fills up, the write-ahead log deletes this file before it stops.
+ * The next start then has room for one more segment, which is enough to recover, truncate the log and delete old
+ * segments.
  */
 export class DiskReserve {
   readonly #options: DiskReserveOptions
@@ -57,12 +58,15 @@ export class DiskReserve {
     return this.#isThere
   }
 
-  /** Creates or enlarges the file in the background if the disk has room. Deletes it if it is not wanted. */
+  /**
+   * Creates or enlarges the file that reserves disk space, in the background, if the disk has room. Deletes the file
+   * instead if something else needs the space.
+   */
   prepare(): void {
     this.#work = this.#work.then(() => this.#prepare()).catch(() => undefined)
   }
 
-  /** Releases the reserve permanently. A failure to delete it is ignored. */
+  /** Deletes the file that reserves disk space, and stops recreating it. A failure to delete it is ignored. */
   async free(): Promise<void> {
     this.#isClosed = true
     await this.#work
@@ -70,15 +74,16 @@ export class DiskReserve {
     await this.#remove().catch(() => undefined)
   }
 
-  /** Stops the background work, and waits for it. */
+  /** Stops allocating reserved disk space in the background, and waits for the allocation in progress to end. */
   async close(): Promise<void> {
     this.#isClosed = true
     await this.#work
   }
 
   /**
-   * Creates the reserve only if the disk also has room for the next segment, or else the reserve itself would fill the
-   * disk. A reserve that is too small is kept until the larger one replaces it.
+   * Creates the file that reserves disk space, but only if the disk also has room for the next segment. Otherwise the
+   * reservation itself would fill the disk. An existing file that is too small is kept until the larger one replaces
+   * it.
    */
   async #prepare(): Promise<void> {
     const { directory, files, isWanted } = this.#options

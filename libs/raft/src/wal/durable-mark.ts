@@ -12,9 +12,9 @@ const HEAD_BYTES = 8
 const UUID_BYTES = 16
 
 /**
- * A side file that records how far the log is durable. It is written after every fsync, but never fsynced itself, so it
- * may lag but never overstates. A log that ends before the mark has lost data, which would otherwise look like a torn
- * write.
+ * A side file that records the log sequence number (LSN) up to which the write-ahead log is durable. It is written
+ * after every fsync, but never fsynced itself, so its LSN may be too low but never too high. A log that ends before
+ * that LSN has lost data, which would otherwise look like a torn write.
  */
 export class DurableMark {
   readonly #directory: string
@@ -37,7 +37,9 @@ export class DurableMark {
     this.#mark.set(parts.nodeUuid, MARK_BYTES - UUID_BYTES)
   }
 
-  /** Returns the recorded LSN, or 0 if the file is missing or invalid. */
+  /**
+   * Returns the log sequence number (LSN) that was last recorded as durable, or 0 if its file is missing or invalid.
+   */
   async read(): Promise<number> {
     const names = await this.#files.list(this.#directory)
     const path = join(this.#directory, FILE_NAME)
@@ -57,7 +59,10 @@ export class DurableMark {
     return isOurs ? bytes.readDoubleLE(HEAD_BYTES) : 0
   }
 
-  /** Records that all batches up to `lsn` are durable. A failure to write the mark is harmless. */
+  /**
+   * Records in a side file that all write-ahead log batches up to `lsn` are durable. A failure to write that file is
+   * harmless.
+   */
   durable(lsn: number): void {
     this.#lsn = lsn
     if (this.#file === undefined || this.#isClosed) return
@@ -68,7 +73,7 @@ export class DurableMark {
     try {
       this.#file.writeAtOnce(this.#encoded(), 0)
     } catch {
-      // A mark that lags is still correct.
+      // The file keeps an older LSN, which is still correct.
     }
   }
 
@@ -91,7 +96,7 @@ export class DurableMark {
         await writeWhole(file, this.#encoded(), 0)
       }
     } catch {
-      // A mark that lags is still correct.
+      // The file keeps an older LSN, which is still correct.
     } finally {
       this.#writing = undefined
     }

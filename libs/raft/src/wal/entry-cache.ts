@@ -1,10 +1,13 @@
 import type { Entry, LogIndex } from '../core/types.js'
 import { cachedBytes, type EntryTail } from './entry-tail.js'
 
-/** The entries of one group's tail that were added in one batch. */
+/** The cached entries of one Raft group that were written in one write-ahead log batch. They are evicted together. */
 interface Chunk {
   readonly tail: EntryTail
-  /** The tail's `cuts` counter at that time. The chunk is obsolete once the counter has changed. */
+  /**
+   * How often the Raft log had discarded conflicting entries when this chunk was cached. The chunk is obsolete once
+   * that count has changed.
+   */
   readonly cuts: number
   upTo: LogIndex
   readonly lsn: number
@@ -13,14 +16,14 @@ interface Chunk {
 const CHUNKS_SWEPT_MIN = 1024
 
 /**
- * Limits the memory of cached entries across all groups, evicting the oldest first. Entries that are not durable yet
- * cannot be read from anywhere else, so they are never evicted, and may exceed the limit.
+ * Limits the memory of cached log entries across all Raft groups, evicting the oldest first. Entries that are not
+ * durable yet cannot be read from anywhere else, so they are never evicted, and may exceed the limit.
  */
 export class EntryCache {
   readonly #bytesMax: number
   #bytes = 0
   #durableLsn = 0
-  /** Chunks in batch order. Some may be obsolete. */
+  /** The cached ranges of entries, oldest first, which is the eviction order. Some may no longer be in the cache. */
   #chunks: Chunk[] = []
   #head = 0
   #sweepAt = CHUNKS_SWEPT_MIN
@@ -34,7 +37,7 @@ export class EntryCache {
     return this.#bytes
   }
 
-  /** Adds the entries [start, end) of the array, which belong to the batch with this LSN. */
+  /** Caches the Raft entries [start, end) of the array, which belong to the write-ahead log batch number `lsn`. */
   add(tail: EntryTail, entries: readonly Entry[], start: number, end: number, lsn: number): void {
     for (let i = start; i < end; i++) {
       tail.push(entries[i]!)
@@ -52,7 +55,10 @@ export class EntryCache {
     this.#bytes -= tail.dropTo(index)
   }
 
-  /** Records that all batches up to `lsn` are durable, and evicts entries if the cache is over its limit. */
+  /**
+   * Records that all write-ahead log batches up to `lsn` are durable, and evicts entries if the cache is over its
+   * limit.
+   */
   durable(lsn: number): void {
     this.#durableLsn = lsn
     while (this.#bytes > this.#bytesMax && this.#head < this.#chunks.length) {
@@ -74,7 +80,10 @@ export class EntryCache {
     if (this.#chunks.length >= this.#sweepAt) this.#sweep()
   }
 
-  /** Drops obsolete chunks. It runs at most once per doubling of the list, so its amortised cost is constant. */
+  /**
+   * Removes ranges of entries that are no longer cached from the eviction list. It runs at most once per doubling of
+   * the list, so its amortised cost is constant.
+   */
   #sweep(): void {
     this.#chunks = this.#chunks.slice(this.#head).filter(isHeld)
     this.#head = 0

@@ -1,7 +1,7 @@
 import { invariant } from '@sluice/foundation'
 import type { EntryKind, LogIndex } from '../core/types.js'
 
-/** The location of an entry's data on disk. */
+/** The location of a Raft entry's data in the write-ahead log's segment files. */
 export interface EntryLocation {
   readonly segmentSeq: number
   /** Byte offset of the entry's batch in the segment file. */
@@ -13,16 +13,19 @@ export interface EntryLocation {
 }
 
 const WORDS = 5
-/** A typed array this small stays on the heap. A larger one would cost an idle group several times its size. */
+/**
+ * Minimum capacity of the ring buffer, in entries. A typed array this small stays on the JavaScript heap. A larger one
+ * would cost an idle Raft group several times its size.
+ */
 const CAPACITY_MIN = 2
-/** Shared by all indexes that have never held an entry. Never modified. */
+/** An empty array, shared by all entry indexes that have never held an entry. Never modified. */
 const NO_WORDS = new Uint32Array(0)
-/** A ring shrinks when its capacity is this many times its content. */
+/** The ring buffer shrinks when its capacity is this many times the number of entries in it. */
 const SLACK = 8
 
 /**
- * The locations of the entries in (base, last], at 20 bytes each, in a ring buffer that grows and shrinks. Entries are
- * written in order, so their segment numbers never decrease.
+ * The disk locations of the Raft entries with log indexes in (base, last], at 20 bytes each, in a ring buffer that
+ * grows and shrinks. Entries are written in order, so their segment numbers never decrease.
  */
 export class EntryIndex {
   #base: LogIndex
@@ -43,7 +46,7 @@ export class EntryIndex {
     return this.#last
   }
 
-  /** Appends an entry's location. It takes five numbers to avoid allocating an object per entry. */
+  /** Appends an entry's disk location. It takes five numbers to avoid allocating an object per entry. */
   push(segmentSeq: number, batchAt: number, dataAt: number, lengthBytes: number, kind: EntryKind): void {
     const count = this.#last - this.#base
     if (count === this.#capacity) this.#resize(Math.max(CAPACITY_MIN, this.#capacity * 2))
@@ -73,12 +76,17 @@ export class EntryIndex {
     return this.#words[this.#held(index) + 3]!
   }
 
-  /** Returns the oldest segment that holds an entry, or `undefined` if there are no entries. */
+  /**
+   * Returns the number of the oldest segment that holds one of this Raft log's entries, or `undefined` if it has none.
+   */
   firstSegmentSeq(): number | undefined {
     return this.#last === this.#base ? undefined : this.#words[this.#at(this.#base + 1)]!
   }
 
-  /** Returns the highest index that is stored in this segment or an older one, or `undefined`. */
+  /**
+   * Returns the highest Raft log index that is stored in the given segment or an older one, or `undefined` if there is
+   * none.
+   */
   lastUpTo(segmentSeq: number): LogIndex | undefined {
     let low = this.#base
     let high = this.#last
@@ -91,14 +99,16 @@ export class EntryIndex {
     return low === this.#base ? undefined : low
   }
 
-  /** Removes the entries from `index` on. The index may be below the base. */
+  /**
+   * Removes the disk locations of the entries from log index `index` on, which may be before the first stored entry.
+   */
   truncateFrom(index: LogIndex): void {
     this.#last = Math.min(this.#last, index - 1)
     this.#base = Math.min(this.#base, this.#last)
     this.#shrink()
   }
 
-  /** Removes the entries up to `index`, which may be beyond the last entry. */
+  /** Removes the disk locations of the entries up to log index `index`, which may be beyond the last entry. */
   dropTo(index: LogIndex): void {
     this.#base = Math.max(this.#base, index)
     this.#last = Math.max(this.#last, this.#base)
@@ -133,7 +143,10 @@ export class EntryIndex {
   }
 }
 
-/** `&` keeps the low 32 bits of its operand, and the capacity is a power of two below 2^32. */
+/**
+ * Returns the ring buffer slot of a log index. `&` keeps only the low 32 bits of the index, which is enough because the
+ * capacity is a power of two below 2^32.
+ */
 function slotOf(index: LogIndex, capacity: number): number {
   return (index & (capacity - 1)) >>> 0
 }

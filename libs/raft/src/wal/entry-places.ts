@@ -2,13 +2,13 @@ import type { EntryKind, LogIndex } from '../core/types.js'
 import { EntryIndex, type EntryLocation } from './entry-index.js'
 
 /**
- * The disk locations of one group's entries. Entries are written in order, so their segment numbers never
- * decrease, unless the oldest entries were copied forward:
+ * The disk locations of one Raft group's entries. Entries are written in order, so their segment numbers never
+ * decrease, unless the oldest entries were copied into a newer segment:
  *
  *   truncated | copied: a newer segment | rest: in order | last
  *
- * During replay there may be a gap between the two parts. It consists of entries whose segments were deleted,
- * because a later record copies, truncates or discards them.
+ * During replay there may be a gap between the copied entries and the rest. It consists of entries whose segments
+ * were deleted, because a later record copies, truncates or discards them.
  */
 export class EntryPlaces {
   #copied: EntryIndex | undefined
@@ -23,7 +23,9 @@ export class EntryPlaces {
     return this.#rest.last
   }
 
-  /** Returns the highest index whose location is unknown, or `compactedIndex` if all are known. */
+  /**
+   * Returns the highest Raft log index whose disk location is unknown, or `compactedIndex` if all locations are known.
+   */
   missingTo(compactedIndex: LogIndex): LogIndex {
     const { base } = this.#rest
     return (this.#copied?.last ?? compactedIndex) < base ? base : compactedIndex
@@ -34,7 +36,7 @@ export class EntryPlaces {
     return index > this.#rest.base && index <= this.#rest.last
   }
 
-  /** Appends an entry's location. */
+  /** Appends the disk location of the next Raft entry. */
   push(segmentSeq: number, batchAt: number, dataAt: number, lengthBytes: number, kind: EntryKind): void {
     this.#rest.push(segmentSeq, batchAt, dataAt, lengthBytes, kind)
   }
@@ -47,31 +49,36 @@ export class EntryPlaces {
     return this.#holderOf(index).lengthBytes(index)
   }
 
-  /** Returns the oldest segment that holds an entry, or `undefined` if there are no entries. */
+  /**
+   * Returns the number of the oldest segment that holds one of this Raft log's entries, or `undefined` if it has none.
+   */
   firstSegmentSeq(): number | undefined {
     const rest = this.#rest.firstSegmentSeq()
     const copied = this.#copied?.firstSegmentSeq()
     return copied === undefined || (rest !== undefined && rest < copied) ? rest : copied
   }
 
-  /** Returns the highest index that is stored in this segment or an older one, or `undefined`. */
+  /**
+   * Returns the highest Raft log index that is stored in the given segment or an older one, or `undefined` if there is
+   * none.
+   */
   lastUpTo(segmentSeq: number): LogIndex | undefined {
     return this.#rest.lastUpTo(segmentSeq) ?? this.#copied?.lastUpTo(segmentSeq)
   }
 
-  /** Records the new locations of the oldest entries, after they were copied forward. */
+  /** Records the new disk locations of a Raft log's oldest entries, after they were copied into a newer segment. */
   copied(places: EntryIndex): void {
     this.#copied = places
     this.#rest.dropTo(places.last)
   }
 
-  /** Removes the entries from `index` on. */
+  /** Removes the disk locations of the entries from log index `index` on. */
   truncateFrom(index: LogIndex): void {
     this.#copied?.truncateFrom(index)
     this.#rest.truncateFrom(index)
   }
 
-  /** Removes the entries up to `index`. */
+  /** Removes the disk locations of the entries up to log index `index`. */
   dropTo(index: LogIndex): void {
     if (this.#copied !== undefined && index >= this.#copied.last) this.#copied = undefined
     this.#copied?.dropTo(index)

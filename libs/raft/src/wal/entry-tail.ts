@@ -13,8 +13,8 @@ export function cachedBytes(dataBytes: number): number {
 }
 
 /**
- * The cached latest entries of one group, [first, next), in a ring buffer. It keeps the caller's objects without
- * copying.
+ * The latest entries of one Raft group, cached in a ring buffer. It covers the log indexes [first, next), and keeps the
+ * caller's objects without copying them.
  */
 export class EntryTail {
   #first: LogIndex
@@ -27,7 +27,7 @@ export class EntryTail {
     this.#next = next
   }
 
-  /** The lowest cached index. Equals `next` if the tail is empty. */
+  /** The lowest cached Raft log index. Equals `next` if no entry is cached. */
   get first(): LogIndex {
     return this.#first
   }
@@ -36,7 +36,10 @@ export class EntryTail {
     return this.#next
   }
 
-  /** Counts how often a suffix was discarded. After that, the same index refers to a different entry. */
+  /**
+   * Number of times that entries were discarded from the end of the Raft log. After each time, the same log index may
+   * refer to a different entry.
+   */
   get cuts(): number {
     return this.#cuts
   }
@@ -49,7 +52,7 @@ export class EntryTail {
     this.#next += 1
   }
 
-  /** Sets the next index of an empty tail. */
+  /** Sets the log index of the next entry to be cached. The cache must be empty. */
   skipTo(next: LogIndex): void {
     invariant(this.#first === this.#next, 'only an empty tail can skip entries')
     this.#first = next
@@ -64,7 +67,10 @@ export class EntryTail {
     return entries
   }
 
-  /** Removes the entries from `index` on, which becomes the next index. Returns the bytes freed. */
+  /**
+   * Removes the cached entries from log index `index` on, so that the next entry gets that index. Returns the bytes
+   * freed.
+   */
   truncateFrom(index: LogIndex): number {
     let freed = 0
     for (let i = Math.max(index, this.#first); i < this.#next; i++) freed += this.#clear(i)
@@ -74,7 +80,7 @@ export class EntryTail {
     return freed
   }
 
-  /** Removes the entries up to `index`, and returns the bytes freed. */
+  /** Removes the cached entries up to log index `index`, and returns the bytes freed. */
   dropTo(index: LogIndex): number {
     let freed = 0
     while (this.#first <= index && this.#first < this.#next) freed += this.#clear(this.#first++)
@@ -90,7 +96,10 @@ export class EntryTail {
     return freed
   }
 
-  /** `&` keeps the low 32 bits of its operand, and the capacity is a power of two below 2^32. */
+  /**
+   * Returns the ring buffer slot of a log index. `&` keeps only the low 32 bits of the index, which is enough because
+   * the capacity is a power of two below 2^32.
+   */
   #at(index: LogIndex): number {
     return (index & (this.#ring.length - 1)) >>> 0
   }

@@ -1,13 +1,13 @@
 import { BUILD_VERSION } from '@sluice/foundation'
 
-/** Base class of the errors in opening, writing or reading the log. A retry does not fix any of them. */
+/** Base class of the errors in opening, writing or reading the write-ahead log. A retry does not fix any of them. */
 export abstract class WalError extends Error {}
 
-/** The log on disk is inconsistent. Data that may have been acknowledged is missing or corrupt. */
+/** The write-ahead log on disk is inconsistent. Data that may have been acknowledged is missing or corrupt. */
 export class WalCorruptError extends WalError {
   override readonly name = 'WalCorruptError'
   readonly file: string
-  /** Byte offset in the file. */
+  /** Byte offset of the corruption in the file. */
   readonly offset: number
   readonly reason: string
 
@@ -20,8 +20,8 @@ export class WalCorruptError extends WalError {
 }
 
 /**
- * The log is intact, but was written in an unknown format by a later version. It must never be treated as corrupt and
- * moved aside.
+ * The write-ahead log is intact, but a later software version wrote it in an unknown format. It must never be treated
+ * as corrupt and moved aside.
  */
 export class WalVersionError extends WalError {
   override readonly name = 'WalVersionError'
@@ -36,7 +36,7 @@ export class WalVersionError extends WalError {
   }
 }
 
-/** The directory contains the log of another node. */
+/** The directory contains the write-ahead log of another node. */
 export class WalForeignError extends WalError {
   override readonly name = 'WalForeignError'
   readonly file: string
@@ -48,7 +48,7 @@ export class WalForeignError extends WalError {
   }
 }
 
-/** Another process has the directory open. */
+/** Another process has the write-ahead log's directory open. */
 export class WalLockedError extends WalError {
   override readonly name = 'WalLockedError'
   readonly file: string
@@ -74,7 +74,7 @@ export class WalDiskFullError extends WalFailedError {
   override readonly name = 'WalDiskFullError'
 }
 
-/** The log was closed. */
+/** The write-ahead log was used after it was closed. */
 export class WalClosedError extends WalError {
   override readonly name = 'WalClosedError'
 
@@ -83,7 +83,7 @@ export class WalClosedError extends WalError {
   }
 }
 
-/** One group's write is larger than a batch can hold. It had no effect. */
+/** One Raft group's write is larger than a write-ahead log batch can hold. The write had no effect. */
 export class WalWriteTooLargeError extends WalError {
   override readonly name = 'WalWriteTooLargeError'
 
@@ -92,7 +92,7 @@ export class WalWriteTooLargeError extends WalError {
   }
 }
 
-/** The requested entries are not in the log, or no longer are. */
+/** The requested entries are not in the Raft log, or no longer are. */
 export class WalRangeError extends WalError {
   override readonly name = 'WalRangeError'
 }

@@ -3,16 +3,22 @@ import { type FileHandle, mkdir, open, readdir, rename, statfs, unlink } from 'n
 import { dirname, resolve } from 'node:path'
 import { type DirectoryLock, lockDirectory } from './lock.js'
 
-/** An open file of the log. */
+/** An open file of the write-ahead log. */
 export interface WalFile {
-  /** Resolves with the number of bytes written. A short write is not an error, so most callers need `writeWhole`. */
+  /**
+   * Writes bytes at a file offset, and resolves with the number of bytes written. A short write is not an error, so
+   * most callers need `writeWhole`.
+   */
   write(bytes: Uint8Array, position: number): Promise<number>
   /**
-   * Like `write`, but the data is durable when it resolves. One call instead of two halves the thread switches. Without
-   * this method, the log calls `write` and then `sync`.
+   * Writes bytes at a file offset, and resolves with the number of bytes written once they are durable. This needs half
+   * the thread switches of a write followed by an fsync. Without this method, the log calls `write` and then `sync`.
    */
   writeThrough?(bytes: Uint8Array, position: number): Promise<number>
-  /** Like `write`, but synchronous. For a few bytes, that is cheaper than using the thread pool. */
+  /**
+   * Writes bytes at a file offset synchronously, and returns the number of bytes written. For a few bytes, that is
+   * cheaper than using the thread pool.
+   */
   writeAtOnce?(bytes: Uint8Array, position: number): number
   /** Reads into `bytes` at `position`. Resolves with the number of bytes read, which is 0 at the end of the file. */
   read(bytes: Uint8Array, position: number): Promise<number>
@@ -23,7 +29,7 @@ export interface WalFile {
   close(): Promise<void>
 }
 
-/** The file system operations that the log uses. Tests inject faults here. */
+/** The file system operations that the write-ahead log uses. Tests inject faults here. */
 export interface WalFiles {
   makeDirectory(directory: string): Promise<void>
   /** Returns the file names, in any order. */
@@ -66,7 +72,7 @@ export async function writeWhole(
 }
 
 /**
- * Like `writeWhole`, but the bytes are durable when it resolves.
+ * Writes all of `bytes` at a file offset, and resolves once they are durable.
  * @throws the errors of `writeWhole`, or the error of a failed fsync
  */
 export async function writeDurably(file: WalFile, bytes: Uint8Array, position: number): Promise<void> {

@@ -17,7 +17,7 @@ import { crc32 } from 'node:zlib'
 
 export const SEGMENT_HEADER_BYTES = 64
 export const BATCH_HEADER_BYTES = 32
-/** Maximum size of a batch body, in bytes. A larger value indicates corruption. */
+/** Maximum size of a write-ahead log batch's body, in bytes. A larger value in a batch header indicates corruption. */
 export const BATCH_BODY_BYTES_MAX = 256 * 1024 * 1024
 
 /** Upper bound on the size of any segment file, in bytes. */
@@ -41,10 +41,10 @@ const ZEROS_4 = new Uint8Array(4)
 export interface SegmentHeader {
   readonly seq: number
   readonly nodeUuid: Uint8Array
-  /** The last LSN of the previous segment, or 0 for the first segment of a log. */
+  /** The last log sequence number (LSN) of the previous segment, or 0 for the first segment of a log. */
   readonly prevSegmentLastLsn: number
   readonly createdMs: number
-  /** 8 random bytes. */
+  /** 8 random bytes that make the segment's checksums unpredictable. */
   readonly nonce: Uint8Array
 }
 
@@ -55,7 +55,7 @@ export interface BatchHeader {
   readonly flags: number
   readonly crc: number
   readonly bodyBytes: number
-  /** Size including the header and padding. */
+  /** Size of the batch, including its header and padding. */
   readonly sizeBytes: number
 }
 
@@ -91,7 +91,9 @@ export function parseSegmentFileName(name: string): number | undefined {
   return match === null ? undefined : Number.parseInt(match[1]!, 16)
 }
 
-/** Encodes a segment header, and returns it with the salt for the segment's batches. */
+/**
+ * Encodes a segment header, and returns it with the salt: the value that seeds the CRC of each batch in the segment.
+ */
 export function encodeSegmentHeader(header: SegmentHeader): { bytes: Uint8Array; salt: number } {
   const bytes = new Uint8Array(SEGMENT_HEADER_BYTES)
   const view = viewOf(bytes)
@@ -109,8 +111,9 @@ export function encodeSegmentHeader(header: SegmentHeader): { bytes: Uint8Array;
 }
 
 /**
- * Returns a description if the bytes are an intact segment header of a later version. In every format, a header starts
- * with the magic, format and checksum algorithm, and has its checksum at the same offset.
+ * Describes the unsupported format if the bytes are an intact segment header that a later software version wrote, and
+ * returns `undefined` otherwise. In every format, a header starts with the magic number, format and checksum algorithm,
+ * and has its checksum at the same offset.
  */
 export function unknownFormatOf(bytes: Uint8Array): string | undefined {
   if (bytes.length < SEGMENT_HEADER_BYTES) return undefined

@@ -2,31 +2,37 @@ import { invariant } from '@sluice/foundation'
 import type { HardState, LogIndex, RaftGroupId, Term } from '../core/types.js'
 
 export const UUID_BYTES = 16
-/** Maximum length of a group's name, in UTF-8 bytes. */
+/** Maximum length of a Raft group's name, in UTF-8 bytes. */
 export const NAME_BYTES_MAX = 1024
 
-/** The immutable identity of a group. */
+/** The immutable identity of a Raft group. */
 export interface GroupDefinition {
   readonly id: RaftGroupId
-  /** 16 bytes that distinguish this group from any other group that ever had the same id. */
+  /** 16 bytes that distinguish this Raft group from any other that ever had the same id. */
   readonly uuid: Uint8Array
   readonly name: string
 }
 
-/** A group's state in a checkpoint. The locations of its entries are found by scanning the segments. */
+/**
+ * A Raft group's state, as recorded in the checkpoint at the start of each write-ahead log segment. It omits the
+ * locations of the group's entries, which are found by scanning the segments.
+ */
 export interface GroupSummary extends GroupDefinition {
   readonly hardState: HardState
   readonly compactedIndex: LogIndex
   readonly compactedTerm: Term
   readonly lastIndex: LogIndex
   readonly lastTerm: Term
-  /** The configuration at the truncation point, unless it is the initial one. It is stored in a separate record. */
+  /**
+   * The Raft group's membership configuration at the index up to which its log is truncated, unless that is the initial
+   * configuration. It is stored in a separate record.
+   */
   readonly base?: Uint8Array | undefined
 }
 
 export const EMPTY_HARD_STATE: HardState = { term: 0, vote: 0, commit: 0 }
 
-/** Validates a definition, and returns a copy. */
+/** Validates a Raft group's id, UUID and name, and returns a copy of them. */
 export function checkedDefinition(definition: GroupDefinition): GroupDefinition {
   const { id, uuid, name } = definition
   invariant(

@@ -17,19 +17,24 @@ import { WalRangeError } from './errors.js'
 import { EMPTY_HARD_STATE, type GroupDefinition, type GroupSummary } from './group-definition.js'
 import { TermRuns } from './term-runs.js'
 
-/** The disk location of consecutive entries. */
+/** The disk location of consecutive Raft entries. */
 export interface EntriesPlace {
   readonly segmentSeq: number
   readonly batchAt: number
-  /** Byte offset of the first entry's data. */
+  /** Byte offset of the first entry's data in the segment file. */
   readonly dataAt: number
 }
 
 const NO_ENTRIES: readonly Entry[] = []
-/** Placeholder for a term that a checkpoint does not record. None remains after recovery. */
+/**
+ * Placeholder, during write-ahead log replay, for the Raft term of an entry that has not been read yet. None remains
+ * after recovery.
+ */
 const UNKNOWN_TERM = -1
 
-/** One group's log, including submitted writes that are not durable yet. Only the WAL may modify it. */
+/**
+ * One Raft group's log, including submitted writes that are not durable yet. Only the write-ahead log may modify it.
+ */
 export class GroupLog implements GroupStorage {
   readonly id: RaftGroupId
   readonly uuid: Uint8Array
@@ -41,12 +46,16 @@ export class GroupLog implements GroupStorage {
   readonly #reader: BatchReader
   #hardState: HardState
   #base: Uint8Array | undefined
-  /** The CONFIGURATION entries in the log. They are rare, so the array is copied on each change to keep it small. */
+  /**
+   * The membership configuration entries in the Raft log. They are rare, so the array is copied on each change, which
+   * avoids unused capacity.
+   */
   #configurations: readonly Entry[] = NO_ENTRIES
   #isDefined: boolean
 
   /**
-   * @param from the definition of a new group, or the checkpoint summary of a group whose early records may be deleted
+   * Creates the in-memory state of one Raft group's log.
+   * @param from the definition of a new group or, during replay, the group's summary from a checkpoint
    */
   constructor(
     from: GroupDefinition | GroupSummary,
@@ -145,37 +154,49 @@ export class GroupLog implements GroupStorage {
 
   // The members below are internal: only the WAL uses them.
 
-  /** True once the group's definition record has been added to a batch. */
+  /** True once the record that defines this Raft group has been added to a write-ahead log batch. */
   get isDefined(): boolean {
     return this.#isDefined
   }
 
-  /** The oldest segment that holds an entry of this group. */
+  /** The number of the oldest write-ahead log segment that holds an entry of this Raft group. */
   get firstSegmentSeq(): number | undefined {
     return this.#places.firstSegmentSeq()
   }
 
-  /** Returns the index up to which entries must be copied to free this segment and older ones. */
+  /**
+   * Returns the last Raft log index that is stored in the given segment or an older one. The entries up to that index
+   * must be copied elsewhere before those segments can be deleted.
+   */
   lastUpTo(segmentSeq: number): LogIndex | undefined {
     return this.#places.lastUpTo(segmentSeq)
   }
 
-  /** Counts how often a suffix was discarded. After that, the same index refers to a different entry. */
+  /**
+   * Number of times that entries were discarded from the end of the Raft log. After each time, the same log index may
+   * refer to a different entry.
+   */
   get cuts(): number {
     return this.#tail.cuts
   }
 
-  /** The highest index that is in none of the replayed segments. Equals `compactedIndex` in an intact log. */
+  /**
+   * The highest Raft log index whose entry was found in none of the replayed segments. Equals `compactedIndex` if no
+   * entry is missing.
+   */
   get missingTo(): LogIndex {
     return this.#places.missingTo(this.compactedIndex)
   }
 
-  /** False during replay until the last entry has been found. */
+  /** False while the write-ahead log is being replayed and this Raft group's last entry has not been read yet. */
   get isLastFound(): boolean {
     return this.lastIndex === this.compactedIndex || this.#places.isKnown(this.lastIndex)
   }
 
-  /** The group's state for a checkpoint. `lastTerm` is only valid if `isLastFound` is true. */
+  /**
+   * The Raft group's state, for the checkpoint at the start of a segment. During replay, its `lastTerm` is valid only
+   * once the group's last entry has been read (`isLastFound`).
+   */
   get summary(): GroupSummary {
     const { id, uuid, name, hardState, compactedIndex, compactedTerm, lastIndex } = this
     const lastTerm = this.#terms.lastTerm
@@ -191,7 +212,10 @@ export class GroupLog implements GroupStorage {
     this.#hardState = state
   }
 
-  /** Returns the reason why this entry cannot be appended, or `undefined`. */
+  /**
+   * Returns the reason why an entry with this index and term cannot be appended to the Raft log, or `undefined` if it
+   * can.
+   */
   rejectionOfEntry(index: LogIndex, term: Term): string | undefined {
     if (index !== this.lastIndex + 1) return `entry ${index} does not follow entry ${this.lastIndex}`
     if (term < this.#terms.lastTerm)
@@ -199,13 +223,13 @@ export class GroupLog implements GroupStorage {
     return undefined
   }
 
-  /** Returns the reason why the suffix starting at `from` cannot be discarded, or `undefined`. */
+  /** Returns the reason why the Raft entries from index `from` on cannot be discarded, or `undefined` if they can. */
   rejectionOfTruncate(from: LogIndex): string | undefined {
     if (from > this.compactedIndex && from <= this.lastIndex) return undefined
     return `cannot discard entries from ${from} on: the index is not in (${this.compactedIndex}, ${this.lastIndex}]`
   }
 
-  /** Returns the reason why the log prefix cannot be truncated up to `index`, or `undefined`. */
+  /** Returns the reason why the Raft log's prefix cannot be truncated up to `index`, or `undefined` if it can. */
   rejectionOfCompact(index: LogIndex, term: Term): string | undefined {
     if (index <= this.compactedIndex || index > this.lastIndex)
       return `cannot truncate the log up to ${index}: the index is not in (${this.compactedIndex}, ${this.lastIndex}]`
@@ -215,7 +239,7 @@ export class GroupLog implements GroupStorage {
       : `entry ${index} has term ${known}, not ${term}`
   }
 
-  /** Returns the reason why the log cannot restart after this snapshot, or `undefined`. */
+  /** Returns the reason why the Raft log cannot be reset to start after this snapshot, or `undefined` if it can. */
   rejectionOfSnapshot({ index, term }: SnapshotMeta): string | undefined {
     if (!Number.isSafeInteger(index) || index < 1 || index < this.compactedIndex)
       return `a snapshot at index ${index} is older than the log, which starts after ${this.compactedIndex}`
@@ -224,7 +248,9 @@ export class GroupLog implements GroupStorage {
     return undefined
   }
 
-  /** Returns the reason why these are not valid copies of the log's oldest entries, or `undefined`. */
+  /**
+   * Returns the reason why `copies` are not valid copies of the Raft log's oldest entries, or `undefined` if they are.
+   */
   rejectionOfCopies(copies: readonly Entry[]): string | undefined {
     const last = copies.at(-1)
     if (last === undefined || last.index > this.lastIndex)
@@ -255,7 +281,8 @@ export class GroupLog implements GroupStorage {
   }
 
   /**
-   * Records that the log's oldest entries are now also durable at this location.
+   * Records that the Raft log's oldest entries have been durably copied to `place`, in a newer segment. They are read
+   * from there from now on.
    * @param copies may start with entries that have since been truncated
    */
   copied(copies: readonly Entry[], place: EntriesPlace): void {
@@ -286,12 +313,15 @@ export class GroupLog implements GroupStorage {
     this.copied(copies, place)
   }
 
-  /** Returns the base configuration that the log would have after truncation up to `index`. */
+  /**
+   * Returns the membership configuration that would be in effect at the start of the Raft log after truncating it up to
+   * `index`, or `undefined` for the initial configuration.
+   */
   baseAt(index: LogIndex): Uint8Array | undefined {
     return this.#configurations.findLast((entry) => entry.index <= index)?.data ?? this.#base
   }
 
-  /** Empties the log, and restarts it after the snapshot. */
+  /** Discards all entries of the Raft log, so that the next entry follows the snapshot's last index. */
   restart(snapshot: SnapshotMeta, lsn: number): void {
     const { index, term, configuration } = snapshot
     this.#cache.truncateFrom(this.#tail, Math.min(this.compactedIndex + 1, this.#tail.next), lsn)
@@ -303,7 +333,8 @@ export class GroupLog implements GroupStorage {
   }
 
   /**
-   * Appends the entries [start, end) of the array, which have the same term and were written to `place` in batch `lsn`.
+   * Appends the entries [start, end) of the array to the in-memory Raft log. They have the same term, and `place` is
+   * their disk location in the write-ahead log batch number `lsn`.
    */
   append(entries: readonly Entry[], start: number, end: number, place: EntriesPlace, lsn: number): void {
     let { dataAt } = place
@@ -319,7 +350,7 @@ export class GroupLog implements GroupStorage {
   }
 
   /**
-   * Appends one entry during replay, without caching its data.
+   * Appends one Raft entry while the write-ahead log is replayed, without caching its data.
    * @param data a view, which is copied only for a configuration entry
    */
   recover(term: Term, location: EntryLocation, data: Uint8Array): void {
@@ -339,7 +370,7 @@ export class GroupLog implements GroupStorage {
     this.#cache.dropTo(this.#tail, index)
   }
 
-  /** Frees the cached entries of a removed group. */
+  /** Frees the cached entries of a removed Raft group. */
   release(): void {
     this.#cache.dropTo(this.#tail, this.lastIndex)
   }

@@ -4,9 +4,12 @@ import { join } from 'node:path'
 import { processStat } from '@sluice/foundation'
 import { WalLockedError } from './errors.js'
 
-/** The lock that is held while the log is open. */
+/** The lock on a write-ahead log's directory, which is held while the log is open. */
 export interface DirectoryLock {
-  /** @throws WalLockedError if another process has taken over the lock */
+  /**
+   * Checks that this process still holds the directory lock.
+   * @throws WalLockedError if another process has taken it over
+   */
   verify(): Promise<void>
   release(): Promise<void>
 }
@@ -21,13 +24,16 @@ interface ProcessIdentity {
 }
 
 interface LockContent extends ProcessIdentity {
-  /** Distinguishes two lock owners in the same process. */
+  /** A random value that distinguishes two lock owners in the same process. */
   readonly token: string
 }
 
 const LOCK_FILE = 'wal.lock'
 const ATTEMPTS_MAX = 10
-/** The kernel may hide other users' processes. A hidden process counts as running. */
+/**
+ * Stands in for the start time of a process that the kernel hides, such as another user's. Such a process counts as
+ * running.
+ */
 const UNREADABLE = 'unreadable'
 
 /**
@@ -75,7 +81,10 @@ async function take(files: { readonly path: string; readonly draft: string }): P
   throw new WalLockedError(files.path, pid)
 }
 
-/** Removes a stale lock by renaming it, which only one process can do. Restores it if it turns out to be a new lock. */
+/**
+ * Removes a stale lock file by renaming it, which only one process can do. Puts the file back if it turns out to be a
+ * lock that another process has just taken.
+ */
 async function removeStale(
   files: { readonly path: string; readonly draft: string },
   stale: string,

@@ -16,7 +16,7 @@ import {
 const TRUNCATE_BYTES = RECORD_HEADER_BYTES + 8
 
 /**
- * Returns the size of a group's write in a batch, in bytes.
+ * Returns the number of bytes that one Raft group's write takes in a write-ahead log batch.
  * @throws WalWriteTooLargeError
  */
 export function measureWrite(log: GroupLog, write: LogWrite): number {
@@ -31,7 +31,10 @@ export function measureWrite(log: GroupLog, write: LogWrite): number {
   return sizeBytes
 }
 
-/** Adds a group's write to a batch that has room for it, and applies it to the group's in-memory log. */
+/**
+ * Adds a Raft group's write to a write-ahead log batch that has room for it, and applies the write to the group's
+ * in-memory log.
+ */
 export function addWrite(batch: Batch, log: GroupLog, write: LogWrite): void {
   if (!log.isDefined) {
     batch.addDefinition(log)
@@ -57,7 +60,7 @@ export function addWrite(batch: Batch, log: GroupLog, write: LogWrite): void {
   }
 }
 
-/** Adds the entries with one record per term. */
+/** Adds Raft entries to a write-ahead log batch, with one record per term, and to the group's in-memory log. */
 function addEntries(batch: Batch, log: GroupLog, entries: readonly Entry[]): void {
   let start = 0
   while (start < entries.length) {

@@ -7,20 +7,26 @@ import type { WalOptions } from './wal-options.js'
 
 export interface OpenedLog {
   readonly wal: Wal
-  /** Describes the data loss until all groups have recovered. `undefined` if nothing was lost. */
+  /**
+   * Describes how the write-ahead log was lost. It is set on every start until all Raft groups have recovered, and is
+   * `undefined` if nothing was lost.
+   */
   readonly lost: string | undefined
-  /** Records that all groups have recovered, so that the next start is a normal one. */
+  /**
+   * Records that all Raft groups have recovered from the loss of the write-ahead log, so that the next start is a
+   * normal one.
+   */
   recovered(): Promise<void>
 }
 
 /**
- * Opens the log, or starts an empty one if it is corrupt or unexpectedly missing. After such a loss, the groups must be
- * opened as recovering until `recovered` is called. The file `<directory>.recovering` preserves that state across
- * restarts.
+ * Opens the write-ahead log, or starts an empty one if it is corrupt or unexpectedly missing. After such a loss, the
+ * Raft groups must be opened in recovery mode until `recovered` is called. The file `<directory>.recovering` preserves
+ * that state across restarts.
  *
  * A corrupt log is moved to `<directory>.damaged`, replacing one from an earlier, completed recovery. If that earlier
- * recovery is incomplete, its log is kept, because it may hold the only copy of some entries. The new one is then moved
- * to `<directory>.damaged-2`, and so on.
+ * recovery is incomplete, its log is kept, because it may hold the only copy of some entries. The newly corrupt log is
+ * then moved to `<directory>.damaged-2`, and so on.
  *
  * @param options.isUsed true if the directory had a log before, so that a missing log counts as data loss
  * @throws the errors of `openWal`, except WalCorruptError

@@ -4,18 +4,18 @@ import type { SegmentStore } from './segment-store.js'
 export interface PurgeOptions {
   readonly store: SegmentStore
   readonly groups: () => Iterable<GroupLog>
-  /** Returns the segment that is being written. It and all later segments are kept. */
+  /** Returns the number of the segment that is being written. That segment and all later ones are never deleted. */
   readonly currentSegmentSeq: () => number
-  /** Returns the LSN of the latest batch, whether or not it is durable. */
+  /** Returns the log sequence number (LSN) of the latest batch, whether or not it is durable. */
   readonly lastLsn: () => number
   readonly onRemoved: (seq: number) => void
   readonly onFailure: (error: unknown) => void
 }
 
 /**
- * Deletes segments that no longer hold any group's entries. A later segment's checkpoint covers their other records.
- * The record that makes a segment obsolete may not be durable yet, so a segment is deleted only once all batches that
- * existed at the time of the decision are durable.
+ * Deletes write-ahead log segments that no longer hold any Raft group's entries. The checkpoint at the start of a later
+ * segment supersedes their other records. The record that makes a segment obsolete may not be durable yet, so a segment
+ * is deleted only once all batches that existed at the time of the decision are durable.
  */
 export class Purger {
   readonly #options: PurgeOptions
@@ -30,18 +30,24 @@ export class Purger {
     this.#options = options
   }
 
-  /** Requests a check, after entries were truncated, deleted or copied forward. */
+  /**
+   * Schedules a check for segments that can be deleted, after Raft entries were truncated, deleted or copied into a
+   * newer segment. The check runs when the next batch is durable.
+   */
   want(): void {
     this.#isWanted = true
   }
 
-  /** Like `want`, but checks immediately. */
+  /** Checks for segments that can be deleted now, instead of when the next batch is durable. */
   wantNow(): void {
     this.#isWanted = true
     this.durable(this.#durableLsn)
   }
 
-  /** Records that all batches up to `lsn` are durable, and deletes the segments that are due. */
+  /**
+   * Records that all write-ahead log batches up to `lsn` are durable, and deletes the segments that this makes
+   * obsolete.
+   */
   durable(lsn: number): void {
     this.#durableLsn = lsn
     for (let below = this.#due(); below !== undefined; below = this.#due()) {
@@ -51,7 +57,9 @@ export class Purger {
     }
   }
 
-  /** Returns the sequence number below which segments can be deleted now. */
+  /**
+   * Returns the segment number below which segments can be deleted now, or `undefined` if no deletion can start yet.
+   */
   #due(): number | undefined {
     const segment = this.#options.currentSegmentSeq()
     if (this.#plan === undefined && (this.#isWanted || segment !== this.#plannedAtSegment)) {
@@ -65,7 +73,7 @@ export class Purger {
     return below
   }
 
-  /** Waits for the deletions in progress. */
+  /** Waits for the segment deletions in progress. */
   async close(): Promise<void> {
     for (let seen: unknown; seen !== this.#removing;) {
       seen = this.#removing
@@ -77,7 +85,7 @@ export class Purger {
     let first = this.#options.currentSegmentSeq()
     const oldest = this.#options.store.firstSeq ?? first
     for (const log of this.#options.groups()) {
-      // No segment can be deleted then, whatever the other groups need.
+      // The oldest segment is needed, so none can be deleted, whatever the other Raft groups need.
       if (first <= oldest) break
       first = Math.min(first, log.firstSegmentSeq ?? first)
     }

@@ -27,16 +27,16 @@ import {
 } from './segment-scan.js'
 import type { Segment, SegmentStore } from './segment-store.js'
 
-/** The position at which writing resumes. */
+/** The position at which writing to the write-ahead log resumes after recovery. */
 export interface LogPosition {
   readonly segmentSeq: number
   /** Byte offset of the next batch in the last segment. */
   readonly offset: number
   readonly lastLsn: number
   readonly lastCrc: number
-  /** True if the last batch is a seal. */
+  /** True if the write-ahead log ends with a seal: the empty batch that is written when the log is idle or closed. */
   readonly isSealed: boolean
-  /** True if the last segment contains only its checkpoint. */
+  /** True if the last segment contains only its first batch, the checkpoint of all Raft groups. */
   readonly isSegmentFresh: boolean
 }
 
@@ -49,7 +49,7 @@ interface TornTail {
 
 export interface RecoveredLog {
   readonly groups: Map<RaftGroupId, GroupLog>
-  /** `undefined` if the directory has no segments. */
+  /** The position at which writing resumes, or `undefined` if the directory has no segments. */
   readonly position: LogPosition | undefined
   readonly batches: number
   readonly tornTail: TornTail | undefined
@@ -70,12 +70,15 @@ interface FoundSegment {
 }
 
 interface LoadedSegment extends FoundSegment {
-  /** Valid until the next segment is loaded. */
+  /**
+   * The contents of the segment file. They are valid only until the next segment is loaded, which reuses the buffer.
+   */
   readonly image: SegmentImage
 }
 
 /**
- * Replays every segment, oldest first, into the groups' logs and the segment store.
+ * Recovers the write-ahead log at startup: replays every segment, oldest first, into the Raft groups' logs and the
+ * segment store.
  *
  * An invalid batch counts as a torn write only if it is in the last segment and no valid batch follows it. Anything
  * else is corruption, and is never discarded.
@@ -164,7 +167,7 @@ class FileBuffer {
   #bytes = Buffer.alloc(0)
 
   /**
-   * Reads a file, overwriting the previous one.
+   * Reads a whole file into the reusable buffer, replacing the buffer's previous contents.
    * @throws WalCorruptError if the file is too large to be a segment
    */
   async read(path: string, file: WalFile): Promise<Buffer> {
@@ -239,7 +242,7 @@ function orCorrupt(file: string, offset: number, run: () => void): void {
 
 const ZERO_CHUNK = new Uint8Array(1024 * 1024)
 
-/** Erases a torn write at the end of the last segment, and makes the rest durable. */
+/** Erases a torn write at the end of the last segment, and makes the valid batches before it durable. */
 async function settle({ image, segment, scan }: LoadedSegment): Promise<TornTail | undefined> {
   const dataEnd = endOfData(image.bytes, scan.end)
   if (dataEnd > scan.end) {
@@ -260,7 +263,10 @@ async function settle({ image, segment, scan }: LoadedSegment): Promise<TornTail
   return { file: image.path, offset: scan.end, sizeBytes: dataEnd - scan.end }
 }
 
-/** Writes the previous segment's END batch, which is missing after a crash just after the last segment was created. */
+/**
+ * Appends the END batch, which records that a next segment exists, to the second-to-last segment if it lacks one. That
+ * happens after a crash just after the last segment was created.
+ */
 async function markEnd({ segment, scan }: FoundSegment): Promise<void> {
   const place = { segmentSeq: segment.seq, offset: scan.end, lsn: scan.lastLsn + 1 }
   const end = endBatch(place, { prevCrc: scan.lastCrc, salt: segment.salt })

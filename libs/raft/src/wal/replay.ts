@@ -16,19 +16,22 @@ export interface BatchSource extends FoundBatch {
 
 type RecordOf<T extends RecordType> = Extract<WalRecord, { readonly type: T }>
 
-/** Rebuilds the groups' logs from the records of successive batches, oldest first. */
+/** Rebuilds the Raft groups' logs from the records of successive write-ahead log batches, oldest first. */
 export class Replay {
   readonly groups = new Map<RaftGroupId, GroupLog>()
   readonly #parts: { readonly cache: EntryCache; readonly reader: BatchReader }
   #hasBase = false
-  /** True once the whole batch of the first checkpoint has been replayed. */
+  /** True once the first batch, which holds the oldest segment's checkpoint, has been replayed completely. */
   #isBaseRead = false
 
   constructor(parts: { readonly cache: EntryCache; readonly reader: BatchReader }) {
     this.#parts = parts
   }
 
-  /** @throws RecordError if the batch is intact, but inconsistent with the batches before it */
+  /**
+   * Replays the records of one write-ahead log batch.
+   * @throws RecordError if the batch is intact, but inconsistent with the batches before it
+   */
   apply(source: BatchSource, isFirstOfSegment: boolean): void {
     const { header } = source
     if (!isBatchFlag(header.flags)) throw new UnknownRecordError(`batch flags ${header.flags} are unknown`)
@@ -40,7 +43,10 @@ export class Replay {
     this.#isBaseRead = true
   }
 
-  /** @throws RecordError if required entries were not found in any segment */
+  /**
+   * Ends the replay of the write-ahead log.
+   * @throws RecordError if entries that a Raft group still needs were not found in any segment
+   */
   finish(): void {
     for (const log of this.groups.values())
       if (log.missingTo > log.compactedIndex)
@@ -123,7 +129,10 @@ export class Replay {
     }
   }
 
-  /** Applies a BASE record. After any checkpoint but the first, it must match the replayed state. */
+  /**
+   * Replays a BASE record, which holds the membership configuration at the start of a truncated Raft log. In any
+   * checkpoint but the first, the record must match the state replayed so far.
+   */
   #base(record: RecordOf<typeof RecordType.BASE>, source: BatchSource): void {
     const log = this.#group(record.group)
     const known = log.baseConfiguration
@@ -133,7 +142,10 @@ export class Replay {
     log.setBase(record.configuration)
   }
 
-  /** Applies a checkpoint. The first one initialises the state, and each later one must match the replayed state. */
+  /**
+   * Replays a checkpoint, the summary of all Raft groups at the start of a segment. The first checkpoint initialises
+   * the groups, and each later one must match the state replayed so far.
+   */
   #checkpoint(summaries: readonly GroupSummary[]): void {
     if (!this.#hasBase) {
       this.#hasBase = true
@@ -164,7 +176,10 @@ function reject(reason: string | undefined): void {
   if (reason !== undefined) throw new RecordError(reason)
 }
 
-/** @param isLastTermKnown false if the last entry has not been found yet */
+/**
+ * Names the first field in which a Raft group's checkpoint summary differs from its replayed state, if there is one.
+ * @param isLastTermKnown false if the group's last entry has not been replayed yet, so that its term is not compared
+ */
 function differenceOf(said: GroupSummary, found: GroupSummary, isLastTermKnown: boolean): string | undefined {
   if (Buffer.compare(said.uuid, found.uuid) !== 0 || said.name !== found.name) return 'identity'
   if (said.hardState.term !== found.hardState.term) return 'term'

@@ -10,7 +10,7 @@ import {
   viewOf,
 } from './format.js'
 
-/** The contents of one segment file. */
+/** The contents of one write-ahead log segment file. */
 export interface SegmentImage {
   readonly path: string
   readonly bytes: Buffer
@@ -25,7 +25,7 @@ export interface FoundBatch {
 
 export interface ScannedSegment {
   readonly batches: readonly FoundBatch[]
-  /** Byte offset of the end of the last batch, not counting an END batch. */
+  /** Byte offset just after the segment's last valid batch, not counting the empty END batch that closes a segment. */
   readonly end: number
   readonly lastLsn: number
   readonly lastCrc: number
@@ -35,14 +35,17 @@ export interface ScannedSegment {
   readonly reason: string
 }
 
-/** The LSN and previous CRC that the first batch must have. `prevCrc` is unknown for the oldest remaining segment. */
+/**
+ * The log sequence number (LSN) that a segment's first batch must have, and the CRC of the preceding batch that it must
+ * refer to. That CRC is unknown for the oldest remaining segment.
+ */
 export interface ScanStart {
   readonly lsn: number
   readonly prevCrc: number | undefined
 }
 
 /**
- * Reads batches up to the first invalid one.
+ * Reads the batches of a write-ahead log segment, up to the first invalid one.
  * @throws WalCorruptError if a valid batch is out of sequence
  */
 export function scanSegment(image: SegmentImage, start: ScanStart): ScannedSegment {
@@ -82,7 +85,10 @@ function intactBatch(image: SegmentImage, view: DataView, at: number): BatchHead
   return isBatchIntact(batch, image.salt) ? header : 'the checksum of the batch does not match'
 }
 
-/** The search gives up after it has checksummed this many times the size of the file. */
+/**
+ * The search for a valid batch after an invalid one gives up once it has checksummed this many times the size of the
+ * segment file.
+ */
 const SEARCH_FACTOR_MAX = 64
 
 /**

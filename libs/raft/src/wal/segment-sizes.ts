@@ -4,21 +4,22 @@ import type { WalDisk } from './files.js'
 export interface SegmentSizesOptions {
   readonly directory: string
   readonly files: Pick<WalDisk, 'freeBytes'>
-  /** Size of a new log's first segment, and the smallest size. At most `maxBytes`. */
+  /** Size of a new write-ahead log's first segment, which is also the minimum segment size. At most `maxBytes`. */
   readonly firstBytes: number
   readonly maxBytes: number
 }
 
 /**
- * Chooses the size of each segment: twice the previous one, up to the maximum. The size is not stored anywhere. After a
- * restart it follows from the size of the newest segment's file.
+ * Chooses the size of each write-ahead log segment: twice the previous one, up to the maximum. The size is not stored
+ * anywhere. After a restart it follows from the size of the newest segment's file.
  *
- * The writer places batches ahead of the disk and cannot wait, so the choice uses the free space that was last measured.
+ * The writer assigns batches to segments before they are written, and cannot wait for I/O then. So the choice uses the
+ * free disk space that was last measured.
  */
 export class SegmentSizes {
   readonly #options: SegmentSizesOptions
   #freeBytes = 0
-  /** The most free space that was measured since the log was opened. */
+  /** The most free disk space that was measured since the write-ahead log was opened. */
   #peakFreeBytes = 0
 
   constructor(options: SegmentSizesOptions) {
@@ -33,7 +34,8 @@ export class SegmentSizes {
   }
 
   /**
-   * Returns the capacity of a recovered segment. A large batch or different settings may have determined its file size.
+   * Returns the capacity of an existing segment: its file size, clamped to the configured minimum and maximum. A large
+   * batch or different settings may have put the file size outside these limits.
    */
   capacityOf(fileBytes: number): number {
     const { firstBytes, maxBytes } = this.#options
@@ -41,9 +43,9 @@ export class SegmentSizes {
   }
 
   /**
-   * Size of the segment that follows one of `previousBytes`, which is 0 in a new log. It does not grow on a nearly full
-   * disk. It shrinks only after a start with too little space for it: the reserve that the full disk released may
-   * date from smaller segments.
+   * Returns the size of the segment that follows one of `previousBytes` (0 in a new log). The size doubles, unless the
+   * disk is nearly full. It shrinks only if the log was opened with too little free space for the previous size. That
+   * can happen after a full disk, if the reserved space was sized for smaller segments.
    */
   after(previousBytes: number): number {
     const grown = this.capacityOf(2 * previousBytes)

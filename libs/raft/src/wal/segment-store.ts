@@ -7,12 +7,12 @@ import { encodeSegmentHeader, segmentFileName } from './format.js'
 import type { SegmentSizes } from './segment-sizes.js'
 import { fillWithZeros } from './zero-fill.js'
 
-/** An open segment file. */
+/** An open segment file of the write-ahead log. */
 export interface Segment {
   readonly seq: number
   readonly path: string
   readonly file: WalFile
-  /** The seed for the CRC of each of its batches. */
+  /** The seed for the CRC of each batch in this segment. */
   readonly salt: number
   /** Size of the file. A batch that is larger than the segment extends it. */
   sizeBytes: number
@@ -34,7 +34,7 @@ export interface SegmentStoreOptions {
   readonly sizes: SegmentSizes
   readonly files: WalFiles
   readonly clock: Clock
-  /** Called when the preparation of a spare has ended, also when it failed. */
+  /** Called when preallocating the next segment's file (the spare) has ended, whether or not it succeeded. */
   readonly onSparePrepared: () => void
 }
 
@@ -51,7 +51,7 @@ export class SegmentStore {
   readonly #options: SegmentStoreOptions
   readonly #segments = new Map<number, HeldSegment>()
   #spare: Promise<Spare | undefined> | undefined
-  /** Capacity of the segment that the spare follows; 0 in a new log. */
+  /** Capacity of the segment that is being written, which determines the size of the next one. 0 in a new log. */
   #newestBytes = 0
   #isClosed = false
 
@@ -63,14 +63,14 @@ export class SegmentStore {
     return this.#segments.size
   }
 
-  /** Total size of the segment files, without the spare. */
+  /** Total size of the segment files in use, without the preallocated next segment. */
   get totalBytes(): number {
     let total = 0
     for (const { sizeBytes } of this.#segments.values()) total += sizeBytes
     return total
   }
 
-  /** Size of the next segment. */
+  /** Size of the next segment's preallocated file. */
   get spareBytes(): number {
     return this.#options.sizes.after(this.#newestBytes)
   }
@@ -110,7 +110,7 @@ export class SegmentStore {
   }
 
   /**
-   * Starts preparing the next segment's file in the background. A failure surfaces when the file is needed.
+   * Starts preallocating the next segment's file in the background. A failure surfaces when the file is needed.
    * @param newestBytes capacity of the segment that is being written
    */
   prepareSpare(newestBytes: number): void {
@@ -186,13 +186,16 @@ export class SegmentStore {
     }
   }
 
-  /** Creates a zero-filled spare. Returns `undefined` if the store is closed in the meantime. */
+  /**
+   * Preallocates the next segment's file by filling it with zeros. Returns `undefined` if the segment store is closed
+   * in the meantime.
+   */
   async #fill(): Promise<Spare | undefined> {
     const { directory, files, sizes } = this.#options
     const path = join(directory, SPARE_FILE)
     const file = await files.open(path, 'create')
     try {
-      // Measured only now, because opening has emptied the spare of an earlier run.
+      // Measure free space only now, because opening the file has emptied any spare that an earlier process left.
       await sizes.measureFreeSpace()
       const sizeBytes = this.spareBytes
       if (await fillWithZeros(file, sizeBytes, () => this.#isClosed)) return { file, sizeBytes }

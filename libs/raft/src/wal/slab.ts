@@ -1,6 +1,6 @@
 import { padded, viewOf } from './format.js'
 
-/** A buffer that batches are encoded into. */
+/** A buffer that a write-ahead log batch is encoded into. */
 export class Slab {
   readonly bytes: Uint8Array
   readonly view: DataView
@@ -15,7 +15,7 @@ const SLAB_BYTES_MAX = 4 * 1024 * 1024
 const SLAB_BYTES_MIN = 64 * 1024
 const KEPT_MAX = 2
 
-/** A pool of reusable slabs of one size. A batch that needs a larger slab gets a new one. */
+/** A pool of reusable buffers of one size, for encoding batches. A batch that needs a larger buffer gets a new one. */
 export class SlabPool {
   readonly #slabBytes: number
   readonly #free: Slab[] = []
@@ -24,7 +24,7 @@ export class SlabPool {
     this.#slabBytes = Math.min(SLAB_BYTES_MAX, Math.max(SLAB_BYTES_MIN, segmentBytes))
   }
 
-  /** Returns a slab of at least `sizeBytes`. */
+  /** Returns a buffer of at least `sizeBytes`, from the pool if possible. */
   take(sizeBytes: number): Slab {
     if (padded(sizeBytes) > this.#slabBytes) return new Slab(padded(sizeBytes))
     return this.#free.pop() ?? new Slab(this.#slabBytes)

@@ -1,8 +1,8 @@
 import type { LogIndex, Term } from '../core/types.js'
 
 /**
- * The term of every index from the truncation point to the end of the log, run-length encoded. The start indexes are
- * ascending, and the first one is the truncation point.
+ * The Raft term of every log index, run-length encoded, from the last truncated index to the end of the log. The start
+ * indexes of the runs are ascending, and the first one is the last truncated index.
  */
 export class TermRuns {
   #starts: LogIndex[]
@@ -21,20 +21,23 @@ export class TermRuns {
     return this.#terms[0]!
   }
 
-  /** The term of the last run. */
+  /** The Raft term of the last log entry, or of the last truncated entry if the log is empty. */
   get lastTerm(): Term {
     return this.#terms[this.#terms.length - 1]!
   }
 
   /**
-   * Returns the term at an index, which must not be before the truncation point. Past the end, it returns the last
-   * term.
+   * Returns the Raft term at a log index, which must not be before the last truncated index. Past the end of the log,
+   * it returns the last term.
    */
   at(index: LogIndex): Term {
     return this.#terms[this.#runOf(index)]!
   }
 
-  /** Sets the term from `index` on. The index must be higher than all earlier ones. */
+  /**
+   * Sets the Raft term of the entries from log index `index` on. The index must be higher than all that were added
+   * before.
+   */
   add(index: LogIndex, term: Term): void {
     if (term === this.lastTerm) return
     // `concat` allocates the exact length, whereas `push` would reserve sixteen more slots in every log.
@@ -42,7 +45,7 @@ export class TermRuns {
     this.#terms = this.#terms.concat(term)
   }
 
-  /** Removes the terms from `index` on. The index must be after the truncation point. */
+  /** Forgets the Raft terms of the entries from log index `index` on, which must be after the last truncated index. */
   truncateFrom(index: LogIndex): void {
     const count = this.#runOf(index - 1) + 1
     if (count === this.#starts.length) return
@@ -50,7 +53,7 @@ export class TermRuns {
     this.#terms = this.#terms.slice(0, count)
   }
 
-  /** Sets the terms of the first entries after the truncation point, in a log that ends at `last`. */
+  /** Sets the Raft terms of the oldest entries that are not truncated, in a log that ends at index `last`. */
   setFirst(terms: readonly Term[], last: LogIndex): void {
     const runs = new TermRuns(this.compactedIndex, this.compactedTerm)
     for (const [i, term] of terms.entries()) runs.add(this.compactedIndex + 1 + i, term)
@@ -64,7 +67,7 @@ export class TermRuns {
     this.#terms = runs.#terms
   }
 
-  /** Moves the truncation point to `index`, which has this term. */
+  /** Forgets the Raft terms before log index `index`, which becomes the last truncated index and has the given term. */
   compactTo(index: LogIndex, term: Term): void {
     const run = this.#runOf(index)
     this.#starts = [index, ...this.#starts.slice(run + 1)]

@@ -12,11 +12,12 @@ export type WalEvent =
     }
   | { readonly kind: 'segment-removed'; readonly segmentSeq: number }
   /**
-   * This group's oldest entries prevent the deletion of the oldest segment, which is far behind. Truncating the group's
-   * log releases it. Reported once per group and segment, for at most 100 groups at a time.
+   * A Raft group's oldest entries prevent the deletion of the oldest write-ahead log segment, which is many segments
+   * older than the newest. Truncating the group's log releases the segment. Reported once per group and segment, for at
+   * most 100 groups at a time.
    */
   | { readonly kind: 'group-holds-segment'; readonly group: RaftGroupId; readonly segmentSeq: number }
-  /** A group's entries in an old segment could not be read, and were not copied forward. */
+  /** A Raft group's entries in an old segment could not be read, so they were not copied into the newest segment. */
   | {
       readonly kind: 'copy-failed'
       readonly group: RaftGroupId
@@ -25,32 +26,34 @@ export type WalEvent =
     }
 
 export interface WalOptions {
-  /** The log's directory, which is created if necessary. It must not be shared with another node. */
+  /** The write-ahead log's directory, which is created if necessary. It must not be shared with another node. */
   readonly directory: string
   /** The node's 16-byte UUID. A log that belongs to another node is rejected. */
   readonly nodeUuid: Uint8Array
   /**
-   * The size that segment files grow to, from 1 KiB to 1 GiB. A segment with a larger batch exceeds it. Besides the
-   * segments in use, the log keeps the next segment and a reserve of the same size for a full disk. Default 64 MiB.
+   * The size that segment files grow to, from 1 KiB to 1 GiB. A batch that is larger than this extends its segment.
+   * Besides the segments in use, the log keeps two more files of the same size: the preallocated next segment, and a
+   * file that it deletes to free space when the disk is full. Default 64 MiB.
    */
   readonly segmentBytes?: number
   /**
-   * Size of a new log's first segment, bytes, at least 256. Each later one is twice as large. `segmentBytes` limits
-   * them all. Default 1 MiB.
+   * Size of a new write-ahead log's first segment, in bytes, at least 256. Each later segment is twice as large as the
+   * one before, and none is larger than `segmentBytes`. Default 1 MiB.
    */
   readonly firstSegmentBytes?: number
   /**
-   * Maximum size of cached entries across all groups, in bytes. Entries that are not durable yet may exceed it. Default
-   * 256 MiB.
+   * Maximum size of cached log entries across all Raft groups, in bytes. Entries that are not durable yet may exceed
+   * it. Default 256 MiB.
    */
   readonly cacheBytesMax?: number
   /**
-   * Idle time after which the log writes a seal (an empty batch), in milliseconds. Infinity disables it. Default 50.
+   * Idle time in milliseconds after which the write-ahead log appends an empty batch (a seal), so that corruption of
+   * the batch before it is not mistaken for a torn write. Infinity disables it. Default 50.
    */
   readonly sealAfterMs?: number
   /**
-   * A group is reported when its oldest entries are this many segments behind the newest. At twice this distance, those
-   * entries are copied into the newest segment if they are few. At least 1. Default 8.
+   * A Raft group is reported as slow when its oldest entries are this many segments older than the newest segment. At
+   * twice this distance, those entries are copied into the newest segment if they are few. At least 1. Default 8.
    */
   readonly slowGroupSegments?: number
   /**
@@ -62,8 +65,9 @@ export interface WalOptions {
   /** Called with the time that each write took to become durable, in milliseconds. */
   readonly onWritten?: (tookMs: number) => void
   /**
-   * Returns false while the disk space of the log's reserve is needed for something else. Called when space was freed,
-   * and by `adjustReserve`. Default: always true.
+   * Returns whether the write-ahead log may keep disk space reserved for recovering from a full disk. Return false
+   * while something else needs that space. Called after a segment is preallocated or deleted, and by `adjustReserve`.
+   * Default: always true.
    */
   readonly mayReserve?: () => boolean
   readonly files?: WalDisk
@@ -78,7 +82,10 @@ export interface WalReport {
 
 export interface WalStats {
   readonly segments: number
-  /** Total size of the segment files, without the next one and the reserve. */
+  /**
+   * Total size of the segment files in use, without the preallocated next segment and the file that reserves disk
+   * space.
+   */
   readonly diskBytes: number
   readonly syncs: number
   readonly batches: number
@@ -86,9 +93,14 @@ export interface WalStats {
   readonly bytes: number
   /** Size of the cached entries, in bytes. */
   readonly cacheBytes: number
-  /** Sequence number of the latest batch. Batches are numbered from 1 over the life of the log. */
+  /**
+   * Log sequence number (LSN) of the latest batch. Batches are numbered from 1 over the life of the write-ahead log.
+   */
   readonly lastLsn: number
   readonly durableLsn: number
-  /** True if the reserve file exists, which is deleted to free space when the disk is full. */
+  /**
+   * True if the file that reserves disk space exists. The write-ahead log deletes it to free space when the disk is
+   * full.
+   */
   readonly hasReserve: boolean
 }

@@ -29,7 +29,7 @@ const SEGMENT_BYTES_MIN = 1024
 const SEGMENT_BYTES_MAX = 1024 * MIB
 const CACHE_BYTES_MAX = 256 * MIB
 const SEAL_AFTER_MS = 50
-/** An `append` call larger than this is split into several batches, between its writes. */
+/** An `append` call with more bytes than this is split into several batches. An individual write is never split. */
 const CALL_BYTES_MAX = 32 * MIB
 const SLOW_GROUP_SEGMENTS = 8
 const COMPACT_BYTES = RECORD_HEADER_BYTES + 16
@@ -104,7 +104,10 @@ export async function openWal(options: WalOptions): Promise<Wal> {
   }
 }
 
-/** @throws WalCorruptError if the log ends before a batch that is known to have been durable */
+/**
+ * Checks that the recovered write-ahead log reaches the last batch that was recorded as durable.
+ * @throws WalCorruptError if the log ends before that batch
+ */
 function rejectLostEnd(directory: string, { position, tornTail }: RecoveredLog, durableLsn: number): void {
   const lastLsn = position?.lastLsn ?? 0
   if (durableLsn <= lastLsn) return
@@ -119,7 +122,7 @@ export type { WalOptions }
 
 /** The write-ahead log that all Raft groups of a process share. Use `openWal` to open one. */
 export class Wal implements LogStore {
-  /** Statistics of the recovery at startup. */
+  /** Statistics of the write-ahead log's recovery at startup. */
   readonly report: WalReport
   readonly #groups: Map<RaftGroupId, GroupLog>
   readonly #store: SegmentStore
@@ -207,7 +210,7 @@ export class Wal implements LogStore {
     })
   }
 
-  /** Starts the writer. Only `openWal` calls it. */
+  /** Starts the write-ahead log's writer. Only `openWal` calls it. */
   async start(): Promise<void> {
     await this.#writer.start()
   }
@@ -221,8 +224,8 @@ export class Wal implements LogStore {
   }
 
   /**
-   * Creates an empty group. It becomes durable with its first write.
-   * @param uuid 16 bytes that distinguish it from any other group that ever had the same id
+   * Creates an empty log for a Raft group. The group becomes durable with its first write.
+   * @param uuid 16 bytes that distinguish the group from any other that ever had the same id
    * @param name at most 1024 bytes of UTF-8
    */
   createGroup(id: RaftGroupId, uuid: Uint8Array, name: string): GroupLog {
@@ -234,7 +237,7 @@ export class Wal implements LogStore {
   }
 
   /**
-   * Submits writes, which are visible in the groups' logs immediately. `done` is called when they are durable, in
+   * Submits writes, which are visible in the Raft groups' logs immediately. `done` is called when they are durable, in
    * submission order, and never after a failure. It must not throw. Writes without `done` are flushed with the next
    * write that has one, or when the log is idle.
    *
@@ -266,8 +269,8 @@ export class Wal implements LogStore {
   }
 
   /**
-   * Truncates a group's log prefix up to `index`, at most the last entry. An index that is already truncated is
-   * ignored.
+   * Truncates the prefix of a Raft group's log up to `index`, which must not be beyond the last entry. An index that is
+   * already truncated is ignored.
    */
   compact(id: RaftGroupId, index: LogIndex): void {
     this.#rejectWhenUnusable()
@@ -284,7 +287,7 @@ export class Wal implements LogStore {
     this.#writer.commitLater()
   }
 
-  /** Deletes a group. Its id may only be reused with a different UUID. */
+  /** Deletes a Raft group's log. Its id may only be reused with a different UUID. */
   removeGroup(id: RaftGroupId): void {
     this.#rejectWhenUnusable()
     const log = this.#known(id)
@@ -295,7 +298,7 @@ export class Wal implements LogStore {
     this.#writer.commitLater()
   }
 
-  /** Creates or deletes the disk reserve in the background, according to `mayReserve`. */
+  /** Creates or deletes the file that reserves disk space, in the background, according to the option `mayReserve`. */
   adjustReserve(): void {
     this.#reserve.prepare()
   }

@@ -13,22 +13,25 @@ import { SlabPool } from './slab.js'
 export interface WriterOptions {
   readonly store: SegmentStore
   readonly sizes: SegmentSizes
-  /** The size that segments grow to. */
+  /** The maximum size that write-ahead log segments grow to. */
   readonly segmentBytes: number
   readonly clock: Clock
-  /** Idle time after which the log writes a seal (an empty batch), in milliseconds. */
+  /** Idle time in milliseconds after which the write-ahead log appends an empty batch (a seal). */
   readonly sealAfterMs: number
-  /** Returns the summary of every defined group, including all writes added so far. */
+  /**
+   * Returns the state of every Raft group in the write-ahead log, including all writes added so far, for the checkpoint
+   * that starts a new segment.
+   */
   readonly summaries: () => readonly GroupSummary[]
   /** Called when a batch is durable, before the batch's own callbacks. */
   readonly onDurable: (lsn: number) => void
   /** Called with the time that each write took to become durable, in milliseconds. */
   readonly onWritten: ((tookMs: number) => void) | undefined
-  /** Releases the disk reserve. Never rejects. */
+  /** Deletes the file that reserves disk space. Never rejects. */
   readonly freeReserve: () => Promise<void>
   /**
-   * Called once on failure. If the disk is full, the reserve is released first, because this callback may exit the
-   * process.
+   * Called once when the write-ahead log fails. If the disk is full, the reserved disk space is released first, because
+   * this callback may exit the process.
    */
   readonly onFatal: (error: Error) => void
 }
@@ -40,7 +43,7 @@ export interface WriterStats {
   readonly bytes: number
 }
 
-/** A switch to a new segment, which starts with this checkpoint. */
+/** A queued switch to a new write-ahead log segment, with the checkpoint batch that the new segment starts with. */
 interface Rollover {
   readonly checkpoint: Batch
   /** Byte offset of the end of the old segment. */
@@ -49,26 +52,29 @@ interface Rollover {
   readonly capacityBytes: number
 }
 
-/** Room for a seal and an END batch. */
+/**
+ * Bytes kept free at the end of each segment for two empty batches: the seal that is written when the log is idle, and
+ * the END batch that closes the segment.
+ */
 const SEGMENT_RESERVE_BYTES = 2 * BATCH_HEADER_BYTES
 
 /**
- * Writes batches with group commit: while one batch is written and fsynced, new writes are encoded into the next. A
- * batch's position in its segment is known as soon as it is opened, because the sizes of all earlier batches are known,
- * as is the content of any checkpoint before it.
+ * Writes the write-ahead log's batches with group commit: while one batch is written and fsynced, new writes are
+ * encoded into the next. A batch's position in its segment is known as soon as it is opened, because the sizes of all
+ * earlier batches are known, including any checkpoint.
  */
 export class LogWriter {
   readonly #options: WriterOptions
   readonly #slabs: SlabPool
 
-  // The position of the next batch, which is ahead of the disk.
+  // The position of the next batch. The batches before it may not be written yet.
   #seq: number
   #offset: number
   #capacityBytes: number
   #nextLsn: number
   #isSegmentFresh: boolean
   #open: Batch | undefined
-  /** True if a caller is waiting for the open batch. */
+  /** True if a caller is waiting for the batch that is being filled to become durable, so that it must be flushed. */
   #isWanted = false
   readonly #queue: (Batch | Rollover)[] = []
 
@@ -106,7 +112,7 @@ export class LogWriter {
     return this.#failure
   }
 
-  /** How long the in-flight write has been waiting for the disk, or 0 if there is none. */
+  /** How long the in-flight write has been waiting for the disk, in milliseconds, or 0 if there is none. */
   get stalledMs(): number {
     return this.#writingSinceMs === undefined ? 0 : this.#options.clock.monotonic() - this.#writingSinceMs
   }
@@ -119,12 +125,12 @@ export class LogWriter {
     return this.#durableLsn
   }
 
-  /** LSN of the latest batch, whether or not it is durable. */
+  /** Log sequence number (LSN) of the latest batch, whether or not it is durable. */
   get lastLsn(): number {
     return this.#nextLsn - 1
   }
 
-  /** The segment that is being written. */
+  /** The number of the segment that is being written, or 0 if there is none yet. */
   get segmentSeq(): number {
     return this.#segment?.seq ?? 0
   }
@@ -134,7 +140,7 @@ export class LogWriter {
     return this.#capacityBytes
   }
 
-  /** Creates the first segment if there is none, and starts the background work. */
+  /** Creates the first segment if there is none, starts preallocating the next one, and starts the idle timer. */
   async start(): Promise<void> {
     if (this.#segment === undefined) {
       this.#rollOver()
@@ -147,7 +153,10 @@ export class LogWriter {
     this.#waitForIdle()
   }
 
-  /** Returns a batch with room for records of this size. The caller must add them synchronously. */
+  /**
+   * Returns a write-ahead log batch with room for records of this total size. The caller must add the records
+   * synchronously.
+   */
   reserve(sizeBytes: number): Batch {
     const open = this.#open
     if (open !== undefined && open.fits(sizeBytes) && this.#segmentFits(open.sizeBytes + sizeBytes))
@@ -165,7 +174,10 @@ export class LogWriter {
     this.#pump()
   }
 
-  /** Lets the added records be flushed with the next commit, or when the log is idle. */
+  /**
+   * Leaves the added records buffered. They are flushed with the next `commit` call, or when the write-ahead log is
+   * idle.
+   */
   commitLater(): void {
     if (!this.#isBusy) this.#waitForIdle()
   }
@@ -187,7 +199,8 @@ export class LogWriter {
   }
 
   /**
-   * Flushes all added records, and writes a seal. It also resolves on a failure, which is reported through `onFatal`.
+   * Flushes all added records, and ends the write-ahead log with an empty batch (a seal). It also resolves on a
+   * failure, which is reported through `onFatal`.
    */
   async close(): Promise<void> {
     this.#isClosing = true
@@ -301,9 +314,9 @@ export class LogWriter {
   }
 
   /**
-   * Switches to a new segment. The new segment is durable before the old one gets its END batch, and that END batch is
-   * durable before anything in the new segment is acknowledged. The loss of the new segment is therefore always
-   * detected.
+   * Switches to a new segment. The new segment is durable before the old one gets its END batch, which records that a
+   * next segment exists. That END batch is durable before anything in the new segment is acknowledged. The loss of the
+   * new segment is therefore always detected.
    */
   async #switchSegment({ checkpoint, oldEnd, capacityBytes }: Rollover): Promise<void> {
     const { store } = this.#options

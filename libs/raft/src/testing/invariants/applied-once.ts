@@ -3,8 +3,8 @@ import { commandOf } from './fingerprint.js'
 import { holds, type InvariantCheck } from './invariant-check.js'
 
 /**
- * I13. Raft thesis §3.2, "each server applies … in log order". A node applies every entry once, in order and without
- * gaps. A command appears at only one index, and its client gets only one response.
+ * Invariant I13. Raft thesis §3.2, "each server applies … in log order". A node applies every entry once, in order and
+ * without gaps. A command appears at only one log index, and its client gets only one response.
  */
 export function appliedOnce(): InvariantCheck {
   const last = new Map<NodeId, LogIndex>()

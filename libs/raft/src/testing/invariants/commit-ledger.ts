@@ -6,11 +6,11 @@ import type { InvariantCheck, ObservedReplica } from './invariant-check.js'
 export interface CommittedEntry {
   readonly term: Term
   readonly fingerprint: number
-  /** The term of the first node that was seen to commit the entry. */
+  /** The Raft term that a node was in when it became the first to be seen committing the entry. */
   readonly committedIn: Term
 }
 
-/** Records every entry that any node of a group has committed, by index. */
+/** Records every entry that any node of a Raft group has committed, by log index. */
 export class CommitLedger implements InvariantCheck {
   readonly #entries: CommittedEntry[] = []
   readonly #configurations: { readonly index: LogIndex; readonly configuration: Configuration }[]
@@ -27,14 +27,14 @@ export class CommitLedger implements InvariantCheck {
     return this.#entries[index - 1]
   }
 
-  /** Returns the latest committed configuration at or before `index`. */
+  /** Returns the latest committed membership configuration at or before Raft log index `index`. */
   configurationAt(index: LogIndex): Configuration {
     return this.#configurations.findLast((change) => change.index <= index)!.configuration
   }
 
   /**
-   * Records a leader's commits before its followers learn of them. A leader that the committed entry removed has
-   * already stepped down, so for other roles the applied entries are recorded.
+   * Records the entries that a Raft leader has committed, before its followers learn of them. For a node that is not
+   * the leader, it records the applied entries, because a leader steps down as soon as it commits its own removal.
    */
   stepped(replica: ObservedReplica): void {
     this.#record(replica, replica.role === Role.LEADER ? replica.commit : replica.applied)
@@ -44,7 +44,7 @@ export class CommitLedger implements InvariantCheck {
     this.#record(replica, replica.commit)
   }
 
-  /** Records the entries that no node had committed before. */
+  /** Records a replica's entries up to log index `commit`, except for those that are already known to be committed. */
   #record(replica: ObservedReplica, commit: LogIndex): void {
     for (let index = this.lastIndex + 1; index <= commit; index++) {
       const entry = replica.log.entry(index)

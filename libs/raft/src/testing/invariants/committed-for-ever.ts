@@ -4,8 +4,8 @@ import { fingerprint } from './fingerprint.js'
 import { holds, type InvariantCheck } from './invariant-check.js'
 
 /**
- * I8. Raft paper §5.3, "committed entries are durable". An entry that any node has committed never changes, and is at
- * the same index in every log that is committed that far.
+ * Invariant I8. Raft paper §5.3, "committed entries are durable". An entry that any node has committed never changes,
+ * and is at the same index in every log that is committed that far.
  */
 export function committedForEver(ledger: CommitLedger): InvariantCheck {
   const checkedTo = new Map<NodeId, { opening: number; index: LogIndex }>()

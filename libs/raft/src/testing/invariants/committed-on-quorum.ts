@@ -3,8 +3,8 @@ import { type LogIndex, type NodeId, Role, type Term } from '../../core/types.js
 import { holds, type InvariantCheck, type ObservedGroup } from './invariant-check.js'
 
 /**
- * I9. Raft paper §5.3: "A log entry is committed once the leader that created the entry has replicated it on a majority
- * of the servers". A joint configuration needs both majorities (§6). Only fsynced copies count.
+ * Invariant I9. Raft paper §5.3: "A log entry is committed once the leader that created the entry has replicated it on
+ * a majority of the servers". A joint configuration needs both majorities (§6). Only fsynced copies count.
  */
 export function committedOnQuorum(group: ObservedGroup): InvariantCheck {
   const committed = new Map<NodeId, { opening: number; term: Term; index: LogIndex }>()

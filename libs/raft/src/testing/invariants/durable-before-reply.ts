@@ -2,7 +2,7 @@ import { MessageKind } from '../../core/types.js'
 import { holds, type InvariantCheck } from './invariant-check.js'
 
 /**
- * I12. Raft paper, figure 2: "Updated on stable storage before responding to RPCs." No vote, vote request or
+ * Invariant I12. Raft paper, figure 2: "Updated on stable storage before responding to RPCs." No vote, vote request or
  * acknowledgement is sent before the state that it reports is durable. No leader sends messages in a term that is not
  * durable.
  */

@@ -1,7 +1,7 @@
 import { type NodeId, Role, type Term } from '../../core/types.js'
 import { holds, type InvariantCheck } from './invariant-check.js'
 
-/** I1. Raft paper, figure 3: "at most one leader can be elected in a given term." */
+/** Invariant I1. Raft paper, figure 3: "at most one leader can be elected in a given term." */
 export function electionSafety(): InvariantCheck {
   const leaders = new Map<Term, NodeId>()
   return {

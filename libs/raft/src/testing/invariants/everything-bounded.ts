@@ -3,20 +3,27 @@ import type { MemoryLog } from '../../storage/memory-log.js'
 import type { Call } from '../call.js'
 import { holds, type InvariantCheck, type ObservedGroup, type ObservedReplica } from './invariant-check.js'
 
-/** Per-entry overhead in bytes, as the core counts it. */
+/** Bytes that the Raft algorithm adds to each entry's data size when it checks its size limits. */
 const ENTRY_OVERHEAD_BYTES = 32
-/** Allowance in bytes for no-op and configuration entries, which are never rejected. */
+/**
+ * Bytes by which a leader may exceed its limit on uncommitted entries, because no-op and configuration entries are
+ * never rejected.
+ */
 const OWN_ENTRIES_BYTES = 512
 
 /**
- * I19. Uncommitted entries, in-flight appends and pending reads stay within their limits. Every accepted call
- * eventually completes: with success, with a rejection, or with an unknown outcome if its node is gone.
+ * Invariant I19. Uncommitted Raft entries, in-flight appends and pending reads stay within their limits. Every accepted
+ * client operation eventually completes: with success, with a rejection, or with an unknown outcome if its node is
+ * gone.
  */
 export function everythingBounded(group: Pick<ObservedGroup, 'limits'>): InvariantCheck {
   const { inflightBytesMax, appendBytesMax, uncommittedBytesMax, readsMax } = group.limits
   const leaderships = new Map<NodeId, { opening: number; term: Term; floorBytes: number; last: LogIndex }>()
   const pending = new Set<Call>()
-  /** Size of the largest entry so far. One append may exceed the window, and one entry may exceed the append limit. */
+  /**
+   * Size of the largest Raft entry so far. The check allows for it, because one append may exceed the in-flight limit,
+   * and one entry may exceed the size limit of an append.
+   */
   let entryBytesMax = 0
 
   function checkLeader(replica: ObservedReplica): void {
@@ -79,7 +86,7 @@ export function everythingBounded(group: Pick<ObservedGroup, 'limits'>): Invaria
   }
 }
 
-/** Returns the total size of the entries in (from, to]. */
+/** Returns the total size of the Raft entries with log indexes in (from, to]. */
 function bytesBetween(log: MemoryLog, from: LogIndex, to: LogIndex): number {
   let bytes = 0
   for (let i = Math.max(from, log.compactedIndex) + 1; i <= to; i++)

@@ -33,7 +33,7 @@ export function encodeCommand(command: Command, sizeBytes: number): Uint8Array {
   return data
 }
 
-/** Decodes a workload command. Returns `undefined` for other entries. */
+/** Decodes the simulated client's command in a Raft entry. Returns `undefined` for other entries. */
 export function commandOf(entry: Entry): Command | undefined {
   const { data } = entry
   if (entry.kind !== EntryKind.COMMAND || data.length < COMMAND_BYTES_MIN) return undefined
@@ -47,7 +47,10 @@ export function commandOf(entry: Entry): Command | undefined {
   }
 }
 
-/** Returns the tag in a configuration's context, or `undefined` if it has none. */
+/**
+ * Returns the number that identifies a simulated Raft group, which is embedded in its encoded membership configuration,
+ * or `undefined` if there is none.
+ */
 export function configurationTag(bytes: Uint8Array): number | undefined {
   return tagOfContext(decodeConfiguration(bytes).context)
 }

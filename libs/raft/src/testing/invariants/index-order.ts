@@ -3,9 +3,10 @@ import { type Configuration, type LogIndex, type NodeId, Role, type Term } from 
 import { holds, type InvariantCheck, type ObservedGroup, type ObservedReplica } from './invariant-check.js'
 
 /**
- * I11. truncated ≤ applied ≤ commit ≤ last, and only locally durable entries are applied. On a leader, match < next and
- * match ≤ last. A match index never decreases within a term (Raft paper, figure 2: "increases monotonically"), unless
- * the peer lost data. If logs are retained for the slowest member, no member ever needs a snapshot.
+ * Invariant I11. A Raft log's indexes are ordered truncated ≤ applied ≤ commit ≤ last, and only locally durable entries
+ * are applied. On a leader, each follower's match index is below its next index, and at most the leader's last index. A
+ * match index never decreases within a term (Raft paper, figure 2: "increases monotonically"), unless the peer lost
+ * data. If logs are retained for the slowest member, no member ever needs a snapshot.
  */
 export function indexOrder(group: Pick<ObservedGroup, 'keepsLogs' | 'hasLost'>): InvariantCheck {
   const leaderships = new Map<

@@ -14,16 +14,16 @@ import type { MemoryLog } from '../../storage/memory-log.js'
 import type { Call } from '../call.js'
 import type { SmallLimits } from '../conditions.js'
 
-/** One group's state that survives a crash of a node. */
+/** One Raft group's state that survives a crash of a node. */
 export interface ObservedDisk {
   readonly log: MemoryLog
   readonly hardState: HardState
 }
 
-/** A group's replica on one node, as the invariants see it. */
+/** A Raft group's replica on one simulated node, as the invariant checks see it. */
 export interface ObservedReplica {
   readonly node: NodeId
-  /** Identifies this opening of the group on the node. */
+  /** A number that changes each time the node opens the Raft group, for example after a restart. */
   readonly opening: number
   readonly role: Role
   readonly term: Term
@@ -31,31 +31,36 @@ export interface ObservedReplica {
   readonly commit: LogIndex
   readonly applied: LogIndex
   readonly isQuiesced: boolean
-  /** The active configuration, committed or not. */
+  /** The active Raft membership configuration, committed or not. */
   readonly configuration: Configuration
-  /** The state that was passed to storage, durable or not. */
+  /** The Raft term, vote and commit index that were passed to storage, durable or not. */
   readonly hardState: HardState
   readonly log: MemoryLog
-  /** The lowest index of `log` that changed since the last `settled` call, or Infinity. */
+  /**
+   * The lowest Raft log index that changed since the invariant checks last examined the log, or Infinity if none did.
+   */
   readonly changedFrom: number
   readonly disk: ObservedDisk
   /** Hash of all applied entries, in order. */
   readonly stateHash: number
   /** Number of pending reads. */
   readonly waitingCount: number
-  /** Returns this node's ticks since the last frame from the peer, or since the node started. */
+  /** Returns the number of this node's timer ticks since the last frame from the peer, or since the node started. */
   silentTicks(peer: NodeId): number
   progress(peer: NodeId): PeerProgress | undefined
 }
 
-/** One incarnation of a group, across all its nodes. */
+/**
+ * One simulated Raft group across all its nodes, as the invariant checks see it. A later group with the same id is a
+ * separate object.
+ */
 export interface ObservedGroup {
-  /** A number that is embedded in all its commands and configurations. */
+  /** A number that identifies the simulated Raft group, and is embedded in all its commands and configurations. */
   readonly tag: number
-  /** The initial configuration. */
+  /** The Raft group's initial membership configuration. */
   readonly initial: Configuration
   readonly limits: SmallLimits
-  /** True if logs are retained for the slowest member. */
+  /** True if no node truncates Raft log entries that the slowest member still needs. */
   readonly keepsLogs: boolean
   readonly electionTicks: number
   /** Returns the durable state on a node's disk. A destroyed node keeps its last state. */
@@ -68,15 +73,21 @@ export interface ObservedGroup {
   replicas(): Iterable<ObservedReplica>
 }
 
-/** An invariant of a group. It keeps the history that it needs, and throws `InvariantBroken` on a violation. */
+/**
+ * A check of one invariant of a simulated Raft group. It keeps the history that it needs, and throws `InvariantBroken`
+ * on a violation.
+ */
 export interface InvariantCheck {
   /** Called when a replica is opened from its durable state. */
   opened?(replica: ObservedReplica): void
-  /** Called after every event that changed the replica. The log may not reflect the change yet. */
+  /** Called after every simulation event that changed the replica. Its Raft log may not reflect the change yet. */
   stepped?(replica: ObservedReplica): void
-  /** Called after every event that leaves no pending output, so the log matches the core's state. */
+  /**
+   * Called after every simulation event that leaves the replica with no pending output, so its log matches its Raft
+   * state.
+   */
   settled?(replica: ObservedReplica): void
-  /** Called after each tick of the replica's host. */
+  /** Called after each timer tick of the replica's node. */
   ticked?(replica: ObservedReplica): void
   /** Called when a node sends a message. */
   sent?(replica: ObservedReplica, message: RaftMessage, entries: readonly Entry[]): void
@@ -90,7 +101,7 @@ export interface InvariantCheck {
   ): void
   invoked?(call: Call): void
   responded?(call: Call): void
-  /** Called when all faults are healed and all members agree. */
+  /** Called at the end of a simulation, when all faults are healed and all members have the same log and state. */
   converged?(members: readonly ObservedReplica[]): void
 }
 
@@ -98,7 +109,10 @@ export class InvariantBroken extends Error {
   override readonly name = 'InvariantBroken'
 }
 
-/** @throws InvariantBroken unless the condition holds */
+/**
+ * Asserts an invariant of the simulation. `law` is its name, and `found` describes the violation.
+ * @throws InvariantBroken unless the condition holds
+ */
 export function holds(condition: boolean, law: string, found: () => string): asserts condition {
   if (!condition) throw new InvariantBroken(`${law}: ${found()}`)
 }

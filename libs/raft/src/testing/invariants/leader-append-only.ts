@@ -1,7 +1,10 @@
 import { type LogIndex, type NodeId, Role, type Term } from '../../core/types.js'
 import { holds, type InvariantCheck } from './invariant-check.js'
 
-/** I4. Raft paper, figure 3: "a leader never overwrites or deletes entries in its log; it only appends new entries." */
+/**
+ * Invariant I4. Raft paper, figure 3: "a leader never overwrites or deletes entries in its log; it only appends new
+ * entries."
+ */
 export function leaderAppendOnly(): InvariantCheck {
   const leading = new Map<NodeId, { opening: number; term: Term; lastIndex: LogIndex }>()
   return {

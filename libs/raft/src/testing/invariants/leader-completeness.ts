@@ -3,8 +3,8 @@ import type { CommitLedger } from './commit-ledger.js'
 import { holds, type InvariantCheck } from './invariant-check.js'
 
 /**
- * I6. Raft paper, figure 3: "if a log entry is committed in a given term, then that entry will be
- * present in the logs of the leaders for all higher-numbered terms."
+ * Invariant I6. Raft paper, figure 3: "if a log entry is committed in a given term, then that entry will be present in
+ * the logs of the leaders for all higher-numbered terms."
  */
 export function leaderCompleteness(ledger: CommitLedger): InvariantCheck {
   const checked = new Set<string>()

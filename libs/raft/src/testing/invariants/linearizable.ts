@@ -4,16 +4,16 @@ import { checkRegister } from '../linearizability.js'
 import { commandOf } from './fingerprint.js'
 import { holds, type InvariantCheck } from './invariant-check.js'
 
-/** The history of one register according to the log: each change and its index. */
+/** The history of one simulated register according to the Raft log: each value that was written, and its log index. */
 interface Register {
   readonly changes: { readonly index: LogIndex; readonly serial: number }[]
 }
 
 /**
- * I15. Raft paper §8, "each operation appears to execute instantaneously, exactly once, at some point between its
- * invocation and its response". Every call is checked against the log. Its result must match the log, it must be
- * ordered after all calls that completed before it started, and it must not read a value that was never written. At the
- * end, each register's history is also checked independently of the log.
+ * Invariant I15. Raft paper §8, "each operation appears to execute instantaneously, exactly once, at some point between
+ * its invocation and its response". Every client operation is checked against the Raft log. Its result must match the
+ * log, it must be ordered after all operations that completed before it started, and it must not read a value that was
+ * never written. At the end, each register's history is also checked independently of the log.
  */
 export function linearizable(): InvariantCheck {
   const registers = new Map<number, Register>()

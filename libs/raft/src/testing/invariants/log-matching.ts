@@ -6,10 +6,10 @@ import { holds, type InvariantCheck } from './invariant-check.js'
 const TERMS_MAX = 0x10_0000
 
 /**
- * I5. Raft paper, figure 3: "if two logs contain an entry with the same index and term, then the logs are identical in
- * all entries up through the given index." It is checked by induction: an index and a term always identify one entry
- * and the term of its predecessor. An entry counts once it is durable or was sent, because before that a crash may
- * erase it.
+ * Invariant I5. Raft paper, figure 3: "if two logs contain an entry with the same index and term, then the logs are
+ * identical in all entries up through the given index." It is checked by induction: an index and a term always identify
+ * one entry and the term of its predecessor. An entry counts once it is durable or was sent, because before that a
+ * crash may erase it.
  */
 export function logMatching(): InvariantCheck {
   const known = new Map<number, { previousTerm: Term; fingerprint: number }>()

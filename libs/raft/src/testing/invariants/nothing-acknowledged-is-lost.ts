@@ -3,8 +3,8 @@ import { commandOf } from './fingerprint.js'
 import { holds, type InvariantCheck } from './invariant-check.js'
 
 /**
- * I14. Raft paper §8, "committed entries will never be lost". Every member eventually applies each acknowledged write
- * at the acknowledged index. No member applies a rejected write.
+ * Invariant I14. Raft paper §8, "committed entries will never be lost". Every member eventually applies each
+ * acknowledged write at the acknowledged index. No member applies a rejected write.
  */
 export function nothingAcknowledgedIsLost(): InvariantCheck {
   const done = new Map<number, LogIndex>()

@@ -9,8 +9,8 @@ interface Seen {
 }
 
 /**
- * I3. Raft paper, figure 2: the term, commit index and applied index increase monotonically, and a vote never changes
- * within its term. Across a crash, this holds for their durable values.
+ * Invariant I3. Raft paper, figure 2: the term, commit index and applied index increase monotonically, and a vote never
+ * changes within its term. Across a crash, this holds for their durable values.
  */
 export function nothingGoesBack(): InvariantCheck {
   const seen = new Map<NodeId, Seen>()

@@ -4,8 +4,9 @@ import { type Configuration, type Entry, type LogIndex, type NodeId, Role } from
 import { holds, type InvariantCheck, type ObservedGroup } from './invariant-check.js'
 
 /**
- * I16. Raft paper §6, "it is not possible for two leaders to be elected … in the same term" during a membership change.
- * At most one change is uncommitted, and every quorum of a configuration intersects every quorum of the previous one.
+ * Invariant I16. Raft paper §6, "it is not possible for two leaders to be elected … in the same term" during a
+ * membership change. At most one change is uncommitted, and every quorum of a configuration intersects every quorum of
+ * the previous one.
  */
 export function oneChangeAtATime(group: Pick<ObservedGroup, 'initial'>): InvariantCheck {
   const checked = new Map<NodeId, { opening: number; last: Entry; count: number }>()
@@ -43,7 +44,10 @@ function votersOf({ voters, votersOutgoing }: Configuration): string {
   return votersOutgoing.length === 0 ? voters.join() : `${votersOutgoing.join()} and ${voters.join()}`
 }
 
-/** Checks by brute force that no set of members is a quorum of `a` while its complement is a quorum of `b`. */
+/**
+ * Returns true if every quorum of the Raft configuration `a` shares a member with every quorum of `b`. It tries all
+ * subsets of the members.
+ */
 function quorumsIntersect(a: Configuration, b: Configuration): boolean {
   const members = [...new Set([...membersOf(a), ...membersOf(b)])]
   for (let mask = 0; mask < 1 << members.length; mask++) {

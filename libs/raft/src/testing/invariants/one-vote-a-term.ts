@@ -2,8 +2,8 @@ import { MessageKind, type NodeId, type Term } from '../../core/types.js'
 import { holds, type InvariantCheck } from './invariant-check.js'
 
 /**
- * I2. Raft paper §5.2: "Each server will vote for at most one candidate in a given term", even across crashes. A vote
- * counts once it is sent. One that was neither durable nor sent may be lost.
+ * Invariant I2. Raft paper §5.2: "Each server will vote for at most one candidate in a given term", even across
+ * crashes. A vote counts once it is sent. One that was neither durable nor sent may be lost.
  */
 export function oneVoteATerm(): InvariantCheck {
   const votes = new Map<string, NodeId>()

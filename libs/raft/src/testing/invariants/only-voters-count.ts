@@ -11,9 +11,9 @@ import {
 import { holds, type InvariantCheck, type ObservedReplica } from './invariant-check.js'
 
 /**
- * I17. Learners are "not counted towards majorities" (Raft thesis §4.2.1), and a node only "increments its term" if it
- * could win (§9.6). So a non-voter requests no votes, and a leader has the votes of a quorum of voters. A candidate
- * enters a new term only after a successful pre-vote, or in a leadership transfer.
+ * Invariant I17. Learners are "not counted towards majorities" (Raft thesis §4.2.1), and a node only "increments its
+ * term" if it could win (§9.6). So a non-voter requests no votes, and a leader has the votes of a quorum of voters. A
+ * candidate enters a new term only after a successful pre-vote, or in a leadership transfer.
  */
 export function onlyVotersCount(): InvariantCheck {
   const granted = { votes: new Responses(), preVotes: new Responses() }
@@ -92,7 +92,10 @@ class Responses {
   }
 }
 
-/** A former voter may campaign until the change that removes it is committed (Raft thesis §4.2.2). */
+/**
+ * Returns true if the node may request votes: it is a voter, or has an uncommitted membership change. A former voter
+ * may campaign until the change that removes it is committed (Raft thesis §4.2.2).
+ */
 function maySeekVotes({ node, configuration, commit, log }: ObservedReplica): boolean {
   if (isVoterIn(configuration, node)) return true
   return log.configurationEntries().some(({ index }) => index > commit)

@@ -2,8 +2,8 @@ import { type LogIndex, type NodeId, Role, type Term } from '../../core/types.js
 import { holds, type InvariantCheck } from './invariant-check.js'
 
 /**
- * I10. Raft paper §5.4.2: "Raft never commits log entries from previous terms by counting replicas.
- * Only log entries from the leader's current term are committed by counting replicas."
+ * Invariant I10. Raft paper §5.4.2: "Raft never commits log entries from previous terms by counting replicas. Only log
+ * entries from the leader's current term are committed by counting replicas."
  */
 export function ownTermCommit(): InvariantCheck {
   const leading = new Map<NodeId, { opening: number; term: Term; commit: LogIndex }>()

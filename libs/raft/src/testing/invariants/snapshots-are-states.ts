@@ -4,8 +4,8 @@ import { holds, type InvariantCheck } from './invariant-check.js'
 import type { StateLedger } from './state-ledger.js'
 
 /**
- * I18. Raft paper §7: a snapshot holds "the last included index and term", "the latest configuration in the log as of
- * last included index", and the state that results from all entries up to that index.
+ * Invariant I18. Raft paper §7: a snapshot holds "the last included index and term", "the latest configuration in the
+ * log as of last included index", and the state that results from all entries up to that index.
  */
 export function snapshotsAreStates(ledger: CommitLedger, states: StateLedger): InvariantCheck {
   return {

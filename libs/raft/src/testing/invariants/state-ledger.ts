@@ -6,7 +6,7 @@ export interface StateAt {
   readonly stateHash: number
 }
 
-/** Records the states of a group's state machines, by applied index. */
+/** Records the states of a Raft group's state machines, by applied log index. */
 export class StateLedger {
   readonly #states: StateAt[] = []
 
@@ -14,7 +14,10 @@ export class StateLedger {
     return this.#states[index]
   }
 
-  /** Records a state, and returns the first one that was recorded for the index. */
+  /**
+   * Records a state machine's state at a log index, unless one is recorded already. Returns the state that was recorded
+   * first.
+   */
   record(index: LogIndex, found: StateAt): StateAt {
     return (this.#states[index] ??= found)
   }

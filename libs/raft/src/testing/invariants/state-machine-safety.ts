@@ -3,9 +3,9 @@ import { holds, type InvariantCheck } from './invariant-check.js'
 import type { StateLedger } from './state-ledger.js'
 
 /**
- * I7. Raft paper, figure 3: "if a server has applied a log entry at a given index to its state machine, no other server
- * will ever apply a different log entry for the same index." All state machines must also have the same state at the
- * same index.
+ * Invariant I7. Raft paper, figure 3: "if a server has applied a log entry at a given index to its state machine, no
+ * other server will ever apply a different log entry for the same index." All state machines must also have the same
+ * state at the same index.
  */
 export function stateMachineSafety(states: StateLedger): InvariantCheck {
   return {

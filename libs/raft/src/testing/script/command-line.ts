@@ -3,8 +3,8 @@ import { nodeId } from '../core-driver.js'
 import { ScenarioError } from './scenario-error.js'
 
 /**
- * One command of a scenario: `name word … option=value …`. The command's handler takes the parts that it understands.
- * `end` rejects any that are left, so that a misspelt option is noticed.
+ * One command of a Raft test scenario: `name word … option=value …`. The command's handler consumes the arguments that
+ * it understands. `end()` rejects any that are left, so that a misspelt option is noticed.
  */
 export class CommandLine {
   readonly name: string
@@ -26,7 +26,7 @@ export class CommandLine {
     }
   }
 
-  /** Takes the next word as a node id. */
+  /** Consumes the command's next positional argument, and returns it as a node id. */
   takeId(): NodeId {
     return idOf(this.#words.shift() ?? '')
   }
@@ -35,7 +35,7 @@ export class CommandLine {
     return numberOf(this.#words.shift() ?? '')
   }
 
-  /** Takes all remaining words. */
+  /** Consumes and returns all remaining positional arguments of the command. */
   takeWords(): readonly string[] {
     return this.#words.splice(0)
   }
@@ -44,7 +44,7 @@ export class CommandLine {
     return this.takeWords().map(idOf)
   }
 
-  /** Takes a flag from any position, and returns true if it was present. */
+  /** Consumes a flag from any position in the command, and returns true if it was present. */
   takeFlag(flag: string): boolean {
     const at = this.#words.indexOf(flag)
     if (at >= 0) this.#words.splice(at, 1)
@@ -62,7 +62,7 @@ export class CommandLine {
     return value === undefined ? undefined : numberOf(value)
   }
 
-  /** Takes a list such as `1,2,3`. `none` is the empty list. */
+  /** Consumes an option whose value is a list of numbers, such as `1,2,3`. `none` is the empty list. */
   takeNumbersOption(option: string): readonly number[] | undefined {
     const value = this.takeOption(option)
     if (value === undefined) return undefined
@@ -73,7 +73,10 @@ export class CommandLine {
     return this.takeNumbersOption(option)?.map(nodeId)
   }
 
-  /** @throws ScenarioError if any word or option was not taken */
+  /**
+   * Ends the parsing of a command.
+   * @throws ScenarioError if any argument or option was not consumed
+   */
   end(): void {
     const left = [...this.#words, ...this.#options.keys()]
     if (left.length > 0)

@@ -32,7 +32,10 @@ export class ScriptLaws {
     }
   }
 
-  /** "Updated on stable storage before responding to RPCs" (figure 2). */
+  /**
+   * Checks that a node sends a vote or an acknowledgement only once it is durable: "Updated on stable storage before
+   * responding to RPCs" (Raft paper, figure 2).
+   */
   sent(parcel: Parcel, disk: DiskView): void {
     if (parcel.content.kind === 'snapshot') return
     const { kind, reject, term, index } = parcel.content.message

@@ -1,17 +1,19 @@
 import type { NodeId } from '../../core/types.js'
 import { type Parcel, parcelKind } from './parcel.js'
 
-/** Selects the parcels that a command applies to. An empty filter selects all. */
+/**
+ * Selects the in-flight messages and snapshots that a test scenario's command applies to. An empty filter selects all.
+ */
 export interface ParcelFilter {
   readonly to?: readonly NodeId[] | undefined
   readonly from?: readonly NodeId[] | undefined
   readonly kind?: string | undefined
-  /** Maximum number of parcels. The oldest are selected, unless `latest` is set. */
+  /** Maximum number of in-flight messages to select. The oldest are selected, unless `latest` is set. */
   readonly count?: number | undefined
   readonly latest?: boolean | undefined
 }
 
-/** The parcels in flight, oldest first. */
+/** The network of a test scenario: the messages and snapshots in flight, oldest first. */
 export class ScriptNetwork {
   #parcels: Parcel[] = []
 
@@ -19,7 +21,7 @@ export class ScriptNetwork {
     this.#parcels.push(parcel)
   }
 
-  /** Returns the parcels that match the filter, in delivery order. */
+  /** Returns the in-flight messages and snapshots that match the filter, in delivery order. */
   select(filter: ParcelFilter): readonly Parcel[] {
     const { to, from, kind, count = this.#parcels.length, latest = false } = filter
     const meant = this.#parcels.filter(

@@ -9,7 +9,7 @@ import { type NodeStart, ScriptedNode, type ScriptDependencies } from './scripte
 const ROUNDS_MAX = 1000
 const VOTE_KINDS = ['pre-vote', 'vote', 'pre-vote-response', 'vote-response']
 
-/** The nodes and the network of a scenario. Every event is printed as a line of output. */
+/** The nodes and the network of a Raft test scenario. Every event is printed as a line of output. */
 export class ScriptWorld implements ScriptDependencies {
   readonly laws = new ScriptLaws()
   readonly network = new ScriptNetwork()
@@ -55,10 +55,10 @@ export class ScriptWorld implements ScriptDependencies {
   }
 
   /**
-   * Delivers the parcels that match the filter. Parcels for a node in `drop`, or for a node that is down, are lost.
-   * `keep` leaves them in flight, so that they arrive a second time.
+   * Delivers the in-flight messages and snapshots that match the filter. Those for a node in `drop`, or for a node that
+   * is down, are lost. `keep` also leaves them in flight, so that they arrive a second time.
    *
-   * @returns the number of parcels that were delivered or lost
+   * @returns the number that were delivered or lost
    */
   deliver(
     filter: ParcelFilter,
@@ -75,7 +75,10 @@ export class ScriptWorld implements ScriptDependencies {
     return parcels.length
   }
 
-  /** Lets these nodes run turns, fsync, apply, send snapshots and receive parcels until there is nothing left to do. */
+  /**
+   * Lets these nodes process their Raft output, fsync, apply entries, and exchange messages and snapshots until there
+   * is nothing left to do.
+   */
   stabilize(nodes: readonly ScriptedNode[]): void {
     const to = nodes.map(({ id }) => id)
     for (let round = 0; round < ROUNDS_MAX; round++) {

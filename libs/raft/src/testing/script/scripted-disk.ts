@@ -3,9 +3,9 @@ import type { MemoryLog } from '../../storage/memory-log.js'
 
 /** A node's storage, both as it was written and as it would be found after a crash. */
 export class ScriptedDisk {
-  /** The log with all writes. */
+  /** The Raft log with all writes, including those that are not durable yet. */
   #log: MemoryLog
-  /** The log with only the durable writes. */
+  /** The Raft log with only the durable writes, as it would be found after a crash. */
   #syncedLog: MemoryLog
   #syncedState: HardState
   readonly #unsynced: RaftOutput[] = []
@@ -41,14 +41,20 @@ export class ScriptedDisk {
     this.#syncedState = output.hardState ?? this.#syncedState
   }
 
-  /** Truncates both logs. Applied entries are durable, so both have them, unless an unsynced snapshot replaced them. */
+  /**
+   * Truncates the Raft log's prefix up to `index`, in both the written and the durable copy. Applied entries are
+   * durable, so both copies have them, unless an unsynced snapshot replaced them.
+   */
   compact(index: LogIndex): void {
     if (index <= this.#log.compactedIndex) return
     this.#log.compact(index)
     this.#syncedLog.compact(index)
   }
 
-  /** Drops the unsynced writes, except for the oldest `kept`, which had already reached the disk. */
+  /**
+   * Simulates a crash: drops the unsynced writes, except for the oldest `kept` of them, which had already reached the
+   * disk.
+   */
   crash(kept: number): void {
     for (let i = 0; i < kept; i++) this.sync()
     this.#unsynced.length = 0

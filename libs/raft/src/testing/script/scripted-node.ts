@@ -20,10 +20,10 @@ import type { ScriptLaws } from './script-laws.js'
 import { ScriptedDisk } from './scripted-disk.js'
 import { ScriptedRandom } from './scripted-random.js'
 
-/** The settings of a core that a scenario can specify. */
+/** The settings of a Raft node that a test scenario can specify. */
 export type NodeSettings = Pick<CoreConfig, 'voters' | 'learners'> & Partial<CoreLimits>
 
-/** The destinations of a node's output. */
+/** What a test scenario provides to each node: the invariant checks, the printed output and the network. */
 export interface ScriptDependencies {
   readonly laws: ScriptLaws
   print(line: string): void
@@ -37,10 +37,13 @@ export interface NodeStart {
   readonly term: number
 }
 
-/** One core with a disk, a state machine and a host, each of which advances only on command. */
+/** One Raft node of a test scenario. Its clock, disk and state machine advance only when a scenario command says so. */
 export class ScriptedNode {
   readonly id: NodeId
-  /** Each node's election timeout is one tick longer than the previous node's, unless the scenario sets it. */
+  /**
+   * The random source that determines the node's election timeout. Each node's timeout is one tick longer than the
+   * previous node's, unless the scenario sets it.
+   */
   readonly random: ScriptedRandom
   readonly settings: NodeSettings
   readonly #around: ScriptDependencies
@@ -50,7 +53,7 @@ export class ScriptedNode {
   /** The unsynced writes, oldest first, each with the messages that wait for it. */
   #writes: { readonly persistId: number; readonly parcels: Parcel[] }[] = []
   #applying: { readonly from: LogIndex; readonly to: LogIndex } | undefined
-  /** Last index covered by a restored snapshot. */
+  /** The last Raft log index that a restored snapshot covers. */
   #restoredTo: LogIndex = 0
   #owed: NodeId[] = []
 
@@ -67,7 +70,7 @@ export class ScriptedNode {
     return this.#core !== undefined
   }
 
-  /** The core, for inspection. Calls that change it must use `step`. */
+  /** The node's instance of the Raft algorithm, for inspection. Calls that change it must go through `step`. */
   get core(): RaftCore {
     if (this.#core === undefined) throw new ScenarioError(`node ${this.id} is down`)
     return this.#core
@@ -86,7 +89,7 @@ export class ScriptedNode {
     return this.#owed.filter((peer) => this.core.progress(peer)?.state === 'snapshot')
   }
 
-  /** Calls the core, and prints the changes. */
+  /** Runs `call` on the node's instance of the Raft algorithm, and prints the resulting state changes. */
   step<Result>(call: (core: RaftCore) => Result): Result {
     const result = call(this.core)
     this.#tell()
@@ -98,7 +101,10 @@ export class ScriptedNode {
     else this.#restore(from, content.meta)
   }
 
-  /** Runs one host turn: writes, and sends the messages that need no fsync. Returns false if there was no output. */
+  /**
+   * Processes the Raft node's pending output: writes it to the log, and sends the messages that need no fsync. Returns
+   * false if there was no output.
+   */
   turn(): boolean {
     if (!this.core.hasOutput()) return false
     const output = this.step((core) => core.take())
@@ -116,7 +122,7 @@ export class ScriptedNode {
     return true
   }
 
-  /** Makes the oldest write durable. Returns false if all writes already are. */
+  /** Makes the oldest unsynced write durable. Returns false if there is none. */
   persist(): boolean {
     const write = this.#writes.shift()
     if (write === undefined) return false
@@ -126,7 +132,7 @@ export class ScriptedNode {
     return true
   }
 
-  /** Applies the pending range of entries. Returns false if there is none. */
+  /** Applies the committed entries that are waiting to be applied. Returns false if there are none. */
   apply(): boolean {
     const range = this.#applying
     if (range === undefined) return false
@@ -141,7 +147,7 @@ export class ScriptedNode {
     return true
   }
 
-  /** Sends a snapshot of the state at an applied index. */
+  /** Sends a peer a snapshot of the state at a log index that this node has applied. */
   sendSnapshot(to: NodeId, index = this.core.applied): void {
     const term = this.log.term(index)
     if (term === undefined || index > this.core.applied || index === 0)
@@ -166,7 +172,10 @@ export class ScriptedNode {
     this.#owed = []
   }
 
-  /** Restarts from the durable state. The state machine is at `applied`, by default the log's truncation point. */
+  /**
+   * Restarts the node from its durable state. `applied` is the last log index that its state machine has applied, by
+   * default the last truncated index.
+   */
   restart(applied = this.log.compactedIndex): void {
     if (this.isUp) throw new ScenarioError(`node ${this.id} runs`)
     this.#restoredTo = 0
@@ -188,7 +197,9 @@ export class ScriptedNode {
     this.#seen = observe(this.#core)
   }
 
-  /** Restores a snapshot as a host does: first in the state machine, then in the log. */
+  /**
+   * Restores a received snapshot in the same order as a real node: first in the state machine, then in the Raft log.
+   */
   #restore(from: NodeId, meta: SnapshotMeta): void {
     if (meta.index > this.core.commit) {
       this.#restoredTo = meta.index

@@ -99,7 +99,7 @@ describe('a scenario', () => {
   })
 
   test('with commands and no place for their output is refused', () => {
-    expect(() => playScenario('add-nodes 1\n')).toThrow('has no ---- under it')
+    expect(() => playScenario('add-nodes 1\n')).toThrow('must be followed by a ---- line')
   })
 })
 
@@ -198,7 +198,7 @@ describe('the laws of a scenario', () => {
     laws.sent(vote, disk(2, 2, 0))
     laws.sent(vote, disk(3, 0, 0))
     for (const before of [disk(1, 2, 0), disk(2, 0, 0), disk(2, 3, 0)])
-      expect(() => laws.sent(vote, before)).toThrow('a vote leaves before it is durable')
+      expect(() => laws.sent(vote, before)).toThrow('a vote is sent before it is durable')
     const acknowledgement = parcel({ kind: MessageKind.APPEND_RESPONSE, term: 2, index: 5 })
     laws.sent(acknowledgement, disk(2, 0, 5))
     expect(() => laws.sent(acknowledgement, disk(2, 0, 4))).toThrow('before they are durable')

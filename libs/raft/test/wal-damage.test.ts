@@ -217,7 +217,9 @@ test('a whole batch that followed another one is damage', async () => {
   const changed = disk.contents()
   const old = before.files.get(FIRST)!.subarray(before.starts[2], before.end)
   changed.set(FIRST, Buffer.concat([changed.get(FIRST)!.subarray(0, before.starts[2]), old]))
-  await expect(bench.openOn(SimulatedDisk.of(changed))).rejects.toThrow('does not chain to the previous one')
+  await expect(bench.openOn(SimulatedDisk.of(changed))).rejects.toThrow(
+    'does not contain the checksum of the previous batch',
+  )
 })
 
 test('entries that hold the bytes of a batch do not turn a torn tail into damage', async () => {

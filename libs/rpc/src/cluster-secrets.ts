@@ -57,8 +57,8 @@ export class ClusterSecrets {
   static parse(text: string): ClusterSecrets {
     const parts = text.split(/[\s,]+/).filter((part) => part !== '')
     const secrets = parts.filter((part) => part !== NO_SECRET)
-    if (parts.length === 0) throw new Error('contains no secret')
-    if (secrets.length > SECRETS_MAX) throw new Error(`contains more than ${SECRETS_MAX} secrets`)
+    if (parts.length === 0) throw new Error('the list of cluster secrets is empty')
+    if (secrets.length > SECRETS_MAX) throw new Error(`at most ${SECRETS_MAX} cluster secrets are allowed`)
     if (secrets.some((secret) => secret.length < SECRET_CHARACTERS_MIN))
       throw new Error(
         `each secret must have at least ${SECRET_CHARACTERS_MIN} characters, without white space or commas; generate one with: openssl rand -hex 32`,

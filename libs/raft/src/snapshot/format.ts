@@ -93,13 +93,13 @@ export function decodeHeader(bytes: Uint8Array): (SnapshotHeader & { layout: Sna
   if (view.getUint32(0, true) !== HEADER_MAGIC) return 'the snapshot header has the wrong magic number'
   const configurationBytes = view.getUint32(64, true)
   if (configurationBytes > CONFIGURATION_BYTES_MAX)
-    return `a configuration of ${configurationBytes} bytes exceeds the size limit`
+    return `a Raft configuration of ${configurationBytes} bytes exceeds the size limit`
   const headerBytes = HEAD_BYTES + configurationBytes + CRC_BYTES
   if (bytes.length < headerBytes) return 'the file ends within its header'
   const salt = crc32(bytes.subarray(0, headerBytes - CRC_BYTES))
   if (view.getUint32(headerBytes - CRC_BYTES, true) !== salt)
     return 'the checksum of the header does not match'
-  if (view.getUint16(4, true) !== FORMAT) return `format ${view.getUint16(4, true)} is unknown`
+  if (view.getUint16(4, true) !== FORMAT) return `snapshot file format ${view.getUint16(4, true)} is unknown`
   if (view.getUint8(6) !== CRC_ALGORITHM) return `checksum algorithm ${view.getUint8(6)} is unknown`
   const chunkBytes = view.getUint32(12, true)
   if (chunkBytes < CHUNK_BYTES_MIN || chunkBytes > CHUNK_BYTES_MAX)

@@ -184,7 +184,9 @@ export function decodeSnapshotFrame(bytes: Uint8Array): SnapshotFrame {
       none(flags)
       const dataBytes = bytes.length - OFFSET_FRAME_BYTES
       if (dataBytes < 1 || dataBytes > CHUNK_FRAME_BYTES_MAX)
-        throw new RaftDecodeError(`a chunk of ${dataBytes} bytes is out of bounds`)
+        throw new RaftDecodeError(
+          `a snapshot chunk has ${dataBytes} bytes, expected 1 to ${CHUNK_FRAME_BYTES_MAX}`,
+        )
       return { kind, ...head, offset: natural(view, HEAD_BYTES), data: bytes.subarray(OFFSET_FRAME_BYTES) }
     }
     case SnapshotFrameKind.ACCEPT:
@@ -239,11 +241,11 @@ function flagsOf(frame: SnapshotFrame): number {
 function putOffer(bytes: Uint8Array, view: DataView, { uuid, term, meta, content }: OfferFrame): void {
   invariant(
     uuid.length === 16 && content.id.length === 16,
-    'the group UUID and the content id must be 16 bytes each',
+    'the Raft group UUID and the snapshot content id must be 16 bytes each',
   )
   invariant(
     meta.configuration.length <= CONFIGURATION_BYTES_MAX,
-    'the configuration must not exceed the size limit',
+    'the Raft configuration in a snapshot must not exceed the size limit',
   )
   bytes.set(uuid, HEAD_BYTES)
   bytes.set(content.id, HEAD_BYTES + 16)
@@ -261,14 +263,16 @@ function getOffer(
   view: DataView,
   isCrcKnown: boolean,
 ): Pick<OfferFrame, 'uuid' | 'term' | 'meta' | 'content'> {
-  if (bytes.length < OFFER_BYTES) throw new RaftDecodeError('the snapshot frame ends inside an offer')
+  if (bytes.length < OFFER_BYTES) throw new RaftDecodeError('the frame that offers a snapshot is truncated')
   const configurationBytes = view.getUint32(HEAD_BYTES + 68, true)
   if (configurationBytes > CONFIGURATION_BYTES_MAX)
-    throw new RaftDecodeError(`a configuration of ${configurationBytes} bytes exceeds the size limit`)
+    throw new RaftDecodeError(`a Raft configuration of ${configurationBytes} bytes exceeds the size limit`)
   exactly(bytes, OFFER_BYTES + configurationBytes)
   const crc = view.getUint32(HEAD_BYTES + 64, true)
   if (!isCrcKnown && crc !== 0)
-    throw new RaftDecodeError('the offer has a checksum that is flagged as unknown')
+    throw new RaftDecodeError(
+      'the frame that offers a snapshot contains a checksum, but its flags say that it has none',
+    )
   return {
     // Copy these long-lived values, so that they do not keep the frame in memory.
     uuid: Uint8Array.from(bytes.subarray(HEAD_BYTES, HEAD_BYTES + 16)),
@@ -308,7 +312,7 @@ function none(flags: number): void {
 function natural(view: DataView, at: number): number {
   const value = view.getFloat64(at, true)
   if (!Number.isSafeInteger(value) || value < 0)
-    throw new RaftDecodeError(`${value} is not a non-negative integer`)
+    throw new RaftDecodeError(`a snapshot frame contains ${value} where a non-negative integer is expected`)
   return value
 }
 

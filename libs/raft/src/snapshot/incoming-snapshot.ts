@@ -129,7 +129,10 @@ export class ReceivingSnapshot implements IncomingSnapshot {
   }
 
   #checkWanted(): void {
-    if (this.#isAbandoned) throw new SnapshotAbandonedError('the group of the snapshot was removed')
+    if (this.#isAbandoned)
+      throw new SnapshotAbandonedError(
+        'the snapshot transfer was cancelled, because its Raft group was removed',
+      )
   }
 
   #checkOpen(): void {

@@ -260,8 +260,8 @@ export class SnapshotStore {
 
   #header(group: RaftGroupId, uuid: Uint8Array, meta: SnapshotMeta, contentId: Uint8Array): SnapshotHeader {
     this.#checkOpen()
-    invariant(uuid.length === UUID_BYTES, 'a group UUID must be 16 bytes')
-    invariant(contentId.length === CONTENT_ID_BYTES, 'a content id must be 16 bytes')
+    invariant(uuid.length === UUID_BYTES, 'a Raft group UUID must be 16 bytes')
+    invariant(contentId.length === CONTENT_ID_BYTES, 'a snapshot content id must be 16 bytes')
     invariant(
       Number.isSafeInteger(meta.index) && meta.index >= 0,
       'the snapshot index must be a non-negative integer',
@@ -272,7 +272,10 @@ export class SnapshotStore {
     )
     const sizeBytes = meta.configuration.length
     if (sizeBytes > CONFIGURATION_BYTES_MAX)
-      throw new SnapshotTooLargeError('a configuration', { sizeBytes, sizeBytesMax: CONFIGURATION_BYTES_MAX })
+      throw new SnapshotTooLargeError('a Raft configuration', {
+        sizeBytes,
+        sizeBytesMax: CONFIGURATION_BYTES_MAX,
+      })
     return { group, uuid, meta, contentId, chunkBytes: this.#chunkBytes }
   }
 

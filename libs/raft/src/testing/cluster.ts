@@ -40,7 +40,7 @@ export class Cluster implements ReplicaFinder {
 
   incarnation(group: number): GroupIncarnation {
     const incarnation = this.#incarnations.get(group)
-    invariant(incarnation !== undefined, `there is a group ${group}`)
+    invariant(incarnation !== undefined, `the simulation has no Raft group ${group}`)
     return incarnation
   }
 

@@ -73,7 +73,7 @@ export function formatDecision(decision: Decision): string {
  */
 export function parseDecision(line: string): Decision {
   const [at = '', kind = '', ...rest] = line.trim().split(/\s+/)
-  if (!isDecisionKind(kind)) throw new ScriptError(`unknown decision: ${line}`)
+  if (!isDecisionKind(kind)) throw new ScriptError(`unknown action in the simulation script: ${line}`)
   const fields: readonly string[] = FIELDS[kind]
   const given = rest.map((part) => part.split('='))
   if (given.length !== fields.length || given.some(([name], i) => name !== fields[i]))

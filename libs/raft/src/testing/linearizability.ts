@@ -34,7 +34,7 @@ export function checkRegister(calls: readonly Call[], stepsMax = 200_000): Verdi
   let at = head.next
   for (let step = 0; head.next !== undefined; step++) {
     if (step >= stepsMax) return 'undecided'
-    invariant(at !== undefined, 'the last point of a history must be a response')
+    invariant(at !== undefined, 'a history of client operations must end with a response')
     if (at.end !== undefined) {
       const result = apply(at.call, value)
       if (result !== undefined) {

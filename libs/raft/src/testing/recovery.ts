@@ -69,7 +69,7 @@ export class Recovery {
 
   #withoutLeader(): string | undefined {
     const without = this.#cluster.groupIds.find((group) => this.#cluster.leader(group) === undefined)
-    return without === undefined ? undefined : this.#describe(without, 'has none')
+    return without === undefined ? undefined : this.#describe(without, 'has no leader')
   }
 
   async #converge(): Promise<void> {
@@ -160,11 +160,11 @@ export class Recovery {
     if (members.length !== present.length) return 'is not open on all members'
     const { term } = leader.group.state
     for (const member of members) {
-      if (member.group.isRecovering) return `has not recovered on ${member.node}`
-      if (member.group.state.term !== term) return `has a different term on ${member.node}`
-      if (member.log.lastIndex !== log.lastIndex) return `has a different log on ${member.node}`
-      if (member.group.applied !== log.lastIndex) return `is not fully applied on ${member.node}`
-      if (member.stateHash !== leader.stateHash) return `has a different state on ${member.node}`
+      if (member.group.isRecovering) return `has not recovered on node ${member.node}`
+      if (member.group.state.term !== term) return `has a different term on node ${member.node}`
+      if (member.log.lastIndex !== log.lastIndex) return `has a different log on node ${member.node}`
+      if (member.group.applied !== log.lastIndex) return `is not fully applied on node ${member.node}`
+      if (member.stateHash !== leader.stateHash) return `has a different state on node ${member.node}`
     }
     return undefined
   }

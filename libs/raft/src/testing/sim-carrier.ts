@@ -45,7 +45,7 @@ export class SimCarrier implements SnapshotCarrier {
   }
 
   receive(): void {
-    invariant(false, 'a simulated carrier never receives frames')
+    invariant(false, 'a simulated snapshot transfer must not use network frames')
   }
 
   tick(): void {

@@ -49,7 +49,8 @@ function natural(name: string, text: string, max: number): number {
 
 function sabotageNamed(text: string | undefined): Sabotage | undefined {
   const known = SABOTAGES.find((sabotage) => sabotage === text)
-  if (text !== undefined && known === undefined) throw new Error(`unknown sabotage ${text}`)
+  if (text !== undefined && known === undefined)
+    throw new Error(`--sabotage must be one of ${SABOTAGES.join(', ')}, not ${text}`)
   return known
 }
 

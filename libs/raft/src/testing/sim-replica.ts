@@ -83,7 +83,7 @@ export class SimReplica implements ObservedReplica {
 
   get simLog(): SimLog {
     const { log } = this.group
-    invariant(log instanceof SimLog, 'a simulated node has simulated logs')
+    invariant(log instanceof SimLog, 'the log of a simulated node must be a SimLog')
     return log
   }
 

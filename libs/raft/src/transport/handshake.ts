@@ -56,7 +56,8 @@ export async function introduceDialer(parts: HandshakeParts, target: NodeId | 0)
   channel.write(FrameKind.PROOF, proofOf(key, 'dialer', transcript))
   const proof = await channel.read(FrameKind.PROOF)
   // A genuine peer has just accepted this side's proof, so it cannot have a different secret.
-  if (!isProof(key, 'acceptor', transcript, proof)) throw malformed('the acceptor does not know the secret')
+  if (!isProof(key, 'acceptor', transcript, proof))
+    throw malformed('the peer that accepted the connection does not know the cluster secret')
   return introduction(parts, key, 'dialer', { peer, transcript })
 }
 

@@ -91,23 +91,24 @@ export function encodeHello(hello: Hello): Uint8Array {
 export function decodeHello(payload: Uint8Array): Hello {
   const bytes = Buffer.from(payload)
   if (bytes.length < PREFIX_BYTES || bytes.readUInt32LE(0) !== MAGIC)
-    throw malformed('the peer did not send a hello of the Raft transport protocol')
+    throw malformed('the peer did not send a handshake message of the Raft transport protocol')
   checkVersions(bytes.readUInt16LE(4), bytes.readUInt16LE(6))
-  if (bytes.length < FIXED_BYTES) throw malformed(`a hello of ${bytes.length} bytes is too short`)
+  if (bytes.length < FIXED_BYTES) throw malformed(`a handshake message of ${bytes.length} bytes is too short`)
   const role = ROLES[bytes[8]! - 1]
   const hasSecret = bytes[9]!
   const id = bytes.readUInt32LE(10) as NodeId
   const clusterId = bytes.subarray(18, 34)
   const bootEpoch = Number(bytes.readBigUInt64LE(50))
   const addressBytes = bytes.readUInt16LE(90)
-  if (role === undefined) throw malformed('the hello has an unknown role')
-  if (hasSecret > 1) throw malformed('the hello has unknown flags')
+  if (role === undefined) throw malformed('the handshake message has an unknown role')
+  if (hasSecret > 1) throw malformed('the handshake message has unknown flags')
   if ((id === 0) !== (role === 'admin'))
-    throw malformed(`the hello has id ${id}, which is invalid for the role ${role}`)
-  if (isZero(clusterId) && role !== 'admin') throw malformed('the hello has no cluster id')
-  if (!Number.isSafeInteger(bootEpoch)) throw malformed('the hello has an invalid boot epoch')
+    throw malformed(`the handshake message has node id ${id}, which is invalid for the role ${role}`)
+  if (isZero(clusterId) && role !== 'admin') throw malformed('the handshake message has no cluster id')
+  if (!Number.isSafeInteger(bootEpoch))
+    throw malformed('the handshake message has an invalid restart counter (boot epoch)')
   if (addressBytes > ADDRESS_BYTES_MAX || bytes.length !== FIXED_BYTES + addressBytes)
-    throw malformed('the hello has an invalid address length')
+    throw malformed('the handshake message has an invalid address length')
   return {
     id,
     role,
@@ -127,7 +128,7 @@ export function isZero(bytes: Uint8Array): boolean {
 }
 
 function checkVersions(min: number, max: number): void {
-  if (min > max) throw malformed('the hello has an empty version range')
+  if (min > max) throw malformed('the handshake message has a minimum protocol version above its maximum')
   if (min > PROTOCOL_VERSION_MAX || max < PROTOCOL_VERSION_MIN)
     throw new RefusedError(
       {
@@ -143,8 +144,9 @@ function decodeText(bytes: Uint8Array): string {
   try {
     text = new TextDecoder('utf-8', { fatal: true }).decode(bytes)
   } catch (cause) {
-    throw malformed('the address in the hello is not valid UTF-8', cause)
+    throw malformed('the address in the handshake message is not valid UTF-8', cause)
   }
-  if (/\p{C}/u.test(text)) throw malformed('the address in the hello contains unprintable characters')
+  if (/\p{C}/u.test(text))
+    throw malformed('the address in the handshake message contains unprintable characters')
   return text
 }

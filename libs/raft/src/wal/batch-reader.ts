@@ -54,7 +54,10 @@ export class BatchReader {
         }
         const { index, term, kind } = entry
         const start = entry.dataAt - entry.batchAt
-        invariant(start + entry.lengthBytes <= batch.length, 'an entry must lie within its batch')
+        invariant(
+          start + entry.lengthBytes <= batch.length,
+          'a Raft entry must lie within its write-ahead log batch',
+        )
         entries.push({ index, term, kind, data: batch.subarray(start, start + entry.lengthBytes) })
       }
       return entries
@@ -102,7 +105,8 @@ async function readBatch(segment: Segment, at: number): Promise<Uint8Array> {
   const reject = (reason: string): WalCorruptError =>
     new WalCorruptError({ file: segment.path, offset: at, reason: `cannot read an entry: ${reason}` })
   const head = new Uint8Array(BATCH_HEADER_BYTES)
-  if ((await readWhole(segment.file, head, at)) < head.length) throw reject('the file ends before its batch')
+  if ((await readWhole(segment.file, head, at)) < head.length)
+    throw reject('the file ends before the batch that holds the entry')
   // Before allocating memory for a large batch, check that the file is as long as the header claims.
   let header = decodeBatchHeader(viewOf(head), 0, Number.MAX_SAFE_INTEGER)
   if (typeof header !== 'string' && header.sizeBytes > UNCHECKED_BYTES_MAX)
@@ -110,8 +114,9 @@ async function readBatch(segment: Segment, at: number): Promise<Uint8Array> {
   if (typeof header === 'string') throw reject(header)
   const batch = new Uint8Array(header.sizeBytes)
   if ((await readWhole(segment.file, batch, at)) < batch.length)
-    throw reject('the file ends within its batch')
-  if (!isBatchIntact(batch, segment.salt)) throw reject('the checksum of its batch does not match')
+    throw reject('the file ends within the batch that holds the entry')
+  if (!isBatchIntact(batch, segment.salt))
+    throw reject('the checksum of the batch that holds the entry does not match')
   return batch
 }
 

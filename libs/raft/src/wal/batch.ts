@@ -36,7 +36,10 @@ export function endBatch(
 export function checkpointBatch(summaries: readonly GroupSummary[], place: BatchPlace): Batch {
   let bodyBytes = checkpointBytes(summaries)
   for (const { base } of summaries) bodyBytes += baseBytes(base)
-  invariant(bodyBytes < BATCH_BODY_BYTES_MAX, 'a checkpoint must fit into one batch')
+  invariant(
+    bodyBytes < BATCH_BODY_BYTES_MAX,
+    'the checkpoint of all Raft groups must fit into one write-ahead log batch',
+  )
   const batch = new Batch(place, new Slab(padded(BATCH_HEADER_BYTES + bodyBytes)), BatchFlag.CHECKPOINT)
   batch.addCheckpoint(summaries)
   for (const { id, base } of summaries) if (base !== undefined) batch.addBase(id, base)

@@ -54,14 +54,17 @@ export class EntryTail {
 
   /** Sets the log index of the next entry to be cached. The cache must be empty. */
   skipTo(next: LogIndex): void {
-    invariant(this.#first === this.#next, 'only an empty tail can skip entries')
+    invariant(this.#first === this.#next, 'the entry cache must be empty before it skips log indexes')
     this.#first = next
     this.#next = next
   }
 
   /** Returns the entries from `from` to `to`, inclusive, which must be cached. Empty if `to` is below `from`. */
   slice(from: LogIndex, to: LogIndex): Entry[] {
-    invariant(from >= this.#first && to < this.#next, 'a slice must lie within the cached entries')
+    invariant(
+      from >= this.#first && to < this.#next,
+      'all entries that are read from the cache must be cached',
+    )
     const entries: Entry[] = []
     for (let index = from; index <= to; index++) entries.push(this.#ring[this.#at(index)]!)
     return entries

@@ -136,7 +136,7 @@ export function decodeSegmentHeader(bytes: Uint8Array): (SegmentHeader & { salt:
   if (view.getUint32(0, true) !== SEGMENT_MAGIC) return 'the segment header has the wrong magic number'
   const salt = crc32(bytes.subarray(0, HEADER_CRC_AT))
   if (view.getUint32(HEADER_CRC_AT, true) !== salt) return 'the checksum of the segment header does not match'
-  if (view.getUint16(4, true) !== FORMAT) return `format ${view.getUint16(4, true)} is unknown`
+  if (view.getUint16(4, true) !== FORMAT) return `segment file format ${view.getUint16(4, true)} is unknown`
   if (view.getUint8(6) !== CRC_ALGORITHM) return `checksum algorithm ${view.getUint8(6)} is unknown`
   return {
     seq: getU64(view, 8),

@@ -37,9 +37,12 @@ export function checkedDefinition(definition: GroupDefinition): GroupDefinition 
   const { id, uuid, name } = definition
   invariant(
     Number.isInteger(id) && id > 0 && id <= 0xffff_ffff,
-    'a group id must be a positive 32-bit integer',
+    'a Raft group id must be a positive 32-bit integer',
   )
-  invariant(uuid.length === UUID_BYTES, 'a group UUID must be 16 bytes')
-  invariant(Buffer.byteLength(name) <= NAME_BYTES_MAX, `a group name must be at most ${NAME_BYTES_MAX} bytes`)
+  invariant(uuid.length === UUID_BYTES, 'a Raft group UUID must be 16 bytes')
+  invariant(
+    Buffer.byteLength(name) <= NAME_BYTES_MAX,
+    `a Raft group name must be at most ${NAME_BYTES_MAX} bytes`,
+  )
   return { id, uuid: Uint8Array.from(uuid), name }
 }

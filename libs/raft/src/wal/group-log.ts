@@ -254,16 +254,16 @@ export class GroupLog implements GroupStorage {
   rejectionOfCopies(copies: readonly Entry[]): string | undefined {
     const last = copies.at(-1)
     if (last === undefined || last.index > this.lastIndex)
-      return 'the copies are empty or extend beyond the end of the log'
+      return 'a record of copied entries is empty, or extends beyond the end of the Raft log'
     let { compactedTerm: term } = this
     for (const [i, copy] of copies.entries()) {
       if (copy.index !== this.compactedIndex + 1 + i)
-        return "the copies are not consecutive from the log's oldest entry"
+        return "the copied entries are not consecutive from the Raft log's oldest entry"
       const known = this.#terms.at(copy.index)
       if (copy.term < term || (known !== UNKNOWN_TERM && known !== copy.term))
-        return `the copy of entry ${copy.index} has a different term`
+        return `the copy of entry ${copy.index} has a different term than the original`
       if (this.#places.isKnown(copy.index) && this.#places.lengthBytes(copy.index) !== copy.data.length)
-        return `the copy of entry ${copy.index} has a different length`
+        return `the copy of entry ${copy.index} has a different length than the original`
       term = copy.term
     }
     return undefined

@@ -43,13 +43,13 @@ export function addWrite(batch: Batch, log: GroupLog, write: LogWrite): void {
   const { snapshot, truncateFrom, entries, hardState } = write
   if (snapshot !== undefined) {
     const rejection = log.rejectionOfSnapshot(snapshot)
-    invariant(rejection === undefined, `group ${log.id}: ${rejection ?? ''}`)
+    invariant(rejection === undefined, `invalid write to Raft group ${log.id}: ${rejection ?? ''}`)
     batch.addSnapshot(log.id, snapshot)
     log.restart(snapshot, batch.lsn)
   }
   if (truncateFrom !== undefined && truncateFrom <= log.lastIndex) {
     const rejection = log.rejectionOfTruncate(truncateFrom)
-    invariant(rejection === undefined, `group ${log.id}: ${rejection ?? ''}`)
+    invariant(rejection === undefined, `invalid write to Raft group ${log.id}: ${rejection ?? ''}`)
     batch.addTruncate(log.id, truncateFrom)
     log.truncateFrom(truncateFrom, batch.lsn)
   }
@@ -66,10 +66,13 @@ function addEntries(batch: Batch, log: GroupLog, entries: readonly Entry[]): voi
   while (start < entries.length) {
     const { index, term } = entries[start]!
     const rejection = log.rejectionOfEntry(index, term)
-    invariant(rejection === undefined, `group ${log.id}: ${rejection ?? ''}`)
+    invariant(rejection === undefined, `invalid write to Raft group ${log.id}: ${rejection ?? ''}`)
     let end = start + 1
     while (end < entries.length && entries[end]!.term === term) {
-      invariant(entries[end]!.index === index + end - start, `group ${log.id}: entries must not have gaps`)
+      invariant(
+        entries[end]!.index === index + end - start,
+        `invalid write to Raft group ${log.id}: entries must not have gaps`,
+      )
       end += 1
     }
     const dataAt = batch.addEntries(log.id, entries, start, end)

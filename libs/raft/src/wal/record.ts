@@ -267,7 +267,7 @@ class PayloadReader {
   count(bytesEach: number): number {
     const count = this.u32()
     if (count * bytesEach > this.#end - this.position)
-      throw new RecordError('a count exceeds the size of its record')
+      throw new RecordError('a record declares more items than fit into its size')
     return count
   }
 
@@ -296,7 +296,7 @@ class PayloadReader {
 
   name(): string {
     const lengthBytes = this.u16()
-    if (lengthBytes > NAME_BYTES_MAX) throw new RecordError('a group name exceeds the size limit')
+    if (lengthBytes > NAME_BYTES_MAX) throw new RecordError('a Raft group name exceeds the size limit')
     return Buffer.from(this.bytes(lengthBytes)).toString('utf8')
   }
 
@@ -313,7 +313,7 @@ class PayloadReader {
     const lastIndex = this.u64()
     const lastTerm = this.u64()
     if (lastIndex < compactedIndex || lastTerm < compactedTerm)
-      throw new RecordError(`the log of group ${id} ends before it starts`)
+      throw new RecordError(`the last entry of Raft group ${id} precedes its last truncated entry`)
     return { id, uuid, hardState, compactedIndex, compactedTerm, lastIndex, lastTerm, name: this.name() }
   }
 

@@ -151,7 +151,7 @@ async function load(
       throw new WalCorruptError({
         file: path,
         offset: SEGMENT_HEADER_BYTES,
-        reason: `no checkpoint: ${scan.reason}`,
+        reason: `the segment does not start with a valid checkpoint: ${scan.reason}`,
       })
     const segment = { seq, path, file, salt: header.salt, sizeBytes: bytes.length }
     options.store.adopt(segment)

@@ -51,7 +51,7 @@ export class Replay {
     for (const log of this.groups.values())
       if (log.missingTo > log.compactedIndex)
         throw new RecordError(
-          `entries ${log.compactedIndex + 1} to ${log.missingTo} of group ${log.id} were in an earlier segment, which is missing`,
+          `entries ${log.compactedIndex + 1} to ${log.missingTo} of Raft group ${log.id} were in an earlier segment, which is missing`,
         )
   }
 
@@ -59,7 +59,7 @@ export class Replay {
     switch (record.type) {
       case RecordType.GROUP_DEF: {
         if (this.groups.has(record.definition.id))
-          throw new RecordError(`group ${record.definition.id} is defined twice`)
+          throw new RecordError(`Raft group ${record.definition.id} is defined twice`)
         const log = new GroupLog(record.definition, this.#parts)
         log.markDefined()
         this.groups.set(log.id, log)
@@ -138,7 +138,9 @@ export class Replay {
     const known = log.baseConfiguration
     const isCheck = source.header.flags === BatchFlag.CHECKPOINT && this.#isBaseRead
     if (isCheck && (known === undefined || Buffer.compare(known, record.configuration) !== 0))
-      throw new RecordError(`the checkpoint has a different configuration for group ${record.group}`)
+      throw new RecordError(
+        `the checkpoint and the earlier records disagree on the configuration of Raft group ${record.group}`,
+      )
     log.setBase(record.configuration)
   }
 
@@ -150,24 +152,26 @@ export class Replay {
     if (!this.#hasBase) {
       this.#hasBase = true
       for (const summary of summaries) {
-        if (this.groups.has(summary.id)) throw new RecordError(`group ${summary.id} is defined twice`)
+        if (this.groups.has(summary.id)) throw new RecordError(`Raft group ${summary.id} is defined twice`)
         this.groups.set(summary.id, new GroupLog(summary, this.#parts))
       }
       return
     }
     if (summaries.length !== this.groups.size)
-      throw new RecordError('the checkpoint has a different number of groups')
+      throw new RecordError('the checkpoint and the earlier records disagree on the number of Raft groups')
     for (const summary of summaries) {
       const log = this.#group(summary.id)
       const difference = differenceOf(summary, log.summary, log.isLastFound)
       if (difference !== undefined)
-        throw new RecordError(`the checkpoint has a different ${difference} for group ${summary.id}`)
+        throw new RecordError(
+          `the checkpoint and the earlier records disagree on the ${difference} of Raft group ${summary.id}`,
+        )
     }
   }
 
   #group(id: RaftGroupId): GroupLog {
     const log = this.groups.get(id)
-    if (log === undefined) throw new RecordError(`group ${id} is not defined`)
+    if (log === undefined) throw new RecordError(`Raft group ${id} is not defined`)
     return log
   }
 }

@@ -65,7 +65,7 @@ export function scanSegment(image: SegmentImage, start: ScanStart): ScannedSegme
       new WalCorruptError({ file: image.path, offset: at, reason: why })
     if (header.lsn !== lsn) throw reject(`expected batch ${lsn}, but found batch ${header.lsn}`)
     if (prevCrc !== undefined && header.prevCrc !== prevCrc)
-      throw reject('the batch does not chain to the previous one')
+      throw reject('the batch does not contain the checksum of the previous batch')
     if (header.flags === BatchFlag.END) {
       hasEnd = true
       break

@@ -19,7 +19,11 @@ export function appliedOnce(): InvariantCheck {
     },
     applied({ node }, entry) {
       const before = last.get(node) ?? 0
-      holds(entry.index === before + 1, 'applied in order', () => `${node}: ${entry.index} after ${before}`)
+      holds(
+        entry.index === before + 1,
+        'applied in order',
+        () => `node ${node} applied entry ${entry.index} after entry ${before}`,
+      )
       last.set(node, entry.index)
       const serial = commandOf(entry)?.serial
       if (serial === undefined) return
@@ -29,11 +33,11 @@ export function appliedOnce(): InvariantCheck {
         holds(
           index === entry.index,
           'a command has only one index',
-          () => `${serial} at ${index} and ${entry.index}`,
+          () => `command ${serial} is at log indexes ${index} and ${entry.index}`,
         )
     },
     responded({ serial }) {
-      holds(!responded.has(serial), 'a call completes only once', () => `${serial}`)
+      holds(!responded.has(serial), 'a call completes only once', () => `operation ${serial} completed twice`)
       responded.add(serial)
     },
   }

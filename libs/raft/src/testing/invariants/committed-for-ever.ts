@@ -19,7 +19,7 @@ export function committedForEver(ledger: CommitLedger): InvariantCheck {
         holds(
           entry !== undefined && fingerprint(entry) === ledger.at(index)?.fingerprint,
           'committed entries never change',
-          () => `${node} has a different entry ${index}, of term ${entry?.term ?? -1}`,
+          () => `node ${node} has a different entry ${index}, of term ${entry?.term ?? -1}`,
         )
       }
       checkedTo.set(node, { opening, index: commit })

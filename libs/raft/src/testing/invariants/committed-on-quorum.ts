@@ -31,7 +31,7 @@ export function committedOnQuorum(group: ObservedGroup): InvariantCheck {
       const onQuorum = isQuorum(configuration, has)
       holds(onQuorum, 'committed on a quorum', () => {
         const { voters, votersOutgoing } = configuration
-        return `entry ${index} of leader ${node} is on the disks of [${[...holders].join()}] only, of [${voters.join()}][${votersOutgoing.join()}]`
+        return `entry ${index} of leader ${node} is on the disks of [${[...holders].join()}] only; the voters are [${voters.join()}], and the outgoing voters [${votersOutgoing.join()}]`
       })
     },
   }

@@ -10,7 +10,8 @@ export function durableBeforeReply(): InvariantCheck {
   return {
     sent({ node, disk }, message) {
       const { term, vote } = disk.hardState
-      const about = (): string => `${node} in term ${message.term}, durable ${term} for ${vote}`
+      const about = (): string =>
+        `node ${node} sent a message in term ${message.term}, with term ${term} and vote ${vote} on disk`
       switch (message.kind) {
         case MessageKind.VOTE:
           holds(term > message.term || (term === message.term && vote === node), 'own vote is durable', about)
@@ -25,7 +26,7 @@ export function durableBeforeReply(): InvariantCheck {
           // Once a later term is durable, the entries of the earlier term may have been overwritten.
           if (!message.reject && term === message.term)
             holds(disk.log.lastIndex >= message.index, 'acknowledged entries are durable', () => {
-              return `${about()}: ${disk.log.lastIndex} of ${message.index}`
+              return `${about()}: it acknowledged entry ${message.index}, but its durable log ends at ${disk.log.lastIndex}`
             })
           break
         case MessageKind.APPEND:

@@ -8,7 +8,7 @@ export function electionSafety(): InvariantCheck {
     stepped({ role, term, node }) {
       if (role !== Role.LEADER) return
       const leader = leaders.get(term) ?? node
-      holds(leader === node, 'election safety', () => `${leader} and ${node} lead term ${term}`)
+      holds(leader === node, 'election safety', () => `nodes ${leader} and ${node} both lead term ${term}`)
       leaders.set(term, node)
     },
   }

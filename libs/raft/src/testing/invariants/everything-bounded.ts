@@ -44,7 +44,7 @@ export function everythingBounded(group: Pick<ObservedGroup, 'limits'>): Invaria
     holds(
       bytes <= allowed + OWN_ENTRIES_BYTES,
       'uncommitted bytes are bounded',
-      () => `leader ${node}: ${bytes} bytes of ${allowed}`,
+      () => `leader ${node} has ${bytes} uncommitted bytes, but the limit is ${allowed}`,
     )
     checkFlights(replica)
   }
@@ -57,7 +57,7 @@ export function everythingBounded(group: Pick<ObservedGroup, 'limits'>): Invaria
       if (progress?.state !== 'replicate' || progress.match < log.compactedIndex) continue
       const bytes = bytesBetween(log, progress.match, progress.next - 1)
       holds(bytes <= allowed, 'in-flight bytes are bounded', () => {
-        return `leader ${node} to ${peer}: ${bytes} bytes of ${allowed}`
+        return `leader ${node} has ${bytes} bytes in flight to node ${peer}, but the limit is ${allowed}`
       })
     }
   }
@@ -68,7 +68,7 @@ export function everythingBounded(group: Pick<ObservedGroup, 'limits'>): Invaria
       holds(
         replica.waitingCount <= 3 * readsMax,
         'pending reads are bounded',
-        () => `${replica.node}: ${replica.waitingCount} of ${readsMax}`,
+        () => `node ${replica.node} has ${replica.waitingCount} pending reads, with readsMax ${readsMax}`,
       )
     },
     invoked(call) {
@@ -80,7 +80,7 @@ export function everythingBounded(group: Pick<ObservedGroup, 'limits'>): Invaria
     converged() {
       const [call] = pending
       holds(call === undefined, 'every call eventually completes', () => {
-        return `${call?.kind ?? ''} ${call?.serial ?? 0}, one of ${pending.size}`
+        return `${call?.kind ?? ''} ${call?.serial ?? 0} is one of ${pending.size} operations that never completed`
       })
     },
   }

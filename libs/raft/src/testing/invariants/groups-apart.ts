@@ -20,7 +20,7 @@ export function groupsApart(group: ObservedGroup): InvariantCheck {
       holds(
         (group.disk(peer)?.log.lastIndex ?? 0) >= log.lastIndex,
         'a group quiesces only when its members are up to date',
-        () => `leader ${node} at ${log.lastIndex}, member ${peer}`,
+        () => `member ${peer} lacks entry ${log.lastIndex} of leader ${node}`,
       )
     }
   }
@@ -32,7 +32,11 @@ export function groupsApart(group: ObservedGroup): InvariantCheck {
       const isBack = replica.progress(peer)?.isLost === true && replica.silentTicks(peer) <= 2
       const ticks = isBack ? (sleepsWithout.get(key) ?? 0) + 1 : 0
       sleepsWithout.set(key, ticks)
-      holds(ticks <= timeoutTicks, 'a group wakes when a member returns', () => key)
+      holds(
+        ticks <= timeoutTicks,
+        'a group wakes when a member returns',
+        () => `leader ${node} is still quiesced, although node ${peer} is reachable again`,
+      )
     }
   }
 
@@ -42,7 +46,8 @@ export function groupsApart(group: ObservedGroup): InvariantCheck {
       holds(
         tag === undefined || tag === group.tag,
         'groups never mix',
-        () => `${node} applied entry ${entry.index} of ${tag ?? 0} in ${group.tag}`,
+        () =>
+          `node ${node} applied entry ${entry.index} of Raft group ${tag ?? 0} in Raft group ${group.tag}`,
       )
     },
     settled(replica) {
@@ -52,11 +57,11 @@ export function groupsApart(group: ObservedGroup): InvariantCheck {
       const { node, role, leader, isQuiesced } = replica
       if (role === Role.LEADER && isQuiesced) checkLostPeers(replica)
       if (role === Role.LEADER || !isQuiesced) return
-      holds(leader !== 0, 'a quiesced follower has a leader', () => `${node}`)
+      holds(leader !== 0, 'a quiesced follower has a leader', () => `node ${node} has no leader`)
       holds(
         replica.silentTicks(leader) <= timeoutTicks,
         'followers wake when the leader fails',
-        () => `${node} of ${leader}: ${replica.silentTicks(leader)} ticks`,
+        () => `node ${node} has not heard from leader ${leader} for ${replica.silentTicks(leader)} ticks`,
       )
     },
   }

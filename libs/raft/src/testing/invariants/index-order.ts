@@ -32,7 +32,8 @@ export function indexOrder(group: Pick<ObservedGroup, 'keepsLogs' | 'hasLost'>):
       return
     }
     const { match, next, state } = progress
-    const about = (): string => `${replica.node} of ${peer} in ${replica.term}: ${match}, ${next}`
+    const about = (): string =>
+      `leader ${replica.node} of term ${replica.term} has match index ${match} and next index ${next} for node ${peer}`
     holds(match < next, 'match < next', about)
     holds(match <= replica.log.lastIndex, 'match ≤ last', about)
     if (!group.hasLost(peer)) holds(match >= (matches.get(peer) ?? 0), 'a match never decreases', about)
@@ -45,17 +46,26 @@ export function indexOrder(group: Pick<ObservedGroup, 'keepsLogs' | 'hasLost'>):
       holds(
         log.compactedIndex <= applied,
         'truncated ≤ applied',
-        () => `${node}: ${log.compactedIndex}, ${applied}`,
+        () =>
+          `node ${node} has truncated up to index ${log.compactedIndex}, but applied only up to ${applied}`,
       )
-      holds(applied <= commit, 'applied ≤ commit', () => `${node}: ${applied}, ${commit}`)
+      holds(
+        applied <= commit,
+        'applied ≤ commit',
+        () => `node ${node} has applied index ${applied}, but commit index ${commit}`,
+      )
     },
     settled(replica) {
       const { node, applied, commit, log, disk, role } = replica
-      holds(commit <= log.lastIndex, 'commit ≤ last', () => `${node}: ${commit}, ${log.lastIndex}`)
+      holds(
+        commit <= log.lastIndex,
+        'commit ≤ last',
+        () => `node ${node} has commit index ${commit}, but its log ends at ${log.lastIndex}`,
+      )
       holds(
         applied <= disk.log.lastIndex || applied <= log.compactedIndex,
         'applied ≤ durable',
-        () => `${node}: ${applied}, ${disk.log.lastIndex}`,
+        () => `node ${node} has applied index ${applied}, but its durable log ends at ${disk.log.lastIndex}`,
       )
       if (role !== Role.LEADER) return
       const matches = matchesOf(replica)

@@ -18,7 +18,8 @@ export function leaderAppendOnly(): InvariantCheck {
         holds(
           changedFrom > before.lastIndex && lastIndex >= before.lastIndex,
           'leader append-only',
-          () => `${node} changed ${changedFrom} of ${before.lastIndex} in term ${term}`,
+          () =>
+            `leader ${node} of term ${term} changed its log from index ${changedFrom}, although it ended at ${before.lastIndex}`,
         )
       leading.set(node, { opening, term, lastIndex })
     },

@@ -11,7 +11,7 @@ export function leaderCompleteness(ledger: CommitLedger): InvariantCheck {
   return {
     settled({ node, role, term, log }) {
       if (role !== Role.LEADER) return
-      const leadership = `${node} in ${term}`
+      const leadership = `leader ${node} of term ${term}`
       if (checked.has(leadership)) return
       checked.add(leadership)
       for (let index = Math.max(1, log.compactedIndex); index <= ledger.lastIndex; index++) {

@@ -40,7 +40,11 @@ export function linearizable(): InvariantCheck {
     const command = commandOf(entry)
     if (command === undefined) return
     const { serial, key, isSwap, expected } = command
-    holds(invoked.has(serial), 'only submitted commands are applied', () => `${serial} at ${entry.index}`)
+    holds(
+      invoked.has(serial),
+      'only submitted commands are applied',
+      () => `command ${serial} at log index ${entry.index} was never submitted`,
+    )
     const { changes } = registerOf(key)
     const previous = changes.at(-1)?.serial ?? 0
     previousAt[entry.index] = previous
@@ -55,7 +59,8 @@ export function linearizable(): InvariantCheck {
     holds(
       expected.serial === previous && expected.index === index,
       'a read result matches the log',
-      () => `${serial} of ${key} at ${applied}: ${previous} instead of ${expected.serial}`,
+      () =>
+        `read ${serial} of register ${key} at log index ${applied} returned ${previous} instead of ${expected.serial}`,
     )
   }
 
@@ -73,14 +78,23 @@ export function linearizable(): InvariantCheck {
       const { serial, kind, index, previous, applied } = call
       const floor = floors.get(serial) ?? 0
       if (kind === 'read') {
-        holds(applied >= floor, 'reads are fresh', () => `${serial} at ${applied} after ${floor}`)
+        holds(
+          applied >= floor,
+          'reads are fresh',
+          () => `read ${serial} was served at log index ${applied}, after index ${floor} was acknowledged`,
+        )
         checkRead(call)
       } else {
-        holds(index > floor, 'a later write has a higher index', () => `${serial} at ${index} after ${floor}`)
+        holds(
+          index > floor,
+          'a later write has a higher index',
+          () => `write ${serial} got log index ${index}, after index ${floor} was acknowledged`,
+        )
         holds(
           previousAt[index] === previous,
           'a write result matches the log',
-          () => `${serial} at ${index}: ${previous} instead of ${previousAt[index] ?? -1}`,
+          () =>
+            `write ${serial} at log index ${index} returned ${previous} instead of ${previousAt[index] ?? -1}`,
         )
       }
       acknowledgedIndex = Math.max(acknowledgedIndex, index)

@@ -26,9 +26,13 @@ export function logMatching(): InvariantCheck {
       before === undefined ||
         (before.fingerprint === fingerprint(entry) && before.previousTerm === previousTerm),
       'log matching',
-      () => `${node} has a different entry ${index} of term ${term}`,
+      () => `node ${node} has a different entry ${index} of term ${term}`,
     )
-    holds(previousTerm <= term, 'terms in a log never decrease', () => `${node}: entry ${index}`)
+    holds(
+      previousTerm <= term,
+      'terms in a log never decrease',
+      () => `entry ${index} of node ${node} has a lower term than the entry before it`,
+    )
   }
 
   return {

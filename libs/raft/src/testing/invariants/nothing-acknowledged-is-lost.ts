@@ -16,13 +16,21 @@ export function nothingAcknowledgedIsLost(): InvariantCheck {
       if (outcome === 'done') done.set(serial, index)
       if (outcome !== 'refused') return
       rejected.add(serial)
-      holds(!indexOfSerial.has(serial), 'a rejected write is never applied', () => `${serial}`)
+      holds(
+        !indexOfSerial.has(serial),
+        'a rejected write is never applied',
+        () => `write ${serial} was rejected after it was applied`,
+      )
     },
     applied(_replica, entry) {
       const serial = commandOf(entry)?.serial
       if (serial === undefined || indexOfSerial.has(serial)) return
       indexOfSerial.set(serial, entry.index)
-      holds(!rejected.has(serial), 'a rejected write is never applied', () => `${serial} at ${entry.index}`)
+      holds(
+        !rejected.has(serial),
+        'a rejected write is never applied',
+        () => `write ${serial} was applied at log index ${entry.index}`,
+      )
     },
     converged(members) {
       for (const { node, applied } of members)
@@ -30,7 +38,7 @@ export function nothingAcknowledgedIsLost(): InvariantCheck {
           holds(
             applied >= index && indexOfSerial.get(serial) === index,
             'nothing acknowledged is lost',
-            () => `${node} lacks ${serial} at ${index}`,
+            () => `node ${node} lacks write ${serial} at log index ${index}`,
           )
     },
   }

@@ -18,32 +18,44 @@ export function nothingGoesBack(): InvariantCheck {
     stepped({ node, opening, term, commit, applied }) {
       const before = seen.get(node)
       if (before?.opening === opening) {
-        holds(term >= before.term, 'the term never decreases', () => `${node}: ${before.term} to ${term}`)
+        holds(
+          term >= before.term,
+          'the term never decreases',
+          () => `node ${node} went from term ${before.term} to ${term}`,
+        )
         holds(
           commit >= before.commit,
           'the commit index never decreases',
-          () => `${node}: ${before.commit} to ${commit}`,
+          () => `node ${node} went from commit index ${before.commit} to ${commit}`,
         )
         holds(
           applied >= before.applied,
           'the applied index never decreases',
-          () => `${node}: ${before.applied} to ${applied}`,
+          () => `node ${node} went from applied index ${before.applied} to ${applied}`,
         )
       }
       seen.set(node, { opening, term, commit, applied })
     },
     opened({ node, term, commit, applied, hardState, disk: { hardState: durable } }) {
-      holds(term >= durable.term, 'a restart keeps the term', () => `${node}: ${durable.term} to ${term}`)
+      holds(
+        term >= durable.term,
+        'a restart keeps the term',
+        () => `node ${node} went from term ${durable.term} to ${term}`,
+      )
       if (term === durable.term)
         holds(
           durable.vote === 0 || hardState.vote === durable.vote,
           'a restart keeps the vote',
-          () => `${node} in ${term}: ${durable.vote} to ${hardState.vote}`,
+          () => `node ${node} changed its vote in term ${term} from ${durable.vote} to ${hardState.vote}`,
         )
       holds(commit >= durable.commit, 'a restart keeps the commit', () => {
-        return `${node}: ${durable.commit} to ${commit}`
+        return `node ${node} went from commit index ${durable.commit} to ${commit}`
       })
-      holds(applied <= commit, 'applied entries are committed', () => `${node}: ${applied} of ${commit}`)
+      holds(
+        applied <= commit,
+        'applied entries are committed',
+        () => `node ${node} has applied index ${applied}, but commit index ${commit}`,
+      )
     },
   }
 }

@@ -17,7 +17,11 @@ export function oneChangeAtATime(group: Pick<ObservedGroup, 'initial'>): Invaria
       if (last === undefined) return
       const pending = changes.filter(({ index }) => index > commit).map(({ index }) => index)
       if (role === Role.LEADER)
-        holds(pending.length <= 1, 'one change at a time', () => `leader ${node}: ${pending.join()}`)
+        holds(
+          pending.length <= 1,
+          'one change at a time',
+          () => `leader ${node} has uncommitted membership changes at log indexes ${pending.join()}`,
+        )
       const before = checked.get(node)
       if (before?.opening === opening && before.last === last && before.count === changes.length) return
       checked.set(node, { opening, last, count: changes.length })
@@ -36,7 +40,8 @@ function checkStep(node: NodeId, index: LogIndex, previous: Configuration, next:
   holds(
     quorumsIntersect(previous, next),
     'quorums of successive configurations intersect',
-    () => `${node} at ${index}: [${votersOf(previous)}] to [${votersOf(next)}]`,
+    () =>
+      `entry ${index} of node ${node} changes the voters from [${votersOf(previous)}] to [${votersOf(next)}]`,
   )
 }
 

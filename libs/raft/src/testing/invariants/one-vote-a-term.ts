@@ -14,7 +14,7 @@ export function oneVoteATerm(): InvariantCheck {
       if (message.kind === MessageKind.VOTE) candidate = node
       else if (message.kind === MessageKind.VOTE_RESPONSE && !message.reject) candidate = message.to
       else return
-      const key = `${node} in ${message.term}`
+      const key = `node ${node} in term ${message.term}`
       const before = votes.get(key) ?? candidate
       holds(before === candidate, 'one vote per term', () => `${key} voted for ${before} and ${candidate}`)
       votes.set(key, candidate)
@@ -23,7 +23,11 @@ export function oneVoteATerm(): InvariantCheck {
       const before = stored.get(node)
       if (before?.opening === opening && before.term === term && before.vote === vote) return
       if (before?.opening === opening && before.term === term && before.vote !== 0)
-        holds(before.vote === vote, 'one vote per term', () => `${node} changed its vote in ${term}`)
+        holds(
+          before.vote === vote,
+          'one vote per term',
+          () => `node ${node} changed its vote in term ${term}`,
+        )
       stored.set(node, { opening, term, vote })
     },
   }

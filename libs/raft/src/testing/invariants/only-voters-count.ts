@@ -26,7 +26,7 @@ export function onlyVotersCount(): InvariantCheck {
     holds(
       isQuorum(configuration, (id) => id === node || voters.has(id)),
       'a leader has a quorum of votes',
-      () => `${node} in ${term} by ${[...voters].join()}`,
+      () => `node ${node} leads term ${term} with only the votes of [${[...voters].join()}]`,
     )
   }
 
@@ -36,13 +36,18 @@ export function onlyVotersCount(): InvariantCheck {
     // A request that waited for an fsync may be sent after the node has changed its role or term.
     if (role !== (preVote ? Role.PRE_CANDIDATE : Role.CANDIDATE)) return
     if (message.term !== (preVote ? term + 1 : term)) return
-    holds(maySeekVotes(replica), 'a non-voter requests no votes', () => `${node}: kind ${message.kind}`)
+    holds(
+      maySeekVotes(replica),
+      'a non-voter requests no votes',
+      () => `node ${node} requested a vote (message kind ${message.kind})`,
+    )
     if (preVote || message.hint === BY_TRANSFER) return
     const supporters = granted.preVotes.of(node, message.term)
     holds(
       isQuorum(configuration, (id) => id === node || supporters.has(id)),
       'a term is entered with the support of a quorum',
-      () => `${node} in ${message.term} by ${[...supporters].join()}`,
+      () =>
+        `node ${node} entered term ${message.term} with only the pre-votes of [${[...supporters].join()}]`,
     )
   }
 
@@ -53,7 +58,11 @@ export function onlyVotersCount(): InvariantCheck {
     settled(replica) {
       const { node, role, configuration } = replica
       if (!isVoterIn(configuration, node) && role !== Role.LEARNER && role !== Role.LEADER)
-        holds(maySeekVotes(replica), 'a non-voter is a learner', () => `${node}: role ${role}`)
+        holds(
+          maySeekVotes(replica),
+          'a non-voter is a learner',
+          () => `node ${node} is not a voter, but has role ${role}`,
+        )
     },
     sent(replica, message) {
       switch (message.kind) {

@@ -20,7 +20,7 @@ export function ownTermCommit(): InvariantCheck {
       holds(
         log.term(commit) === term,
         'only own entries are committed by counting',
-        () => `leader ${node} of term ${term} committed ${commit} of term ${log.term(commit) ?? -1}`,
+        () => `leader ${node} of term ${term} committed entry ${commit} of term ${log.term(commit) ?? -1}`,
       )
     },
   }

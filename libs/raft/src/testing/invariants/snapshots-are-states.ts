@@ -10,7 +10,7 @@ import type { StateLedger } from './state-ledger.js'
 export function snapshotsAreStates(ledger: CommitLedger, states: StateLedger): InvariantCheck {
   return {
     snapshot({ node }, { index, term, configuration }, { stateHash }) {
-      const about = (): string => `${node} at ${index} of term ${term}`
+      const about = (): string => `snapshot of node ${node} at log index ${index}, term ${term}`
       holds(index >= 1 && index <= ledger.lastIndex, 'a snapshot contains only committed entries', about)
       holds(ledger.at(index)?.term === term, 'a snapshot has the term of its last entry', about)
       holds(states.at(index)?.stateHash === stateHash, 'a snapshot is the state at its index', about)

@@ -15,12 +15,12 @@ export function stateMachineSafety(states: StateLedger): InvariantCheck {
       holds(
         before.fingerprint === found.fingerprint,
         'state machine safety',
-        () => `${node} applied a different entry ${entry.index}`,
+        () => `node ${node} applied a different entry ${entry.index}`,
       )
       holds(
         before.stateHash === stateHash,
         'state machine safety',
-        () => `${node} has a different state at ${entry.index}`,
+        () => `node ${node} has a different state at log index ${entry.index}`,
       )
     },
   }

@@ -47,7 +47,8 @@ export function playScenario(text: string): string {
       commands.push(line)
     }
   }
-  if (commands.length > 0) throw new ScenarioError(`“${commands.join('; ')}” has no ${RULE} under it`)
+  if (commands.length > 0)
+    throw new ScenarioError(`the commands “${commands.join('; ')}” must be followed by a ${RULE} line`)
   return played.join('\n')
 }
 

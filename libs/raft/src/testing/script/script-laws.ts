@@ -42,7 +42,7 @@ export class ScriptLaws {
     if (kind === MessageKind.VOTE_RESPONSE && !reject) {
       const { hardState } = disk
       const isDurable = hardState.term > term || (hardState.term === term && hardState.vote === parcel.to)
-      invariant(isDurable, `a vote leaves before it is durable: ${parcelText(parcel)}`)
+      invariant(isDurable, `a vote is sent before it is durable: ${parcelText(parcel)}`)
     }
     if (kind === MessageKind.APPEND_RESPONSE && !reject)
       invariant(

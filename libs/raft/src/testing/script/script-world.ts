@@ -87,7 +87,9 @@ export class ScriptWorld implements ScriptDependencies {
       if (this.deliver({ to }) > 0) isQuiet = false
       if (isQuiet) return
     }
-    throw new ScenarioError(`the nodes ${to.join(', ')} do not stabilize`)
+    throw new ScenarioError(
+      `the nodes ${to.join(', ')} are still active after ${ROUNDS_MAX} rounds of message delivery`,
+    )
   }
 
   /**

@@ -151,7 +151,9 @@ export class ScriptedNode {
   sendSnapshot(to: NodeId, index = this.core.applied): void {
     const term = this.log.term(index)
     if (term === undefined || index > this.core.applied || index === 0)
-      throw new ScenarioError(`node ${this.id} has no state as of ${index}`)
+      throw new ScenarioError(
+        `node ${this.id} cannot send a snapshot at log index ${index}: its log has no applied entry there`,
+      )
     this.#owed = this.#owed.filter((peer) => peer !== to)
     const meta: SnapshotMeta = { index, term, configuration: this.core.configurationAt(index) }
     this.#send({ from: this.id, to, content: { kind: 'snapshot', meta } })
@@ -177,7 +179,7 @@ export class ScriptedNode {
    * default the last truncated index.
    */
   restart(applied = this.log.compactedIndex): void {
-    if (this.isUp) throw new ScenarioError(`node ${this.id} runs`)
+    if (this.isUp) throw new ScenarioError(`cannot restart node ${this.id}: it is still running`)
     this.#restoredTo = 0
     this.#start(applied)
     this.#print(`starts as ${standingText(observe(this.core))}`)

@@ -66,7 +66,11 @@ describe('a scenario', () => {
     { name: 'a missing number', lines: ['add-nodes'], message: 'a number is expected' },
     { name: 'a node that does not exist', lines: ['add-nodes 1', 'turn 2'], message: 'there is no node 2' },
     { name: 'a node that is down', lines: ['add-nodes 1', 'crash 1', 'turn 1'], message: 'node 1 is down' },
-    { name: 'a start of a node that runs', lines: ['add-nodes 1', 'restart 1'], message: 'node 1 runs' },
+    {
+      name: 'a start of a node that runs',
+      lines: ['add-nodes 1', 'restart 1'],
+      message: 'node 1: it is still running',
+    },
     {
       name: 'a transfer to nobody',
       lines: ['add-nodes 1', 'transfer-leadership 1'],
@@ -80,7 +84,7 @@ describe('a scenario', () => {
     {
       name: 'a snapshot of what is not applied',
       lines: ['add-nodes 2 log=1', 'snapshot 1 2 index=1'],
-      message: 'no state as of 1',
+      message: 'cannot send a snapshot at log index 1',
     },
     {
       name: 'compaction of what is not applied',

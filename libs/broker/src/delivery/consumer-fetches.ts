@@ -1,4 +1,3 @@
-import { randomBytes } from 'node:crypto'
 import type {
   FetchResponse,
   FetchRequest,
@@ -11,11 +10,14 @@ import type {
 } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
-import type { CursorDelivery, CursorOperation, EarlierDelivery, Unread } from '@sluice/partition'
+import type { CursorDelivery, CursorOperation, EarlierDelivery } from '@sluice/partition'
+import { confirmConsumer, proposedLeases } from './consumer-state.js'
 import { DeliveredTimes } from './delivered-times.js'
 import { FetchFences } from './fetch-fences.js'
 import { ForgottenDeliveries } from './forgotten-deliveries.js'
 import { GroupMemberships } from './group-memberships.js'
+import { unusedRequestId } from './ids.js'
+import { deletedUnread, outOfRange } from './offset-errors.js'
 import { type MessageRange, PAGES_PER_READ, type PartitionReader } from './partition-reader.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
@@ -111,17 +113,13 @@ export class PartitionFetches {
    */
   async release(request: ReleaseRequest): Promise<void> {
     this.#fences.released(this.#groupId, request)
-    const projection = this.#replica.projection()
-    const earlier = projection.earlierDelivery(request.consumerId, request.requestId)
-    const leases = projection.leases(request.consumerId, this.#replica.appendTime)
+    const earlier = this.#earlierDelivery(request)
+    const leases = proposedLeases(this.#replica, request.consumerId)
     if (earlier === undefined && !leases.hasReceived(request.requestId)) {
       const forgotten = this.#forgottenOf(request, request)
       if (forgotten !== undefined) return this.#release(request, forgotten, request.from)
       // An earlier attempt of this release may be in flight, so success is reported only after that one commits.
-      const onItsWay = projection.cursorIndex(request.consumerId)
-      await this.#replica.barrier()
-      await this.#replica.appliedTo(onItsWay)
-      return
+      return confirmConsumer(this.#replica, request.consumerId)
     }
     await this.#replica.moveCursor({ kind: 'release', ...request })
   }
@@ -161,7 +159,7 @@ export class PartitionFetches {
    * synchronous, so that a concurrent duplicate of the request cannot get a delivery between this check and the
    * caller's next step.
    */
-  #earlierDelivery(request: FetchRequest): EarlierDelivery | undefined {
+  #earlierDelivery(request: RequestAttempt): EarlierDelivery | undefined {
     return this.#replica.projection().earlierDelivery(request.consumerId, request.requestId)
   }
 
@@ -253,14 +251,14 @@ export class PartitionFetches {
     for (;;) {
       const unread = this.#replica.consumers.unread(request.consumerId)
       const { from, skipped } = unread
-      if (skipped > 0 && !request.skipDeleted) throw behindTheStart(this.#replica, unread)
+      if (skipped > 0 && !request.skipDeleted) throw deletedUnread(this.#replica, unread.position)
       if (from >= this.#replica.nextOffset) return this.#nothing(request.consumerId)
       const range = await this.#reader.read(this.#replica, from, request)
       if (range === undefined) continue
       // Skips erased messages at the end of the partition, which the consumer would be unable to acknowledge.
       const { consumerId } = request
       if (range.count === 0 && skipped === 0 && this.#replica.projection().unread(consumerId).from === from) {
-        const requestId = randomBytes(16).toString('hex')
+        const requestId = unusedRequestId()
         await this.#replica.moveCursor({
           kind: 'set',
           consumerId,
@@ -309,7 +307,7 @@ export class PartitionFetches {
       const given = await this.#replica.moveCursor({
         kind: 'deliver',
         consumerId: request.consumerId,
-        requestId: isCompacted ? randomBytes(16).toString('hex') : request.requestId,
+        requestId: isCompacted ? unusedRequestId() : request.requestId,
         from,
         to: range.to,
         attempt: request.attempt,
@@ -334,9 +332,7 @@ export class PartitionFetches {
    * in flight that could still fail and leave messages unread. Returns `undefined` if the caller must check again.
    */
   async #confirmEmpty(consumerId: number): Promise<FetchResponse | undefined> {
-    const onItsWay = this.#replica.projection().cursorIndex(consumerId)
-    await this.#replica.barrier()
-    await this.#replica.appliedTo(onItsWay)
+    await confirmConsumer(this.#replica, consumerId)
     if (this.#committedStart(consumerId) < this.#replica.nextOffset) return undefined
     return this.#nothing(consumerId)
   }
@@ -350,7 +346,7 @@ export class PartitionFetches {
     await this.#replica.appliedTo(this.#replica.projection().cursorIndex(consumerId))
     await this.#replica.barrier()
     const unread = this.#replica.consumers.unread(consumerId)
-    if (unread.skipped > 0) throw behindTheStart(this.#replica, unread)
+    if (unread.skipped > 0) throw deletedUnread(this.#replica, unread.position)
   }
 
   async #resolve(target: SeekTarget): Promise<number> {
@@ -411,26 +407,6 @@ function nothingAt(offset: number): MessageRange {
   return { from: offset, to: offset, batches: [], count: 0 }
 }
 
-function outOfRange(replica: PartitionReplica, offset: number): BrokerError {
-  return new BrokerError(
-    'OFFSET_OUT_OF_RANGE',
-    `offset ${offset} is outside the range ${replica.logStart}…${replica.nextOffset} of partition ${replica.info.name}`,
-    { component: 'broker', field: 'offset' },
-  )
-}
-
 function holdOf({ consumerId, requestId, attempt }: FetchRequest): CursorOperation {
   return { kind: 'hold', consumerId, requestId, attempt }
-}
-
-export function behindTheStart(
-  replica: PartitionReplica,
-  { position }: Pick<Unread, 'position'>,
-): BrokerError {
-  return new BrokerError(
-    'OFFSET_OUT_OF_RANGE',
-    `messages ${position} to ${replica.logStart - 1} of ${replica.info.name} were deleted before the consumer ` +
-      `read them; seek to offset ${replica.logStart} or later to continue`,
-    { component: 'broker', outcome: 'no' },
-  )
 }

@@ -1,3 +1,5 @@
+import { consumerKey } from './ids.js'
+
 /**
  * Maximum number of consumer and partition pairs whose newest delivered timestamp is cached. An evicted timestamp is
  * recomputed from the stored messages.
@@ -12,14 +14,14 @@ export class DeliveredTimes {
   readonly #newest = new Map<string, number>()
 
   get(groupId: number, consumerId: number): number | undefined {
-    return this.#newest.get(`${groupId}/${consumerId}`)
+    return this.#newest.get(consumerKey(groupId, consumerId))
   }
 
   /**
    * Records that a consumer has received a message with this timestamp. The cached newest timestamp never decreases.
    */
   delivered(groupId: number, consumerId: number, time: number): void {
-    const key = `${groupId}/${consumerId}`
+    const key = consumerKey(groupId, consumerId)
     const known = this.#newest.get(key) ?? 0
     this.#newest.delete(key)
     this.#newest.set(key, Math.max(known, time))
@@ -31,6 +33,6 @@ export class DeliveredTimes {
    * count as late.
    */
   moved(groupId: number, consumerId: number): void {
-    this.#newest.set(`${groupId}/${consumerId}`, 0)
+    this.#newest.set(consumerKey(groupId, consumerId), 0)
   }
 }

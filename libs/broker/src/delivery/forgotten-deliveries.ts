@@ -1,4 +1,5 @@
 import type { CursorDelivery } from '@sluice/partition'
+import { consumerKey } from './ids.js'
 
 /**
  * Maximum number of evicted deliveries to remember, across all partitions. It is far more than the number of consume
@@ -32,7 +33,7 @@ export class ForgottenDeliveries {
   add(groupId: number, consumerId: number, delivery: CursorDelivery): void {
     // A delivery without an attempt number cannot be requeued.
     if (delivery.holder === undefined) return
-    const key = keyOf(groupId, consumerId)
+    const key = consumerKey(groupId, consumerId)
     let known = this.#newer.get(key)
     if (known === undefined) this.#newer.set(key, (known = new Map<string, CursorDelivery>()))
     known.set(delivery.requestId, delivery)
@@ -45,7 +46,7 @@ export class ForgottenDeliveries {
 
   /** Removes and returns the delivery of a consume request, unless a later attempt of the request has received it. */
   take(groupId: number, { consumerId, requestId, attempt, orEarlier }: Attempt): CursorDelivery | undefined {
-    const key = keyOf(groupId, consumerId)
+    const key = consumerKey(groupId, consumerId)
     for (const deliveries of [this.#newer, this.#older]) {
       const known = deliveries.get(key)
       const delivery = known?.get(requestId)
@@ -59,12 +60,8 @@ export class ForgottenDeliveries {
 
   /** Drops a consumer's remembered deliveries after a seek, so that their messages cannot be requeued. */
   moved(groupId: number, consumerId: number): void {
-    const key = keyOf(groupId, consumerId)
+    const key = consumerKey(groupId, consumerId)
     this.#newer.delete(key)
     this.#older.delete(key)
   }
-}
-
-function keyOf(groupId: number, consumerId: number): string {
-  return `${groupId}/${consumerId}`
 }

@@ -1,4 +1,5 @@
 import { GroupMembers } from '@sluice/partition'
+import { consumerKey } from './ids.js'
 
 /** Maximum number of tracked consumer groups. Groups without members are evicted first. */
 const GROUPS_MAX = 10_000
@@ -13,7 +14,7 @@ export class GroupMemberships {
     { groupId, consumerId }: { readonly groupId: number; readonly consumerId: number },
     now: number,
   ): GroupMembers {
-    const key = `${groupId}/${consumerId}`
+    const key = consumerKey(groupId, consumerId)
     const known = this.#groups.get(key)
     if (known !== undefined) return known
     if (this.#groups.size >= GROUPS_MAX) this.#makeRoom(now)

@@ -1,5 +1,6 @@
-import { randomBytes } from 'node:crypto'
 import type { LeaseRequest } from '@sluice/contracts'
+import { proposedLeases } from './consumer-state.js'
+import { unusedRequestId } from './ids.js'
 import type { Gap } from './partition-reader.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
@@ -26,7 +27,7 @@ export async function passGaps(
   { consumerId, now }: { readonly consumerId: number; readonly now: number },
   gaps: readonly Gap[],
 ): Promise<void> {
-  const requestId = randomBytes(16).toString('hex')
+  const requestId = unusedRequestId()
   const leased = gaps.map(({ from, to }) =>
     replica.moveCursor({
       kind: 'lease',
@@ -48,7 +49,7 @@ export async function passGaps(
  * committed.
  */
 export function dropAbandoned(replica: PartitionReplica, consumerId: number): Promise<unknown> | undefined {
-  const messages = replica.projection().leases(consumerId, replica.appendTime).abandoned()
+  const messages = proposedLeases(replica, consumerId).abandoned()
   if (messages.length === 0) return undefined
   return replica.moveCursor({ kind: 'nack', consumerId, messages, until: 0, error: '' })
 }
@@ -61,6 +62,6 @@ export function takeBack(
   replica: PartitionReplica,
   { consumerId, requestId, attempt }: Pick<LeaseRequest, 'consumerId' | 'requestId' | 'attempt'>,
 ): Promise<unknown> | undefined {
-  if (!replica.projection().leases(consumerId, replica.appendTime).hasReceived(requestId)) return undefined
+  if (!proposedLeases(replica, consumerId).hasReceived(requestId)) return undefined
   return replica.moveCursor({ kind: 'release', consumerId, requestId, attempt, from: 0, orEarlier: true })
 }

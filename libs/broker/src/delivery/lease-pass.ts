@@ -1,13 +1,14 @@
 import type { LeaseResponse, LeaseRequest } from '@sluice/contracts'
 import { BrokerError, isLastDelivery } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
-import { type Available, type ConsumerLeases, isDead, LEASE_MS_MAX } from '@sluice/partition'
-import { dropAbandoned, settleGaps } from './lease-cleanup.js'
-import { behindTheStart } from './consumer-fetches.js'
+import { type Available, type ConsumerLeases, isDead } from '@sluice/partition'
+import { confirmedLeases, confirmEmpty, proposedLeases } from './consumer-state.js'
+import { dropAbandoned } from './lease-cleanup.js'
 import type { FetchFences } from './fetch-fences.js'
 import { type KeyRun, KeyRuns } from './key-runs.js'
 import { LeasedMessages } from './leased-messages.js'
-import { gapsIn, PAGES_PER_READ, type PartitionReader } from './partition-reader.js'
+import { deletedUnleased } from './offset-errors.js'
+import { PAGES_PER_READ, type PartitionReader } from './partition-reader.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
 /**
@@ -45,7 +46,7 @@ export class LeasePass {
   readonly #reader: PartitionReader
   readonly #fences: FetchFences
   readonly #request: LeaseRequest
-  readonly #leased = new LeasedMessages()
+  readonly #leased: LeasedMessages
   #keys: KeyRuns | undefined
   #loads = 0
   #deferred = 0
@@ -66,6 +67,7 @@ export class LeasePass {
     this.#reader = parts.reader
     this.#fences = parts.fences
     this.#request = request
+    this.#leased = new LeasedMessages(replica, request)
   }
 
   /** Leases the next messages, including any among them that are due for the dead-letter topic. */
@@ -114,7 +116,10 @@ export class LeasePass {
     // Below feature level 5, deleted messages are reported only together with the next delivered messages.
     if (leases.skipped > 0 && (!isEmpty || this.#replica.hasLeaseTable)) {
       if (!skipDeleted) return isFirst ? this.#confirmSkipped() : 'done'
-      if (isEmpty) return this.#reportSkipped(leases)
+      if (isEmpty) {
+        this.#leased.reportSkipped(leases)
+        return 'done'
+      }
     }
     if (isEmpty)
       return isFirst
@@ -138,7 +143,7 @@ export class LeasePass {
    * @param run for a consumer with per-key ordering, the consecutive same-key messages at the cursor
    */
   #lease({ from, to, earlier }: Available, leases: ConsumerLeases, now: number, run?: KeyRun): Step {
-    const { consumerId, requestId, attempt, deliveriesMax, messagesMax, hasOthers, leaseMs } = this.#request
+    const { deliveriesMax, messagesMax, hasOthers } = this.#request
     const leased = this.#leased
     const dead = isDead(earlier, deliveriesMax)
     const isLast = !dead && isLastDelivery((earlier?.deliveries ?? 0) + 1, deliveriesMax)
@@ -163,24 +168,8 @@ export class LeasePass {
     if (missing !== undefined && (range === undefined || this.#loads < PAGES_PER_READ))
       return this.#load(missing)
     invariant(range !== undefined, `offset ${from} is committed`)
-    const isMove = dead && this.#replica.hasLeaseTable
-    const skipped = isMove ? 0 : leases.skipped
-    const decided = this.#replica.moveCursor({
-      kind: 'lease',
-      consumerId,
-      requestId,
-      attempt,
-      from,
-      to: range.to,
-      at: now,
-      until: now + Math.min(leaseMs, LEASE_MS_MAX),
-      ...(run?.key === undefined ? {} : { key: run.key }),
-      ...(isMove ? { isDead: true } : {}),
-    })
-    settleGaps(this.#replica, this.#request, gapsIn(range))
-    leased.proposed(range, { skipped, decided })
+    leased.lease(range, { earlier, now, skipped: leases.skipped, key: run?.key })
     if (range.count === 0) return 'continue'
-    leased.add(range, { earlier, now, isDead: dead, ...(isMove ? { deliveriesMax } : {}) })
     const blocksPartition = dead && this.#request.order === 'partition' && this.#request.parksDead === true
     return isLast || blocksPartition ? 'done' : 'continue'
   }
@@ -210,16 +199,9 @@ export class LeasePass {
           to: keys.runAt(from, to).to,
           key: keys.keyAt(from)!,
         } as const)
-    leased.proposed(operation, { skipped: 0, decided: this.#replica.moveCursor(operation) })
+    leased.propose(operation)
     this.#blocked += operation.to - from
     return 'continue'
-  }
-
-  #reportSkipped({ skipped, cursor }: ConsumerLeases): Step {
-    const { consumerId, requestId, attempt } = this.#request
-    const decided = this.#replica.moveCursor({ kind: 'report-skipped', consumerId, requestId, attempt })
-    this.#leased.proposed({ from: cursor, to: cursor }, { skipped, decided })
-    return 'done'
   }
 
   #keysAt({ from, to }: Available): KeyRuns | Step {
@@ -243,8 +225,7 @@ export class LeasePass {
    */
   async #confirmSkipped(): Promise<Next> {
     const { skipped } = await confirmedLeases(this.#replica, this.#request.consumerId)
-    if (skipped > 0)
-      throw behindTheStart(this.#replica, { position: Math.max(this.#replica.logStart - skipped, 0) })
+    if (skipped > 0) throw deletedUnleased(this.#replica, skipped)
     return 'continue'
   }
 
@@ -255,7 +236,7 @@ export class LeasePass {
   #checkNotOvertaken(): void {
     const { consumerId, requestId } = this.#request
     this.#fences.pass(this.#replica.info.groupId, this.#request)
-    const leases = this.#replica.projection().leases(consumerId, this.#replica.appendTime)
+    const leases = proposedLeases(this.#replica, consumerId)
     if (leases.countHeldBy(requestId) !== this.#leased.count)
       throw new BrokerError(
         'MANAGER_UNAVAILABLE',
@@ -266,20 +247,4 @@ export class LeasePass {
         },
       )
   }
-}
-
-/** Returns a consumer's committed leases, after confirming leadership and waiting for its in-flight operations. */
-export async function confirmedLeases(
-  replica: PartitionReplica,
-  consumerId: number,
-): Promise<ConsumerLeases> {
-  const inFlight = replica.projection().cursorIndex(consumerId)
-  await replica.barrier()
-  await replica.appliedTo(inFlight)
-  return replica.consumers.leases(consumerId)
-}
-
-/** Returns true if it is confirmed that the consumer has no message to lease. */
-export async function confirmEmpty(replica: PartitionReplica, consumerId: number): Promise<boolean> {
-  return (await confirmedLeases(replica, consumerId)).next().from >= replica.nextOffset
 }

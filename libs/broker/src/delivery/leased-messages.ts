@@ -1,27 +1,40 @@
-import type { LeaseResponse, LeasedPart } from '@sluice/contracts'
+import type { LeaseResponse, LeasedPart, LeaseRequest } from '@sluice/contracts'
 import { invariant } from '@sluice/foundation'
-import type { DeliveryHistory, MoveOutcome } from '@sluice/partition'
-import type { MessageRange } from './partition-reader.js'
+import {
+  type ConsumerLeases,
+  type CursorOperation,
+  type DeliveryHistory,
+  isDead,
+  LEASE_MS_MAX,
+  type MoveOutcome,
+} from '@sluice/partition'
+import { settleGaps } from './lease-cleanup.js'
+import { gapsIn, type MessageRange } from './partition-reader.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
 
 /** Maximum number of offset ranges in one lease response. The next request gets the remaining messages. */
 const PARTS_MAX = 256
 
+type Request = Pick<LeaseRequest, 'consumerId' | 'requestId' | 'attempt' | 'leaseMs' | 'deliveriesMax'>
+
+interface Offsets {
+  readonly from: number
+  readonly to: number
+}
+
 interface Delivery {
   readonly earlier: DeliveryHistory | undefined
   readonly now: number
-  /**
-   * True if the messages have used up their delivery attempts or were rejected, and belong in the dead-letter topic.
-   */
-  readonly isDead: boolean
-  /**
-   * The consumer's limit on delivery attempts. Set only for messages that are leased in order to move them to the
-   * dead-letter topic, which does not count as a delivery. Read managers recognise those messages by a delivery count
-   * above this limit.
-   */
-  readonly deliveriesMax?: number
+  /** Number of the consumer's messages that were deleted before it received them, and that it has not been told of. */
+  readonly skipped: number
+  /** The hash of the messages' key, for a consumer with per-key ordering. */
+  readonly key?: number | undefined
 }
 
-/** Collects the messages leased to one request, as offset ranges that each have one delivery count. */
+/**
+ * Proposes the lease operations of one request to Raft, and collects the leased messages for the response, as offset
+ * ranges that each have one delivery count.
+ */
 export class LeasedMessages {
   liveCount = 0
   deadCount = 0
@@ -37,12 +50,15 @@ export class LeasedMessages {
   hasMore = false
   readonly #parts: LeasedPart[] = []
   readonly #batches = new Set<Uint8Array>()
-  readonly #planned: {
-    readonly from: number
-    readonly to: number
-    readonly decided: Promise<MoveOutcome>
-  }[] = []
+  readonly #planned: (Offsets & { readonly decided: Promise<MoveOutcome> })[] = []
+  readonly #replica: PartitionReplica
+  readonly #request: Request
   #skipped = 0
+
+  constructor(replica: PartitionReplica, request: Request) {
+    this.#replica = replica
+    this.#request = request
+  }
 
   get count(): number {
     return this.liveCount + this.deadCount
@@ -52,31 +68,52 @@ export class LeasedMessages {
     return this.#parts.length >= PARTS_MAX
   }
 
-  /** Registers an operation that was proposed to Raft and must be committed before the lease response is sent. */
-  proposed(
-    { from, to }: { readonly from: number; readonly to: number },
-    { skipped, decided }: { readonly skipped: number; readonly decided: Promise<MoveOutcome> },
-  ): void {
-    // A failure is reported by `committed()`. This prevents an unhandled rejection until then.
-    decided.catch(() => undefined)
-    this.#skipped += skipped
-    this.#planned.push({ from, to, decided })
-  }
-
-  add({ from, to, batches, count }: MessageRange, { earlier, now, isDead, deliveriesMax }: Delivery): void {
+  /** Leases a range of messages to the request, and acknowledges any offsets in it that no longer have a message. */
+  lease(range: MessageRange, { earlier, now, skipped, key }: Delivery): void {
+    const { consumerId, requestId, attempt, leaseMs, deliveriesMax } = this.#request
+    const { from, to, batches, count } = range
+    const dead = isDead(earlier, deliveriesMax)
+    // A lease that only moves messages to the dead-letter topic does not count as a delivery.
+    const isMove = dead && this.#replica.hasLeaseTable
+    this.propose({
+      kind: 'lease',
+      consumerId,
+      requestId,
+      attempt,
+      from,
+      to,
+      at: now,
+      until: now + Math.min(leaseMs, LEASE_MS_MAX),
+      ...(key === undefined ? {} : { key }),
+      ...(isMove ? { isDead: true } : {}),
+    })
+    settleGaps(this.#replica, this.#request, gapsIn(range))
+    if (!isMove) this.#skipped += skipped
+    if (count === 0) return
     const { deliveries = 0, deliveredAt = [], error = '', stack = '' } = earlier ?? {}
     const part = { from, to, deliveries: deliveries + 1, deliveredAt: [...deliveredAt, now], error }
+    // Read managers recognise messages for the dead-letter topic by a delivery count above the limit.
     this.#parts.push(
-      deliveriesMax === undefined
-        ? part
-        : { ...part, deliveries: deliveriesMax + 1, death: { attempts: deliveries, stack } },
+      isMove ? { ...part, deliveries: deliveriesMax + 1, death: { attempts: deliveries, stack } } : part,
     )
-    if (isDead) this.deadCount += count
+    if (dead) this.deadCount += count
     else this.liveCount += count
     for (const batch of batches) {
       if (!this.#batches.has(batch)) this.bytes += batch.length
       this.#batches.add(batch)
     }
+  }
+
+  /** Reports how many of the consumer's messages were deleted before it received them, without leasing any message. */
+  reportSkipped({ skipped, cursor }: ConsumerLeases): void {
+    const { consumerId, requestId, attempt } = this.#request
+    this.#plan({ kind: 'report-skipped', consumerId, requestId, attempt }, { from: cursor, to: cursor })
+    this.#skipped += skipped
+  }
+
+  /** Proposes an operation on an offset range to Raft. It must be committed before the lease response is sent. */
+  propose(operation: CursorOperation & Offsets): void {
+    this.#plan(operation, operation)
   }
 
   /**
@@ -100,5 +137,12 @@ export class LeasedMessages {
     const { lastWaits } = this
     const response = { parts: this.#parts, skipped: this.#skipped, lastWaits, batches: [...this.#batches] }
     return this.hasMore ? { ...response, hasMore: true } : response
+  }
+
+  #plan(operation: CursorOperation, { from, to }: Offsets): void {
+    const decided = this.#replica.moveCursor(operation)
+    // A failure is reported by `committed()`. This prevents an unhandled rejection until then.
+    decided.catch(() => undefined)
+    this.#planned.push({ from, to, decided })
   }
 }

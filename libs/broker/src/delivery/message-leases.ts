@@ -21,10 +21,11 @@ import {
   LEASE_TABLE_LEVEL,
   type LeaseSettlement,
 } from '@sluice/partition'
+import { confirmConsumer, confirmedLeases, confirmEmpty, proposedLeases } from './consumer-state.js'
 import { takeBack } from './lease-cleanup.js'
 import type { FetchFences } from './fetch-fences.js'
 import { KeyRuns } from './key-runs.js'
-import { confirmedLeases, confirmEmpty, LeasePass } from './lease-pass.js'
+import { LeasePass } from './lease-pass.js'
 import type { PartitionReader } from './partition-reader.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
@@ -79,18 +80,14 @@ export class MessageLeases {
    * messages. Call it once the consumer's settings no longer ask for that blocking.
    */
   async unpark(consumerId: number): Promise<void> {
-    const messages = this.#replica
-      .projection()
-      .leases(consumerId, this.#replica.appendTime)
-      .parked()
-      .slice(0, UNPARKED_AT_ONCE)
+    const messages = proposedLeases(this.#replica, consumerId).parked().slice(0, UNPARKED_AT_ONCE)
     if (messages.length > 0) await this.#replica.moveCursor({ kind: 'acknowledge', consumerId, messages })
   }
 
   /** Checks whether a lease request of this consumer would neither return messages nor report deleted ones. */
   async isEmpty({ consumerId }: Pick<IsEmptyRequest, 'consumerId'>): Promise<IsEmptyResponse> {
     const replica = this.#replica
-    const leases = replica.projection().leases(consumerId, replica.appendTime)
+    const leases = proposedLeases(replica, consumerId)
     const hasNews =
       leases.next().from < replica.nextOffset || leases.skipped > 0 || leases.abandoned().length > 0
     return { isEmpty: !hasNews && (await confirmEmpty(replica, consumerId)), end: replica.nextOffset }
@@ -125,7 +122,7 @@ export class MessageLeases {
         `Cannot ${action} dead letters for a single consumer group: raise the cluster's feature level to ${LEASE_TABLE_LEVEL} first.`,
         { outcome: 'no' },
       )
-    await confirmedLeases(replica, consumerId)
+    await confirmConsumer(replica, consumerId)
     const keys = new Map<number, number | undefined>()
     for (const offset of offsets.filter((one) => one < replica.nextOffset)) {
       const range = await this.#parts.reader.readExactly(replica, offset, offset + 1)
@@ -158,7 +155,7 @@ export class MessageLeases {
       return 'done'
     }
     const outcomes = offsets.map(resolve)
-    await Promise.all([...proposed, confirmedLeases(replica, consumerId)])
+    await Promise.all([...proposed, confirmConsumer(replica, consumerId)])
     return outcomes
   }
 

@@ -16,7 +16,7 @@ import type { HeldBatch, ReadBounds } from '../replica/page-cache.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
 /** The storage for messages that are no longer in memory. */
-export interface MessageStore {
+interface MessageStore {
   /** Returns consecutive batches up to `bytesMax`, but at least one, starting with the batch that contains `offset`. */
   readBatches(groupId: number, offset: number, bytesMax: number): Promise<readonly Uint8Array[]>
   /** Returns the offset of the first message with a timestamp at or after `ms`, or `undefined` if there is none. */
@@ -47,7 +47,7 @@ export interface Gap {
 }
 
 /** The result of reading messages from memory only. */
-export interface Found {
+interface Found {
   /** The messages found, or `undefined` if the first one is not in memory. */
   readonly range: MessageRange | undefined
   /**

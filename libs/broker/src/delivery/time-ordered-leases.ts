@@ -6,14 +6,15 @@ import type {
   LeaseChosenRequest,
 } from '@sluice/contracts'
 import { isLastDelivery } from '@sluice/domain'
-import { type Available, type ConsumerLeases, isDead, LEASE_MS_MAX } from '@sluice/partition'
-import { behindTheStart } from './consumer-fetches.js'
-import { dropAbandoned, passGaps, settleGaps, takeBack } from './lease-cleanup.js'
+import type { Available, ConsumerLeases } from '@sluice/partition'
+import { proposedLeases } from './consumer-state.js'
+import { dropAbandoned, passGaps, takeBack } from './lease-cleanup.js'
 import type { DeliveredTimes } from './delivered-times.js'
 import { LeasedMessages } from './leased-messages.js'
 import type { LeaseParts } from './message-leases.js'
 import { boundedTime, newestTime, timesOfBatch } from './message-times.js'
-import { type Gap, gapsIn, type MessageRange, partOf } from './partition-reader.js'
+import { deletedUnleased } from './offset-errors.js'
+import { type Gap, type MessageRange, partOf } from './partition-reader.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
 /**
@@ -63,12 +64,11 @@ export class TimeOrderedLeases {
       const projection = this.#replica.projection()
       // Entries in flight were appended before `completeTo`, so they must be applied before the scan.
       const completeTo = this.#replica.appendTime
-      const onItsWay = projection.newestIndex
+      const inFlight = projection.newestIndex
       await this.#replica.barrier()
-      await this.#replica.appliedTo(onItsWay)
+      await this.#replica.appliedTo(inFlight)
       const { skipped, cursor } = this.#leases(consumerId)
-      if (skipped > 0 && !request.skipDeleted)
-        throw behindTheStart(this.#replica, { position: Math.max(this.#replica.logStart - skipped, 0) })
+      if (skipped > 0 && !request.skipDeleted) throw deletedUnleased(this.#replica, skipped)
       const gaps: Gap[] = []
       const arrivals = await this.#look({ ...request, completeTo }, gaps)
       if (gaps.length > 0) {
@@ -88,7 +88,7 @@ export class TimeOrderedLeases {
    * @throws BrokerError MANAGER_UNAVAILABLE if a later attempt has superseded this one
    */
   async lease(request: LeaseChosenRequest): Promise<LeaseResponse> {
-    const { consumerId, requestId, attempt } = request
+    const { consumerId } = request
     const { groupId } = this.#replica.info
     this.#parts.fences.pass(groupId, { ...request, lookupOnly: false })
     await takeBack(this.#replica, request)
@@ -99,9 +99,8 @@ export class TimeOrderedLeases {
     }
     // No await is allowed until everything is proposed, or two requests could get the same messages.
     this.#parts.fences.pass(groupId, { ...request, lookupOnly: false })
-    const leased = new LeasedMessages()
+    const leased = new LeasedMessages(this.#replica, request)
     const now = this.#replica.appendTime
-    const until = now + Math.min(request.leaseMs, LEASE_MS_MAX)
     for (const range of found)
       for (const { from, to: end, earlier } of this.#available(consumerId, range.from)) {
         if (from >= range.to) break
@@ -110,41 +109,20 @@ export class TimeOrderedLeases {
         if (!request.isAlone && isLastDelivery((earlier?.deliveries ?? 0) + 1, request.deliveriesMax))
           continue
         const { cursor, skipped } = this.#leases(consumerId)
-        if (from > cursor) {
-          const passed = { kind: 'set-aside', consumerId, from: cursor, to: from } as const
-          leased.proposed(passed, { skipped: 0, decided: this.#replica.moveCursor(passed) })
-        }
-        const isMove = isDead(earlier, request.deliveriesMax) && this.#replica.hasLeaseTable
-        const decided = this.#replica.moveCursor({
-          kind: 'lease',
-          consumerId,
-          requestId,
-          attempt,
-          from,
-          to,
-          at: now,
-          until,
-          ...(isMove ? { isDead: true } : {}),
-        })
-        const part = partOf(range, from, to)
-        settleGaps(this.#replica, request, gapsIn(part))
-        leased.proposed(part, { decided, skipped: isMove ? 0 : skipped })
-        const death = isMove ? { deliveriesMax: request.deliveriesMax } : {}
-        if (part.count > 0) leased.add(part, { earlier, now, isDead: isMove, ...death })
+        if (from > cursor) leased.propose({ kind: 'set-aside', consumerId, from: cursor, to: from })
+        leased.lease(partOf(range, from, to), { earlier, now, skipped })
       }
-    const { cursor, skipped } = this.#leases(consumerId)
+    const leases = this.#leases(consumerId)
     // With no message to carry it, the count of deleted messages is reported alone.
-    if (request.ranges.length === 0 && skipped > 0 && this.#replica.hasLeaseTable) {
-      const decided = this.#replica.moveCursor({ kind: 'report-skipped', consumerId, requestId, attempt })
-      leased.proposed({ from: cursor, to: cursor }, { skipped, decided })
-    }
+    if (request.ranges.length === 0 && leases.skipped > 0 && this.#replica.hasLeaseTable)
+      leased.reportSkipped(leases)
     this.#delivered.delivered(groupId, consumerId, request.newest)
     await leased.committed()
     return leased.respond()
   }
 
   #leases(consumerId: number): ConsumerLeases {
-    return this.#replica.projection().leases(consumerId, this.#replica.appendTime)
+    return proposedLeases(this.#replica, consumerId)
   }
 
   /**

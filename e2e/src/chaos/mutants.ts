@@ -22,11 +22,11 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'A publish is acknowledged when the leader has appended the batch, before a majority has it.',
     changes: [
       {
-        file: 'libs/broker/dist/replica/partition-replica.js',
+        file: 'libs/broker/dist/replica/partition-appends.js',
         find: 'projection.appended(index, header, plan.baseOffset, entries);',
         replace: `projection.appended(index, header, plan.baseOffset, entries);
         decided.catch(() => undefined);
-        return this.#produced(plan.baseOffset, header.recordCount, false);`,
+        return this.#produced(plan.baseOffset, header.recordCount, { duplicate: false });`,
       },
     ],
     faults: ['cut-both', 'kill-one', 'kill-all'],

@@ -26,7 +26,7 @@ describe('messages under lease', () => {
   })
   afterEach(() => partition.destroy())
 
-  const produce = (...values: readonly string[]) => partition.replica.produce(batchOf(values))
+  const produce = (...values: readonly string[]) => partition.replica.appends.produce(batchOf(values))
 
   const lease = (call: number, fields: Partial<LeaseRequest> = {}): Promise<LeaseResponse> =>
     partition.leases.lease({
@@ -206,8 +206,8 @@ describe('messages under lease', () => {
   })
 
   test('with the same key come one after the other, and hold up no others', async () => {
-    await partition.replica.produce(keyedBatch(['a1', 'a2', 'a3', 'b1', '-1', '-2']))
-    await partition.replica.produce(keyedBatch(['a4', 'b2', 'c1']))
+    await partition.replica.appends.produce(keyedBatch(['a1', 'a2', 'a3', 'b1', '-1', '-2']))
+    await partition.replica.appends.produce(keyedBatch(['a4', 'b2', 'c1']))
     const next = (call: number) => take(call, { order: 'key', messagesMax: 9 })
     expect(await next(1)).toEqual(['a1', 'b1', '-1', '-2', 'c1'])
     expect(await next(2)).toEqual([])
@@ -255,7 +255,7 @@ describe('messages under lease', () => {
     const random = new SeededRandom(seed)
     const values = Array.from({ length: 200 }, (_, i) => `${'abc-'.charAt(random.below(4))}${i}`)
     for (let at = 0; at < values.length; at += 20)
-      await partition.replica.produce(keyedBatch(values.slice(at, at + 20)))
+      await partition.replica.appends.produce(keyedBatch(values.slice(at, at + 20)))
     const done = new Set<number>()
     const isFree = (offset: number): boolean =>
       values[offset]!.startsWith('-') ||
@@ -302,10 +302,10 @@ describe('messages under lease', () => {
   test('of other keys are found after a long backlog, in requests of bounded work, and the backlog survives a restart', async () => {
     const backlog = keyedBatch(Array.from({ length: 2000 }, (_, i) => 'ab'.charAt(i % 2)))
     for (let i = 0; i < 30; i++) {
-      await partition.replica.produce(backlog)
+      await partition.replica.appends.produce(backlog)
       await partition.flushed()
     }
-    await partition.replica.produce(keyedBatch(['c']))
+    await partition.replica.appends.produce(keyedBatch(['c']))
     expect(await take(1, byKey)).toEqual(['a', 'b'])
     expect(await lease(2, byKey)).toMatchObject({ parts: [], hasMore: true })
     expect(await take(3, byKey)).toEqual(['c'])
@@ -343,7 +343,7 @@ describe('messages under lease', () => {
   })
 
   test('that are parked block their key until they are redriven or discarded', async () => {
-    await partition.replica.produce(keyedBatch(['a1', 'a2', 'b1', 'b2']))
+    await partition.replica.appends.produce(keyedBatch(['a1', 'a2', 'b1', 'b2']))
     await take(1, byKey)
     await settle({ kind: 'reject', error: '', stack: '' }, [
       [1, 0],
@@ -361,7 +361,7 @@ describe('messages under lease', () => {
   })
 
   test('that are redriven wait for the message of their key that is in flight, and survive a late mover and a retry', async () => {
-    await partition.replica.produce(keyedBatch(['a1', 'a2', 'b1']))
+    await partition.replica.appends.produce(keyedBatch(['a1', 'a2', 'b1']))
     await take(1, byKey)
     await settle({ kind: 'reject', error: '', stack: '' }, [
       [1, 0],
@@ -379,7 +379,7 @@ describe('messages under lease', () => {
   })
 
   test('that retention deletes while they back off, are blocked or have expired are reported without a next message', async () => {
-    await partition.replica.produce(keyedBatch(['a1', 'a2', 'b1', 'c1']))
+    await partition.replica.appends.produce(keyedBatch(['a1', 'a2', 'b1', 'c1']))
     await take(1, byKey)
     await settle({ kind: 'return', afterMs: 60_000, error: '' }, [[1, 0]])
     await partition.replica.trim(4)
@@ -395,7 +395,7 @@ describe('messages under lease', () => {
   })
 
   test('of many keys share one log entry', async () => {
-    await partition.replica.produce(keyedBatch('a b c d e f g h'.split(' ')))
+    await partition.replica.appends.produce(keyedBatch('a b c d e f g h'.split(' ')))
     const before = partition.replica.appliedIndex
     expect(await take(1, byKey)).toHaveLength(8)
     expect(partition.replica.appliedIndex).toBe(before + 1)
@@ -404,7 +404,7 @@ describe('messages under lease', () => {
   test('stay in the format of version 0.3.0 at feature level 4, and continue at level 5', async () => {
     await partition.close()
     await partition.open({ ...LIMITS, featureLevel: () => 4 })
-    await partition.replica.produce(keyedBatch(['a1', 'b1', 'a2', 'b2']))
+    await partition.replica.appends.produce(keyedBatch(['a1', 'b1', 'a2', 'b2']))
     expect(await take(1, byKey)).toEqual(['a1', 'b1'])
     await expect(settle({ kind: 'release' }, [[1, 0]])).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
     await partition.flushed()

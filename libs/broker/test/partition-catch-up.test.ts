@@ -50,7 +50,7 @@ afterEach(async () => {
 })
 
 async function produce(replica: SingleReplica, texts: readonly string[]): Promise<void> {
-  for (const text of texts) await replica.replica.produce(batchOf([`${text}a`, `${text}b ${LARGE}`]))
+  for (const text of texts) await replica.replica.appends.produce(batchOf([`${text}a`, `${text}b ${LARGE}`]))
   await replica.flushed()
 }
 
@@ -155,7 +155,7 @@ describe('a replica that lacks part of a partition', () => {
   test('is sent nothing when only the state has changed', async () => {
     await produce(from, ['1', '2'])
     await bringUp(catchUp(), await snapshot())
-    await from.replica.resolveKeys([requestId(7)])
+    await from.replica.appends.resolveKeys([requestId(7)])
     await from.flushed()
     const second = catchUp()
     await bringUp(second, await snapshot())
@@ -168,7 +168,7 @@ describe('a replica that lacks part of a partition', () => {
     const keyHash = 'ab'.repeat(16)
     const record = { timestamp: 0, key: null, value: Buffer.from('1'), headers: [] }
     const entry = { id: requestId(1), keyHash, at: 5, first: 0, count: 1 }
-    await from.replica.produce(
+    await from.replica.appends.produce(
       encodeRecordBatch({ records: withAppendTime(withDedupEntries([record], [entry])) }),
     )
     await from.flushed()

@@ -56,13 +56,13 @@ test('a closing partition takes no messages, and goes a while after its consumer
       'consumerId'
     ],
   )
-  await one.replica.produce(batchOf(['a']))
+  await one.replica.appends.produce(batchOf(['a']))
   await rounds()
   expect(isThere()).toBe(true)
   propose({ kind: 'close-partition', at: clock.now(), topic: 'orders' })
   await rounds()
   expect(isThere()).toBe(true)
-  await expect(one.replica.produce(batchOf(['b']))).rejects.toMatchObject({ outcome: 'no' })
+  await expect(one.replica.appends.produce(batchOf(['b']))).rejects.toMatchObject({ outcome: 'no' })
   await one.replica.moveCursor({
     kind: 'set',
     consumerId,
@@ -83,7 +83,7 @@ test('a closing partition takes no messages, and goes a while after its consumer
 })
 
 test('a closing partition that holds messages stays while nobody has registered to read them', async () => {
-  await one.replica.produce(batchOf(['a']))
+  await one.replica.appends.produce(batchOf(['a']))
   propose({ kind: 'close-partition', at: clock.now(), topic: 'orders' })
   await rounds()
   expect(isThere()).toBe(true)

@@ -22,7 +22,9 @@ const CONFIGURATION = Uint8Array.from([1, 2, 3])
 
 async function filled(): Promise<SnapshotSource> {
   for (let i = 0; i < 30; i++)
-    await from.replica.produce(batchOf([`${i}a`, `${i}b ${'x'.repeat(i * 100)}`], { sequence: 2 * i }))
+    await from.replica.appends.produce(
+      batchOf([`${i}a`, `${i}b ${'x'.repeat(i * 100)}`], { sequence: 2 * i }),
+    )
   await from.replica.moveCursor({
     kind: 'deliver',
     consumerId: 4,
@@ -31,7 +33,7 @@ async function filled(): Promise<SnapshotSource> {
     to: 7,
     attempt: 1,
   })
-  await from.replica.resolveKeys([requestId(2)])
+  await from.replica.appends.resolveKeys([requestId(2)])
   await from.flushed()
   return snapshots(from).open(from.replica.info, () => CONFIGURATION)
 }
@@ -60,7 +62,7 @@ function sourceOf(bytes: Uint8Array, meta: SnapshotSource['meta']): SnapshotSour
 describe('a snapshot of a partition', () => {
   test('makes another broker’s database the same, whatever was there before', async () => {
     const source = await filled()
-    await to.replica.produce(batchOf(['something else']))
+    await to.replica.appends.produce(batchOf(['something else']))
     await to.flushed()
     const state = await snapshots(to).restore(to.replica.info, source)
     expect(state.appliedIndex).toBe(from.replica.appliedIndex)
@@ -86,7 +88,7 @@ describe('a snapshot of a partition', () => {
   test('stays as it was while the partition goes on', async () => {
     const source = await filled()
     const before = await contentOf(source, 3000)
-    await from.replica.produce(batchOf(['later']))
+    await from.replica.appends.produce(batchOf(['later']))
     await from.flushed()
     expect(await contentOf(source, 3000)).toEqual(before)
   })
@@ -134,7 +136,7 @@ describe('a snapshot of a partition', () => {
 describe('a replica that is sent a snapshot', () => {
   test('serves what the snapshot holds, and keeps nothing of its own', async () => {
     const source = await filled()
-    await to.replica.produce(batchOf(['mine']))
+    await to.replica.appends.produce(batchOf(['mine']))
     await to.replica.restore(source)
     expect(to.replica.nextOffset).toBe(60)
     expect(to.replica.flushedIndex).toBe(from.replica.appliedIndex)

@@ -44,13 +44,16 @@ function valuesOf(response: FetchResponse): string[] {
 test('a producer that does not wait for a majority gets the same offsets, and is waited for when it repeats a batch', async () => {
   one = await SingleReplica.start()
   const first = batchOf(['a', 'b'], { sequence: 0 })
-  expect(await one.replica.produce(first, 'leader')).toMatchObject({ baseOffset: 0, durability: 'leader' })
-  expect(await one.replica.produce(first, 'leader')).toMatchObject({
+  expect(await one.replica.appends.produce(first, 'leader')).toMatchObject({
+    baseOffset: 0,
+    durability: 'leader',
+  })
+  expect(await one.replica.appends.produce(first, 'leader')).toMatchObject({
     baseOffset: 0,
     duplicate: true,
     durability: 'quorum',
   })
-  const last = await one.replica.produce(batchOf(['c'], { sequence: 2 }))
+  const last = await one.replica.appends.produce(batchOf(['c'], { sequence: 2 }))
   expect(last).toMatchObject({ baseOffset: 2, duplicate: false, durability: 'quorum' })
   expect(valuesOf(await one.fetches.fetch(request({ messagesMax: 10 })))).toEqual(['a', 'b', 'c'])
 })
@@ -61,7 +64,7 @@ describe('deliveries of one turn', () => {
   test('share entries, and each reader gets its own message, also after a restart', async () => {
     one = await SingleReplica.start()
     const texts = numbers(MOVES_PER_ENTRY_MAX + 10)
-    await one.replica.produce(batchOf([...texts, 'next']))
+    await one.replica.appends.produce(batchOf([...texts, 'next']))
     const indexBefore = one.replica.appliedIndex
     const calls = [...texts.map(() => request()), request({ consumerId: 2, messagesMax: 2 })]
     const responses = await Promise.all(calls.map((call) => one.fetches.fetch(call)))
@@ -75,7 +78,7 @@ describe('deliveries of one turn', () => {
 
   test('keep their places before and behind a deletion', async () => {
     one = await SingleReplica.start()
-    await one.replica.produce(batchOf(numbers(5)))
+    await one.replica.appends.produce(batchOf(numbers(5)))
     const [before, , behind] = await Promise.all([
       one.fetches.fetch(request()),
       one.replica.trim(3),
@@ -90,7 +93,7 @@ describe('whether a partition is empty for a consumer', () => {
 
   test('is answered without taking a message, and counts what is on its way', async () => {
     one = await SingleReplica.start()
-    await one.replica.produce(batchOf(['a']))
+    await one.replica.appends.produce(batchOf(['a']))
     expect(await ask()).toEqual({ isEmpty: false, end: 1 })
     const call = request()
     const fetched = one.fetches.fetch(call)
@@ -104,7 +107,7 @@ describe('whether a partition is empty for a consumer', () => {
 
   test('is denied to a consumer that must hear of deleted messages', async () => {
     one = await SingleReplica.start()
-    await one.replica.produce(batchOf(['a']))
+    await one.replica.appends.produce(batchOf(['a']))
     await one.replica.trim(1)
     expect([await ask(true), await ask(false)]).toMatchObject([{ isEmpty: true }, { isEmpty: false }])
   })
@@ -123,15 +126,15 @@ describe('append times', () => {
   test('never go back, although the clock does, and not after a restart', async () => {
     one = await SingleReplica.start()
     const start = one.clock.now()
-    await one.replica.produce(appended('a'))
+    await one.replica.appends.produce(appended('a'))
     one.clock.advance(-1000)
-    await one.replica.produce(appended('b'))
+    await one.replica.appends.produce(appended('b'))
     await eventually(() => expect(one.replica.flushedOffset).toBe(2))
     await one.close()
     await one.open()
-    await one.replica.produce(appended('c'))
+    await one.replica.appends.produce(appended('c'))
     one.clock.advance(3000)
-    await one.replica.produce(appended('d'))
+    await one.replica.appends.produce(appended('d'))
     expect(await times()).toEqual([start, start, start, start + 2000])
   })
 })
@@ -139,15 +142,15 @@ describe('append times', () => {
 describe('produce', () => {
   test('gives dense offsets, and the same batch again the same offsets', async () => {
     one = await SingleReplica.start()
-    expect(await one.replica.produce(batchOf(['a', 'b'], { sequence: 0 }))).toMatchObject({
+    expect(await one.replica.appends.produce(batchOf(['a', 'b'], { sequence: 0 }))).toMatchObject({
       baseOffset: 0,
       duplicate: false,
     })
-    expect(await one.replica.produce(batchOf(['c'], { sequence: 2 }))).toMatchObject({
+    expect(await one.replica.appends.produce(batchOf(['c'], { sequence: 2 }))).toMatchObject({
       baseOffset: 2,
       duplicate: false,
     })
-    expect(await one.replica.produce(batchOf(['a', 'b'], { sequence: 0 }))).toMatchObject({
+    expect(await one.replica.appends.produce(batchOf(['a', 'b'], { sequence: 0 }))).toMatchObject({
       baseOffset: 0,
       duplicate: true,
     })
@@ -157,7 +160,7 @@ describe('produce', () => {
   test('of one batch many times at once stores it once', async () => {
     one = await SingleReplica.start()
     const responses = await Promise.all(
-      Array.from({ length: 10 }, () => one.replica.produce(batchOf(['a'], { sequence: 0 }))),
+      Array.from({ length: 10 }, () => one.replica.appends.produce(batchOf(['a'], { sequence: 0 }))),
     )
     expect(responses).toMatchObject(new Array(10).fill({ baseOffset: 0 }))
     expect(responses.filter((response) => 'duplicate' in response && !response.duplicate)).toHaveLength(1)
@@ -165,13 +168,13 @@ describe('produce', () => {
 
   test('refuses an older sequence and a damaged batch, and stores nothing of them', async () => {
     one = await SingleReplica.start()
-    await one.replica.produce(batchOf(['new'], { sequence: 10 }))
-    await expect(one.replica.produce(batchOf(['old'], { sequence: 4 }))).rejects.toMatchObject({
+    await one.replica.appends.produce(batchOf(['new'], { sequence: 10 }))
+    await expect(one.replica.appends.produce(batchOf(['old'], { sequence: 4 }))).rejects.toMatchObject({
       code: 'STALE_SEQUENCE',
     })
     const damaged = batchOf(['x'])
     damaged[damaged.length - 1]! ^= 1
-    await expect(one.replica.produce(damaged)).rejects.toMatchObject({ code: 'CORRUPT_BATCH' })
+    await expect(one.replica.appends.produce(damaged)).rejects.toMatchObject({ code: 'CORRUPT_BATCH' })
     expect(one.replica.nextOffset).toBe(1)
   })
 })
@@ -200,14 +203,14 @@ describe('produce that comes again', () => {
 
   test('through another write manager stores nothing, and names what is stored where', async () => {
     one = await SingleReplica.start()
-    const first = one.replica.produce(
+    const first = one.replica.appends.produce(
       batchUnderIds(1n, [
         ['a', 1],
         ['b', 2],
       ]),
     )
     // Both are in flight at the same time.
-    const again = one.replica.produce(
+    const again = one.replica.appends.produce(
       batchUnderIds(2n, [
         ['c', 3],
         ['b', 2],
@@ -216,32 +219,35 @@ describe('produce that comes again', () => {
     expect(await first).toMatchObject({ baseOffset: 0, duplicate: false })
     expect(await again).toEqual({ repeated: new Map([[1, { kind: 'stored', baseOffset: 1, at }]]) })
     expect(one.replica.nextOffset).toBe(2)
-    expect(await one.replica.produce(batchUnderIds(3n, [['c', 3]]))).toMatchObject({ baseOffset: 2 })
+    expect(await one.replica.appends.produce(batchUnderIds(3n, [['c', 3]]))).toMatchObject({ baseOffset: 2 })
   })
 
   test('is recognised after a restart, whatever the database has of it', async () => {
     one = await SingleReplica.start()
-    await one.replica.produce(batchUnderIds(1n, [['a', 1]]))
-    await one.replica.produce(batchUnderIds(2n, [['b', 2]]))
+    await one.replica.appends.produce(batchUnderIds(1n, [['a', 1]]))
+    await one.replica.appends.produce(batchUnderIds(2n, [['b', 2]]))
     await eventually(() => expect(one.replica.flushedOffset).toBe(2))
     one.databaseFault = new Error('down')
-    await one.replica.produce(batchUnderIds(3n, [['c', 3]]))
+    await one.replica.appends.produce(batchUnderIds(3n, [['c', 3]]))
     await one.close()
     one.databaseFault = undefined
     await one.open()
     for (const id of [1, 2, 3])
-      expect(await one.replica.produce(batchUnderIds(BigInt(10 + id), [['again', id]]))).toEqual({
+      expect(await one.replica.appends.produce(batchUnderIds(BigInt(10 + id), [['again', id]]))).toEqual({
         repeated: new Map([[0, { kind: 'stored', baseOffset: id - 1, at }]]),
       })
   })
 
   test('a resolveKeys says what is stored, and keeps the rest from ever being stored', async () => {
     one = await SingleReplica.start()
-    await one.replica.produce(batchUnderIds(1n, [['a', 1]]))
+    await one.replica.appends.produce(batchUnderIds(1n, [['a', 1]]))
     const stored = { kind: 'stored', baseOffset: 0, at }
-    expect(await one.replica.resolveKeys([requestId(1), requestId(2)])).toEqual([stored, { kind: 'fenced' }])
-    expect(await one.replica.resolveKeys([requestId(1)])).toEqual([stored])
-    expect(await one.replica.produce(batchUnderIds(2n, [['late', 2]]))).toEqual({
+    expect(await one.replica.appends.resolveKeys([requestId(1), requestId(2)])).toEqual([
+      stored,
+      { kind: 'fenced' },
+    ])
+    expect(await one.replica.appends.resolveKeys([requestId(1)])).toEqual([stored])
+    expect(await one.replica.appends.produce(batchUnderIds(2n, [['late', 2]]))).toEqual({
       repeated: new Map([[0, { kind: 'fenced' }]]),
     })
     expect(one.replica.nextOffset).toBe(1)
@@ -251,18 +257,18 @@ describe('produce that comes again', () => {
     'what a resolveKeys keeps from being stored is not stored after a restart either, known from %s',
     async (source) => {
       one = await SingleReplica.start()
-      await one.replica.produce(batchUnderIds(1n, [['a', 1]]))
+      await one.replica.appends.produce(batchUnderIds(1n, [['a', 1]]))
       if (source === 'the log') one.databaseFault = new Error('down')
-      await one.replica.resolveKeys([requestId(2), requestId(3)])
-      await one.replica.resolveKeys([requestId(4)])
+      await one.replica.appends.resolveKeys([requestId(2), requestId(3)])
+      await one.replica.appends.resolveKeys([requestId(4)])
       // A batch takes what waits along; else positions and keys go every five seconds.
-      await one.replica.produce(batchUnderIds(2n, [['b', 5]])).catch(() => undefined)
+      await one.replica.appends.produce(batchUnderIds(2n, [['b', 5]])).catch(() => undefined)
       if (source === 'the database') await one.flushed()
       await one.close()
       one.databaseFault = undefined
       await one.open()
       for (const id of [2, 3, 4])
-        expect(await one.replica.produce(batchUnderIds(BigInt(10 + id), [['late', id]]))).toEqual({
+        expect(await one.replica.appends.produce(batchUnderIds(BigInt(10 + id), [['late', id]]))).toEqual({
           repeated: new Map([[0, { kind: 'fenced' }]]),
         })
       expect(one.replica.nextOffset).toBe(2)
@@ -271,13 +277,13 @@ describe('produce that comes again', () => {
 
   test('ids are forgotten when they are old', async () => {
     one = await SingleReplica.start()
-    await one.replica.produce(batchUnderIds(1n, [['a', 1]]))
+    await one.replica.appends.produce(batchUnderIds(1n, [['a', 1]]))
     for (let minute = 0; minute < 9; minute++) one.replica.growOlder()
-    await one.replica.produce(batchUnderIds(2n, [['b', 2]]))
-    expect(await one.replica.produce(batchUnderIds(3n, [['a', 1]]))).toHaveProperty('repeated')
+    await one.replica.appends.produce(batchUnderIds(2n, [['b', 2]]))
+    expect(await one.replica.appends.produce(batchUnderIds(3n, [['a', 1]]))).toHaveProperty('repeated')
     one.replica.growOlder()
-    expect(await one.replica.produce(batchUnderIds(4n, [['a', 1]]))).toMatchObject({ baseOffset: 2 })
-    expect(await one.replica.produce(batchUnderIds(5n, [['b', 2]]))).toHaveProperty('repeated')
+    expect(await one.replica.appends.produce(batchUnderIds(4n, [['a', 1]]))).toMatchObject({ baseOffset: 2 })
+    expect(await one.replica.appends.produce(batchUnderIds(5n, [['b', 2]]))).toHaveProperty('repeated')
   })
 })
 
@@ -285,7 +291,7 @@ describe('consume', () => {
   test('gives each message once, however many ask at the same time', async () => {
     one = await SingleReplica.start()
     const all = Array.from({ length: 200 }, (_, i) => `m${i}`)
-    for (let i = 0; i < 200; i += 20) await one.replica.produce(batchOf(all.slice(i, i + 20)))
+    for (let i = 0; i < 200; i += 20) await one.replica.appends.produce(batchOf(all.slice(i, i + 20)))
     const responses = await Promise.all(all.map(() => one.fetches.fetch(request())))
     expect(responses.flatMap(valuesOf).sort()).toEqual([...all].sort())
     const empty = await one.fetches.fetch(request())
@@ -294,7 +300,7 @@ describe('consume', () => {
 
   test('gives the same request the same messages, also when it is under way twice', async () => {
     one = await SingleReplica.start()
-    await one.replica.produce(batchOf(['a', 'b', 'c']))
+    await one.replica.appends.produce(batchOf(['a', 'b', 'c']))
     const id = requestId(9_000_000)
     const twice = await Promise.all([
       one.fetches.fetch(request({ requestId: id })),
@@ -309,7 +315,7 @@ describe('consume', () => {
 
   test('gives what was released to whoever asks next, unless a later try of the request has it', async () => {
     one = await SingleReplica.start()
-    await one.replica.produce(batchOf(['a', 'b', 'c', 'd']))
+    await one.replica.appends.produce(batchOf(['a', 'b', 'c', 'd']))
     const [first, second] = [requestId(7_000_001), requestId(7_000_002)]
     const fetch = (fields: Partial<FetchRequest>) => one.fetches.fetch(request(fields))
     const release = (id: string, attempt: number) =>
@@ -333,7 +339,7 @@ describe('consume', () => {
   test('gives back what readers did not get however many deliveries followed, each message once', async () => {
     one = await SingleReplica.start()
     const all = Array.from({ length: 400 }, (_, i) => `m${i}`)
-    await one.replica.produce(batchOf(all))
+    await one.replica.appends.produce(batchOf(all))
     const random = new SeededRandom(64)
     const lost: { readonly id: string; readonly from: number }[] = []
     const read: string[] = []
@@ -362,7 +368,7 @@ describe('consume', () => {
 
   test('leaves it at that below the feature level that brought it: others could not read the entry', async () => {
     one = await SingleReplica.start({ ...LIMITS, featureLevel: () => 3 })
-    await one.replica.produce(batchOf(Array.from({ length: 100 }, (_, i) => `m${i}`)))
+    await one.replica.appends.produce(batchOf(Array.from({ length: 100 }, (_, i) => `m${i}`)))
     const first = requestId(8_200_000)
     await one.fetches.fetch(request({ requestId: first }))
     await Promise.all(Array.from({ length: 79 }, () => one.fetches.fetch(request())))
@@ -372,7 +378,7 @@ describe('consume', () => {
 
   test('gives a consumer that was moved nothing of what it had long before', async () => {
     one = await SingleReplica.start()
-    await one.replica.produce(batchOf(Array.from({ length: 100 }, (_, i) => `m${i}`)))
+    await one.replica.appends.produce(batchOf(Array.from({ length: 100 }, (_, i) => `m${i}`)))
     const first = requestId(8_100_000)
     await one.fetches.fetch(request({ requestId: first }))
     await Promise.all(Array.from({ length: 79 }, () => one.fetches.fetch(request())))
@@ -384,7 +390,7 @@ describe('consume', () => {
 
   test('gives a try nothing that comes after a later one has looked the request up', async () => {
     one = await SingleReplica.start()
-    await one.replica.produce(batchOf(['a']))
+    await one.replica.appends.produce(batchOf(['a']))
     const id = requestId(7_000_003)
     const fetch = (fields: Partial<FetchRequest>) => one.fetches.fetch(request(fields))
     expect(await fetch({ requestId: id, attempt: 2, lookupOnly: true })).toMatchObject({ delivered: false })
@@ -404,7 +410,7 @@ describe('consume', () => {
 
   test('without automatic acknowledgement moves nothing until it is acknowledged', async () => {
     one = await SingleReplica.start()
-    await one.replica.produce(batchOf(['a', 'b']))
+    await one.replica.appends.produce(batchOf(['a', 'b']))
     const look = () => one.fetches.fetch(request({ autoAck: false }))
     expect(valuesOf(await look())).toEqual(['a'])
     expect(valuesOf(await look())).toEqual(['a'])
@@ -423,7 +429,7 @@ describe('consume', () => {
 
   test('gives nothing to a request that was given up while the database was read for it', async () => {
     one = await SingleReplica.start({ ...LIMITS, recentBytesMax: 0 })
-    await one.replica.produce(batchOf(['a', 'b']))
+    await one.replica.appends.produce(batchOf(['a', 'b']))
     await eventually(() => expect(one.replica.recent.firstOffset).toBeUndefined())
     const slow = request({ requestId: requestId(90), messagesMax: 1 })
     const given = one.fetches.fetch(slow)
@@ -443,7 +449,7 @@ describe('consume', () => {
   test('reads from the database what memory no longer holds', async () => {
     one = await SingleReplica.start({ ...LIMITS, recentBytesMax: 0 })
     const all = Array.from({ length: 50 }, (_, i) => `m${i}`)
-    await one.replica.produce(batchOf(all))
+    await one.replica.appends.produce(batchOf(all))
     await eventually(() => expect(one.replica.recent.firstOffset).toBeUndefined())
     expect(valuesOf(await one.fetches.fetch(request({ messagesMax: 3 })))).toEqual(all.slice(0, 3))
     const rest = await Promise.all([1, 2, 3].map(() => one.fetches.fetch(request({ messagesMax: 20 }))))
@@ -467,7 +473,7 @@ describe('what the database lacks, when memory has no room for it', () => {
         value: new TextEncoder().encode(value),
         headers: [],
       }))
-      await one.replica.produce(encodeRecordBatch({ records }))
+      await one.replica.appends.produce(encodeRecordBatch({ records }))
       if (at % 9 === 0) await one.fetches.fetch(request({ consumerId: 9 }))
     }
     expect(one.replica.flushedOffset).toBe(0)
@@ -541,7 +547,7 @@ describe('deleted messages', () => {
   /** Ten messages in batches of one, the first six of them deleted. */
   async function trimmed(recentBytesMax: number): Promise<void> {
     one = await SingleReplica.start({ ...LIMITS, recentBytesMax })
-    for (const value of values) await one.replica.produce(batchOf([value]))
+    for (const value of values) await one.replica.appends.produce(batchOf([value]))
     await eventually(() => expect(one.replica.flushedOffset).toBe(10))
     const first = await one.fetches.fetch(request({ messagesMax: 2, requestId: requestId(77) }))
     expect(valuesOf(first)).toEqual(['m0', 'm1'])
@@ -642,7 +648,7 @@ describe('deleted messages', () => {
     await trimmed(0)
     await one.replica.trim(10)
     expect(await one.fetches.fetch(request())).toMatchObject({ batches: [], skipped: 0 })
-    await one.replica.produce(batchOf(['new']))
+    await one.replica.appends.produce(batchOf(['new']))
     const next = await one.fetches.fetch(request())
     expect(valuesOf(next)).toEqual(['new'])
     expect(next.skipped).toBe(8)
@@ -650,7 +656,7 @@ describe('deleted messages', () => {
 
   test('are never given while they are being read, whatever the order', async () => {
     one = await SingleReplica.start({ ...LIMITS, recentBytesMax: 0 })
-    for (let i = 0; i < 100; i++) await one.replica.produce(batchOf([`m${i}`]))
+    for (let i = 0; i < 100; i++) await one.replica.appends.produce(batchOf([`m${i}`]))
     await eventually(() => expect(one.replica.flushedOffset).toBe(100))
     const reads = Array.from({ length: 40 }, async (_, i) => {
       if (i % 4 === 0) await one.replica.trim(i * 2)
@@ -670,15 +676,15 @@ describe('deleted messages', () => {
 test('a broker whose disk is full refuses messages and says so; what it has can be read', async () => {
   let shortage: string | undefined
   one = await SingleReplica.start({ ...LIMITS, diskShortage: () => shortage })
-  await one.replica.produce(batchOf(['a']))
+  await one.replica.appends.produce(batchOf(['a']))
   expect(await one.fetches.offsets(0)).toMatchObject({ end: 1, takesMessages: true })
   shortage = 'the disk is full'
   const rejection = { code: 'OVERLOADED', retriable: true, outcome: 'no', message: shortage }
-  await expect(one.replica.produce(batchOf(['b']))).rejects.toMatchObject(rejection)
+  await expect(one.replica.appends.produce(batchOf(['b']))).rejects.toMatchObject(rejection)
   expect(await one.fetches.offsets(0)).toMatchObject({ end: 1, takesMessages: false })
   expect((await one.fetches.fetch(request())).to).toBe(1)
   shortage = undefined
-  expect(await one.replica.produce(batchOf(['c']))).toMatchObject({ baseOffset: 1 })
+  expect(await one.replica.appends.produce(batchOf(['c']))).toMatchObject({ baseOffset: 1 })
 })
 
 describe('the database', () => {
@@ -688,7 +694,7 @@ describe('the database', () => {
     const acknowledged: string[] = []
     for (let i = 0; ; i++) {
       try {
-        await one.replica.produce(batchOf([`m${i}`]))
+        await one.replica.appends.produce(batchOf([`m${i}`]))
         acknowledged.push(`m${i}`)
       } catch (error) {
         expect(error).toMatchObject({ code: 'OVERLOADED', retriable: true })
@@ -700,7 +706,9 @@ describe('the database', () => {
     await eventually(async () =>
       expect((await one.messagesInDatabase()).sort()).toEqual([...acknowledged].sort()),
     )
-    expect(await one.replica.produce(batchOf(['after']))).toMatchObject({ baseOffset: acknowledged.length })
+    expect(await one.replica.appends.produce(batchOf(['after']))).toMatchObject({
+      baseOffset: acknowledged.length,
+    })
   })
 
   test.each([
@@ -709,10 +717,10 @@ describe('the database', () => {
     ['was written to by another', () => one.shiftDatabase(5)],
   ])('that %s is noticed by the next write, which is not made', async (_what, spoil) => {
     one = await SingleReplica.start()
-    await one.replica.produce(batchOf(['a']))
+    await one.replica.appends.produce(batchOf(['a']))
     await eventually(() => expect(one.replica.flushedOffset).toBe(1))
     await spoil()
-    await one.replica.produce(batchOf(['b']))
+    await one.replica.appends.produce(batchOf(['b']))
     await eventually(() => expect(one.stale).toEqual([one.replica]))
     await eventually(() => expect(one.flusher.unflushedBytes).toBe(0))
     expect(await one.messagesInDatabase()).not.toContain('b')
@@ -724,7 +732,7 @@ describe('the database', () => {
     async (name) => {
       one = await SingleReplica.start()
       if (name === 'with nothing in the database') one.databaseFault = new Error('down')
-      for (let i = 0; i < 20; i++) await one.replica.produce(batchOf([`m${i}`], { sequence: i }))
+      for (let i = 0; i < 20; i++) await one.replica.appends.produce(batchOf([`m${i}`], { sequence: i }))
       const id = requestId(8_000_000)
       expect(valuesOf(await one.fetches.fetch(request({ requestId: id, messagesMax: 5 })))).toHaveLength(5)
       if (one.databaseFault === undefined) await eventually(() => expect(one.replica.flushedOffset).toBe(20))
@@ -732,7 +740,7 @@ describe('the database', () => {
       one.databaseFault = undefined
       await one.open()
       expect(one.replica.nextOffset).toBe(20)
-      expect(await one.replica.produce(batchOf(['m19'], { sequence: 19 }))).toMatchObject({
+      expect(await one.replica.appends.produce(batchOf(['m19'], { sequence: 19 }))).toMatchObject({
         baseOffset: 19,
         duplicate: true,
       })

@@ -19,7 +19,8 @@ import { PartitionFlusher } from '../src/replica/partition-flusher.js'
 import { MessageLeases } from '../src/delivery/message-leases.js'
 import { PageCache } from '../src/replica/page-cache.js'
 import { PartitionReader } from '../src/delivery/partition-reader.js'
-import { PartitionReplica, type ReplicaLimits } from '../src/replica/partition-replica.js'
+import { PartitionReplica } from '../src/replica/partition-replica.js'
+import type { ReplicaLimits } from '../src/replica/replica-limits.js'
 import { TimeOrderedLeases } from '../src/delivery/time-ordered-leases.js'
 
 export const INFO: PartitionInfo = {

@@ -18,7 +18,7 @@ async function append(value: string, agoMs: number, offMs = 0): Promise<void> {
   const headers = offMs === 0 ? [] : [clockOffsetHeader(-offMs)]
   const timestamp = one.clock.now() - agoMs + offMs
   const records = withAppendTime([{ timestamp, key: null, value: Buffer.from(value), headers }])
-  await one.replica.produce(encodeRecordBatch({ records }))
+  await one.replica.appends.produce(encodeRecordBatch({ records }))
 }
 
 let call = 1

@@ -36,7 +36,7 @@ async function produce(...values: readonly string[]): Promise<void> {
   for (const value of values) {
     const key = value.startsWith('-') ? null : Buffer.from(value.charAt(0))
     const record = { timestamp: one.clock.now(), key, value: Buffer.from(value), headers: [] }
-    await one.replica.produce(encodeRecordBatch({ records: withAppendTime([record]) }))
+    await one.replica.appends.produce(encodeRecordBatch({ records: withAppendTime([record]) }))
   }
   await flushed()
 }

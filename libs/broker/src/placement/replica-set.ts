@@ -6,12 +6,8 @@ import { encodeConfiguration, type NodeId, type RaftGroupId, type RaftHost } fro
 import type { Logger } from 'pino'
 import type { DatabaseRecovery } from '../copying/database-recovery.js'
 import type { LogRecovery } from '../copying/log-recovery.js'
-import {
-  PartitionReplica,
-  type ReplicaLimits,
-  type ReplicaOwner,
-  type ReplicaSnapshots,
-} from '../replica/partition-replica.js'
+import { PartitionReplica, type ReplicaOwner, type ReplicaSnapshots } from '../replica/partition-replica.js'
+import type { ReplicaLimits } from '../replica/replica-limits.js'
 import type { ReplicaRemoval } from './replica-removal.js'
 
 interface ReplicaStore {

@@ -7,7 +7,8 @@ import { EarlyResponses } from './early-responses.js'
 import { LeaderCounts } from './leader-counts.js'
 import { PartitionFlusher } from './partition-flusher.js'
 import { PageCache } from './page-cache.js'
-import type { PartitionReplica, ReplicaLimits } from './partition-replica.js'
+import type { PartitionReplica } from './partition-replica.js'
+import type { ReplicaLimits } from './replica-limits.js'
 
 /** Limit on the bytes that are acknowledged with `acks: leader` but not yet committed. */
 const EARLY_RESPONSES_BYTES_MAX = 32 * 1024 * 1024

@@ -1,28 +1,13 @@
-import {
-  BrokerError,
-  type DedupEntry,
-  type Durability,
-  isSparse,
-  readDedupEntries,
-  stampAppendTime,
-  stampBatch,
-  toOffset,
-  verifyRecordBatch,
-  type KeyOutcome,
-} from '@sluice/domain'
-import { type Clock, invariant } from '@sluice/foundation'
+import { BrokerError } from '@sluice/domain'
+import { invariant } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import {
   type AppliedBatch,
-  batchOf,
   type CursorOperation,
   type DedupKeys,
-  type DuplicateBudget,
-  encodeAppend,
   encodeClose,
   encodeCompacted,
   encodeTrim,
-  encodeFence,
   LeaderProjection,
   LEASE_TABLE_LEVEL,
   type MoveOutcome,
@@ -30,7 +15,6 @@ import {
   type PartitionSnapshot,
   PartitionState,
   RecentBatches,
-  type RecentBudget,
   type ResidentBatch,
   RETURN_LEVEL,
   type StoredBatch,
@@ -48,35 +32,13 @@ import {
 } from '@sluice/raft'
 import { AppendClock } from './append-clock.js'
 import { CommittedConsumers } from './committed-consumers.js'
-import { DelayedReplication } from './delayed-replication.js'
-import type { DedupKeyPolicy } from './dedup-key-policy.js'
-import type { EarlyResponses } from './early-responses.js'
 import { EndWaiters } from './end-waiters.js'
-import type { LeaderCounts, TopicTraffic } from './leader-counts.js'
+import type { TopicTraffic } from './leader-counts.js'
 import { withBytes } from './logged-batches.js'
-import { type PageCache, PartitionPages } from './page-cache.js'
+import { PartitionPages } from './page-cache.js'
+import { PartitionAppends } from './partition-appends.js'
 import { PartitionProposals } from './partition-proposals.js'
-
-export interface ReplicaLimits {
-  /** Limit on the bytes waiting to be flushed to the database, across all replicas of the broker. */
-  readonly unflushedBytesMax: number
-  /** Memory budget for the cache of recent record batches, shared by all replicas. */
-  readonly recent: RecentBudget
-  /** Memory budget for the idempotency keys of all replicas. */
-  readonly duplicates: DuplicateBudget
-  readonly dedupKeyPolicy: DedupKeyPolicy
-  /** Cache of older batches that were read from storage, shared by all replicas. */
-  readonly pages: PageCache
-  /** Budget for batches that are acknowledged with `acks: leader` but not yet committed. */
-  readonly earlyResponses: EarlyResponses
-  /** Metrics counters that replicas update while they are leaders. */
-  readonly counts: LeaderCounts
-  readonly clock: Clock
-  /** Returns the highest cluster feature level whose Raft entry formats this broker may write. It never decreases. */
-  readonly featureLevel: () => number
-  /** Describes the lack of disk space that blocks publishing, or returns `undefined` if there is enough. */
-  readonly diskShortage: () => string | undefined
-}
+import type { ReplicaLimits } from './replica-limits.js'
 
 /** The methods that a partition replica calls on the component that flushes its changes to the database. */
 export interface ReplicaOwner {
@@ -102,21 +64,6 @@ export interface ReplicaSnapshots {
   restore(info: PartitionInfo, source: SnapshotSource): Promise<PartitionSnapshot>
 }
 
-export interface ProduceResult {
-  readonly baseOffset: number
-  readonly endOffset: number
-  readonly duplicate: boolean
-  readonly durability: Durability
-}
-
-/**
- * The result for a produced batch that was not stored because the partition already knows some of its idempotency or
- * dedup keys. It maps each known key's position in the batch to that key's earlier outcome.
- */
-export interface RepeatedKeys {
-  readonly repeated: ReadonlyMap<number, KeyOutcome>
-}
-
 /**
  * The kinds of cursor and lease operation that can make messages available to a consumer with per-message
  * acknowledgement.
@@ -133,9 +80,13 @@ const FREES_MESSAGES: ReadonlySet<CursorOperation['kind']> = new Set([
   'set',
 ])
 
-/** The Raft state machine of one partition replica: its state, its recent batches, and the leader's proposals. */
+/**
+ * The Raft state machine of one partition replica: it applies log entries, tracks leadership, and restores snapshots.
+ * `appends` serves produce requests, and the classes in `delivery/` serve consume requests.
+ */
 export class PartitionReplica implements StateMachine {
   readonly consumers = new CommittedConsumers({ state: () => this.#state, now: () => this.appendTime })
+  readonly appends: PartitionAppends
   #info: PartitionInfo
   #state: PartitionState
   #recent: RecentBatches
@@ -146,7 +97,6 @@ export class PartitionReplica implements StateMachine {
   readonly #proposals: PartitionProposals
   readonly #waiters = new EndWaiters()
   #appendClock: AppendClock
-  readonly #replication = new DelayedReplication()
   #restoring: Promise<void> = Promise.resolve()
   #restoreCount = 0
   #group: RaftGroup | undefined
@@ -177,6 +127,7 @@ export class PartitionReplica implements StateMachine {
     this.#state = new PartitionState(parts.snapshot, parts.limits.duplicates)
     this.#limits = parts.limits
     this.#proposals = new PartitionProposals(this, parts.limits.featureLevel)
+    this.appends = new PartitionAppends(this, this.#proposals, parts.limits)
     this.#appendClock = new AppendClock(parts.limits.clock)
     this.#recent = new RecentBatches(parts.limits.recent)
     this.#pages = new PartitionPages(parts.limits.pages)
@@ -203,6 +154,11 @@ export class PartitionReplica implements StateMachine {
   /** Updates the partition's metadata. */
   changed(info: PartitionInfo): void {
     this.#info = info
+  }
+
+  /** The current Raft term. */
+  get term(): number {
+    return this.#term
   }
 
   get appliedIndex(): number {
@@ -290,107 +246,6 @@ export class PartitionReplica implements StateMachine {
   projection(): LeaderProjection {
     if (this.#projection === undefined) throw this.notLeader()
     return this.#projection
-  }
-
-  /**
-   * Appends a batch, and resolves once it is committed and applied. The batch is copied before this returns. If any of
-   * its idempotency or dedup keys are already known, nothing is stored and the result lists them.
-   * @param acks with `leader`, a new batch may be acknowledged as soon as it is on this broker's disk; a duplicate is
-   * always acknowledged only after the original is committed
-   * @throws BrokerError CORRUPT_BATCH, OVERLOADED, NOT_LEADER, STALE_SEQUENCE
-   */
-  async produce(batch: Uint8Array, acks: Durability = 'quorum'): Promise<ProduceResult | RepeatedKeys> {
-    const header = verifyRecordBatch(batch)
-    if (isSparse(header))
-      throw new BrokerError('CORRUPT_BATCH', 'a produced batch must have a message at every offset', {
-        component: 'broker',
-        outcome: 'no',
-      })
-    const projection = this.projection()
-    const { shortage } = this
-    if (shortage !== undefined) throw new BrokerError('OVERLOADED', shortage, { component: 'broker' })
-    const plan = projection.planAppend(header)
-    if (plan.kind === 'stale')
-      throw new BrokerError(
-        'STALE_SEQUENCE',
-        'the batch is out of sequence: a newer batch from this producer is already stored',
-        {
-          component: 'broker',
-        },
-      )
-    if (plan.kind === 'closed')
-      throw new BrokerError(
-        'PARTITION_CLOSED',
-        `partition ${this.info.name} is closed and no longer accepts messages`,
-        {
-          component: 'broker',
-          outcome: 'no',
-        },
-      )
-    if (plan.kind === 'duplicate') {
-      await this.appliedTo(plan.index)
-      return this.#produced(plan.baseOffset, header.recordCount, { duplicate: true })
-    }
-    const entries = readDedupEntries(batch)
-    const repeated = this.#repeated(projection, entries)
-    if (repeated !== undefined) {
-      await this.appliedTo(repeated.index)
-      return { repeated: repeated.known }
-    }
-    if (entries.some(({ keyHash }) => keyHash !== undefined)) {
-      const uncommittedCount = plan.baseOffset - this.#state.nextOffset
-      this.#limits.dedupKeyPolicy.checkRoom(this, uncommittedCount + entries.length, this.appendTime)
-    }
-    const command = encodeAppend(batch)
-    stampBatch(batchOf(command), toOffset(plan.baseOffset), this.#term)
-    stampAppendTime(batchOf(command), this.appendTime)
-    const isEarly = acks === 'leader' && this.#limits.earlyResponses.hasRoomFor(command.length)
-    const { index, decided } = this.#proposals.propose(command, { mayWait: isEarly })
-    projection.appended(index, header, plan.baseOffset, entries)
-    if (isEarly) {
-      this.#replication.soon(this.group)
-      const onPersisted = (done: () => void): void => this.group.onPersisted(index, done)
-      const durability = await this.#limits.earlyResponses.wait(command.length, decided, onPersisted)
-      return this.#produced(plan.baseOffset, header.recordCount, { duplicate: false, durability })
-    }
-    const applied = await decided
-    invariant(applied.kind === 'appended', 'the log entry of a produced batch is applied as an append')
-    return this.#produced(applied.batch.baseOffset, header.recordCount, { duplicate: false })
-  }
-
-  /**
-   * Returns the outcome of the messages that an earlier produce attempt may have sent with these idempotency keys.
-   * Unknown keys are blocked (fenced), so that a delayed attempt can never store their messages. Resolves once the
-   * outcome is committed.
-   * @throws BrokerError NOT_LEADER, OVERLOADED
-   */
-  async resolveKeys(ids: readonly string[]): Promise<readonly KeyOutcome[]> {
-    const projection = this.projection()
-    const known = ids.map((id) => projection.keyOutcome(id))
-    const unknown = ids.filter((_id, i) => known[i] === undefined)
-    const last = known.reduce((max, one) => Math.max(max, one?.index ?? 0), 0)
-    if (unknown.length > 0) {
-      const { index, decided } = this.#proposals.propose(encodeFence(unknown))
-      projection.fenced(index, unknown)
-      await decided
-    } else await this.appliedTo(last)
-    return known.map((one) => one?.known ?? { kind: 'fenced' })
-  }
-
-  /**
-   * Looks up the messages that were stored with these dedup key hashes, and changes nothing. A key that the partition
-   * does not have gets the outcome `fenced`, which here means only that it was not found.
-   * @throws BrokerError NOT_LEADER
-   */
-  async findDedupKeys(keyHashes: readonly string[]): Promise<readonly KeyOutcome[]> {
-    this.projection()
-    // A deposed leader may lack the newest keys.
-    await this.barrier()
-    const projection = this.projection()
-    const expiredAt = this.#limits.dedupKeyPolicy.expiredAt(this.info, this.appendTime)
-    const found = keyHashes.map((hash) => projection.dedupKeyOutcome(hash, expiredAt))
-    await this.appliedTo(found.reduce((max, one) => Math.max(max, one?.index ?? 0), 0))
-    return found.map((one) => one?.known ?? { kind: 'fenced' })
   }
 
   get dedupKeys(): DedupKeys {
@@ -585,7 +440,7 @@ export class PartitionReplica implements StateMachine {
 
   close(): void {
     this.#projection = undefined
-    this.#replication.cancel()
+    this.appends.close()
     this.#state.close()
     this.#recent.close()
     this.#pages.close()
@@ -623,36 +478,6 @@ export class PartitionReplica implements StateMachine {
     if (this.#role !== Role.LEADER || this.#traffic === undefined) return
     this.#traffic.publishedMessages += batch.lastOffset - batch.baseOffset + 1
     this.#traffic.publishedBytes += batch.sizeBytes
-  }
-
-  #repeated(
-    projection: LeaderProjection,
-    entries: readonly DedupEntry[],
-  ): { readonly known: ReadonlyMap<number, KeyOutcome>; readonly index: number } | undefined {
-    let repeated: Map<number, KeyOutcome> | undefined
-    let last = 0
-    let expiredAt: number | undefined
-    for (const [i, { id, keyHash }] of entries.entries()) {
-      let found = projection.keyOutcome(id)
-      if (found === undefined && keyHash !== undefined) {
-        expiredAt ??= this.#limits.dedupKeyPolicy.expiredAt(this.info, this.appendTime)
-        found = projection.dedupKeyOutcome(keyHash, expiredAt)
-      }
-      if (found === undefined) continue
-      repeated ??= new Map()
-      repeated.set(i, found.known)
-      last = Math.max(last, found.index)
-    }
-    return repeated === undefined ? undefined : { known: repeated, index: last }
-  }
-
-  #produced(
-    baseOffset: number,
-    count: number,
-    { duplicate, durability = 'quorum' }: { readonly duplicate: boolean; readonly durability?: Durability },
-  ): ProduceResult {
-    const endOffset = Math.max(this.#state.nextOffset, baseOffset + count)
-    return { baseOffset, endOffset, duplicate, durability }
   }
 
   /** Creates the error for a request that only the partition's leader can serve. */

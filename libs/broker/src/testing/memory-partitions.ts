@@ -142,7 +142,7 @@ export class MemoryPartition {
   }
 
   async produce(batch: Uint8Array): Promise<void> {
-    await (await this.leader()).produce(batch)
+    await (await this.leader()).appends.produce(batch)
   }
 
   /** Deletes everything before `logStart`, as retention does. */

@@ -1,0 +1,204 @@
+import {
+  BrokerError,
+  type DedupEntry,
+  type Durability,
+  isSparse,
+  type KeyOutcome,
+  readDedupEntries,
+  stampAppendTime,
+  stampBatch,
+  toOffset,
+  verifyRecordBatch,
+} from '@sluice/domain'
+import { invariant } from '@sluice/foundation'
+import type { PartitionInfo } from '@sluice/metadata'
+import { batchOf, type DedupKeys, encodeAppend, encodeFence, type LeaderProjection } from '@sluice/partition'
+import type { RaftGroup } from '@sluice/raft'
+import { DelayedReplication } from './delayed-replication.js'
+import type { PartitionProposals } from './partition-proposals.js'
+import type { ReplicaLimits } from './replica-limits.js'
+
+export interface ProduceResult {
+  readonly baseOffset: number
+  readonly endOffset: number
+  readonly duplicate: boolean
+  readonly durability: Durability
+}
+
+/**
+ * The result for a produced batch that was not stored because the partition already knows some of its idempotency or
+ * dedup keys. It maps each known key's position in the batch to that key's earlier outcome.
+ */
+export interface RepeatedKeys {
+  readonly repeated: ReadonlyMap<number, KeyOutcome>
+}
+
+/** The parts of a partition replica that serving produce requests needs. `PartitionReplica` documents them. */
+interface Replica {
+  readonly info: PartitionInfo
+  readonly group: Pick<RaftGroup, 'replicate' | 'onPersisted'>
+  readonly term: number
+  readonly nextOffset: number
+  readonly appendTime: number
+  readonly shortage: string | undefined
+  readonly dedupKeys: DedupKeys
+  projection(): LeaderProjection
+  barrier(): Promise<void>
+  appliedTo(index: number): Promise<void>
+}
+
+type Limits = Pick<ReplicaLimits, 'dedupKeyPolicy' | 'earlyResponses'>
+
+/** Serves produce requests on a partition's leader: rejects duplicates, assigns offsets, and proposes batches to Raft. */
+export class PartitionAppends {
+  readonly #replica: Replica
+  readonly #proposals: PartitionProposals
+  readonly #limits: Limits
+  readonly #replication = new DelayedReplication()
+
+  constructor(replica: Replica, proposals: PartitionProposals, limits: Limits) {
+    this.#replica = replica
+    this.#proposals = proposals
+    this.#limits = limits
+  }
+
+  /**
+   * Appends a batch, and resolves once it is committed and applied. The batch is copied before this returns. If any of
+   * its idempotency or dedup keys are already known, nothing is stored and the result lists them.
+   * @param acks with `leader`, a new batch may be acknowledged as soon as it is on this broker's disk; a duplicate is
+   * always acknowledged only after the original is committed
+   * @throws BrokerError CORRUPT_BATCH, OVERLOADED, NOT_LEADER, STALE_SEQUENCE
+   */
+  async produce(batch: Uint8Array, acks: Durability = 'quorum'): Promise<ProduceResult | RepeatedKeys> {
+    const header = verifyRecordBatch(batch)
+    if (isSparse(header))
+      throw new BrokerError('CORRUPT_BATCH', 'a produced batch must have a message at every offset', {
+        component: 'broker',
+        outcome: 'no',
+      })
+    const projection = this.#replica.projection()
+    const { shortage } = this.#replica
+    if (shortage !== undefined) throw new BrokerError('OVERLOADED', shortage, { component: 'broker' })
+    const plan = projection.planAppend(header)
+    if (plan.kind === 'stale')
+      throw new BrokerError(
+        'STALE_SEQUENCE',
+        'the batch is out of sequence: a newer batch from this producer is already stored',
+        {
+          component: 'broker',
+        },
+      )
+    if (plan.kind === 'closed')
+      throw new BrokerError(
+        'PARTITION_CLOSED',
+        `partition ${this.#replica.info.name} is closed and no longer accepts messages`,
+        {
+          component: 'broker',
+          outcome: 'no',
+        },
+      )
+    if (plan.kind === 'duplicate') {
+      await this.#replica.appliedTo(plan.index)
+      return this.#produced(plan.baseOffset, header.recordCount, { duplicate: true })
+    }
+    const entries = readDedupEntries(batch)
+    const repeated = this.#repeated(projection, entries)
+    if (repeated !== undefined) {
+      await this.#replica.appliedTo(repeated.index)
+      return { repeated: repeated.known }
+    }
+    if (entries.some(({ keyHash }) => keyHash !== undefined)) {
+      const uncommittedCount = plan.baseOffset - this.#replica.nextOffset
+      this.#limits.dedupKeyPolicy.checkRoom(
+        this.#replica,
+        uncommittedCount + entries.length,
+        this.#replica.appendTime,
+      )
+    }
+    const command = encodeAppend(batch)
+    stampBatch(batchOf(command), toOffset(plan.baseOffset), this.#replica.term)
+    stampAppendTime(batchOf(command), this.#replica.appendTime)
+    const isEarly = acks === 'leader' && this.#limits.earlyResponses.hasRoomFor(command.length)
+    const { index, decided } = this.#proposals.propose(command, { mayWait: isEarly })
+    projection.appended(index, header, plan.baseOffset, entries)
+    if (isEarly) {
+      this.#replication.soon(this.#replica.group)
+      const onPersisted = (done: () => void): void => this.#replica.group.onPersisted(index, done)
+      const durability = await this.#limits.earlyResponses.wait(command.length, decided, onPersisted)
+      return this.#produced(plan.baseOffset, header.recordCount, { duplicate: false, durability })
+    }
+    const applied = await decided
+    invariant(applied.kind === 'appended', 'the log entry of a produced batch is applied as an append')
+    return this.#produced(applied.batch.baseOffset, header.recordCount, { duplicate: false })
+  }
+
+  /**
+   * Returns the outcome of the messages that an earlier produce attempt may have sent with these idempotency keys.
+   * Unknown keys are blocked (fenced), so that a delayed attempt can never store their messages. Resolves once the
+   * outcome is committed.
+   * @throws BrokerError NOT_LEADER, OVERLOADED
+   */
+  async resolveKeys(ids: readonly string[]): Promise<readonly KeyOutcome[]> {
+    const projection = this.#replica.projection()
+    const known = ids.map((id) => projection.keyOutcome(id))
+    const unknown = ids.filter((_id, i) => known[i] === undefined)
+    const last = known.reduce((max, one) => Math.max(max, one?.index ?? 0), 0)
+    if (unknown.length > 0) {
+      const { index, decided } = this.#proposals.propose(encodeFence(unknown))
+      projection.fenced(index, unknown)
+      await decided
+    } else await this.#replica.appliedTo(last)
+    return known.map((one) => one?.known ?? { kind: 'fenced' })
+  }
+
+  /**
+   * Looks up the messages that were stored with these dedup key hashes, and changes nothing. A key that the partition
+   * does not have gets the outcome `fenced`, which here means only that it was not found.
+   * @throws BrokerError NOT_LEADER
+   */
+  async findDedupKeys(keyHashes: readonly string[]): Promise<readonly KeyOutcome[]> {
+    this.#replica.projection()
+    // A deposed leader may lack the newest keys.
+    await this.#replica.barrier()
+    const projection = this.#replica.projection()
+    const expiredAt = this.#limits.dedupKeyPolicy.expiredAt(this.#replica.info, this.#replica.appendTime)
+    const found = keyHashes.map((hash) => projection.dedupKeyOutcome(hash, expiredAt))
+    await this.#replica.appliedTo(found.reduce((max, one) => Math.max(max, one?.index ?? 0), 0))
+    return found.map((one) => one?.known ?? { kind: 'fenced' })
+  }
+
+  /** Cancels the timer that delays the replication of batches with `acks: leader`. */
+  close(): void {
+    this.#replication.cancel()
+  }
+
+  #repeated(
+    projection: LeaderProjection,
+    entries: readonly DedupEntry[],
+  ): { readonly known: ReadonlyMap<number, KeyOutcome>; readonly index: number } | undefined {
+    let repeated: Map<number, KeyOutcome> | undefined
+    let last = 0
+    let expiredAt: number | undefined
+    for (const [i, { id, keyHash }] of entries.entries()) {
+      let found = projection.keyOutcome(id)
+      if (found === undefined && keyHash !== undefined) {
+        expiredAt ??= this.#limits.dedupKeyPolicy.expiredAt(this.#replica.info, this.#replica.appendTime)
+        found = projection.dedupKeyOutcome(keyHash, expiredAt)
+      }
+      if (found === undefined) continue
+      repeated ??= new Map()
+      repeated.set(i, found.known)
+      last = Math.max(last, found.index)
+    }
+    return repeated === undefined ? undefined : { known: repeated, index: last }
+  }
+
+  #produced(
+    baseOffset: number,
+    count: number,
+    { duplicate, durability = 'quorum' }: { readonly duplicate: boolean; readonly durability?: Durability },
+  ): ProduceResult {
+    const endOffset = Math.max(this.#replica.nextOffset, baseOffset + count)
+    return { baseOffset, endOffset, duplicate, durability }
+  }
+}

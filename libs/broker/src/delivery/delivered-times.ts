@@ -22,10 +22,7 @@ export class DeliveredTimes {
    */
   delivered(groupId: number, consumerId: number, time: number): void {
     const key = consumerKey(groupId, consumerId)
-    const known = this.#newest.get(key) ?? 0
-    this.#newest.delete(key)
-    this.#newest.set(key, Math.max(known, time))
-    if (this.#newest.size > KNOWN_MAX) this.#newest.delete(this.#newest.keys().next().value!)
+    this.#set(key, Math.max(this.#newest.get(key) ?? 0, time))
   }
 
   /**
@@ -33,6 +30,12 @@ export class DeliveredTimes {
    * count as late.
    */
   moved(groupId: number, consumerId: number): void {
-    this.#newest.set(consumerKey(groupId, consumerId), 0)
+    this.#set(consumerKey(groupId, consumerId), 0)
+  }
+
+  #set(key: string, time: number): void {
+    this.#newest.delete(key)
+    this.#newest.set(key, time)
+    if (this.#newest.size > KNOWN_MAX) this.#newest.delete(this.#newest.keys().next().value!)
   }
 }

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
-import { systemClock } from '@sluice/foundation'
+import { deferred, systemClock } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
 import { freePort } from './free-port.js'
 import { ManagedProcess, type ProcessListener, ProcessStartError } from '../src/supervisor/managed-process.js'
@@ -116,6 +116,29 @@ describe('a managed process', () => {
     await expect(start).rejects.toThrow(
       'one was not ready within 10000 ms (it was told to be late); on a slow machine, raise SLUICE_START_TIMEOUT_MS',
     )
+  })
+
+  test('has no start timeout until its dependencies are ready', async () => {
+    const clock = new TestClock()
+    const managed = new ManagedProcess((await manage()).plan, shortTimes, listener, clock)
+    started.push(managed)
+    const dependencies = deferred<undefined>()
+    const start = managed.start({ ready: dependencies.promise })
+    await until(() => heard.join().includes('"msg":"listening"'), 10_000)
+    clock.advance(2 * shortTimes.startTimeoutMs)
+    expect(managed.ready).toBe(false)
+    dependencies.resolve(undefined)
+    await start
+    expect(managed.ready).toBe(true)
+  })
+
+  test('whose dependency fails waits to be stopped, and does not report a failure of its own', async () => {
+    const managed = await manage()
+    const start = managed.start({ ready: Promise.reject(new Error('no database')) })
+    const failure = start.catch((error: unknown) => error)
+    await until(() => heard.join().includes('"msg":"listening"'), 10_000)
+    await managed.stop()
+    expect(await failure).toMatchObject({ message: 'one was stopped', hasEnded: false })
   })
 
   test('that was stopped before it started does not start', async () => {

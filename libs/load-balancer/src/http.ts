@@ -228,6 +228,8 @@ async function readiness(
   request: FastifyRequest,
 ): Promise<true | string> {
   if (stopping()) throw new BrokerError('SHUTTING_DOWN', 'the load balancer is stopping')
+  // A caller that polls during startup then sees a manager come up without waiting for the periodic health check.
+  for (const manager of [...writeManagers.managers, ...readManagers.managers]) manager.checkIfDown()
   const missing = [writeManagers, readManagers]
     .filter((group) => !group.ready)
     .map(({ component }) => component)

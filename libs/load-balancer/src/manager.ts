@@ -64,11 +64,6 @@ const READY = { method: 'GET', path: '/health/ready' } as const
  * local machine.
  */
 const slowChecksMax = 2
-/**
- * The maximum number of health checks that run at a shortened interval while a manager has never been ready, because it
- * may still be starting.
- */
-const STARTING_CHECKS_MAX = 200
 /** How long to wait for the response headers of a stream from a manager. */
 const STREAM_BEGINS_MS = 15_000
 /**
@@ -227,6 +222,11 @@ export class Manager {
     this.#wake.abort()
   }
 
+  /** Runs the next health check immediately if the manager is marked down. */
+  checkIfDown(): void {
+    if (!this.#up) this.#wake.abort()
+  }
+
   /** Checks whether this write manager can publish messages. Resolves with true, or with the reason why it cannot. */
   async publishes(): Promise<true | string> {
     const signal = AbortSignal.timeout(PUBLISH_CHECK_MS)
@@ -306,16 +306,13 @@ export class Manager {
   }
 
   async #watch(): Promise<void> {
-    for (let checks = 1; !this.#closing.signal.aborted; checks++) {
+    while (!this.#closing.signal.aborted) {
       this.#wake = new AbortController()
       await this.#check()
-      // Check again soon if a request failed during this health check, or if the manager may still be starting up along
-      // with the load balancer.
-      const isStarting = this.#hasAccessControl === undefined && checks < STARTING_CHECKS_MAX
-      const pauseMs =
-        this.#wake.signal.aborted || isStarting
-          ? Math.min(50, this.#limits.healthIntervalMs)
-          : this.#limits.healthIntervalMs
+      // Check again soon if another health check was requested during this one.
+      const pauseMs = this.#wake.signal.aborted
+        ? Math.min(50, this.#limits.healthIntervalMs)
+        : this.#limits.healthIntervalMs
       // `close()` aborts both signals, so either one ends the pause on shutdown.
       const pause = this.#wake.signal.aborted ? this.#closing.signal : this.#wake.signal
       await delay(pauseMs, pause).catch(() => undefined)

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, test } from '@jest/globals'
-import { eventually } from '@sluice/foundation/testing'
+import { eventually, until } from '@sluice/foundation/testing'
 import type { Behaviour } from './fake-manager.js'
 import { failureOf, impatient, World } from './world.js'
 
@@ -197,6 +197,17 @@ describe('readiness', () => {
     const response = await world.get('/health/ready')
     expect(response.status).toBe(503)
     expect((await failureOf(response)).message).toBe('no write-manager is ready')
+  })
+
+  test('sees managers come up without waiting for the periodic health check', async () => {
+    world = await World.start({ ready: false }, (config) => ({
+      ...config,
+      managers: { ...config.managers, healthIntervalMs: 3_600_000 },
+    }))
+    const managers = [...world.write, ...world.read]
+    await until(() => managers.every(({ checks }) => checks > 0), 30_000)
+    for (const manager of managers) manager.ready = true
+    await until(async () => (await world.get('/health/ready')).status === 200, 30_000)
   })
 })
 

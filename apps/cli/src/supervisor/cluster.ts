@@ -61,8 +61,6 @@ export class Cluster implements ProcessListener {
   /** Aborted when the cluster is to stop. */
   readonly #end = new AbortController()
   readonly #progress: StartProgress
-  /** Whether the databases and brokers are ready. Managers and load balancers wait for this. */
-  #isBackReady = false
 
   constructor(parts: ClusterParts) {
     this.#parts = parts
@@ -97,16 +95,18 @@ export class Cluster implements ProcessListener {
         this.#manage(plan),
       )
       await this.#startAll('broker', this.#brokers)
-      this.#isBackReady = true
       this.#progress.step()
     })
     const ofKind = (kind: ProcessPlan['kind']): ManagedProcess[] =>
       this.#front.filter(({ plan }) => plan.kind === kind)
+    const managersReady = Promise.all([
+      this.#startAll('write manager', ofKind('write-manager'), backReady),
+      this.#startAll('read manager', ofKind('read-manager'), backReady),
+    ])
     await Promise.all([
       backReady,
-      this.#startAll('write manager', ofKind('write-manager')),
-      this.#startAll('read manager', ofKind('read-manager')),
-      this.#startAll('load balancer', ofKind('load-balancer')),
+      managersReady,
+      this.#startAll('load balancer', ofKind('load-balancer'), managersReady),
     ])
     await this.#addJoining()
     this.#progress.end()
@@ -189,11 +189,15 @@ export class Cluster implements ProcessListener {
     }
   }
 
-  async #startAll(what: string, processes: readonly ManagedProcess[]): Promise<void> {
+  async #startAll(
+    what: string,
+    processes: readonly ManagedProcess[],
+    dependenciesReady: Promise<unknown> = Promise.resolve(),
+  ): Promise<void> {
     let readyCount = 0
     await Promise.all(
       processes.map(async (one) => {
-        const isLeftOut = !(await this.#startOne(one))
+        const isLeftOut = !(await this.#startOne(one, dependenciesReady))
         if (isLeftOut) return
         readyCount += 1
         this.#progress.step()
@@ -204,24 +208,20 @@ export class Cluster implements ProcessListener {
     )
   }
 
-  /**
-   * Returns the time from which a process's start timeout counts. Managers and load balancers do not time out while
-   * they wait for PostgreSQL and the brokers, which have their own timeouts and more specific errors.
-   */
-  #progressFor({ plan }: ManagedProcess): number {
+  /** Returns the time from which a process's start timeout counts. No process times out once a broker has failed to start. */
+  #progressAt(): number {
     const hasFailed = [...this.#failed].some(({ plan: { kind } }) => kind === 'broker')
-    const waits = hasFailed || (plan.kind !== 'broker' && !this.#isBackReady)
-    return waits ? this.#parts.clock.monotonic() : this.#progress.at
+    return hasFailed ? this.#parts.clock.monotonic() : this.#progress.at
   }
 
   /**
    * Starts one process and waits until it is ready.
    * @returns false if the process failed, but the cluster can continue with the other processes of its kind
    */
-  async #startOne(one: ManagedProcess): Promise<boolean> {
+  async #startOne(one: ManagedProcess, ready: Promise<unknown>): Promise<boolean> {
     const { kind, name } = one.plan
     try {
-      await one.start(() => this.#progressFor(one))
+      await one.start({ ready, progressAt: () => this.#progressAt() })
       return true
     } catch (error) {
       // Bootstrapping a new cluster needs all its brokers.

@@ -7,7 +7,20 @@ import { readiness } from './readiness.js'
 import { RestartDelay } from './restart-delay.js'
 
 const lastLinesMax = 20
-const readyPollMs = 25
+
+/**
+ * Returns the pause between two readiness checks. It grows with the time already waited, so that on a slow machine the
+ * checks do not take CPU time from the process that is starting.
+ */
+const readyPollMs = (waitedMs: number): number => Math.min(Math.max(25, waitedMs / 20), 250)
+
+/** What a starting process depends on. */
+interface Dependencies {
+  /** Resolves when the processes that this one needs are ready. Until then, its readiness is not checked. */
+  readonly ready?: Promise<unknown>
+  /** Returns the monotonic time at which the cluster's startup last made progress. The start timeout counts from then. */
+  readonly progressAt?: () => number
+}
 
 /** A process did not become ready. The error carries its last log lines. */
 export class ProcessStartError extends Error {
@@ -84,16 +97,14 @@ export class ManagedProcess {
   /**
    * Starts the process, and resolves when it is ready. From then on it is restarted whenever it exits.
    *
-   * @param progressAt returns the monotonic time at which the processes that this one depends on last made progress;
-   * the start timeout counts from then
    * @throws ProcessStartError if the process exits or times out
    */
-  async start(progressAt: () => number = () => 0): Promise<void> {
+  async start(dependencies: Dependencies = {}): Promise<void> {
     if (this.#isStopping()) throw new ProcessStartError(this.plan.name, 'was stopped', [])
     const startedAt = this.#clock.monotonic()
     this.#startedAt = startedAt
     this.#launch()
-    await this.#untilReady(startedAt, progressAt)
+    await this.#untilReady(dependencies)
     this.#keeping = this.#keep(startedAt)
   }
 
@@ -163,13 +174,17 @@ export class ManagedProcess {
       : 'it is still starting'
   }
 
-  async #untilReady(startedAt: number, progressAt: () => number): Promise<void> {
+  async #untilReady({ ready, progressAt = () => 0 }: Dependencies): Promise<void> {
     const { name } = this.plan
     const { startTimeoutMs } = this.#times
     const exit = this.#exit.then((ended) => ({ ended }))
+    // If a dependency fails, its own error fails the start, and this process waits to be stopped.
+    await Promise.race([exit, ready?.catch(() => exit)])
+    const startedAt = this.#clock.monotonic()
     for (;;) {
       const state = await Promise.race([exit, this.#readiness()])
       if (state === true) break
+      if (this.#isStopping()) throw new ProcessStartError(name, 'was stopped', this.#lastLines)
       if (typeof state === 'object') throw new ProcessStartError(name, state.ended, this.#lastLines, true)
       if (this.#clock.monotonic() - Math.max(startedAt, progressAt()) > startTimeoutMs) {
         throw new ProcessStartError(
@@ -178,8 +193,7 @@ export class ManagedProcess {
           this.#lastLines,
         )
       }
-      if (this.#isStopping()) throw new ProcessStartError(name, 'was stopped', this.#lastLines)
-      await delay(readyPollMs)
+      await Promise.race([exit, delay(readyPollMs(this.#clock.monotonic() - startedAt))])
     }
     this.#ready = true
   }
@@ -196,14 +210,14 @@ export class ManagedProcess {
       if (this.#isStopping()) return
       startedAt = this.#clock.monotonic()
       this.#launch()
-      await this.#recover()
+      await this.#recover(startedAt)
     }
   }
 
   /**
    * Waits for a restarted process to become ready. There is no timeout, because it may be waiting for other processes.
    */
-  async #recover(): Promise<void> {
+  async #recover(startedAt: number): Promise<void> {
     const { name } = this.plan
     const run = this.#run
     const exit = this.#exit.then(() => 'ended')
@@ -214,7 +228,7 @@ export class ManagedProcess {
         this.#listener.recovered(name)
         return
       }
-      await Promise.race([exit, delay(readyPollMs)])
+      await Promise.race([exit, delay(readyPollMs(this.#clock.monotonic() - startedAt))])
     }
   }
 }

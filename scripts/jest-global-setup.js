@@ -12,6 +12,10 @@ const door = new URL('../libs/postgres/dist/index.js', import.meta.url)
 const PROGRAMS = ['cli', 'broker', 'write-manager', 'read-manager', 'load-balancer']
 
 export default async function setup() {
+  // Every Node process parses these certificates at startup, and only the tests that run npm need them.
+  if (process.env.NODE_EXTRA_CA_CERTS !== undefined)
+    process.env.SLUICE_TEST_REGISTRY_CA = process.env.NODE_EXTRA_CA_CERTS
+  delete process.env.NODE_EXTRA_CA_CERTS
   for (const name of ['foundation', 'postgres'])
     if (!existsSync(join(root, 'libs', name, 'dist/index.js'))) build()
   const { startTemporaryPostgres } = await import(door.href)

@@ -3,6 +3,7 @@ import { cpSync, existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { promisify } from 'node:util'
 import { Cmd, Copy, DockerfileParser, Env, From, type Instruction } from 'dockerfile-ast'
+import { REGISTRY_CA } from './packed-package.js'
 
 /** Instructions that change no file, and matter only to a container runtime. */
 const RUNTIME_ONLY = ['USER', 'VOLUME', 'EXPOSE', 'STOPSIGNAL']
@@ -49,6 +50,7 @@ export function environmentOf(stage: Stage): NodeJS.ProcessEnv {
   )
   return {
     ...Object.fromEntries(inherited),
+    ...REGISTRY_CA,
     PATH: basePath(),
     npm_config_prefer_offline: 'true',
     ...stage.env,

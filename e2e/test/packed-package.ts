@@ -15,6 +15,9 @@ const DONE = path.join(SHARED, 'done')
 const FAILURE = path.join(SHARED, 'failure')
 const INSTALL_LIMIT_MS = 500_000
 
+/** The extra root certificates of this machine, which npm may need to reach its registry. */
+export const REGISTRY_CA = { NODE_EXTRA_CA_CERTS: process.env['SLUICE_TEST_REGISTRY_CA'] }
+
 /** The output of `npm pack`. The package is packed and installed once per Jest run, by the first test file that needs it. */
 export async function packedTarball(): Promise<string> {
   if (claim(SHARED)) await packAndInstall()
@@ -53,7 +56,7 @@ export async function run(cwd: string, command: string, ...args: readonly string
     Object.entries(process.env).filter(([name]) => !/^npm_|^NODE_OPTIONS$/i.test(name)),
   )
   try {
-    return (await promisify(execFile)(command, args, { cwd, env })).stdout
+    return (await promisify(execFile)(command, args, { cwd, env: { ...env, ...REGISTRY_CA } })).stdout
   } catch (cause) {
     // Compilers and linters report on standard output.
     throw new Error(`${messageOf(cause)}\n${(cause as { stdout?: string }).stdout ?? ''}`, { cause })

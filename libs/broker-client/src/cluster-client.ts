@@ -6,9 +6,11 @@ import { ActivityReporter } from './activity-reporter.js'
 import type { BrokerAddress } from './broker-address.js'
 import { BrokerLinks } from './broker-links.js'
 import { predatesCredentials } from './cluster-age.js'
+import { LeaseClient } from './lease-client.js'
 import { MetadataFollower } from './metadata-follower.js'
 import { NodeCalls } from './node-calls.js'
 import { PartitionClient } from './partition-client.js'
+import { PartitionLeaders } from './partition-leaders.js'
 
 const REPORT_TIMEOUT_MS = 2000
 const NODE_TIMEOUT_MS = 2000
@@ -33,6 +35,7 @@ export interface ClusterClientOptions {
 export class ClusterClient {
   readonly metadata: MetadataFollower
   readonly partitions: PartitionClient
+  readonly leaseClient: LeaseClient
   readonly activity: ActivityReporter
   readonly #options: ClusterClientOptions
   readonly #closers = new Closers()
@@ -47,7 +50,9 @@ export class ClusterClient {
     const parts = { links, clock, random, logger }
     this.#options = options
     this.metadata = new MetadataFollower({ seeds, ...parts })
-    this.partitions = new PartitionClient(this.metadata, parts)
+    const leaders = new PartitionLeaders(this.metadata, parts)
+    this.partitions = new PartitionClient(leaders)
+    this.leaseClient = new LeaseClient(leaders, this.metadata, links)
     this.activity = new ActivityReporter({
       clock,
       logger,

@@ -51,8 +51,8 @@ export function startReadManager(
 
 function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole {
   const { clock, random, logger, closers, time, metrics, cluster, access } = parts
-  const { metadata, partitions, activity } = cluster
-  const watch = new PartitionWatch(partitions)
+  const { metadata, partitions, leaseClient, activity } = cluster
+  const watch = new PartitionWatch(partitions, leaseClient)
   closers.add('partition watch', () => watch.close())
   const requeues = new Requeues({ partitions, clock, logger })
   closers.add('requeues', () => requeues.close())
@@ -61,15 +61,16 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
   counts.describe(metrics)
   const longPoll = new LongPoll(metadata)
   const timeoutMs = config.consumeTimeoutMs
-  const deadLetters = new DeadLetters({ metadata, partitions, clock, timeoutMs, counts, logger })
+  const deadLetters = new DeadLetters({ metadata, partitions, leaseClient, clock, timeoutMs, counts, logger })
   closers.add('dead-letter moves', () => deadLetters.close())
-  const sweep = new DeadLetterSweep({ metadata, partitions, deadLetters, random, timeoutMs, logger })
+  const sweep = new DeadLetterSweep({ metadata, leaseClient, deadLetters, random, timeoutMs, logger })
   closers.add('dead-letter sweep', () => sweep.close())
-  const members = new MemberPartitions({ directory, partitions, clock, timeoutMs })
+  const members = new MemberPartitions({ directory, leaseClient, clock, timeoutMs })
   const { partitionTimeoutMs, responseBytesMax } = config
   const consumeService = new ConsumeService({
     directory,
     partitions,
+    leaseClient,
     activity,
     longPoll,
     watch,
@@ -83,11 +84,11 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
     suspects: new SuspectPartitions(clock),
     limits: { timeoutMs, partitionTimeoutMs, responseBytesMax },
   })
-  const redrive = new Redrive({ directory, metadata, partitions, clock, timeoutMs })
+  const redrive = new Redrive({ directory, metadata, partitions, leaseClient, clock, timeoutMs })
   const settlement = new MessageSettlement({
     directory,
     metadata,
-    partitions,
+    leaseClient,
     activity,
     random,
     timeoutMs,
@@ -99,6 +100,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
     directory,
     metadata,
     partitions,
+    leaseClient,
     activity,
     clock,
     timeoutMs,
@@ -108,6 +110,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
     directory,
     metadata,
     partitions,
+    leaseClient,
     reads,
     longPoll,
     activity,

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import type { ActivityReporter, MetadataFollower, PartitionClient } from '@sluice/broker-client'
+import type { ActivityReporter, LeaseClient, MetadataFollower, PartitionClient } from '@sluice/broker-client'
 import { newLeaseTerms, type RegisterConsumerRequest, type SeekTarget } from '@sluice/contracts'
 import { BrokerError, type ConsumerId, type GroupId, toConsumerId, type TopicName } from '@sluice/domain'
 import { type Clock, delay } from '@sluice/foundation'
@@ -49,7 +49,8 @@ export function totalsOf(
 export class ConsumerOffsets {
   readonly #directory: ConsumerDirectory
   readonly #metadata: Pick<MetadataFollower, 'state' | 'refresh' | 'propose'>
-  readonly #partitions: Pick<PartitionClient, 'seek' | 'position' | 'leaseCounts'>
+  readonly #partitions: Pick<PartitionClient, 'seek' | 'position'>
+  readonly #leaseClient: Pick<LeaseClient, 'leaseCounts'>
   readonly #activity: Pick<ActivityReporter, 'seen'>
   readonly #clock: Clock
   readonly #timeoutMs: number
@@ -57,7 +58,8 @@ export class ConsumerOffsets {
   constructor(parts: {
     readonly directory: ConsumerDirectory
     readonly metadata: Pick<MetadataFollower, 'state' | 'refresh' | 'propose'>
-    readonly partitions: Pick<PartitionClient, 'seek' | 'position' | 'leaseCounts'>
+    readonly partitions: Pick<PartitionClient, 'seek' | 'position'>
+    readonly leaseClient: Pick<LeaseClient, 'leaseCounts'>
     readonly activity: Pick<ActivityReporter, 'seen'>
     readonly clock: Clock
     /** The timeout of one request, in milliseconds. */
@@ -66,6 +68,7 @@ export class ConsumerOffsets {
     this.#directory = parts.directory
     this.#metadata = parts.metadata
     this.#partitions = parts.partitions
+    this.#leaseClient = parts.leaseClient
     this.#activity = parts.activity
     this.#clock = parts.clock
     this.#timeoutMs = parts.timeoutMs
@@ -198,7 +201,7 @@ export class ConsumerOffsets {
 
   async #leaseCounts(groupId: GroupId, consumerId: number): Promise<LeaseCountFields> {
     try {
-      const counts = await this.#partitions.leaseCounts(groupId, consumerId, { timeoutMs: this.#timeoutMs })
+      const counts = await this.#leaseClient.leaseCounts(groupId, consumerId, { timeoutMs: this.#timeoutMs })
       const { undelivered, leased, backingOff, blocked, parked } = counts
       return { undelivered, leased, backing_off: backingOff, blocked, parked }
     } catch (error) {

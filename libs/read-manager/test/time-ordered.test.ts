@@ -54,7 +54,7 @@ async function round(
   } = {},
 ) {
   let hasChosen = false
-  const partitions: Pick<ModeParts['partitions'], 'arrivals' | 'leaseChosen'> = {
+  const leaseClient: Pick<ModeParts['leaseClient'], 'arrivals' | 'leaseChosen'> = {
     arrivals: (groupId) => {
       const messages = held[groupId - 1]
       if (messages === undefined)
@@ -91,7 +91,7 @@ async function round(
   const all = held.map((_, i) => partition(i + 1))
   const dead: LeasedMessage[] = []
   const parts = {
-    partitions,
+    leaseClient,
     directory: { partitions: () => all, partitionsOfNow: () => Promise.resolve(all) },
     deadLetters: {
       move: (_consumer, _requestId, letters) => Promise.resolve(void dead.push(...letters)),

@@ -1,5 +1,5 @@
 import { setMaxListeners } from 'node:events'
-import type { PartitionClient } from '@sluice/broker-client'
+import type { LeaseClient, PartitionClient } from '@sluice/broker-client'
 import { toGroupId } from '@sluice/domain'
 import { delay, TurnoverList } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
@@ -36,13 +36,15 @@ const RETRY_MS = 200
  * to the broker. Each method returns a function that ends the wait.
  */
 export class PartitionWatch {
-  readonly #partitions: Pick<PartitionClient, 'awaitEnd' | 'awaitLease'>
+  readonly #partitions: Pick<PartitionClient, 'awaitEnd'>
+  readonly #leaseClient: Pick<LeaseClient, 'awaitLease'>
   readonly #watches = new Map<number | string, Watch>()
   readonly #closing = new AbortController()
   readonly #running = new Set<Promise<void>>()
 
-  constructor(partitions: Pick<PartitionClient, 'awaitEnd' | 'awaitLease'>) {
+  constructor(partitions: Pick<PartitionClient, 'awaitEnd'>, leaseClient: Pick<LeaseClient, 'awaitLease'>) {
     this.#partitions = partitions
+    this.#leaseClient = leaseClient
     // Every request in flight listens to this signal.
     setMaxListeners(0, this.#closing.signal)
   }
@@ -58,7 +60,7 @@ export class PartitionWatch {
   onLeasable(groupId: number, { id, leases }: ConsumerInfo, wake: () => void): () => void {
     const isOrdered = leases?.order === 'partition'
     return this.#wait(`${groupId}/${id}`, 0, wake, async (_mark, options) =>
-      Number(await this.#partitions.awaitLease(toGroupId(groupId), id, { ...options, isOrdered })),
+      Number(await this.#leaseClient.awaitLease(toGroupId(groupId), id, { ...options, isOrdered })),
     )
   }
 

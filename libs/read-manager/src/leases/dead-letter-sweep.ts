@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import type { MetadataFollower, PartitionClient } from '@sluice/broker-client'
+import type { LeaseClient, MetadataFollower } from '@sluice/broker-client'
 import type { DeadBacklog } from '@sluice/contracts'
 import { delay, endedWithin, messageOf, type Random } from '@sluice/foundation'
 import { DELIVERY_STATES_LEVEL } from '@sluice/metadata'
@@ -9,7 +9,7 @@ import { messagesOf } from './leased-message.js'
 
 interface SweepParts {
   readonly metadata: Pick<MetadataFollower, 'state'>
-  readonly partitions: Pick<PartitionClient, 'findDead' | 'leaseDead'>
+  readonly leaseClient: Pick<LeaseClient, 'findDead' | 'leaseDead'>
   readonly deadLetters: Pick<DeadLetters, 'move'>
   readonly random: Random
   /** Timeout of one request to a partition, in milliseconds. */
@@ -101,11 +101,11 @@ export class DeadLetterSweep {
   }
 
   async #sweep(): Promise<void> {
-    const { metadata, partitions, random } = this.#parts
+    const { metadata, leaseClient, random } = this.#parts
     for (;;) {
       await delay(SWEEP_MS * (0.5 + random.next()), this.#closing.signal)
       if (metadata.state.settings.featureLevel < DELIVERY_STATES_LEVEL) continue
-      const backlogs = await partitions.findDead({ timeoutMs: SWEEP_MS })
+      const backlogs = await leaseClient.findDead({ timeoutMs: SWEEP_MS })
       // A random start keeps backlogs that cannot be moved from starving the others.
       const start = backlogs.length > BACKLOGS_MAX ? random.below(backlogs.length) : 0
       for (const backlog of [...backlogs.slice(start), ...backlogs.slice(0, start)]) this.collect(backlog)
@@ -117,13 +117,13 @@ export class DeadLetterSweep {
    * @returns false when the partition had no such messages
    */
   async #moveNext({ groupId, consumerId }: DeadBacklog): Promise<boolean> {
-    const { metadata, partitions, deadLetters, timeoutMs } = this.#parts
+    const { metadata, leaseClient, deadLetters, timeoutMs } = this.#parts
     const consumer = metadata.state.consumer(consumerId)
     const partition = metadata.state.partitionByGroup(groupId)
     if (consumer?.leases === undefined || partition === undefined) return false
     const { deliveriesMax, order = 'any', parksDead = false } = consumer.leases
     const requestId = randomBytes(16).toString('hex')
-    const response = await partitions.leaseDead(
+    const response = await leaseClient.leaseDead(
       partition.groupId,
       {
         consumerId,

@@ -1,4 +1,4 @@
-import type { MetadataFollower, PartitionClient } from '@sluice/broker-client'
+import type { LeaseClient, MetadataFollower, PartitionClient } from '@sluice/broker-client'
 import type { Settlement } from '@sluice/contracts'
 import { BrokerError, type TopicName } from '@sluice/domain'
 import { type Clock, endedWithin, messageOf } from '@sluice/foundation'
@@ -11,7 +11,8 @@ import { storeMoved } from './message-mover.js'
 
 interface DeadLettersParts {
   readonly metadata: Pick<MetadataFollower, 'state' | 'propose'>
-  readonly partitions: Pick<PartitionClient, 'produce' | 'read' | 'settle'>
+  readonly partitions: Pick<PartitionClient, 'produce' | 'read'>
+  readonly leaseClient: Pick<LeaseClient, 'settle'>
   readonly clock: Clock
   readonly timeoutMs: number
   readonly counts: Pick<DeliveryCounts, 'deadLetters' | 'deadLetterFailures'>
@@ -61,7 +62,7 @@ export class DeadLetters {
     requestId: string,
     letters: readonly LeasedMessage[],
   ): Promise<void> {
-    const { partitions, counts, logger, timeoutMs } = this.#parts
+    const { leaseClient, counts, logger, timeoutMs } = this.#parts
     const consumerId = consumer.id
     const settling: Promise<void>[] = []
     for (const letter of letters) {
@@ -70,7 +71,7 @@ export class DeadLetters {
       const facts = { consumerId, partition: name, offset, requestId }
       const messages = [{ requestId, from: offset, to: offset + 1 }]
       const settle = (settlement: Settlement): Promise<unknown> =>
-        partitions.settle(groupId, { consumerId, settlement, messages }, { timeoutMs })
+        leaseClient.settle(groupId, { consumerId, settlement, messages }, { timeoutMs })
       const finish = async (stored: Promise<TopicName>): Promise<void> => {
         try {
           const topic = await stored

@@ -1,4 +1,4 @@
-import type { PartitionClient } from '@sluice/broker-client'
+import type { LeaseClient } from '@sluice/broker-client'
 import type { MembersResponse } from '@sluice/contracts'
 import { type Clock, delay } from '@sluice/foundation'
 import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
@@ -24,7 +24,7 @@ interface Share {
  */
 export class MemberPartitions {
   readonly #directory: Pick<ConsumerDirectory, 'partitions'>
-  readonly #partitions: Pick<PartitionClient, 'showMember' | 'members'>
+  readonly #leaseClient: Pick<LeaseClient, 'showMember' | 'members'>
   readonly #clock: Clock
   readonly #timeoutMs: number
   readonly #shares = new Map<string, Share>()
@@ -32,13 +32,13 @@ export class MemberPartitions {
 
   constructor(parts: {
     readonly directory: Pick<ConsumerDirectory, 'partitions'>
-    readonly partitions: Pick<PartitionClient, 'showMember' | 'members'>
+    readonly leaseClient: Pick<LeaseClient, 'showMember' | 'members'>
     readonly clock: Clock
     /** The timeout of one request, in milliseconds. */
     readonly timeoutMs: number
   }) {
     this.#directory = parts.directory
-    this.#partitions = parts.partitions
+    this.#leaseClient = parts.leaseClient
     this.#clock = parts.clock
     this.#timeoutMs = parts.timeoutMs
   }
@@ -93,7 +93,7 @@ export class MemberPartitions {
   view(consumer: ConsumerInfo): Promise<MembersResponse> {
     const [first] = this.#directory.partitions(consumer.topic)
     const timeoutMs = this.#timeoutMs
-    return this.#partitions.members(first!.groupId, consumer.id, { timeoutMs })
+    return this.#leaseClient.members(first!.groupId, consumer.id, { timeoutMs })
   }
 
   async #share(consumer: ConsumerInfo, member: string): Promise<Share> {
@@ -129,7 +129,7 @@ export class MemberPartitions {
     // The leader of the topic's first partition is the group coordinator.
     const [first] = this.#directory.partitions(topic)
     const call = { consumerId: id, member, ...sign }
-    return this.#partitions.showMember(first!.groupId, call, { timeoutMs: this.#timeoutMs })
+    return this.#leaseClient.showMember(first!.groupId, call, { timeoutMs: this.#timeoutMs })
   }
 }
 

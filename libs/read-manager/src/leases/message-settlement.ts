@@ -1,4 +1,4 @@
-import type { ActivityReporter, MetadataFollower, PartitionClient } from '@sluice/broker-client'
+import type { ActivityReporter, LeaseClient, MetadataFollower } from '@sluice/broker-client'
 import {
   ackIdOf,
   type ConsumerCall,
@@ -20,7 +20,7 @@ import type { MemberPartitions } from './member-partitions.js'
 interface SettlementParts {
   readonly directory: ConsumerDirectory
   readonly metadata: Pick<MetadataFollower, 'state' | 'refresh'>
-  readonly partitions: Pick<PartitionClient, 'settle'>
+  readonly leaseClient: Pick<LeaseClient, 'settle'>
   readonly activity: Pick<ActivityReporter, 'seen'>
   readonly random: Random
   /** Timeout of one request to a partition, in milliseconds. */
@@ -159,7 +159,7 @@ export class MessageSettlement {
     { id }: ConsumerInfo,
     { partition, settlement, messages }: Share,
   ): Promise<readonly DeliveredMessage[]> {
-    const rejected = await this.#parts.partitions.settle(
+    const rejected = await this.#parts.leaseClient.settle(
       partition.groupId,
       { consumerId: id, settlement, messages: rangesOf(messages) },
       { timeoutMs: this.#parts.timeoutMs },

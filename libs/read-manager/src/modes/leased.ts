@@ -9,7 +9,7 @@ import type { Mode } from './mode.js'
  * Serves a consumer with per-message acknowledgement (`ack: each`): every message is leased to one worker at a time.
  */
 export const leased: Mode = async (parts, pass) => {
-  const { partitions, members, limits } = parts
+  const { partitions, leaseClient, members, limits } = parts
   const { consumer, member, isRetry, hasOthers = false, defersLast = false } = pass.request
   const { leaseMs, deliveriesMax, order = 'any', parksDead = false } = consumer.leases!
   const messages = new LeasedMessages(parts, pass)
@@ -24,7 +24,7 @@ export const leased: Mode = async (parts, pass) => {
     timeoutMs: number,
     lookupOnly: boolean,
   ): Promise<LeaseResponse> =>
-    partitions.lease(
+    leaseClient.lease(
       groupId,
       {
         ...pass.identity,

@@ -1,4 +1,4 @@
-import type { PartitionClient } from '@sluice/broker-client'
+import type { LeaseClient, PartitionClient } from '@sluice/broker-client'
 import type { DeliveryReceipt } from '@sluice/contracts'
 import type { DeliveryCounts } from '../consume/delivery-counts.js'
 import type { Watch } from '../consume/long-poll.js'
@@ -9,7 +9,8 @@ import type { DeadLetters } from '../leases/dead-letters.js'
 import type { MemberPartitions } from '../leases/member-partitions.js'
 
 export interface ModeParts extends PassParts {
-  readonly partitions: Pick<PartitionClient, 'fetch' | 'isEmpty' | 'lease' | 'arrivals' | 'leaseChosen'>
+  readonly partitions: Pick<PartitionClient, 'fetch' | 'isEmpty'>
+  readonly leaseClient: Pick<LeaseClient, 'lease' | 'arrivals' | 'leaseChosen'>
   readonly watch: PartitionWatch
   readonly requeues: Requeues
   readonly deadLetters: Pick<DeadLetters, 'move'>

@@ -105,7 +105,7 @@ class Merge {
   }
 
   async #arrivals({ groupId }: PartitionInfo): Promise<ArrivalsResponse> {
-    const { partitions, suspects, limits, clock } = this.#parts
+    const { leaseClient, suspects, limits, clock } = this.#parts
     const pass = this.#pass
     const { messagesMax, isRetry } = pass.request
     const { windowMs } = this.#terms
@@ -113,7 +113,7 @@ class Merge {
     const timeoutMs = suspects.has(groupId) ? SUSPECT_MS : Math.max(limits.partitionTimeoutMs, windowMs)
     const sentAt = clock.now()
     const began = clock.monotonic()
-    const response = await partitions.arrivals(
+    const response = await leaseClient.arrivals(
       groupId,
       { ...pass.identity, messagesMax, isRetry, windowMs },
       pass.within(Math.min(timeoutMs, pass.timeLeftMs)),
@@ -175,7 +175,7 @@ class Merge {
     const lease = async (partition: PartitionInfo): Promise<void> => {
       const ranges = rangesOf(offsets.get(partition)!)
       const request = { ...pass.identity, ranges, newest, isAlone, leaseMs, deliveriesMax }
-      const response = await this.#parts.partitions.leaseChosen(
+      const response = await this.#parts.leaseClient.leaseChosen(
         partition.groupId,
         request,
         pass.within(pass.timeLeftMs),

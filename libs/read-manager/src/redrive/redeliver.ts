@@ -65,7 +65,7 @@ export async function resolveOriginals(
   for (const batch of requests.values()) {
     const { groupId, consumerId } = batch[0]!
     const offsets = batch.map(({ offset }) => offset)
-    const results = await parts.partitions.resolveDead(groupId, { consumerId, action, offsets }, parts)
+    const results = await parts.leaseClient.resolveDead(groupId, { consumerId, action, offsets }, parts)
     for (const [i, original] of batch.entries()) outcomes.set(original, results[i]!)
   }
   return outcomes

@@ -1,11 +1,12 @@
-import type { MetadataFollower, PartitionClient } from '@sluice/broker-client'
+import type { LeaseClient, MetadataFollower, PartitionClient } from '@sluice/broker-client'
 import type { ConsumerDirectory } from '../consumer-directory.js'
 import type { MoverParts } from '../leases/message-mover.js'
 
 export interface RedriveParts extends MoverParts {
   readonly directory: ConsumerDirectory
   readonly metadata: Pick<MetadataFollower, 'state' | 'propose'>
-  readonly partitions: Pick<PartitionClient, 'read' | 'produce' | 'trim' | 'offsets' | 'resolveDead'>
+  readonly partitions: Pick<PartitionClient, 'read' | 'produce' | 'trim' | 'offsets'>
+  readonly leaseClient: Pick<LeaseClient, 'resolveDead'>
 }
 
 /**

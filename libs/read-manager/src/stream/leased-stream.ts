@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import type { ActivityReporter, MetadataFollower, PartitionClient } from '@sluice/broker-client'
+import type { ActivityReporter, LeaseClient, MetadataFollower } from '@sluice/broker-client'
 import { type Clock, delay } from '@sluice/foundation'
 import { type ConsumerInfo, DELIVERY_STATES_LEVEL } from '@sluice/metadata'
 import { CallerWatch } from '../consume/caller.js'
@@ -15,7 +15,7 @@ import { UnsettledMessages } from './unsettled-messages.js'
 export interface LeasedStreamParts {
   readonly directory: ConsumerDirectory
   readonly metadata: Pick<MetadataFollower, 'state'>
-  readonly partitions: Pick<PartitionClient, 'held' | 'settle'>
+  readonly leaseClient: Pick<LeaseClient, 'held' | 'settle'>
   readonly consumeService: Pick<ConsumeService, 'consume' | 'undelivered'>
   readonly longPoll: LongPoll
   readonly members: Pick<MemberPartitions, 'readBy'>

@@ -22,7 +22,7 @@ export interface Stream {
 }
 
 export interface MessageStreamsParts extends LeasedStreamParts {
-  readonly partitions: Pick<PartitionClient, 'position' | 'held' | 'settle'>
+  readonly partitions: Pick<PartitionClient, 'position'>
   readonly reads: SharedReads
   readonly watch: Pick<PartitionWatch, 'onMessage'>
   readonly counts: Pick<DeliveryCounts, 'delivered'>

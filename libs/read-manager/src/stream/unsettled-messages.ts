@@ -1,4 +1,4 @@
-import type { PartitionClient } from '@sluice/broker-client'
+import type { LeaseClient } from '@sluice/broker-client'
 import type { HeldRange, Settlement } from '@sluice/contracts'
 import { toGroupId } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
@@ -26,7 +26,7 @@ const LEFT = 'the consumer closed its stream before it acknowledged the message'
  * so through any read manager, so this class polls the partition leaders.
  */
 export class UnsettledMessages {
-  readonly #partitions: Pick<PartitionClient, 'held' | 'settle'>
+  readonly #leaseClient: Pick<LeaseClient, 'held' | 'settle'>
   readonly #consumerId: number
   readonly #timeoutMs: number
   readonly #groups = new Map<number, Held>()
@@ -35,12 +35,12 @@ export class UnsettledMessages {
   #hasExpired = false
 
   constructor(parts: {
-    readonly partitions: Pick<PartitionClient, 'held' | 'settle'>
+    readonly leaseClient: Pick<LeaseClient, 'held' | 'settle'>
     readonly consumerId: number
     /** The timeout of one request, in milliseconds. */
     readonly timeoutMs: number
   }) {
-    this.#partitions = parts.partitions
+    this.#leaseClient = parts.leaseClient
     this.#consumerId = parts.consumerId
     this.#timeoutMs = parts.timeoutMs
   }
@@ -102,7 +102,7 @@ export class UnsettledMessages {
       const groupId = toGroupId(id)
       const consumerId = this.#consumerId
       const time = { timeoutMs: this.#timeoutMs }
-      const held = await this.#partitions.held(
+      const held = await this.#leaseClient.held(
         groupId,
         { consumerId, requestIds: [...calls.keys()], whileCount: 0, waitMs: 0 },
         time,
@@ -113,7 +113,7 @@ export class UnsettledMessages {
       const settlement: Settlement = canRelease
         ? { kind: 'release' }
         : { kind: 'return', afterMs: 0, error: LEFT }
-      await this.#partitions.settle(groupId, { consumerId, settlement, messages }, time)
+      await this.#leaseClient.settle(groupId, { consumerId, settlement, messages }, time)
     })
     // Messages in partitions that do not respond are redelivered when their leases expire.
     await Promise.allSettled(releasing)
@@ -128,7 +128,7 @@ export class UnsettledMessages {
     const groupId = toGroupId(id)
     while (held.calls.size > 0) {
       try {
-        const ranges = await this.#partitions.held(
+        const ranges = await this.#leaseClient.held(
           groupId,
           {
             consumerId: this.#consumerId,

@@ -1,0 +1,277 @@
+import {
+  type ArrivalsResponse,
+  type ArrivalsRequest,
+  decodeArrivalsResponse,
+  decodeHeldRanges,
+  type DeadBacklog,
+  decodeJson,
+  encodeResolveDeadCall,
+  type LeaseCounts,
+  type ResolveDeadOutcome,
+  type ResolveDeadRequest,
+  decodeLeaseResponse,
+  decodePosition,
+  decodeRanges,
+  encodeArrivalsCall,
+  encodeAwaitLeaseCall,
+  encodeHeldCall,
+  encodeLeaseCall,
+  encodeLeaseChosenCall,
+  encodeMemberCall,
+  encodeOffsetsCall,
+  encodeSettleCall,
+  type HeldRange,
+  type HeldRequest,
+  type LeaseResponse,
+  type LeaseChosenRequest,
+  type LeasedRange,
+  type LeaseRequest,
+  type MemberCall,
+  type MembersResponse,
+  RpcMethod,
+  type SettleRequest,
+} from '@sluice/contracts'
+import type { GroupId } from '@sluice/domain'
+import type { BrokerLinks } from './broker-links.js'
+import { AWAIT_SLACK_MS, type CallTime, type FetchTime } from './call-time.js'
+import type { MetadataFollower } from './metadata-follower.js'
+import type { PartitionLeaders } from './partition-leaders.js'
+
+/**
+ * Sends brokers the requests of consumers with per-message acknowledgement: leases, acks and nacks, dead letters, and
+ * consumer group membership. Every request is safe to retry.
+ */
+export class LeaseClient {
+  readonly #leaders: PartitionLeaders
+  readonly #metadata: MetadataFollower
+  readonly #links: BrokerLinks
+
+  constructor(leaders: PartitionLeaders, metadata: MetadataFollower, links: BrokerLinks) {
+    this.#leaders = leaders
+    this.#metadata = metadata
+    this.#links = links
+  }
+
+  /**
+   * Leases the next available messages to a consumer with per-message acknowledgement. After a failure with outcome
+   * `unknown`, a retry of the same request releases the earlier leases and leases again.
+   * @throws BrokerError MANAGER_UNAVAILABLE when `isWanted` returned false
+   */
+  async lease(
+    groupId: GroupId,
+    request: LeaseRequest,
+    { timeoutMs, isWanted }: FetchTime,
+  ): Promise<LeaseResponse> {
+    const response = await this.#leaders.of(groupId).call({
+      method: RpcMethod.LEASE,
+      payload: encodeLeaseCall({ groupId, ...request }),
+      timeoutMs,
+      isWanted,
+      repeatable: true,
+      kind: 'question',
+    })
+    return decodeLeaseResponse(response)
+  }
+
+  /**
+   * Returns the timestamps and arrival times of the messages that are available to a timestamp-ordered consumer. Leases
+   * from an earlier attempt of the same request are released.
+   */
+  async arrivals(
+    groupId: GroupId,
+    request: ArrivalsRequest,
+    { timeoutMs, isWanted }: FetchTime,
+  ): Promise<ArrivalsResponse> {
+    const response = await this.#leaders.of(groupId).call({
+      method: RpcMethod.ARRIVALS,
+      payload: encodeArrivalsCall({ groupId, ...request }),
+      timeoutMs,
+      isWanted,
+      repeatable: true,
+      kind: 'question',
+    })
+    return decodeArrivalsResponse(response)
+  }
+
+  /**
+   * Leases specific messages of a partition, chosen by offset, to a consumer. Messages that another request has leased
+   * meanwhile are omitted.
+   */
+  async leaseChosen(
+    groupId: GroupId,
+    request: LeaseChosenRequest,
+    { timeoutMs, isWanted }: FetchTime,
+  ): Promise<LeaseResponse> {
+    const response = await this.#leaders.of(groupId).call({
+      method: RpcMethod.LEASE_CHOSEN,
+      payload: encodeLeaseChosenCall({ groupId, ...request }),
+      timeoutMs,
+      isWanted,
+      repeatable: true,
+      kind: 'question',
+    })
+    return decodeLeaseResponse(response)
+  }
+
+  /**
+   * Acks, nacks, releases or extends the leases of messages in a partition. Returns the messages that could not be
+   * settled: those that are unacknowledged, but no longer leased to the consume request that received them.
+   */
+  async settle(
+    groupId: GroupId,
+    request: SettleRequest,
+    { timeoutMs }: CallTime,
+  ): Promise<readonly LeasedRange[]> {
+    const response = await this.#leaders.of(groupId).call({
+      method: RpcMethod.SETTLE,
+      payload: encodeSettleCall({ groupId, ...request }),
+      timeoutMs,
+      repeatable: true,
+      kind: 'change',
+    })
+    return decodeRanges(response)
+  }
+
+  /**
+   * Leases the messages that have used up their delivery attempts, so that they can be moved to the dead-letter topic.
+   * @throws BrokerError UNSUPPORTED_VERSION from a broker of version 0.3.0
+   */
+  async leaseDead(groupId: GroupId, request: LeaseRequest, { timeoutMs }: CallTime): Promise<LeaseResponse> {
+    const response = await this.#leaders.of(groupId).call({
+      method: RpcMethod.LEASE_DEAD,
+      payload: encodeLeaseCall({ groupId, ...request }),
+      timeoutMs,
+      repeatable: true,
+      kind: 'question',
+    })
+    return decodeLeaseResponse(response)
+  }
+
+  /**
+   * Asks every broker which partitions and consumers have messages that are waiting to be moved to a dead-letter topic.
+   * Brokers that fail, or are too old to support the request, are skipped.
+   */
+  async findDead({ timeoutMs }: CallTime): Promise<readonly DeadBacklog[]> {
+    const responses = await Promise.allSettled(
+      this.#metadata.state.brokers().map(async ({ id }) => {
+        const address = this.#metadata.addressOf(id)
+        if (address === undefined) return []
+        const link = this.#links.to(address)
+        return decodeJson(
+          await link.request(RpcMethod.FIND_DEAD, new Uint8Array(0), { timeoutMs }),
+        ) as DeadBacklog[]
+      }),
+    )
+    return responses.flatMap((response) => (response.status === 'fulfilled' ? response.value : []))
+  }
+
+  /**
+   * Redrives or discards one consumer's dead-lettered messages in the partition that they came from. Requires the
+   * feature level `DELIVERY_STATES_LEVEL`.
+   * @returns one outcome for each offset
+   */
+  async resolveDead(
+    groupId: GroupId,
+    request: ResolveDeadRequest,
+    { timeoutMs }: CallTime,
+  ): Promise<readonly ResolveDeadOutcome[]> {
+    const response = await this.#leaders.of(groupId).call({
+      method: RpcMethod.RESOLVE_DEAD,
+      payload: encodeResolveDeadCall({ groupId, ...request }),
+      timeoutMs,
+      repeatable: true,
+      kind: 'change',
+    })
+    return decodeJson(response) as ResolveDeadOutcome[]
+  }
+
+  /**
+   * Counts a consumer's unacknowledged messages in a partition by state, such as leased or backing off.
+   * @throws BrokerError UNSUPPORTED_VERSION from a broker of version 0.3.0
+   */
+  async leaseCounts(groupId: GroupId, consumerId: number, { timeoutMs }: CallTime): Promise<LeaseCounts> {
+    const response = await this.#leaders.of(groupId).call({
+      method: RpcMethod.LEASE_COUNTS,
+      payload: encodeOffsetsCall({ groupId, consumerId }),
+      timeoutMs,
+      repeatable: true,
+      kind: 'question',
+    })
+    return decodeJson(response) as LeaseCounts
+  }
+
+  /** Waits up to `waitMs` until a message is available to lease to a consumer. Returns false on timeout. */
+  async awaitLease(
+    groupId: GroupId,
+    consumerId: number,
+    options: { readonly waitMs: number; readonly isOrdered: boolean; readonly signal: AbortSignal },
+  ): Promise<boolean> {
+    const { waitMs, isOrdered, signal } = options
+    const response = await this.#leaders.of(groupId).call({
+      method: RpcMethod.AWAIT_LEASE,
+      payload: encodeAwaitLeaseCall({ groupId, consumerId, waitMs, isOrdered }),
+      timeoutMs: waitMs + AWAIT_SLACK_MS,
+      tryTimeoutMs: waitMs + AWAIT_SLACK_MS,
+      signal,
+      repeatable: true,
+      kind: 'question',
+    })
+    return decodePosition(response) === 1
+  }
+
+  /**
+   * Returns the messages that are still leased to the given consume requests: not acked or nacked, and not leased to
+   * another request since.
+   */
+  async held(
+    groupId: GroupId,
+    request: HeldRequest,
+    { timeoutMs, signal }: CallTime & { readonly signal?: AbortSignal },
+  ): Promise<readonly HeldRange[]> {
+    const response = await this.#leaders.of(groupId).call({
+      method: RpcMethod.HELD,
+      payload: encodeHeldCall({ groupId, ...request }),
+      timeoutMs: request.waitMs + timeoutMs,
+      tryTimeoutMs: request.waitMs + AWAIT_SLACK_MS,
+      signal,
+      repeatable: true,
+      kind: 'question',
+    })
+    return decodeHeldRanges(response)
+  }
+
+  /**
+   * Sends a consumer group member's heartbeat to the group coordinator, which is the leader of the topic's first
+   * partition.
+   * @returns the numbers of the partitions that are assigned to the member
+   */
+  async showMember(
+    groupId: GroupId,
+    call: Omit<MemberCall, 'groupId'>,
+    { timeoutMs }: CallTime,
+  ): Promise<readonly number[]> {
+    const response = await this.#leaders.of(groupId).call({
+      method: RpcMethod.MEMBER,
+      payload: encodeMemberCall({ groupId, ...call }),
+      timeoutMs,
+      repeatable: true,
+      kind: 'question',
+    })
+    return decodeJson(response) as readonly number[]
+  }
+
+  /**
+   * Lists the members of a consumer group.
+   * @param groupId the Raft group of the topic's first partition, whose leader coordinates the consumer group
+   */
+  async members(groupId: GroupId, consumerId: number, { timeoutMs }: CallTime): Promise<MembersResponse> {
+    const response = await this.#leaders.of(groupId).call({
+      method: RpcMethod.MEMBERS,
+      payload: encodeOffsetsCall({ groupId, consumerId }),
+      timeoutMs,
+      repeatable: true,
+      kind: 'question',
+    })
+    return decodeJson(response) as MembersResponse
+  }
+}
